@@ -105,3 +105,21 @@ fn of_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr) -> Option<
     let announcement = if is_on_subnet { Announcement::Layer2 } else { Announcement::Bgp };
     Some(Eip { name: holder.eip_label.clone().unwrap_or_default(), announcement, ..Eip::default() })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::site::{edit_eip, edit_service, site, vip};
+
+    #[test]
+    fn only_enforce_probes_a_new_vip() {
+        for (detection, is_new) in
+            [(ConflictDetection::Enforce, true), (ConflictDetection::Warn, false), (ConflictDetection::Off, false)]
+        {
+            let mut site = site(1, 1);
+            edit_service(&mut site, "s0", |service| service.unannounced = [vip(0)].into());
+            edit_eip(&mut site, |eip| eip.conflict_detection = detection);
+            assert_eq!(vips(&site, &Memory::default())[0].is_new, is_new, "{detection:?}");
+        }
+    }
+}

@@ -23,7 +23,7 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// seconds.
 pub const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The largest read buffer of a connection, in bytes. With the default of 400 KiB, a speaker with 1,000 Services needs 1 MiB more memory.
+/// The largest read buffer of a connection, in bytes. Chosen: less than the default of 400 KiB, because each speaker has several connections.
 const READ_BUFFER: usize = 32 * 1024;
 
 #[derive(Debug, Clone, Default)]

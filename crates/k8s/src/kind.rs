@@ -35,8 +35,10 @@ pub trait Kind: Clone + Debug + Send + Sync + 'static {
     /// Translates an object. Faults become issues.
     fn read(object: Self::Object) -> Reading<Self>;
 
-    /// Removes from a value what only the controller reads.
-    fn trim(_value: &mut Self::Value) {}
+    /// What speakers read of a value. `None` if they read nothing.
+    fn trimmed(value: Self::Value) -> Option<Self::Value> {
+        Some(value)
+    }
 
     /// Updates the view after the value of `key` changed from `before` to `after`. `objects` holds the new state.
     fn index(
@@ -88,9 +90,9 @@ fn service_id(metadata: &ObjectMeta) -> ServiceId {
 }
 
 /// Declares a kind: its types, the field of the value that has the key, how the key is read from the metadata, the [`ObjectRef`] on which
-/// faults are reported, the translation, and how a value is trimmed.
+/// faults are reported, the translation, and what speakers read.
 macro_rules! kind {
-    ($kind:ident, $name:literal, $object:ty => $value:ty, $id:ident: $key:ty, $key_of:expr, $reference:expr, $read:expr $(, $trim:expr)?) => {
+    ($kind:ident, $name:literal, $object:ty => $value:ty, $id:ident: $key:ty, $key_of:expr, $reference:expr, $read:expr $(, $trimmed:expr)?) => {
         #[derive(Debug, Clone)]
         pub struct $kind;
 
@@ -116,19 +118,19 @@ macro_rules! kind {
                 Reading { key: value.$id.clone(), value: Some(value), issues, uid: String::new() }
             }
 
-            $(fn trim(value: &mut $value) {
-                $trim(value);
+            $(fn trimmed(value: $value) -> Option<$value> {
+                $trimmed(value)
             })?
         }
     };
 }
 
-kind!(Services, "services", Service => model::Service, id: ServiceId, service_id, Some(ObjectRef::Service), translate::service, model::Service::trim);
+kind!(Services, "services", Service => model::Service, id: ServiceId, service_id, Some(ObjectRef::Service), translate::service, model::Service::trimmed);
 kind!(Nodes, "nodes", Node => model::Node, name: NodeName, named, Some(ObjectRef::Node), translate::node);
 kind!(Eips, "eips", api::Eip => model::Eip, name: EipName, named, Some(ObjectRef::Eip), translate::eip);
 kind!(BgpConfs, "bgpconfs", api::BgpConf => model::BgpConf, name: String, named, Some(ObjectRef::BgpConf), translate::bgp_conf);
 kind!(BgpPeers, "bgppeers", api::BgpPeer => model::BgpPeer, name: String, named, Some(ObjectRef::BgpPeer), translate::bgp_peer);
-kind!(Speakers, "speakers", api::Speaker => SpeakerReport, node: NodeName, named, Some(ObjectRef::Speaker), translate::speaker, SpeakerReport::trim);
+kind!(Speakers, "speakers", api::Speaker => SpeakerReport, node: NodeName, named, Some(ObjectRef::Speaker), translate::speaker, |report: SpeakerReport| Some(report.trimmed()));
 kind!(Namespaces, "namespaces", Namespace => model::Namespace, name: NamespaceName, named, None, |object| {
     (translate::namespace(object), Vec::new())
 });
@@ -142,7 +144,7 @@ pub type SliceKey = (NamespaceName, String);
 /// The endpoints of each Service, merged from all its slices.
 #[derive(Debug, Default, Clone)]
 pub struct EndpointsByService {
-    slices: BTreeMap<ServiceId, BTreeSet<SliceKey>>,
+    slices: BTreeSet<(ServiceId, SliceKey)>,
     pub(crate) merged: BTreeMap<ServiceId, Arc<model::Endpoints>>,
 }
 
@@ -174,21 +176,22 @@ impl Kind for EndpointSlices {
         after: Option<&translate::Slice>,
     ) {
         if let Some(before) = before {
-            view.slices.entry(before.service.clone()).or_default().remove(key);
+            view.slices.remove(&(before.service.clone(), key.clone()));
         }
         if let Some(after) = after {
-            view.slices.entry(after.service.clone()).or_default().insert(key.clone());
+            view.slices.insert((after.service.clone(), key.clone()));
         }
         let services: BTreeSet<&ServiceId> = before.into_iter().chain(after).map(|slice| &slice.service).collect();
         for service in services {
-            let keys = view.slices.get(service).filter(|keys| !keys.is_empty());
-            let Some(keys) = keys else {
-                view.slices.remove(service);
+            let first = (service.clone(), (NamespaceName::default(), String::new()));
+            let of_service = view.slices.range(first..).take_while(|(of, _)| of == service);
+            let slices = of_service.filter_map(|(_, key)| objects.get(key)).map(|slice| slice.endpoints.as_slice());
+            let slices: Vec<_> = slices.collect();
+            if slices.is_empty() {
                 view.merged.remove(service);
-                continue;
-            };
-            let slices = keys.iter().filter_map(|key| objects.get(key)).map(|slice| slice.endpoints.as_slice());
-            view.merged.insert(service.clone(), Arc::new(translate::merge(slices)));
+            } else {
+                view.merged.insert(service.clone(), Arc::new(translate::merge(slices)));
+            }
         }
     }
 }

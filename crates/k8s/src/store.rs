@@ -17,7 +17,7 @@ use crate::signal::Signal;
 /// the watch is broken or a list is not complete.
 pub struct Store<K: Kind> {
     contents: Mutex<Contents<K>>,
-    /// True if the values are trimmed ([`Kind::trim`]).
+    /// True if the values are trimmed ([`Kind::trimmed`]).
     is_trimmed: bool,
     signal: Signal,
     counters: WatchCounters,
@@ -87,7 +87,15 @@ impl<K: Kind> Store<K> {
     }
 
     fn trim(&self, mut reading: Reading<K>) -> Reading<K> {
-        reading.value.iter_mut().filter(|_| self.is_trimmed).for_each(K::trim);
+        if self.is_trimmed
+            && let Some(value) = reading.value
+        {
+            reading.value = K::trimmed(value);
+            if reading.value.is_none() {
+                // The controller reports the mistakes in this object.
+                reading.issues.clear();
+            }
+        }
         reading
     }
 
@@ -124,12 +132,9 @@ impl<K: Kind> Store<K> {
         self.with(|c| c.objects.clone())
     }
 
-    /// The derived data of this kind: for EndpointSlices, the endpoints of each Service.
-    pub(crate) fn view(&self) -> K::View
-    where
-        K::View: Clone,
-    {
-        self.with(|c| c.view.clone())
+    /// Reads the derived data of this kind: for EndpointSlices, the endpoints of each Service.
+    pub(crate) fn view<R>(&self, read: impl FnOnce(&K::View) -> R) -> R {
+        self.with(|c| read(&c.view))
     }
 
     #[must_use]

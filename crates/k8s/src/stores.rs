@@ -218,16 +218,19 @@ impl Stores {
             return None;
         }
         let found = self.openelb.as_ref().and_then(|detection| detection.found()).unwrap_or_default();
-        let nodes = self.nodes.objects();
+        let (nodes, services) = (self.nodes.objects(), self.services.objects());
+        let mut endpoints = self.endpoints.view(|view| view.merged.clone());
+        // Speakers keep only Services with an address. The endpoints of others change often and matter to no decision.
+        endpoints.retain(|service, _| services.contains_key(service));
         Some(Snapshot {
             openelb: found.openelb,
             other_load_balancers: OtherLoadBalancer::service_lb(&nodes).into_iter().chain(found.others).collect(),
             settings: settings.clone(),
-            services: self.services.objects(),
+            services,
             eips: self.eips.objects(),
             namespaces: self.namespaces.objects(),
             nodes,
-            endpoints: self.endpoints.view().merged,
+            endpoints,
             speakers: self.speakers.objects(),
             bgp_confs: self.bgp_confs.objects(),
             bgp_peers: self.bgp_peers.objects(),

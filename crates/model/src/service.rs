@@ -222,8 +222,10 @@ impl Service {
         key(self).cmp(&key(other)).then_with(|| self.id.cmp(&other.id))
     }
 
-    /// Removes what only the controller reads. On the nodes, changes of these fields then cause no decision.
-    pub fn trim(&mut self) {
+    /// What speakers read of a Service. `None` if it has no address. Then changes of the other fields cause no decision on the nodes.
+    #[must_use]
+    pub fn trimmed(mut self) -> Option<Self> {
+        self.addresses().next()?;
         (self.uid, self.version, self.status_writer) = (String::new(), ResourceVersion(0), None);
         (self.wanted_eip, self.requested_eip, self.requested_unreadable) = (None, None, None);
         (self.requested, self.cluster_addresses, self.families) = (Vec::new(), Vec::new(), Vec::new());
@@ -233,8 +235,9 @@ impl Service {
         self.remembered.shrink_to_fit();
         self.ingress.shrink_to_fit();
         for condition in &mut self.conditions {
-            (condition.reason, condition.message) = (String::new(), String::new());
+            condition.message = String::new();
         }
+        Some(self)
     }
 
     /// True if condition `ironlb.io/AddressAssigned` is `True`.

@@ -147,18 +147,12 @@ pub struct SpeakerReport {
 }
 
 impl SpeakerReport {
-    /// Removes what only the controller reads. On the other nodes, changes of these fields then cause no decision.
-    pub fn trim(&mut self) {
-        *self = Self {
-            node: self.node.clone(),
-            ready: self.ready,
-            macs: std::mem::take(&mut self.macs),
-            interfaces: std::mem::take(&mut self.interfaces),
-            kube_proxy: self.kube_proxy,
-            bgp: BgpReport { established: std::mem::take(&mut self.bgp.established), ..BgpReport::default() },
-            withheld: std::mem::take(&mut self.withheld),
-            ..Self::default()
-        };
+    /// What other speakers read of a report. Then changes of the other fields cause no decision on their nodes.
+    #[must_use]
+    pub fn trimmed(self) -> Self {
+        let Self { node, ready, macs, interfaces, kube_proxy, withheld, .. } = self;
+        let bgp = BgpReport { established: self.bgp.established, ..BgpReport::default() };
+        Self { node, ready, macs, interfaces, kube_proxy, withheld, bgp, ..Self::default() }
     }
 
     /// The number of vips that the node owns and that are missing in `owned`.

@@ -10,7 +10,9 @@ use ironlb_model::{
 };
 use proptest::prelude::*;
 
-use crate::site::{edit_eip, edit_node, edit_service, endpoint, ip, node_name, put_service, service, site};
+use crate::site::{
+    edit_eip, edit_node, edit_service, endpoint, filled_and_trimmed, ip, node_name, put_service, service, site,
+};
 use crate::{Established, ExcludeLabel, LocalView, Memory, step};
 
 const NODES: u32 = 4;
@@ -178,5 +180,15 @@ proptest! {
             });
         }
         prop_assert_eq!(vips_by_router(&fabric), vips_by_router(&unmarked));
+    }
+
+    /// Speakers do not keep the fields that only the controller reads.
+    #[test]
+    fn trimmed_values_are_enough(fabric in any_fabric()) {
+        for view in &fabric.views {
+            let decided = filled_and_trimmed(&fabric.snapshot)
+                .map(|snapshot| step(&snapshot, view, &mut fabric.memory.clone(), NOW));
+            prop_assert_eq!(&decided[0], &decided[1]);
+        }
     }
 }

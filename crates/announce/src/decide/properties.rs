@@ -8,7 +8,8 @@ use proptest::prelude::*;
 use super::*;
 use crate::ExcludeLabel;
 use crate::site::{
-    edit_eip, edit_node, interface, interfaces, ip, node_name, put_endpoints, put_service, report, service, site, vip,
+    edit_eip, edit_node, filled_and_trimmed, interface, interfaces, ip, node_name, put_endpoints, put_service, report,
+    service, site, vip,
 };
 
 const NOW: Timestamp = Timestamp::from_millis(1_000_000);
@@ -25,7 +26,7 @@ struct Site {
 
 prop_compose! {
     fn any_service(nodes: u32)(
-        vips in prop::collection::btree_set(0..12_u32, 1..3),
+        vips in prop::collection::btree_set(0..12_u32, 0..3),
         is_local in any::<bool>(),
         on in prop::collection::btree_set(0..nodes, 0..4),
         port in 80..83_u16,
@@ -265,10 +266,15 @@ fn time_alone_changes_nothing(site: &Site, decide: Decide) -> Result<(), String>
 
 /// Speakers do not keep the fields that only the controller reads.
 fn trimmed_values_are_enough(site: &Site, decide: Decide) -> Result<(), String> {
-    let mut trimmed = site.clone();
-    trimmed.snapshot.services.values_mut().for_each(|service| Arc::make_mut(service).trim());
-    trimmed.snapshot.speakers.values_mut().for_each(|report| Arc::make_mut(report).trim());
-    if all(&trimmed, decide) == all(site, decide) { Ok(()) } else { Err("a decision reads a missing field".to_owned()) }
+    let mut snapshot = site.snapshot.clone();
+    // Some vips have no Eip any more.
+    edit_eip(&mut snapshot, |eip| {
+        let range = ironlb_model::AddressRange::prefix("10.0.0.0/29".parse().unwrap());
+        (eip.span, eip.pool) = (ironlb_model::Pool::new(&[range], &[]), ironlb_model::Pool::new(&[range], &[]));
+    });
+    let [filled, trimmed] =
+        filled_and_trimmed(&snapshot).map(|snapshot| all(&Site { snapshot, ..site.clone() }, decide));
+    if filled == trimmed { Ok(()) } else { Err("a decision reads a missing field".to_owned()) }
 }
 
 /// The candidates for a free vip claim it one after another.

@@ -8,9 +8,10 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use ironlb_model::{
-    AddressRange, Announcement, Eip, EipName, Endpoint, Endpoints, FamilyPolicy, IngressAddress, Interface, Interfaces,
-    IpFamily, Labels, MacAddr, Node, NodeName, OptIn, PodKey, Pool, Port, Prefix, ReportedInterface, ResourceVersion,
-    Service, ServiceId, Snapshot, SpeakerReport, TrafficPolicy, Transport, WallTime,
+    ADDRESS_ASSIGNED, AddressRange, Announcement, BgpReport, Condition, ConditionStatus, Eip, EipName, Endpoint,
+    Endpoints, FamilyPolicy, IngressAddress, Interface, Interfaces, IpFamily, Labels, MacAddr, Node, NodeName, OptIn,
+    PodKey, Pool, Port, Prefix, ReportedConflict, ReportedInterface, ResourceVersion, Service, ServiceId, Snapshot,
+    SpeakerReport, Taken, TrafficPolicy, Transport, WallTime,
 };
 
 pub(crate) fn ip(text: &str) -> IpAddr {
@@ -197,6 +198,56 @@ pub(crate) fn site(nodes: u32, services: u32) -> Snapshot {
         put_endpoints(&mut site, &format!("s{n}"), &[n, n + 1, n + 2].map(|n| n % nodes.max(1)));
     }
     site
+}
+
+/// A copy with a value in each field that only the controller reads, and the same copy as speakers keep it.
+pub(crate) fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
+    let mut filled = site.clone();
+    for service in filled.services.values_mut().map(Arc::make_mut) {
+        let labels: Labels = [("app".to_owned(), "web".to_owned())].into();
+        let condition = |kind: &str| Condition {
+            kind: kind.to_owned(),
+            status: ConditionStatus::True,
+            reason: "PoolMissing".to_owned(),
+            message: "no Eip has this address".to_owned(),
+        };
+        (service.selector, service.labels) = (labels.clone(), labels);
+        (service.uid, service.version) = ("uid".to_owned(), ResourceVersion(7));
+        (service.wanted_eip, service.requested_eip) = (Some("pool".into()), Some("pool".into()));
+        service.requested_unreadable = Some("any".to_owned());
+        service.requested = service.addresses().collect();
+        service.cluster_addresses = vec![ip("10.96.0.1")];
+        service.families = vec![IpFamily::V6];
+        service.status_writer = Some("kubectl".to_owned());
+        service.conditions = vec![condition(ADDRESS_ASSIGNED), condition("Announced")];
+    }
+    let services: Vec<IpAddr> = filled.services.values().flat_map(|s| s.addresses().collect::<Vec<_>>()).collect();
+    for report in filled.speakers.values_mut().map(Arc::make_mut) {
+        let vips = || services.iter().copied();
+        report.gateways = [ip("10.255.255.254")].into();
+        report.owned = vips().map(|vip| (vip, "eth0".into())).collect();
+        report.owned_count = 7;
+        report.taken = vips().map(|vip| (vip, Taken::default())).collect();
+        report.hears = [("eth0".into(), [node_name(0)].into())].into();
+        report.conflicts = vips()
+            .map(|vip| ReportedConflict { vip, mac: MacAddr([2; 6]), last_heard: WallTime(1_700_000_000) })
+            .collect();
+        report.bgp = BgpReport {
+            established: std::mem::take(&mut report.bgp.established),
+            down: [("p0".to_owned(), None)].into(),
+            refused: [("p0".to_owned(), "NoAsn".to_owned())].into(),
+            advertised: vips().collect(),
+            advertised_count: 7,
+            looping: [Prefix::default()].into(),
+        };
+    }
+    let mut trimmed = filled.clone();
+    let services = filled.services.values().filter_map(|service| Service::clone(service).trimmed());
+    trimmed.services = services.map(|service| (service.id.clone(), Arc::new(service))).collect();
+    for report in trimmed.speakers.values_mut() {
+        *report = Arc::new(SpeakerReport::clone(report).trimmed());
+    }
+    [filled, trimmed]
 }
 
 pub(crate) fn put_service(site: &mut Snapshot, service: Service) {

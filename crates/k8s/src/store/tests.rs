@@ -1,5 +1,5 @@
 use super::*;
-use crate::kind::{Eips, EndpointSlices, Nodes};
+use crate::kind::{Eips, EndpointSlices, Nodes, Services};
 use serde_json::{Value, json};
 
 impl<K: Kind> Store<K> {
@@ -92,6 +92,32 @@ async fn only_used_changes_raise_the_signal() {
 }
 
 #[tokio::test]
+async fn speakers_store_a_service_only_while_it_has_an_address() {
+    let service = |addresses: &[&str]| -> Reading<Services> {
+        let ingress: Vec<Value> = addresses.iter().map(|ip| json!({"ip": ip})).collect();
+        reading(json!({
+            "metadata": {"name": "web", "namespace": "shop"},
+            "spec": {"type": "LoadBalancer", "loadBalancerIP": "no address"},
+            "status": {"loadBalancer": {"ingress": ingress}},
+        }))
+    };
+    let signal = Signal::default();
+    let store: Store<Services> = Store::new(signal.clone()).trimmed(true);
+    store.reset(vec![service(&[])], ResourceVersion(1));
+    assert!(is_raised(&signal).await && store.objects().is_empty());
+    assert_eq!((store.issues(), store.unreadable()), (vec![], vec![]), "the controller reports these");
+
+    store.apply(service(&["192.0.2.1"]), ResourceVersion(2));
+    assert!(is_raised(&signal).await);
+    assert_eq!(store.objects().values().flat_map(|service| service.addresses()).count(), 1);
+
+    store.apply(service(&[]), ResourceVersion(3));
+    assert!(is_raised(&signal).await && store.objects().is_empty());
+    store.apply(service(&[]), ResourceVersion(4));
+    assert!(!is_raised(&signal).await);
+}
+
+#[tokio::test]
 async fn unreadable_object_is_an_issue_and_others_are_read() {
     let signal = Signal::default();
     let store: Store<Eips> = Store::new(signal.clone());
@@ -120,7 +146,7 @@ fn endpoints_of_a_service_follow_its_slices() {
     let key = |name: &str| ("d".into(), name.to_owned());
     let store: Store<EndpointSlices> = Store::new(Signal::default());
     let shown = || -> Vec<String> {
-        let merged = store.view().merged;
+        let merged = store.view(|view| view.merged.clone());
         merged
             .iter()
             .map(|(id, e)| {
@@ -220,8 +246,11 @@ mod properties {
             for (service, of_slice) in reference.values().flatten() {
                 nodes.entry(ServiceId::new("d", &format!("s{service}"))).or_default().extend(of_slice);
             }
-            let shown: BTreeMap<ServiceId, Vec<u8>> =
-                store.view().merged.iter().map(|(id, endpoints)| (id.clone(), numbers(endpoints))).collect();
+            let shown: BTreeMap<ServiceId, Vec<u8>> = store
+                .view(|view| view.merged.clone())
+                .iter()
+                .map(|(id, endpoints)| (id.clone(), numbers(endpoints)))
+                .collect();
             nodes.values_mut().for_each(|numbers| numbers.sort_unstable());
             shown == nodes
         })
