@@ -20,10 +20,13 @@ const NAMED_UP_TO: usize = 500;
 /// The established sessions of a node, by BgpPeer, with the families that they carry.
 type Sessions = BTreeMap<String, BTreeSet<IpFamily>>;
 
+/// A node that answers for a vip on an interface.
+type Answering<'a> = (IpAddr, &'a NodeName, &'a InterfaceName);
+
 /// The reports of all speakers, by vip.
 #[derive(Debug)]
 pub(crate) struct Announcers<'a> {
-    answering: Vec<(IpAddr, &'a NodeName, &'a InterfaceName)>,
+    answering: Vec<Answering<'a>>,
     /// The vips for which a node answers on an interface without a subnet that contains the vip.
     off_subnet: BTreeSet<IpAddr>,
     /// The nodes that advertise a vip in BGP, with their established sessions. Sorted by vip, then node.
@@ -88,6 +91,7 @@ impl<'a> Announcers<'a> {
         }
         // A stable sort keeps the nodes in order.
         all.answering.sort_by_key(|(vip, ..)| *vip);
+        all.answering = without_replaced(&all.answering, snapshot);
         all.advertising.sort_by_key(|(vip, ..)| *vip);
         all.advertised = all.advertising.chunk_by(|one, other| one.0 == other.0).count();
         all.withheld.sort_by_key(|(vip, ..)| *vip);
@@ -215,6 +219,22 @@ impl<'a> Announcers<'a> {
             found(ConditionStatus::False, "NoSpeaker", message.to_owned())
         }
     }
+}
+
+/// The owners without those that another owner has replaced. Kubernetes needs about 40 s to notice that a node is dead. Until then, the last
+/// report of the node says that it hears the next owner, and the next owner does not hear the node.
+fn without_replaced<'a>(answering: &[Answering<'a>], snapshot: &Snapshot) -> Vec<Answering<'a>> {
+    let hears = |one: &NodeName, other: &NodeName| {
+        snapshot.speakers.get(one).is_some_and(|report| report.hears.values().any(|heard| heard.contains(other)))
+    };
+    let of_each_vip = answering.chunk_by(|one, other| one.0 == other.0);
+    let current = of_each_vip.flat_map(|owners| {
+        let replaces = |node, next| hears(node, next) && !hears(next, node);
+        owners
+            .iter()
+            .filter(move |(_, node, _)| owners.len() == 1 || !owners.iter().any(|(_, next, _)| replaces(node, next)))
+    });
+    current.copied().collect()
 }
 
 /// The vips for which this node answers on an interface without a subnet that contains the vip.

@@ -104,6 +104,23 @@ fn last_report_of_a_dead_node_does_not_count() {
 }
 
 #[test]
+fn condition_does_not_name_an_owner_that_was_replaced() {
+    let mut one = holding(&["10.0.0.1"]);
+    let both = "node n1 answers on eth0, node n2 answers on eth0";
+    // In the last case, each part of a divided LAN has an owner.
+    for (heard_by_n1, heard_by_n2, message) in
+        [(vec!["n2"], vec!["n1"], both), (vec!["n2"], vec![], "node n2 answers on eth0"), (vec![], vec![], both)]
+    {
+        for (node, heard) in [("n1", heard_by_n1), ("n2", heard_by_n2)] {
+            add_speaker(&mut one, node, &[("10.0.0.1", "eth0")], &[]);
+            let report = std::sync::Arc::make_mut(one.speakers.get_mut(&NodeName::from(node)).unwrap());
+            report.hears = [("eth0".into(), heard.into_iter().map(NodeName::from).collect())].into();
+        }
+        assert_eq!(announced(&one), text(ConditionStatus::True, "Layer2", message));
+    }
+}
+
+#[test]
 fn status_is_unknown_if_the_list_is_cut() {
     let mut one = holding(&["10.0.0.1"]);
     add_speaker(&mut one, "n1", &[("10.0.0.7", "eth0")], &[]);
