@@ -1,12 +1,12 @@
-//! Measures the latency of ARP answers, and compares it with the kernel's answers on the same link in the same run.
+//! Measures the latency of ARP or Neighbour Discovery answers, and compares it with the kernel's answers on the same link in the same run.
 //!
-//! `arp_latency [--rate PER_SECOND] [--count N] [--busy THREADS]`, as root. The program creates its own network namespace. Blocks of
+//! `arp_latency [--family 4|6] [--rate PER_SECOND] [--count N] [--busy THREADS]`, as root. The program creates its own network namespace. Blocks of
 //! requests for an address of the kernel and for a vip alternate, so that both are measured under the same load. `--busy` adds threads
 //! that only use CPU time. The last line is for scripts: `ratio_p50=... vip_p50_us=... vip_p99_us=... kernel_p50_us=... kernel_p99_us=...
 //! lost=...`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::sync::Arc;
@@ -17,15 +17,15 @@ use anyhow::{Context as _, Result, bail, ensure};
 use ironlb_host::clock::now;
 use ironlb_layer2::raw::{FRAME_BUFFER, PacketSocket, Protocol};
 use ironlb_layer2::{Config, Layer2};
-use ironlb_layer2_proto::packet::{Packet, arp};
+use ironlb_layer2_proto::packet::Packet;
 use ironlb_model::{InterfaceName, MacAddr};
 
 const NIC: &str = "lan0";
 const PEER_NIC: &str = "peer0";
-const KERNEL: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
-const VIP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 200);
 const STATION: MacAddr = MacAddr([2, 0, 0, 0, 0, 0xc1]);
-const STATION_IP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 9);
+/// An address of the kernel, the vip, and the address of the host that asks.
+const IPV4: [&str; 3] = ["10.77.0.1", "10.77.0.200", "10.77.0.9"];
+const IPV6: [&str; 3] = ["fd00:77::1", "fd00:77::200", "fd00:77::9"];
 
 /// The number of requests in a block.
 const BLOCK: usize = 500;
@@ -35,6 +35,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(50);
 const INSIDE: &str = "IRONLB_ARP_LATENCY_INSIDE";
 
 struct Arguments {
+    addresses: [&'static str; 3],
     rate: u32,
     count: usize,
     busy: usize,
@@ -42,11 +43,12 @@ struct Arguments {
 
 impl Arguments {
     fn parse() -> Result<Self> {
-        let mut parsed = Self { rate: 1_000, count: 5_000, busy: 0 };
+        let mut parsed = Self { addresses: IPV4, rate: 1_000, count: 5_000, busy: 0 };
         let mut words = std::env::args().skip(1);
         while let Some(word) = words.next() {
             let value = words.next().context("each option has a value")?;
             match word.as_str() {
+                "--family" => parsed.addresses = if value == "6" { IPV6 } else { IPV4 },
                 "--rate" => parsed.rate = value.parse().context("--rate")?,
                 "--count" => parsed.count = value.parse().context("--count")?,
                 "--busy" => parsed.busy = value.parse().context("--busy")?,
@@ -108,7 +110,8 @@ fn main() -> Result<()> {
     }
     for words in [
         format!("link add dev {NIC} type veth peer name {PEER_NIC}"),
-        format!("address add {KERNEL}/24 dev {NIC}"),
+        format!("address add {}/24 dev {NIC}", IPV4[0]),
+        format!("address add {}/64 dev {NIC} nodad", IPV6[0]),
         format!("link set dev {NIC} up"),
         format!("link set dev {PEER_NIC} up"),
     ] {
@@ -117,12 +120,13 @@ fn main() -> Result<()> {
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let (layer2, _observations) = runtime.block_on(Layer2::start(Config::default()))?;
-    let vips = BTreeSet::from([IpAddr::V4(VIP)]);
-    let desired = BTreeMap::from([(InterfaceName::from(NIC), vips)]);
+    let [kernel_address, vip_address, station] = arguments.addresses.map(str::parse::<IpAddr>);
+    let (kernel_address, vip_address, station) = (kernel_address?, vip_address?, station?);
+    let desired = BTreeMap::from([(InterfaceName::from(NIC), BTreeSet::from([vip_address]))]);
     runtime.block_on(layer2.set(desired))?;
     let index =
         layer2.interfaces().borrow().by_name.get(&InterfaceName::from(PEER_NIC)).context("the far end is there")?.index;
-    let socket = PacketSocket::open(index, Protocol::Arp)?;
+    let socket = PacketSocket::open(index, Protocol::of(vip_address))?;
 
     let busy = Arc::new(AtomicBool::new(true));
     let busy_threads: Vec<_> = (0..arguments.busy)
@@ -139,8 +143,8 @@ fn main() -> Result<()> {
     let (mut kernel, mut vip) = (Sample::default(), Sample::default());
     let pause = Duration::from_secs(1) / arguments.rate;
     for _ in 0..arguments.count.div_ceil(BLOCK) {
-        measure(&socket, KERNEL, pause, &mut kernel)?;
-        measure(&socket, VIP, pause, &mut vip)?;
+        measure(&socket, station, kernel_address, pause, &mut kernel)?;
+        measure(&socket, station, vip_address, pause, &mut vip)?;
     }
     busy.store(false, Ordering::Relaxed);
     for thread in busy_threads {
@@ -169,8 +173,13 @@ fn main() -> Result<()> {
 
 /// Sends one block of requests at a steady rate, and measures the time until each answer. Polls for the answer without sleeping, so that
 /// the wake-up of this thread is not measured.
-fn measure(socket: &PacketSocket, target_ip: Ipv4Addr, pause: Duration, sample: &mut Sample) -> Result<()> {
-    let request = arp::Packet { sender_ip: STATION_IP, ..arp::Packet::probe(STATION, target_ip) };
+fn measure(socket: &PacketSocket, station: IpAddr, target: IpAddr, pause: Duration, sample: &mut Sample) -> Result<()> {
+    let mut request = Packet::probe(STATION, target);
+    match (&mut request, station) {
+        (Packet::Arp(request), IpAddr::V4(station)) => request.sender_ip = station,
+        (Packet::Ndp(request), IpAddr::V6(station)) => request.source = station,
+        _ => bail!("{station} and {target} are of different families"),
+    }
     let request = request.frame_to(MacAddr::BROADCAST);
     let mut buffer = [0; FRAME_BUFFER];
     for _ in 0..BLOCK {
@@ -180,9 +189,8 @@ fn measure(socket: &PacketSocket, target_ip: Ipv4Addr, pause: Duration, sample: 
         let latency = loop {
             let taken = now().since(asked);
             let answered = socket.receive(&mut buffer)?.is_some_and(|(bytes, _)| {
-                Packet::parse_frame(bytes).is_ok_and(|(header, packet)| {
-                    header.destination == STATION && packet.claimed() == Some(target_ip.into())
-                })
+                Packet::parse_frame(bytes)
+                    .is_ok_and(|(header, packet)| header.destination == STATION && packet.claimed() == Some(target))
             });
             if answered {
                 break Some(now().since(asked));

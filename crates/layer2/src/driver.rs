@@ -25,9 +25,9 @@ use crate::raw::{Binding, FRAME_BUFFER, PacketSocket, Protocol};
 /// Frames of one protocol received before deadlines and changes are checked again. Chosen, because 64 frames take well under a millisecond.
 const BATCH: usize = 64;
 
-/// The thread may use a quarter of a core in the long run. Chosen: more than twice the CPU time that 20,000 answers a second take
-/// (measured: 10.7 %), and little enough that a flood of requests leaves the node usable.
-const DIVISOR: u32 = 4;
+/// The thread may use a fifth of a core in the long run. Chosen: nearly twice the CPU time that 20,000 answers a second take
+/// (measured: 10.7 %), and little enough that the whole speaker needs less than a quarter of a core during a flood of requests.
+const DIVISOR: u32 = 5;
 
 /// CPU time that may be used in one burst after a pause. Chosen: enough for some ten thousand frames, as after a power cut of the LAN.
 const BURST: Duration = Duration::from_millis(50);
@@ -46,6 +46,8 @@ pub enum Observation {
         /// On the clock of [`ironlb_host::clock::now`].
         at: Timestamp,
     },
+    /// A new vip was announced for the first time. If there are many new vips, the pace of announcements delays some of them.
+    Announced { vip: IpAddr, at: Timestamp },
 }
 
 #[derive(Debug)]
@@ -59,6 +61,8 @@ pub(crate) struct Driver {
     pub(crate) progress: watch::Sender<u64>,
     pub(crate) machine: Responder,
     pub(crate) realtime: bool,
+    /// The vips that were announced since they were set.
+    pub(crate) announced: BTreeSet<IpAddr>,
 }
 
 /// The sockets, and the time of the next attempt to open a missing one.
@@ -108,6 +112,7 @@ impl Driver {
             let wanted = self.mailbox.newer_than(applied);
             if let Some(wanted) = &wanted {
                 link.protocols.extend(wanted.vips.iter().copied().map(Protocol::of));
+                self.announced.retain(|vip| wanted.vips.contains(vip));
                 self.machine.handle_input(now(), Input::SetVips(wanted.vips.clone()));
                 self.machine.handle_input(now(), Input::Announce(wanted.again.clone()));
                 self.machine.handle_input(now(), Input::Defend(wanted.defended.clone()));
@@ -122,6 +127,10 @@ impl Driver {
             self.flush(&mut link);
             if let Some(wanted) = wanted {
                 applied = wanted.generation;
+                if wanted.stop {
+                    // Before the caller goes on: the next thread of this interface may open its socket at once.
+                    self.counters.socket_open.store(false, Ordering::Relaxed);
+                }
                 self.progress.send_replace(applied);
                 if wanted.stop {
                     break;
@@ -138,7 +147,6 @@ impl Driver {
             }
             readable = self.wait(&link);
         }
-        self.counters.socket_open.store(false, Ordering::Relaxed);
         info!(iface = %self.interface, "stopped answering");
     }
 
@@ -305,6 +313,9 @@ impl Driver {
                         (Ok(()), Purpose::Announcement { vip }) => {
                             self.counters.announced.add_one();
                             trace!(iface = %self.interface, %vip, "announced");
+                            if self.announced.insert(vip) {
+                                self.observe(Observation::Announced { vip, at: now() });
+                            }
                         }
                         (Err(error), _) => {
                             self.counters.send_failed.add_one();
@@ -318,13 +329,15 @@ impl Driver {
                 }
                 Output::ForeignClaim { vip, mac } => {
                     self.counters.foreign_claims.add_one();
-                    let observation =
-                        Observation::ForeignClaim { interface: self.interface.clone(), vip, mac, at: now() };
-                    if self.observations.try_send(observation).is_err() {
-                        self.counters.observations_dropped.add_one();
-                    }
+                    self.observe(Observation::ForeignClaim { interface: self.interface.clone(), vip, mac, at: now() });
                 }
             }
+        }
+    }
+
+    fn observe(&self, observation: Observation) {
+        if self.observations.try_send(observation).is_err() {
+            self.counters.observations_dropped.add_one();
         }
     }
 }

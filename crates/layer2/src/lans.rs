@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
-use ironlb_host::clock::now;
+use ironlb_host::clock::{now, thread_cpu_time};
 use ironlb_layer2_proto::datagram;
 use ironlb_layer2_proto::packet::{Packet, ndp};
 use ironlb_model::{InterfaceName, Interfaces, MacAddr, Prefix, Timestamp};
@@ -25,12 +25,13 @@ use crate::raw::{FRAME_BUFFER, PacketSocket, Protocol};
 /// dead.
 const ANSWERS: Duration = Duration::from_secs(3);
 
-/// The number of frames that are read within [`BATCH_TIME`] without a pause. Chosen: twice as many as all speakers of a LAN send.
+/// The number of frames that are read within [`BATCH_TIME`] without a pause. Chosen: as many as all speakers of a LAN send at most.
 const BATCH: u32 = 100;
-const BATCH_TIME: Duration = Duration::from_millis(50);
+const BATCH_TIME: Duration = Duration::from_millis(100);
 
-/// The pause after a full batch, in which a flood of frames costs nothing. The loop does its other work meanwhile.
-const PAUSE: Duration = Duration::from_millis(20);
+/// The pause after a full batch, in which a flood of frames costs nothing: five times the CPU time of the batch, within these limits. The loop
+/// does its other work meanwhile. Chosen: a flood costs a sixth of a core, and the hellos of other speakers are still read in time.
+const PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(100)];
 
 /// What was heard on a LAN.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,6 +64,8 @@ pub struct Lans {
     senders: Option<BTreeSet<MacAddr>>,
     batch: u32,
     batch_ends: Timestamp,
+    /// The CPU time of this thread at the start of the batch.
+    used_before: Duration,
     pause: Option<std::pin::Pin<Box<tokio::time::Sleep>>>,
 }
 
@@ -76,6 +79,7 @@ impl Lans {
             senders: None,
             batch: 0,
             batch_ends: Timestamp::ZERO,
+            used_before: Duration::ZERO,
             pause: None,
         }
     }
@@ -174,11 +178,11 @@ impl Lans {
         loop {
             if let Some(pause) = &mut self.pause {
                 ready!(pause.as_mut().poll(context));
-                (self.pause, self.batch) = (None, 0);
+                (self.pause, self.batch_ends) = (None, Timestamp::ZERO);
             }
             let time = now();
             if self.batch_ends <= time {
-                (self.batch, self.batch_ends) = (0, time + BATCH_TIME);
+                (self.batch, self.batch_ends, self.used_before) = (0, time + BATCH_TIME, thread_cpu_time());
             }
             let mut order: Vec<InterfaceName> = self.sockets.keys().cloned().collect();
             let after_last = order.iter().position(|name| Some(name) > self.last.as_ref()).unwrap_or_default();
@@ -209,7 +213,9 @@ impl Lans {
             if self.batch < BATCH {
                 return Poll::Pending;
             }
-            self.pause = Some(Box::pin(tokio::time::sleep(PAUSE)));
+            let used = thread_cpu_time().saturating_sub(self.used_before);
+            let [shortest, longest] = PAUSES;
+            self.pause = Some(Box::pin(tokio::time::sleep((used * 5).clamp(shortest, longest))));
         }
     }
 }

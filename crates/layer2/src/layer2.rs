@@ -16,8 +16,7 @@ use crate::groups;
 use crate::mailbox::{Fence, Mailbox, applied};
 use crate::raw::PacketSocket;
 
-/// Observations that wait for a reader. Chosen: each vip gives at most one a second, so this is enough for 256 vips
-/// claimed at the same time.
+/// Observations that wait for a reader. Chosen: a speaker announces at most 500 vips a second, and its loop reads within some milliseconds.
 const OBSERVATIONS: usize = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -144,7 +143,8 @@ impl Layer2 {
 
     /// Answers for exactly these vips on these interfaces.
     ///
-    /// When it returns, no removed vip is answered any more. Each new vip is answered and was announced once, if its interface is up.
+    /// When it returns, no removed vip is answered any more. Each new vip is answered, if its interface is up, and the first new vips were
+    /// announced once. [`Observation::Announced`] follows for each new vip.
     /// Removals come first, so a vip that moves to another interface is never answered on both. An interface that does not exist yet may
     /// come later. The multicast groups of IPv6 vips are joined at the same time, and `set` does not wait for them.
     ///
@@ -291,9 +291,9 @@ impl Layer2 {
             .collect()
         };
         for (mut worker, generation) in stopping {
+            // Does not wait for the end of the thread: the thread needs 12 ms to close a socket (measured), and during an upgrade the next
+            // speaker of this node would answer later.
             applied(&mut worker.progress, generation).await;
-            // The thread has left its loop, so this does not block.
-            let _ = worker.thread.join();
         }
     }
 
@@ -312,6 +312,7 @@ impl Layer2 {
             progress,
             machine: Responder::new(self.config.limits),
             realtime: self.config.realtime,
+            announced: BTreeSet::new(),
         };
         let thread = std::thread::Builder::new().name(format!("arp-{name}")).spawn(move || driver.run())?;
         Ok(Worker { mailbox, progress: applied, thread })

@@ -1,5 +1,7 @@
 //! The protocol between the speakers on one LAN: which of them is alive, and which of them owns a vip.
 
+mod owner;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::Bound;
@@ -11,12 +13,12 @@ use ironlb_model::{MacAddr, NodeName, SplitMix64, Timestamp, compare_preference}
 use crate::hello::{Hello, State, room};
 use crate::member::Heard;
 use crate::members::Members;
-use crate::probe::{self, Next, Probes};
+use crate::probe::Probes;
 use crate::self_test::SelfTest;
 use crate::table::{Epochs, OwnTable};
-use crate::timing::{BETWEEN_CANDIDATES, CHANGE_ARRIVES, START, TICK, Timing};
-use crate::watched::{self, BETWEEN_QUESTIONS, Watched};
-use crate::{Cause, Claim, Epoch, Notice, wins};
+use crate::timing::{TICK, Timing};
+use crate::watched::{BETWEEN_QUESTIONS, Watched};
+use crate::{Cause, Claim, Epoch, Notice};
 
 /// The fixed facts about this speaker.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -450,152 +452,6 @@ impl Lan {
         }
     }
 
-    /// Finds the owner of each vip, and yields to better claims.
-    fn compare_claims(&mut self) {
-        let before = std::mem::take(&mut self.others);
-        for (node, vip, claim) in self.members.valid_claims() {
-            let best = self.others.entry(vip).or_insert_with(|| (claim.epoch, node.clone()));
-            if wins(vip, (claim.epoch, node), (best.0, &best.1)) {
-                *best = (claim.epoch, node.clone());
-            }
-        }
-        let awake = self.members.awake();
-        self.yielded.retain(|_, at| awake.saturating_sub(*at) < START);
-        for (vip, (_, node)) in before.into_iter().filter(|(vip, _)| !self.others.contains_key(vip)) {
-            // Two nodes can yield to each other in the same moment. Then no node has withdrawn the vip.
-            let is_offered = self.yielded.contains_key(&vip);
-            self.causes.insert(vip, self.members.cause(node, vip, is_offered));
-        }
-        let mut lost = Vec::new();
-        let mut again = BTreeSet::new();
-        for (vip, claim) in self.own.claims() {
-            match self.others.get(&vip) {
-                Some((epoch, node)) if wins(vip, (*epoch, node), (claim.epoch, &self.config.node)) => lost.push(vip),
-                Some(_) => {
-                    self.contested.entry(vip).or_insert_with(|| {
-                        again.insert(vip);
-                        awake
-                    });
-                }
-                // The other node has stopped. Hosts may still have its Ethernet address.
-                None => again.extend(self.contested.remove(&vip).map(|_| vip)),
-            }
-        }
-        self.give_up(lost);
-        if !again.is_empty() {
-            // The other speakers must hear these claims first.
-            let claims = again.iter().filter_map(|vip| Some((*vip, Some(self.own.get(*vip)?)))).collect();
-            self.change(claims);
-            self.outputs.push_back(Output::Announce(again));
-        }
-        self.find_free();
-    }
-
-    /// Gives up a vip if another node keeps a worse claim for too long. That node does not hear this one, and one of the two must yield.
-    /// While parts of the other node's table are missing, its old claims count. Then this node does not yield.
-    fn yield_after_wait(&mut self) {
-        let limit = self.timing().silence();
-        let incomplete = self.members.incomplete();
-        let is_late = |(vip, since): &(&IpAddr, &Duration)| {
-            let is_known = self.others.get(*vip).is_none_or(|(_, node)| !incomplete.contains(node));
-            is_known && self.members.awake().saturating_sub(**since) >= limit
-        };
-        let lost: Vec<IpAddr> = self.contested.iter().filter(is_late).map(|(vip, _)| *vip).collect();
-        self.give_up(lost);
-    }
-
-    fn give_up(&mut self, lost: Vec<IpAddr>) {
-        for vip in &lost {
-            self.contested.remove(vip);
-            self.yielded.insert(*vip, self.members.awake());
-            if let Some((epoch, node)) = self.others.get(vip) {
-                let (vip, to, epoch) = (*vip, node.clone(), *epoch);
-                self.outputs.push_back(Output::Notice(Notice::Yielded { vip, to, epoch }));
-            }
-        }
-        self.change(lost.into_iter().map(|vip| (vip, None)).collect());
-    }
-
-    fn find_free(&mut self) {
-        let mut free = BTreeMap::new();
-        for (vip, candidacy) in self.candidacies.iter().flatten() {
-            let has_owner = self.own.get(*vip).is_some() || self.others.contains_key(vip);
-            if !has_owner && matches!(candidacy, Candidacy::Candidate { .. }) {
-                free.insert(*vip, self.free.get(vip).copied().unwrap_or(self.members.awake()));
-            }
-        }
-        self.free = free;
-        self.probes.retain(|vip| self.free.contains_key(&vip));
-        self.watched.retain(|vip| self.free.contains_key(&vip));
-    }
-
-    fn claim(&mut self) {
-        let lacks_hellos = self.lacks_hellos();
-        if !lacks_hellos {
-            self.watched = Watched::default();
-        }
-        let may_claim =
-            !self.is_leaving && !self.is_starting() && self.now >= self.listens_until && !self.members.is_deaf();
-        if self.free.is_empty() || !may_claim || !self.members.incomplete().is_empty() {
-            return;
-        }
-        let is_due = |(vip, since): (&IpAddr, &Duration)| {
-            let candidacy = self.candidacies.as_ref()?.get(vip)?;
-            let Candidacy::Candidate { rank } = candidacy else { return None };
-            // Further candidates wait until the first one has probed a new vip. A vip that had an owner needs no such wait: each candidate
-            // sends its last question after the claim of the candidate before.
-            let is_probed_long = *rank > 0 && self.new.contains(vip) && (lacks_hellos || self.is_first_use(*vip));
-            let probing = if is_probed_long { probe::LENGTH } else { Duration::ZERO };
-            let is_withdrawn = matches!(self.causes.get(vip), Some(Cause::Withdrawn(_)));
-            let change = if is_withdrawn { CHANGE_ARRIVES } else { Duration::ZERO };
-            let wait = BETWEEN_CANDIDATES * *rank + probing + change;
-            (self.members.awake().saturating_sub(*since) >= wait).then_some(*vip)
-        };
-        let due: Vec<IpAddr> = self.free.iter().filter_map(is_due).filter(|vip| !self.watched.contains(*vip)).collect();
-        let (mut claims, mut questions) = (Vec::new(), BTreeSet::new());
-        match self.watched.next(self.members.awake(), self.between_questions) {
-            Some(watched::Next::Ask(vip)) => _ = questions.insert(vip),
-            // The candidates ask again in their order.
-            Some(watched::Next::Free(vip)) => _ = self.free.insert(vip, self.members.awake()),
-            None => {}
-        }
-        for vip in due {
-            // Without hellos, the answers of other nodes show the owner.
-            let is_probed = lacks_hellos || self.is_first_use(vip);
-            let is_new = self.new.contains(&vip);
-            match if is_probed { self.probes.next(vip, is_new, self.members.awake()) } else { Next::Free } {
-                // Only a new vip is left to the other host. This node claims any other vip, even if that host answers for it.
-                Next::UsedBy(host) if is_new => {
-                    self.free.remove(&vip);
-                    self.outputs.push_back(Output::Used(vip, host));
-                    continue;
-                }
-                Next::Free | Next::UsedBy(_) => {}
-                Next::Wait => continue,
-                Next::Ask(addresses) => {
-                    questions.extend(addresses);
-                    continue;
-                }
-                Next::Owned => {
-                    self.watched.add(vip);
-                    continue;
-                }
-            }
-            let epoch = self.epochs.next(vip);
-            let free_for =
-                self.free.remove(&vip).map_or(Duration::ZERO, |since| self.members.awake().saturating_sub(since));
-            self.epochs.note(vip, epoch);
-            let cause = self.causes.remove(&vip).unwrap_or(Cause::New);
-            let free_since = self.now - free_for;
-            self.outputs.push_back(Output::Notice(Notice::Gained { vip, epoch, cause, free_since }));
-            claims.push((vip, Some(Claim { epoch, is_offered: false })));
-        }
-        if !questions.is_empty() {
-            self.outputs.push_back(Output::Ask(questions));
-        }
-        self.change(claims);
-    }
-
     /// Asks for the vips of other nodes.
     fn test(&mut self) {
         let mut test = std::mem::take(&mut self.self_test);
@@ -621,11 +477,6 @@ impl Lan {
         let Some((_, owner)) = self.others.get(&vip) else { return false };
         let is_first = |other: &NodeName| compare_preference(vip, &self.config.node, other).is_gt();
         self.members.is_heard(owner) && self.members.ready().filter(|node| *node != owner).all(is_first)
-    }
-
-    /// True if the snapshot knows no owner of the vip, and this node has heard of none since.
-    fn is_first_use(&self, vip: IpAddr) -> bool {
-        self.new.contains(&vip) && !self.causes.contains_key(&vip)
     }
 
     fn change(&mut self, changes: Vec<(IpAddr, Option<Claim>)>) {

@@ -175,6 +175,12 @@ impl Members {
         claims.filter(|(_, (_, claim))| !claim.is_offered).map(|(node, (vip, claim))| (node, *vip, *claim))
     }
 
+    /// True if `node` offers this vip and still answers for it. No node may own the vip.
+    pub(crate) fn offers(&self, node: &NodeName, vip: IpAddr) -> bool {
+        let answers = |member: &Member| member.is_ready() && !member.is_silent(self.awake);
+        self.of(node).any(|member| answers(member) && member.table.claims.contains_key(&vip))
+    }
+
     /// Why `node` does not own this vip any more. `is_offered`: the node did not withdraw the vip.
     pub(crate) fn cause(&self, node: NodeName, vip: IpAddr, is_offered: bool) -> Cause {
         if self.of(&node).any(|member| !member.is_gone()) {
@@ -228,7 +234,7 @@ mod tests {
             let claim = Claim { epoch: Epoch(1), is_offered: false };
             Part { generation: 1, index, count, claims: vips.map(|vip| (vip, claim)).collect() }
         };
-        hear(&mut members, hello("n0", 1, part(0, 301)));
+        hear(&mut members, hello("n5", 1, part(0, 301)));
         assert_eq!(members.claims, 0, "a table with too many parts");
         for node in ["n1", "n2", "n3", "n4"] {
             (0..300).for_each(|index| hear(&mut members, hello(node, 1, part(index, 300))));

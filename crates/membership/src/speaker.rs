@@ -1,24 +1,31 @@
 //! The machine of a speaker: everything that it decides, on all LANs of its node.
 
+mod view;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Announcements, Established, ExcludeLabel, LocalView, Memory, ProxyQuestion, Reason, Step, step};
-use ironlb_model::{
-    Interface, InterfaceName, Interfaces, MacAddr, NodeName, Prefix, Snapshot, SpeakerReport, Timestamp, is_subnet,
-};
+use ironlb_announce::{Announcements, Established, ExcludeLabel, Memory, ProxyQuestion, Reason, Step, step};
+use ironlb_model::{InterfaceName, Interfaces, MacAddr, NodeName, Prefix, Snapshot, SpeakerReport, Timestamp};
 
+use self::view::has_address;
 use crate::hello::Hello;
 use crate::lan::{self, Config, Lan, Link};
+use crate::timing::{LEAVE_WITHIN, SESSIONS_WITHIN};
 use crate::{Claims, Notice};
 
 /// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user notices the delay.
 const MERGE: Duration = Duration::from_millis(5);
 
-/// The pause after a decision, for each vip. Chosen: a decision on 10,000 vips takes up to 30 ms, and then 300 ms remain for other programs.
-const PAUSE_FOR_EACH_VIP: Duration = Duration::from_micros(30);
+/// The pause after a decision, for each vip. Chosen: on a busy machine, a decision on 4,000 vips takes 40 ms, and this thread runs before other
+/// programs. So it uses a tenth of a core at most. A takeover does not wait.
+const PAUSE_FOR_EACH_VIP: Duration = Duration::from_micros(100);
+
+/// The next decision after a node has claimed new vips. It balances the load with these claims. Chosen: long, because a decision on 10,000
+/// vips is slow, and no vip waits for this one.
+const OWN_CLAIMS_COUNT: Duration = Duration::from_secs(1);
 
 /// The shortest time between two defences of a vip against a host outside the cluster (`DEFEND_INTERVAL`, RFC 5227 section 1.1).
 const BETWEEN_DEFENCES: Duration = Duration::from_secs(10);
@@ -26,7 +33,7 @@ const BETWEEN_DEFENCES: Duration = Duration::from_secs(10);
 /// The wait before a new vip that another host uses is probed again. Chosen: the host may have gone, and the LAN gets few frames.
 const PROBE_AGAIN: Duration = Duration::from_mins(1);
 
-/// Facts that the kernel, the BGP sessions and kube-proxy know. Each field is described in [`LocalView`].
+/// Facts that the kernel, the BGP sessions and kube-proxy know. Each field is described in [`LocalView`](ironlb_announce::LocalView).
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[expect(missing_docs, reason = "`LocalView` has the same fields")]
 pub struct Facts {
@@ -76,6 +83,8 @@ pub enum Input<'a> {
         /// The Ethernet address of the host.
         source: MacAddr,
     },
+    /// Another speaker of this node asks for the lock of the node. End the BGP sessions, then call [`Speaker::end`].
+    LockAsked,
     /// The speaker ends. Other nodes take its vips first. See [`Speaker::has_left`].
     Leave,
 }
@@ -99,6 +108,28 @@ pub enum Output {
     Used(InterfaceName, IpAddr, MacAddr),
     /// A change for the log.
     Notice(InterfaceName, Notice),
+    /// Take the lock of this node, then call [`Speaker::adopt`]. This speaker announces nothing before.
+    TakeLock,
+    /// End the BGP sessions. `is_drained`: the node is drained, so its routes need not stay in the routers.
+    LeaveBgp {
+        /// True if the node is drained.
+        is_drained: bool,
+    },
+}
+
+/// Which of two speakers of one node announces, as during every upgrade. `docs/design/upgrade.md` has the whole course.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Turn {
+    /// This speaker has no snapshot yet.
+    Preparing,
+    /// It can announce and waits for the lock of the node.
+    Waiting,
+    /// It announces since this time.
+    Announcing(Timestamp),
+    /// Another speaker has asked for the lock. This one answers until its BGP sessions have ended.
+    GivingUp,
+    /// Another speaker announces.
+    GivenUp,
 }
 
 /// The machine of a speaker. It has no clock and no socket.
@@ -116,6 +147,9 @@ pub struct Speaker {
     down_since: BTreeMap<InterfaceName, Timestamp>,
     facts: Facts,
     memory: Memory,
+    turn: Turn,
+    /// True if each BGP session of the last decision is established.
+    are_sessions_up: bool,
     lans: BTreeMap<InterfaceName, Lan>,
     /// New vips that a host outside the cluster uses, and when to probe them again.
     used: BTreeMap<IpAddr, (MacAddr, Timestamp)>,
@@ -126,7 +160,8 @@ pub struct Speaker {
     decide_at: Option<Timestamp>,
     /// No decision comes before this time.
     rests_until: Timestamp,
-    is_leaving: bool,
+    /// When this speaker ends, although no other node has claimed its vips.
+    leaves_until: Option<Timestamp>,
     has_ended: bool,
     outputs: VecDeque<Output>,
 }
@@ -144,21 +179,25 @@ impl Speaker {
             down_since: BTreeMap::new(),
             facts: Facts::default(),
             memory: Memory { follows_another, ..Memory::default() },
+            turn: Turn::Preparing,
+            are_sessions_up: false,
             lans: BTreeMap::new(),
             used: BTreeMap::new(),
             answered_wrongly: BTreeSet::new(),
             defended: BTreeMap::new(),
             decide_at: None,
             rests_until: now,
-            is_leaving: false,
+            leaves_until: None,
             has_ended: false,
             outputs: VecDeque::new(),
         }
     }
 
-    /// Goes on with the claims of a speaker that ran before on this node. `is_handed_over`: that speaker has stopped in this moment.
+    /// Begins to announce, because no other speaker of this node does. Goes on with the claims of a speaker that ran before on this node.
+    /// `is_handed_over`: that speaker has stopped in this moment.
     pub fn adopt(&mut self, now: Timestamp, claims: &Claims, is_handed_over: bool) {
         self.now = self.now.max(now);
+        self.turn = Turn::Announcing(self.now);
         for (interface, claims) in claims {
             self.add_lan(interface.clone());
             if let Some(lan) = self.lans.get_mut(interface) {
@@ -175,6 +214,11 @@ impl Speaker {
             return;
         }
         match input {
+            Input::Snapshot(_) if self.turn == Turn::Preparing => {
+                self.turn = Turn::Waiting;
+                self.outputs.push_back(Output::TakeLock);
+            }
+            Input::Snapshot(_) if self.turn == Turn::Waiting => {}
             Input::Snapshot(snapshot) => {
                 // Before the first snapshot, every host was heard.
                 let is_first = self.snapshot.is_none();
@@ -233,8 +277,15 @@ impl Speaker {
                     None => self.defend(interface, vip),
                 }
             }
+            Input::LockAsked => {
+                self.turn = Turn::GivingUp;
+                self.outputs.push_back(Output::LeaveBgp { is_drained: false });
+            }
             Input::Leave => {
-                self.is_leaving = true;
+                self.leaves_until = Some(self.now + LEAVE_WITHIN);
+                let node = self.snapshot.as_ref().and_then(|snapshot| snapshot.nodes.get(&self.config.node));
+                let is_drained = node.is_some_and(|node| node.drain.is_some());
+                self.outputs.push_back(Output::LeaveBgp { is_drained });
                 self.lans.values_mut().for_each(|lan| lan.leave(self.now));
             }
         }
@@ -253,8 +304,13 @@ impl Speaker {
         self.collect();
         if self.decide_at.is_some_and(|at| at <= self.now) {
             self.decide();
+            let next = self.decide_at;
             self.collect();
             self.answer();
+            // The claims that follow from a decision seldom change the next one.
+            if self.decide_at != next {
+                self.decide_at = next.into_iter().chain([self.now + OWN_CLAIMS_COUNT]).min();
+            }
         }
     }
 
@@ -266,7 +322,8 @@ impl Speaker {
     /// When to call [`Speaker::handle_timeout`].
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Timestamp> {
-        let due = self.lans.values().filter_map(Lan::poll_timeout).chain(self.decide_at);
+        let end = self.leaves_until.filter(|until| *until > self.now);
+        let due = self.lans.values().filter_map(Lan::poll_timeout).chain(self.decide_at).chain(end);
         due.min().filter(|_| !self.has_ended)
     }
 
@@ -294,16 +351,41 @@ impl Speaker {
         self.lans.iter().map(|(name, lan)| (name.clone(), lan.heard().cloned().collect())).collect()
     }
 
+    /// The interfaces whose LANs seem to drop hellos, see [`Lan::lacks_hellos`].
+    #[must_use]
+    pub fn without_hellos(&self) -> BTreeSet<InterfaceName> {
+        self.lans.iter().filter(|(_, lan)| lan.lacks_hellos()).map(|(name, _)| name.clone()).collect()
+    }
+
     /// The other nodes whose speakers are ready on a LAN of this node.
     #[must_use]
     pub fn members(&self) -> BTreeSet<NodeName> {
         self.lans.values().flat_map(Lan::ready).cloned().collect()
     }
 
-    /// True after [`Input::Leave`], when other nodes have claimed all vips of this node.
+    /// True after [`Input::Leave`], when other nodes have claimed all vips of this node, or after 2 s. Then call [`Speaker::end`].
     #[must_use]
     pub fn has_left(&self) -> bool {
-        self.is_leaving && self.lans.values().all(Lan::has_left)
+        self.leaves_until.is_some_and(|until| until <= self.now || self.lans.values().all(Lan::has_left))
+    }
+
+    /// True if no other speaker of this node announces. Only then may this speaker write the files of the node.
+    #[must_use]
+    pub fn is_only_one(&self) -> bool {
+        matches!(self.turn, Turn::Announcing(_))
+    }
+
+    /// True if this speaker writes the Speaker object of its node.
+    #[must_use]
+    pub fn reports(&self) -> bool {
+        self.turn != Turn::GivenUp
+    }
+
+    /// True if this speaker does all that an older speaker of this node did, so that the older one can end: it has decided, and its BGP
+    /// sessions are up, or 10 s have passed.
+    #[must_use]
+    pub fn replaces_older(&self, now: Timestamp) -> bool {
+        matches!(self.turn, Turn::Announcing(since) if self.are_sessions_up || now.since(since) >= SESSIONS_WITHIN)
     }
 
     /// Ends at once and returns the claims. `is_handed_over`: another speaker of this node goes on with them.
@@ -313,14 +395,10 @@ impl Speaker {
             self.lans.iter_mut().map(|(name, lan)| (name.clone(), lan.end(self.now, is_handed_over))).collect();
         self.collect();
         self.has_ended = true;
+        if is_handed_over {
+            self.turn = Turn::GivenUp;
+        }
         claims
-    }
-
-    /// True if a hello from this address may be of this node.
-    fn is_of_member(&self, node: &NodeName, source: MacAddr) -> bool {
-        let is_known =
-            |snapshot: &Arc<Snapshot>| snapshot.nodes.contains_key(node) && has_address(snapshot, node, source);
-        *node != self.config.node && self.snapshot.as_ref().is_none_or(is_known)
     }
 
     /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a wrong Ethernet address.
@@ -423,78 +501,10 @@ impl Speaker {
         let probe_again = self.used.values().map(|(_, until)| *until);
         let later = end_of_short_loss.chain(probe_again).filter(|at| *at > self.now);
         self.decide_at = step.wake_at.into_iter().chain(later).min();
+        let plan = step.announcements.bgp.as_ref();
+        let is_up = |peer: &String| self.facts.established.contains_key(peer);
+        self.are_sessions_up = plan.is_none_or(|plan| plan.sessions.keys().all(is_up));
         self.outputs.push_back(Output::Decided(Box::new(step)));
-    }
-
-    fn view(&self, snapshot: &Snapshot) -> LocalView {
-        let Facts { can_reach, gateways, established, looping, proxy_serves, kube_proxy } = self.facts.clone();
-        let mut interfaces = self.interfaces.as_ref().clone();
-        for (name, since) in &self.down_since {
-            if self.now.since(*since) < self.config.timing.silence()
-                && let Some(interface) = interfaces.by_name.get_mut(name)
-            {
-                interface.up = true;
-            }
-        }
-        let owners = self.lans.values().flat_map(Lan::owners).map(|(vip, node)| (vip, node.clone()));
-        LocalView {
-            interfaces,
-            can_reach,
-            gateways,
-            candidates: self.candidates(snapshot),
-            owners: owners.collect(),
-            used: self.used.iter().map(|(vip, (host, _))| (*vip, *host)).collect(),
-            wrong_answers: self
-                .lans
-                .values()
-                .flat_map(Lan::wrong_answers)
-                .map(|(vip, hosts)| (*vip, hosts.clone()))
-                .collect(),
-            ready: true,
-            bgp: true,
-            established,
-            looping,
-            proxy_serves,
-            kube_proxy,
-            exclude_label: self.exclude_label,
-            ..LocalView::new(self.config.node.clone())
-        }
-    }
-
-    /// The nodes that are alive: by their hellos if they are on a LAN of this node, or else by Kubernetes. In its first second, a speaker has
-    /// not heard all others.
-    fn candidates(&self, snapshot: &Snapshot) -> BTreeSet<NodeName> {
-        let mut alive = self.members();
-        alive.insert(self.config.node.clone());
-        let heard = self.lans.iter().filter(|(_, lan)| !lan.is_starting() && !lan.lacks_hellos());
-        let interfaces = heard.filter_map(|(name, _)| self.interfaces.by_name.get(name));
-        let own: BTreeSet<Prefix> = interfaces.flat_map(|interface: &Interface| subnets(&interface.prefixes)).collect();
-        let is_on_lan = |report: &SpeakerReport| is_on(report, &own);
-        let others = snapshot.nodes.values().filter(|node| node.ready && !alive.contains(&node.name));
-        let elsewhere: Vec<NodeName> = others
-            .filter(|node| snapshot.speakers.get(&node.name).is_some_and(|report| report.ready && !is_on_lan(report)))
-            .map(|node| node.name.clone())
-            .collect();
-        alive.extend(elsewhere);
-        alive
-    }
-
-    /// Tells each LAN whether other speakers should be there.
-    fn expect_others(&mut self, snapshot: &Snapshot) {
-        // This is slow in a large cluster.
-        if !self.lans.values().any(Lan::is_silent) {
-            return;
-        }
-        let is_ready = |report: &&Arc<SpeakerReport>| {
-            let is_node_ready = snapshot.nodes.get(&report.node).is_some_and(|node| node.ready);
-            report.ready && is_node_ready && report.node != self.config.node
-        };
-        let others: Vec<&Arc<SpeakerReport>> = snapshot.speakers.values().filter(is_ready).collect();
-        for (name, lan) in &mut self.lans {
-            let own =
-                self.interfaces.by_name.get(name).map(|interface| subnets(&interface.prefixes)).unwrap_or_default();
-            lan.expect_others(others.iter().any(|report| is_on(report, &own)));
-        }
     }
 
     /// Takes the outputs of all LANs.
@@ -509,6 +519,9 @@ impl Speaker {
                 self.used.insert(*vip, (*host, self.now + PROBE_AGAIN));
                 has_changed = true;
             }
+        }
+        if outputs.iter().any(|output| matches!(output, Output::Notice(_, Notice::Gone { .. }))) {
+            self.rests_until = self.now;
         }
         // A node that yields is silent before it says so.
         if has_changed {
@@ -532,23 +545,7 @@ impl Speaker {
         }
         self.memory.answering = answering;
         self.outputs.push_back(Output::Answer(by_interface));
-        // The report shows the answers.
-        self.must_decide();
     }
-}
-
-fn subnets(prefixes: &[Prefix]) -> BTreeSet<Prefix> {
-    prefixes.iter().filter(|prefix| is_subnet(prefix)).map(Prefix::trunc).collect()
-}
-
-/// True if the node has an interface on one of these subnets.
-fn is_on(report: &SpeakerReport, own: &BTreeSet<Prefix>) -> bool {
-    report.interfaces.iter().any(|interface| !subnets(&interface.prefixes).is_disjoint(own))
-}
-
-/// True if the node has this Ethernet address. The addresses of a node without a Speaker object are not known yet, so any is right.
-fn has_address(snapshot: &Snapshot, node: &NodeName, address: MacAddr) -> bool {
-    snapshot.speakers.get(node).is_none_or(|report| report.macs.contains(&address))
 }
 
 /// Moves the outputs of a LAN to `outputs`. Returns true if one of them was [`lan::Output::Changed`].

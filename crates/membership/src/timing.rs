@@ -80,6 +80,10 @@ pub(crate) const DEAF: Duration = Duration::from_secs(1);
 /// on a busy node.
 pub(crate) const BETWEEN_CANDIDATES: Duration = Duration::from_millis(150);
 
+/// The same for a vip while its owner offers it and still answers. Chosen: longer, because the nodes may learn of a drain at different times,
+/// and each further owner is another move. An owner that ends waits for `LEAVE_WITHIN`.
+pub(crate) const BETWEEN_CANDIDATES_OF_OFFERED: Duration = Duration::from_millis(500);
+
 /// The wait before a node claims a vip that its owner has withdrawn without an offer. The owner knows a change, for example a deleted Service,
 /// that this node does not know yet. Chosen: after an outage of the API server, a node lists the objects again within 10 s, or later on a busy
 /// machine.
@@ -87,6 +91,14 @@ pub(crate) const CHANGE_ARRIVES: Duration = Duration::from_secs(20);
 
 /// A speaker that starts claims nothing for this long. By then it has heard the claims of all others.
 pub(crate) const START: Duration = Duration::from_secs(1);
+
+/// The longest time for other nodes to claim the vips of a speaker that ends. Chosen: they need some milliseconds, and the last node of a
+/// cluster waits in vain.
+pub(crate) const LEAVE_WITHIN: Duration = Duration::from_secs(2);
+
+/// An older speaker of this node stays for this long until the sessions with routers are up again. Chosen: a session that needs longer was
+/// down before.
+pub(crate) const SESSIONS_WITHIN: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests {

@@ -31,6 +31,7 @@ mod kernel_answers;
 mod kernel_routes;
 mod kube_proxy;
 mod metrics;
+mod missing_hellos;
 mod node_lock;
 mod reconcile;
 mod report_pace;

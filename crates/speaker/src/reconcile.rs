@@ -1,7 +1,7 @@
 //! The loop of the speaker: it gives the machine of crate `membership` what it sees, and does what the machine returns.
 //!
-//! Before the first decision, the loop takes the lock of its node from another speaker of the node, if there is one (`node_lock.rs`). It writes the
-//! Speaker object and the statuses of BGP objects (`reporting.rs`).
+//! `reconcile/node_lock.rs` takes and gives the lock of the node. `reconcile/reporting.rs` writes the Speaker object and the statuses of BGP
+//! objects.
 
 mod node_lock;
 mod reporting;
@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
-use self::node_lock::{LockState, asked};
+use self::node_lock::asked;
 use crate::bgp::{BgpSessions, Due, Leave, NodeKeys};
 use crate::claims::{Answered, HandOver};
 use crate::conflicts::HeardConflicts;
@@ -33,7 +33,8 @@ use crate::kernel_answers::{self, KernelAnswers};
 use crate::kernel_routes::{Aggregates, Routes};
 use crate::kube_proxy::KubeProxy;
 use crate::metrics::SpeakerMetrics;
-use crate::node_lock::NodeLock;
+use crate::missing_hellos::MissingHellos;
+use crate::node_lock::{NodeLock, Request};
 use crate::report_pace::ReportPace;
 use crate::state_directory::{CLAIMS, StateDirectory};
 use crate::status::SpeakerFacts;
@@ -42,7 +43,7 @@ use crate::status::SpeakerFacts;
 const MERGE: Duration = Duration::from_millis(5);
 
 /// Snapshots may use a tenth of a core, and 100 ms at once. This thread runs before other programs, and a decision on 10,000 Services
-/// takes 30 ms. Hellos do not wait for this limit.
+/// takes 12 to 20 ms (`docs/performance.md`). Hellos do not wait for this limit.
 const SHARE: (u32, Duration) = (10, Duration::from_millis(100));
 
 /// The wait after a failed action. Chosen: short, because vips may be unreachable meanwhile.
@@ -50,10 +51,6 @@ const RETRY: Duration = Duration::from_secs(1);
 
 /// The wait after the API server refused a report. Only an administrator can correct that.
 const REFUSED_RETRY: Duration = Duration::from_secs(10);
-
-/// The longest time for other nodes to claim the vips of a speaker that ends. Chosen: they need some milliseconds, and the last node of a
-/// cluster waits in vain.
-const LEAVE_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(crate) struct Context {
@@ -101,9 +98,12 @@ struct Loop {
     decided: Option<Box<Step>>,
     tasks: JoinSet<TaskResult>,
     answered: Answered,
+    /// The vips that this node took over and has not announced yet, and since when they had no owner.
+    taken_over: BTreeMap<IpAddr, Timestamp>,
     conflicts: HeardConflicts,
     /// Set while the kernel of this node answers for vips, with the time of its discovery.
     kernel_answers: Option<(KernelAnswers, WallTime)>,
+    missing_hellos: MissingHellos,
     /// The writes of the Speaker object.
     reports: ReportPace<SpeakerFacts>,
     /// This node's keys in the statuses of BgpConf and BgpPeers.
@@ -117,13 +117,14 @@ struct Loop {
     unapplied: Option<(BTreeMap<InterfaceName, BTreeSet<IpAddr>>, Timestamp)>,
     kept_claims: Claims,
     is_keeping_claims: bool,
-    /// When this speaker ends although no other node has claimed its vips.
-    leaves_until: Option<Timestamp>,
     /// The pod is being deleted.
     is_ending: bool,
     has_left: bool,
     has_left_bgp: bool,
-    lock: LockState,
+    /// The lock of this node. Without a state directory, there is none.
+    lock: Option<NodeLock>,
+    /// Another speaker of this node that waits for the lock.
+    asker: Option<Request>,
     fallback: Fallback,
 }
 
@@ -145,8 +146,10 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
         decided: None,
         tasks: JoinSet::new(),
         answered: Answered::new(),
+        taken_over: BTreeMap::new(),
         conflicts: HeardConflicts::default(),
         kernel_answers: None,
+        missing_hellos: MissingHellos::default(),
         reports: ReportPace::default(),
         keys: NodeKeys::default(),
         share: CpuShare::new(SHARE.0, SHARE.1, now, clock::thread_cpu_time()),
@@ -155,13 +158,13 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
         unapplied: None,
         kept_claims: Claims::new(),
         is_keeping_claims: false,
-        leaves_until: None,
         is_ending: false,
         has_left: false,
         has_left_bgp: false,
-        lock: LockState::Preparing,
+        lock: None,
+        asker: None,
     };
-    speaker.begin(now);
+    speaker.begin();
     speaker.serve(shutdown).await;
 }
 
@@ -188,7 +191,7 @@ impl Loop {
             if let Some((wanted, _)) = self.unapplied.take_if(|(_, at)| *at <= now) {
                 self.answer(wanted).await;
             }
-            if self.leaves_until.is_some_and(|until| self.machine.has_left() || until <= now) {
+            if self.machine.has_left() && !self.has_left {
                 self.end_layer2(false).await;
             }
             self.carry_out().await;
@@ -205,18 +208,11 @@ impl Loop {
                 self.report_at,
                 self.conflicts.due(),
                 self.unapplied.as_ref().map(|(_, at)| *at),
-                self.leaves_until,
             ];
             tokio::select! {
                 () = shutdown.cancelled(), if !self.is_ending => {
                     self.is_ending = true;
-                    let drained = |node: &NodeName| self.snapshot.as_ref()?.nodes.get(node)?.drain;
-                    let leave = if drained(&self.context.node).is_some() { Leave::ForGood } else { Leave::ForRestart };
-                    self.leave_bgp(leave);
-                    if !self.has_left {
-                        self.machine.handle_input(clock::now(), Input::Leave);
-                        self.leaves_until = Some(clock::now() + LEAVE_WITHIN);
-                    }
+                    self.machine.handle_input(clock::now(), Input::Leave);
                 }
                 () = self.context.stores.signal.raised() => self.look_soon(),
                 Ok(()) = self.interfaces.changed() => {
@@ -224,7 +220,11 @@ impl Loop {
                     self.see_interfaces();
                     self.look_soon();
                 }
-                request = asked(&self.lock) => self.give_up(request),
+                request = asked(self.lock.as_ref().filter(|_| self.asker.is_none())) => {
+                    info!("another speaker of this node takes over");
+                    self.asker = Some(request);
+                    self.machine.handle_input(clock::now(), Input::LockAsked);
+                }
                 () = self.context.bgp.changed() => self.look_soon(),
                 () = self.context.kube_proxy.changed() => self.look_soon(),
                 heard = self.lans.heard() => self.hear(heard),
@@ -255,7 +255,7 @@ impl Loop {
         let snapshot = self.fallback.snapshot(lists, &self.context.settings, (now, clock::wall_time()));
         self.context.metrics.stale(self.fallback.is_stale());
         self.look_at = self.fallback.due();
-        let Some(snapshot) = snapshot.filter(|_| self.speaks()).map(Arc::new) else { return };
+        let Some(snapshot) = snapshot.map(Arc::new) else { return };
         self.routes.refresh(&snapshot, now).await;
         self.aggregates.refresh(now).await;
         self.context.layer2.set_gateways(self.routes.gateways());
@@ -301,6 +301,10 @@ impl Loop {
                 Output::Ask(interface, addresses) => self.lans.ask(&interface, &addresses),
                 Output::Decided(step) => self.apply(step),
                 Output::Used(interface, vip, host) => self.note_conflict(&interface, vip, host),
+                Output::TakeLock => self.ask_for_lock(),
+                Output::LeaveBgp { is_drained } => {
+                    self.leave_bgp(if is_drained { Leave::ForGood } else { Leave::ForRestart });
+                }
                 Output::Notice(interface, notice) => {
                     self.context.metrics.noticed(&notice);
                     log(&interface, &notice);
@@ -363,7 +367,7 @@ impl Loop {
             TaskResult::KeyWritten(due, outcome) => self.note_key(due, &outcome),
             TaskResult::LeftBgp => {
                 self.has_left_bgp = true;
-                if let LockState::GivingUp(lock, request) = std::mem::replace(&mut self.lock, LockState::GivenUp) {
+                if let Some((lock, request)) = self.lock.take_if(|_| self.asker.is_some()).zip(self.asker.take()) {
                     let hand_over = self.end_layer2(true).await;
                     lock.give(request, &hand_over).await;
                 }
@@ -380,15 +384,25 @@ impl Loop {
         }
     }
 
+    fn observe(&mut self, observation: Observation) {
+        match observation {
+            Observation::ForeignClaim { interface, vip, mac, .. } => self.hear_claim(&interface, vip, mac),
+            Observation::Announced { vip, at } => {
+                if let Some(free_since) = self.taken_over.remove(&vip) {
+                    self.context.metrics.took_over(at.since(free_since));
+                }
+            }
+        }
+    }
+
     /// Another host announces a vip of this node. If the host is a node, the machine decides which node keeps the vip. Otherwise this is a
     /// conflict, and the machine defends the vip.
-    fn observe(&mut self, observation: Observation) {
-        let Observation::ForeignClaim { interface, vip, mac, .. } = observation;
+    fn hear_claim(&mut self, interface: &InterfaceName, vip: IpAddr, mac: MacAddr) {
         let mut reports = self.snapshot.iter().flat_map(|snapshot| snapshot.speakers.values());
         if !reports.any(|report| report.macs.contains(&mac)) {
-            self.note_conflict(&interface, vip, mac);
+            self.note_conflict(interface, vip, mac);
         }
-        self.machine.handle_input(clock::now(), Input::Claimed { interface: &interface, vip, source: mac });
+        self.machine.handle_input(clock::now(), Input::Claimed { interface, vip, source: mac });
     }
 
     fn note_conflict(&mut self, interface: &InterfaceName, vip: IpAddr, mac: MacAddr) {
@@ -409,6 +423,7 @@ impl Loop {
         for (vip, _) in self.answered.extract_if(.., |vip, _| !vips.contains_key(vip)) {
             info!({ fields::VIP } = %vip, "stopped answering");
         }
+        self.taken_over.retain(|vip, _| vips.contains_key(vip));
         for (vip, interface) in vips {
             self.answered.entry(vip).or_insert_with(|| {
                 info!({ fields::VIP } = %vip, { fields::IFACE } = %interface, "answering");
@@ -421,14 +436,14 @@ impl Loop {
         });
     }
 
-    /// Notes why this node took a vip, and how long the vip had no owner. The vip was announced already.
+    /// Notes why this node took a vip, and since when the vip had no owner.
     fn note_cause(&mut self, notice: Notice) {
         if let Notice::Gained { vip, cause, free_since, .. } = notice
             && let Some(answered) = self.answered.get_mut(&vip)
         {
             // A withdrawn vip is unused for a while on purpose, see `CHANGE_ARRIVES` in crate `membership`.
             if !matches!(cause, Cause::New | Cause::Withdrawn(_)) {
-                self.context.metrics.took_over(clock::now().since(free_since));
+                self.taken_over.insert(vip, free_since);
             }
             *answered = (clock::wall_time(), Some(cause.to_string()));
         }
@@ -439,9 +454,9 @@ impl Loop {
         let answered = self.answered.clone();
         let claims = self.machine.end(clock::now(), is_handed_over);
         self.carry_out().await;
-        (self.has_left, self.leaves_until) = (true, None);
-        // Without the lock, the file is another speaker's.
-        if let Some(state) = self.context.state.as_ref().filter(|_| matches!(self.lock, LockState::Speaking(..))) {
+        self.has_left = true;
+        // Another speaker of this node may go on with the file.
+        if let Some(state) = self.context.state.as_ref().filter(|_| self.machine.is_only_one()) {
             // If the file stays, its claims lose to the claims of the new owners.
             let _ = state.remove(CLAIMS);
         }

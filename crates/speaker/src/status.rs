@@ -25,6 +25,8 @@ pub(crate) struct SpeakerFacts {
     pub(crate) conflicts: BTreeMap<(IpAddr, MacAddr), WallTime>,
     /// Set while the kernel of this node answers for vips.
     pub(crate) kernel_answers: Option<(KernelAnswers, WallTime)>,
+    /// The interfaces on which no hello of the other speakers arrives, and since when.
+    pub(crate) missing_hellos: BTreeMap<InterfaceName, WallTime>,
     pub(crate) drain: Option<Drain>,
     pub(crate) bgp: Option<BgpFacts>,
     /// Set if the speaker uses or used a kept snapshot.
@@ -34,7 +36,7 @@ pub(crate) struct SpeakerFacts {
 
 impl SpeakerFacts {
     pub(crate) fn status(&self, version: &str, now: WallTime) -> SpeakerStatus {
-        let Self { report, macs, members, owned, conflicts, kernel_answers, drain, bgp, staleness, incarnation } = self;
+        let Self { report, macs, members, owned, conflicts, drain, bgp, staleness, incarnation, .. } = self;
         let owned_vip = |(vip, interface): (&IpAddr, &InterfaceName)| OwnedVip {
             vip: vip.to_string(),
             interface: Some(interface.to_string()),
@@ -42,8 +44,12 @@ impl SpeakerFacts {
             since: owned.get(vip).map(|(_, (since, _))| ironlb_k8s::time::api_time(*since)),
             cause: owned.get(vip).and_then(|(_, (_, cause))| cause.clone()),
         };
-        let conditions: Vec<Condition> =
-            staleness.map(stale).into_iter().chain(kernel_answers.as_ref().map(answered_by_kernel)).collect();
+        let conditions = [
+            staleness.map(stale),
+            self.kernel_answers.as_ref().map(answered_by_kernel),
+            lack_of_hellos(&self.missing_hellos),
+        ];
+        let conditions: Vec<Condition> = conditions.into_iter().flatten().collect();
         SpeakerStatus {
             version: Some(version.to_owned()),
             incarnation: Some(incarnation.clone()),
@@ -107,6 +113,23 @@ fn answered_by_kernel((KernelAnswers { bound_to, on }, since): &(KernelAnswers, 
         observed_generation: None,
         last_transition_time: ironlb_k8s::time::api_time(*since),
     }
+}
+
+fn lack_of_hellos(missing: &BTreeMap<InterfaceName, WallTime>) -> Option<Condition> {
+    let since = missing.values().min()?;
+    let interfaces: Vec<&str> = missing.keys().map(InterfaceName::as_str).collect();
+    Some(Condition {
+        type_: "MissingHellos".to_owned(),
+        status: "True".to_owned(),
+        reason: "LanDropsHellos".to_owned(),
+        message: format!(
+            "no hello of another speaker arrives on {}, although other nodes are on this LAN; until hellos arrive, another node takes the \
+             addresses of a dead node only after some seconds; let the switch pass broadcasts to UDP port 1021",
+            interfaces.join(", ")
+        ),
+        observed_generation: None,
+        last_transition_time: ironlb_k8s::time::api_time(*since),
+    })
 }
 
 fn interfaces(report: &SpeakerReport, macs: &BTreeMap<InterfaceName, MacAddr>) -> Vec<SpeakerInterface> {

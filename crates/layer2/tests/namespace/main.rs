@@ -129,7 +129,7 @@ fn removed_vip_is_not_answered_after_set_returns() {
 #[test]
 fn new_vip_is_announced_five_times_in_all_forms() {
     in_namespace("new_vip_is_announced_five_times_in_all_forms", |site| {
-        let (layer2, _observations) = site.start();
+        let (layer2, mut observations) = site.start();
         let station = site.station();
         site.set(&layer2, &VIPS);
         let seen = station.listen_for(usize::try_from(ANNOUNCEMENT_FRAMES).unwrap(), |_| true);
@@ -140,6 +140,33 @@ fn new_vip_is_announced_five_times_in_all_forms() {
             assert_eq!(packets, [(); 5].map(|()| Packet::announcement(NIC_MAC, vip)).concat());
         }
         assert!(station.listen(Duration::from_secs(1)).is_empty(), "a sixth announcement");
+        // Only the first announcement of each vip is reported.
+        let reported = std::iter::from_fn(|| observations.try_recv().ok());
+        let reported = reported.map(|observation| match observation {
+            Observation::Announced { vip, .. } => vip,
+            other => panic!("{other:?}"),
+        });
+        assert_eq!(reported.collect::<Vec<_>>(), VIPS);
+    });
+}
+
+/// Some routers learn an Ethernet address only from a request.
+#[test]
+fn new_vip_asks_for_the_gateways_on_its_subnet() {
+    in_namespace("new_vip_asks_for_the_gateways_on_its_subnet", |site| {
+        ip(&format!("address add 10.77.0.1/24 dev {NIC}"));
+        let (layer2, _observations) = site.start();
+        eventually("the address", || !layer2.interfaces().borrow().by_name[&nic()].prefixes.is_empty());
+        let station = site.station();
+        let [near, far] = [Ipv4Addr::new(10, 77, 0, 254), Ipv4Addr::new(192, 0, 2, 254)];
+        layer2.set_gateways(&[near.into(), far.into()].into());
+        site.set(&layer2, &[VIP]);
+        let IpAddr::V4(vip) = VIP else { panic!("{VIP}") };
+        let request = |gateway| Packet::Arp(arp::Packet::request(NIC_MAC, vip, gateway));
+        // Each of five announcements has two frames and a request.
+        let seen = station.listen_for(15, |seen| seen.packet.claimed() == Some(VIP));
+        assert_eq!(seen.iter().filter(|seen| seen.packet == request(near)).count(), 5);
+        assert!(seen.iter().all(|seen| seen.packet != request(far)));
     });
 }
 
@@ -359,25 +386,28 @@ fn flood_uses_only_a_part_of_a_core_and_stops_no_other_answer() {
         let (layer2, _observations) = site.start();
         let station = site.station();
         let flooder = site.station();
-        site.set(&layer2, &[VIP]);
-        let IpAddr::V4(vip) = VIP else { panic!("a flood of ARP") };
-        let request = Packet::Arp(arp::Packet::probe(MacAddr([2, 0, 0, 0, 0, 0xf1]), vip));
-        site::during(
-            || flooder.send(&request),
-            || {
-                let refused = || layer2.metrics()[&nic()].ignored[&DropReason::RateLimitedSource];
-                eventually("the flood is refused", || refused() > 10_000);
-                // Read the clock before the CPU time, and after it at the end. So all counted CPU time is within the measured time.
-                let since = now();
-                let before = site::cpu_time_of("arp-lan0");
-                assert_eq!(station.resolve(VIP), Some(NIC_MAC));
-                std::thread::sleep(Duration::from_secs(1));
-                let used = site::cpu_time_of("arp-lan0").saturating_sub(before);
-                let passed = now().since(since);
-                // The thread may use a quarter of a core, and the burst that it saved before.
-                assert!(used < passed * 2 / 5, "{used:?} of {passed:?} on a core");
-            },
-        );
+        site.set(&layer2, &VIPS);
+        for vip in VIPS {
+            let request = Packet::probe(MacAddr([2, 0, 0, 0, 0, 0xf1]), vip);
+            let refused = || layer2.metrics()[&nic()].ignored[&DropReason::RateLimitedSource];
+            let before = refused();
+            site::during(
+                || flooder.send(&request),
+                || {
+                    eventually("the flood is refused", || refused() > before + 10_000);
+                    // Read the clock before the CPU time, and after it at the end. So all counted CPU time is within the measured time.
+                    let since = now();
+                    let before = site::cpu_time_of("arp-lan0");
+                    assert!(VIPS.iter().all(|vip| station.resolve(*vip) == Some(NIC_MAC)), "during a flood for {vip}");
+                    std::thread::sleep(Duration::from_secs(1));
+                    let used = site::cpu_time_of("arp-lan0").saturating_sub(before);
+                    let passed = now().since(since);
+                    // A speaker may use a quarter of a core. The thread may have saved 50 ms before.
+                    let limit = passed / 4 + Duration::from_millis(50);
+                    assert!(used <= limit, "{used:?} of {passed:?} on a core, in a flood for {vip}");
+                },
+            );
+        }
     });
 }
 
@@ -387,16 +417,23 @@ fn claim_of_another_host_is_reported() {
         let (layer2, mut observations) = site.start();
         let station = site.station();
         site.set(&layer2, &VIPS);
+        let mut next_claim = || {
+            site.runtime.block_on(async {
+                loop {
+                    match tokio::time::timeout(TIMEOUT, observations.recv()).await.expect("in time") {
+                        Some(Observation::Announced { .. }) => {}
+                        other => return other,
+                    }
+                }
+            })
+        };
         for (vip, other) in VIPS.into_iter().zip(OTHERS) {
             // Neither a probe nor a claim of another address is a conflict.
             station.send(&Packet::probe(STATION, vip));
             station.send(&Packet::announcement(STATION, other)[0]);
             let before = now();
             station.send(&Packet::announcement(STATION, vip)[0]);
-            let observed = site
-                .runtime
-                .block_on(async { tokio::time::timeout(TIMEOUT, observations.recv()).await })
-                .expect("in time");
+            let observed = next_claim();
             let Some(Observation::ForeignClaim { interface, vip: claimed, mac, at }) = observed else {
                 panic!("{observed:?}")
             };

@@ -109,3 +109,52 @@ fn a_node_on_several_lans_asks_five_questions_a_second_in_total() {
         assert!((200..=300).contains(&in_total), "{lans} LANs: {in_total} questions in a minute");
     }
 }
+
+/// The kernel of a node can answer for every vip, for example with IPVS.
+#[test]
+fn only_an_answer_of_a_host_outside_the_cluster_stops_a_probe() {
+    let vip: IpAddr = [192, 0, 2, 7].into();
+    for is_node in [true, false] {
+        let mut lan = lan(at(1000));
+        lan.elect(at(1000), [(vip, Candidacy::Candidate { rank: 0 })].into(), [vip].into());
+        let mut questions = 0;
+        for now in (1000..4000).step_by(25).map(at) {
+            lan.handle_timeout(now);
+            while let Some(output) = lan.poll_output() {
+                if matches!(output, Output::Ask(addresses) if addresses.contains(&vip)) {
+                    questions += 1;
+                    lan.hear_host(now, vip, MacAddr([4; 6]), is_node);
+                }
+            }
+        }
+        assert_eq!((questions, lan.owns(vip)), (3, is_node));
+    }
+}
+
+#[test]
+fn further_candidates_wait_longer_only_while_the_owner_answers() {
+    let vip: IpAddr = [192, 0, 2, 7].into();
+    for (state, wait) in [(State::Ready, 500), (State::Deaf, 150)] {
+        let mut lan = lan(at(1000));
+        lan.elect(at(1000), [(vip, Candidacy::Candidate { rank: 1 })].into(), BTreeSet::new());
+        let mut owner = owner_of([vip]);
+        let mut claimed_at = None;
+        for millis in (1000..4000).step_by(25) {
+            let now = at(millis);
+            owner.handle_timeout(now);
+            if millis == 2500 {
+                owner.leave(now);
+            }
+            while let Some(output) = owner.poll_output() {
+                if let Output::Hello(mut hello) = output {
+                    hello.state = if millis >= 2500 { state } else { State::Ready };
+                    lan.hear(now, MacAddr([2; 6]), &hello);
+                }
+            }
+            lan.handle_timeout(now);
+            claimed_at = claimed_at.or(lan.owns(vip).then_some(millis));
+        }
+        let claimed_at = claimed_at.unwrap();
+        assert!((2500 + wait..2600 + wait).contains(&claimed_at), "{state:?}: claimed at {claimed_at} ms");
+    }
+}

@@ -71,7 +71,6 @@ enum Event {
     Snapshot(Pid, Arc<Snapshot>),
     Interfaces(Pid, bool),
     Silence(Pid, BTreeSet<IpAddr>),
-    Ended(Pid),
     Fault(Fault),
 }
 
@@ -277,8 +276,7 @@ impl Cluster {
             Event::Claimed(pid, ..)
             | Event::Announcement(pid, _)
             | Event::Interfaces(pid, _)
-            | Event::Silence(pid, _)
-            | Event::Ended(pid) => Some(*pid),
+            | Event::Silence(pid, _) => Some(*pid),
             Event::Fault(_) => None,
         };
         if let Some(pid) = pid {
@@ -327,7 +325,6 @@ impl Cluster {
                 self.input(pid, Input::Interfaces(Arc::new(interfaces)));
             }
             Event::Silence(pid, vips) => self.processes[pid].answers.retain(|vip| !vips.contains(vip)),
-            Event::Ended(pid) => self.end(pid, false),
             Event::Fault(fault) => self.fault(fault),
         }
     }
@@ -381,7 +378,8 @@ impl Cluster {
                     let wrong = withheld.filter(|withheld| Reason::is_wrong_answer(&withheld.reason));
                     self.processes[pid].reports = wrong.map(|withheld| withheld.vip).collect();
                 }
-                Output::Used(..) => {}
+                Output::TakeLock => self.take_lock(pid),
+                Output::Used(..) | Output::LeaveBgp { .. } => {}
             }
         }
         let process = &mut self.processes[pid];
@@ -487,7 +485,6 @@ impl Cluster {
         let pid = self.processes.len();
         let now = self.local(node);
         let config = Config { node: site::node_name(node), incarnation: 1000 + pid as u64, timing: Timing::default() };
-        let older = self.processes.iter().position(|p| p.node == node && p.is_running);
         self.processes.push(Process {
             node,
             machine: Speaker::new(config, ExcludeLabel::Prefer, false, now),
@@ -504,15 +501,22 @@ impl Cluster {
         self.input(pid, Input::Interfaces(Arc::new(site::interfaces(node))));
         self.input(pid, Input::Facts(Facts { gateways: [gateway()].into(), ..Facts::default() }));
         self.input(pid, Input::Snapshot(Arc::new(self.site.clone())));
-        let is_handed_over = older.is_some();
+    }
+
+    /// Takes the lock from an older speaker of the node, and goes on with the claims of the last one.
+    fn take_lock(&mut self, pid: Pid) {
+        let node = self.processes[pid].node;
+        let older = self.processes.iter().position(|p| p.node == node && p.is_running);
+        let older = older.filter(|older| *older != pid);
         if let Some(older) = older {
+            self.input(older, Input::LockAsked);
             self.end(older, true);
         }
-        let claims = self.kept.remove(&node).unwrap_or_default();
-        if self.bug != Bug::AdoptsNothing {
-            self.processes[pid].machine.adopt(now, &claims, is_handed_over);
-        }
-        self.drain(pid);
+        let kept = self.kept.remove(&node).unwrap_or_default();
+        let claims = if self.bug == Bug::AdoptsNothing { Claims::new() } else { kept };
+        let now = self.local(node);
+        self.processes[pid].machine.adopt(now, &claims, older.is_some());
+        self.input(pid, Input::Snapshot(Arc::new(self.site.clone())));
     }
 
     fn end(&mut self, pid: Pid, is_handed_over: bool) {
@@ -617,7 +621,6 @@ impl Cluster {
                 }
                 cluster.processes[pid].is_leaving = true;
                 cluster.input(pid, Input::Leave);
-                cluster.after(2000, Event::Ended(pid));
             }),
             Fault::Delete(n) => {
                 self.site.services.remove(&ServiceId::new("default", &format!("s{n}")));

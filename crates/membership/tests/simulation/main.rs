@@ -120,6 +120,17 @@ fn power_cut(seed: u64, bug: Bug) -> Verdict {
     nothing_moved(&cluster, &after)
 }
 
+/// The same while one of a hundred frames is lost.
+fn power_cut_with_lost_frames(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    cluster.network.loss = 10;
+    let (node, before) = (owner(&mut cluster), cluster.owners());
+    cluster.fault_after(0, Fault::Power(node, false));
+    cluster.run(3000);
+    judge(&mut cluster, TAKEOVER, FIRST_HELLO)?;
+    only_its_vips_moved(&cluster, &before, node)
+}
+
 /// A host outside the cluster uses a new vip. No node answers for this vip, and one for each other vip.
 fn new_vips(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = Cluster::new(3, 6, seed, bug);
@@ -326,12 +337,24 @@ fn one_way(seed: u64, bug: Bug) -> Verdict {
     judge(&mut cluster, 0.0, FIRST_HELLO)
 }
 
-/// The LAN is parted and healed.
+/// The LAN is parted and healed. In each part, at most one node answers for a vip. In the part with the gateway, one node does.
 fn partition(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
-    let part = BTreeSet::from([owner(&mut cluster)]);
+    let nodes = u32::try_from(2 + seed % 4).unwrap();
+    let mut part = BTreeSet::from([owner(&mut cluster)]);
+    part.extend((0..nodes).filter(|_| cluster.random.one_in(2)));
+    if part.len() == usize::try_from(nodes).unwrap() {
+        part.pop_first();
+    }
     cluster.network.part(&part, 6, true);
     cluster.run(4000);
+    let part_names: BTreeSet<NodeName> = part.iter().map(|node| site::node_name(*node)).collect();
+    let is_right = |owners: &BTreeSet<NodeName>| {
+        owners.intersection(&part_names).count() <= 1 && owners.difference(&part_names).count() == 1
+    };
+    if !cluster.owners().values().all(is_right) {
+        return fail(&cluster, &format!("{part_names:?} are parted from the others: {:?}", cluster.owners()));
+    }
     cluster.network.part(&part, 6, false);
     measure(&mut cluster);
     cluster.run(4000);
@@ -436,12 +459,13 @@ fn config() -> ProptestConfig {
 
 type Scenario = fn(u64, Bug) -> Verdict;
 
-const SCENARIOS: [(&str, Scenario); 20] = [
+const SCENARIOS: [(&str, Scenario); 21] = [
     ("answers dropped", answers_dropped),
     ("hellos end", hellos_end),
     ("without hellos", without_hellos),
     ("new vips", new_vips),
     ("power cut", power_cut),
+    ("power cut with lost frames", power_cut_with_lost_frames),
     ("power cut behind a proxy", power_cut_behind_a_proxy),
     ("power cut on a quiet LAN", power_cut_on_a_quiet_lan),
     ("cut off", cut_off),

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::ExcludeLabel;
-use ironlb_membership::{Config, Facts, Input, Output, Speaker, Timing};
-use ironlb_model::{InterfaceName, MacAddr, Snapshot, Timestamp, TrafficPolicy};
+use ironlb_membership::{Claims, Config, Epoch, Facts, Input, Output, Speaker, Timing};
+use ironlb_model::{InterfaceName, MacAddr, Snapshot, Timestamp, TrafficPolicy, WithheldVip};
 
 use crate::site::{edit_service, interfaces, node_name, put_endpoints, site, vip};
 
@@ -19,6 +19,8 @@ struct Lan {
     speakers: Vec<Speaker>,
     /// How often a speaker has defended a vip.
     defences: usize,
+    /// How often a speaker has announced vips again.
+    announcements: usize,
     decisions: usize,
 }
 
@@ -36,10 +38,12 @@ impl Lan {
         let speaker = |n| {
             let config = Config { node: node_name(n), incarnation: 1 + u64::from(n), timing };
             let mut speaker = Speaker::new(config, ExcludeLabel::Prefer, false, now);
+            speaker.adopt(now, &Claims::new(), false);
             speaker.handle_input(now, Input::Interfaces(Arc::new(interfaces(n))));
             speaker
         };
-        let mut lan = Self { now, speakers: (0..nodes).map(speaker).collect(), defences: 0, decisions: 0 };
+        let mut lan =
+            Self { now, speakers: (0..nodes).map(speaker).collect(), defences: 0, announcements: 0, decisions: 0 };
         lan.show(snapshot);
         lan
     }
@@ -65,6 +69,7 @@ impl Lan {
                             }
                         }
                         Output::Defend(..) => self.defences += 1,
+                        Output::Announce(..) => self.announcements += 1,
                         Output::Decided(_) => self.decisions += 1,
                         _ => {}
                     }
@@ -158,6 +163,51 @@ fn a_vip_is_defended_once_in_ten_seconds() {
     }
     assert_eq!(lan.defences, 3, "in 25 seconds");
     assert_eq!(lan.answering(vip(0)), [0].into());
+}
+
+#[test]
+fn a_vip_without_an_answer_is_announced_again_after_each_report() {
+    let mut site = site(1, 1);
+    let mut lan = Lan::new(1, Timing::default(), &site);
+    lan.run(Duration::from_secs(3), |_| {});
+    assert_eq!(lan.answering(vip(0)), [0].into());
+    let before = lan.announcements;
+    let fault = WithheldVip { vip: vip(0), reason: "NotAnswered".to_owned(), message: String::new() };
+    for (withheld, announcements) in [(vec![fault.clone()], 1), (vec![fault.clone()], 1), (vec![], 1), (vec![fault], 2)]
+    {
+        let mut report = crate::site::report(1);
+        report.withheld = withheld;
+        site.speakers.insert(node_name(1), Arc::new(report));
+        lan.show(&site);
+        lan.run(Duration::from_secs(1), |_| {});
+        assert_eq!(lan.announcements - before, announcements);
+    }
+}
+
+#[test]
+fn a_hello_of_a_host_that_is_no_node_changes_nothing() {
+    let site = site(2, 1);
+    for (source, keeps) in [(STRANGER, true), (mac(1), false)] {
+        let mut lan = Lan::new(1, Timing::default(), &site);
+        lan.run(Duration::from_secs(10), |_| {});
+        assert_eq!(lan.answering(vip(0)), [0].into());
+        // The other speaker says that it is node 1, and has a better claim.
+        let config = Config { node: node_name(1), incarnation: 9, timing: Timing::default() };
+        let mut other = Speaker::new(config, ExcludeLabel::Prefer, false, lan.now);
+        other.handle_input(lan.now, Input::Interfaces(Arc::new(interfaces(1))));
+        other.adopt(lan.now, &Claims::from([(eth0(), [(vip(0), Epoch(99))].into())]), true);
+        for _ in 0..10 {
+            lan.run(Duration::from_millis(50), |_| {});
+            other.handle_timeout(lan.now);
+            while let Some(output) = other.poll_output() {
+                if let Output::Hello(_, payload) = output {
+                    let hello = Input::Hello { interface: &eth0(), source, payload: &payload };
+                    lan.speakers[0].handle_input(lan.now, hello);
+                }
+            }
+        }
+        assert_eq!(!lan.answering(vip(0)).is_empty(), keeps, "hellos from {source}");
+    }
 }
 
 #[test]

@@ -6,8 +6,7 @@ use ironlb_k8s::Outcome;
 use ironlb_model::{Snapshot, Timestamp};
 use tracing::{debug, warn};
 
-use super::node_lock::LockState;
-use super::{Loop, REFUSED_RETRY, RETRY, TaskResult, earliest};
+use super::{Loop, REFUSED_RETRY, RETRY, TaskResult};
 use crate::bgp::{ClockPair, Due, Target, Written};
 use crate::status::SpeakerFacts;
 
@@ -16,16 +15,20 @@ impl Loop {
     pub(super) fn report(&mut self, now: Timestamp) {
         self.report_at = None;
         self.conflicts.forget_old(now);
+        self.missing_hellos.update(self.machine.without_hellos(), now, clock::wall_time());
         let (Some(decided), Some(snapshot)) = (self.decided.take(), self.snapshot.clone()) else { return };
-        if !matches!(self.lock, LockState::GivenUp) {
+        if self.machine.reports() {
             let announcements = &decided.announcements;
             let drain = drain(&snapshot, &self.context.node, announcements);
             let speaker = self.report_speaker(announcements, drain, now);
             let keys = self.write_keys(announcements.bgp.as_ref(), &snapshot, now);
-            self.report_at = earliest(earliest(speaker, keys), self.conflicts.due());
+            let due = [speaker, keys, self.conflicts.due(), self.missing_hellos.due(now)];
+            self.report_at = due.into_iter().flatten().min();
         }
         self.decided = Some(decided);
-        self.open_gate(now);
+        if self.machine.replaces_older(now) {
+            self.context.gate.open();
+        }
     }
 
     /// Writes the Speaker object if its content is old. Returns when to look again.
@@ -116,6 +119,7 @@ impl Loop {
             owned: owned.collect(),
             conflicts: self.conflicts.counted(),
             kernel_answers: self.kernel_answers.clone(),
+            missing_hellos: self.missing_hellos.reported(clock::now()),
             drain,
             bgp: announcements.bgp.as_ref().map(|plan| self.context.bgp.facts(plan)),
             staleness: self.fallback.staleness(),

@@ -1,0 +1,104 @@
+//! What a speaker knows when it decides: the state of its node, and which other nodes are alive.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ironlb_announce::LocalView;
+use ironlb_model::{Interface, MacAddr, NodeName, Prefix, Snapshot, SpeakerReport, is_subnet};
+
+use super::{Facts, Speaker};
+use crate::lan::Lan;
+
+impl Speaker {
+    pub(super) fn view(&self, snapshot: &Snapshot) -> LocalView {
+        let Facts { can_reach, gateways, established, looping, proxy_serves, kube_proxy } = self.facts.clone();
+        let mut interfaces = self.interfaces.as_ref().clone();
+        for (name, since) in &self.down_since {
+            if self.now.since(*since) < self.config.timing.silence()
+                && let Some(interface) = interfaces.by_name.get_mut(name)
+            {
+                interface.up = true;
+            }
+        }
+        let owners = self.lans.values().flat_map(Lan::owners).map(|(vip, node)| (vip, node.clone()));
+        LocalView {
+            interfaces,
+            can_reach,
+            gateways,
+            candidates: self.candidates(snapshot),
+            owners: owners.collect(),
+            used: self.used.iter().map(|(vip, (host, _))| (*vip, *host)).collect(),
+            wrong_answers: self
+                .lans
+                .values()
+                .flat_map(Lan::wrong_answers)
+                .map(|(vip, hosts)| (*vip, hosts.clone()))
+                .collect(),
+            ready: true,
+            bgp: true,
+            established,
+            looping,
+            proxy_serves,
+            kube_proxy,
+            exclude_label: self.exclude_label,
+            ..LocalView::new(self.config.node.clone())
+        }
+    }
+
+    /// The nodes that are alive: by their hellos if they are on a LAN of this node, or else by Kubernetes. In its first second, a speaker has
+    /// not heard all others.
+    fn candidates(&self, snapshot: &Snapshot) -> BTreeSet<NodeName> {
+        let mut alive = self.members();
+        alive.insert(self.config.node.clone());
+        let heard = self.lans.iter().filter(|(_, lan)| !lan.is_starting() && !lan.lacks_hellos());
+        let interfaces = heard.filter_map(|(name, _)| self.interfaces.by_name.get(name));
+        let own: BTreeSet<Prefix> = interfaces.flat_map(|interface: &Interface| subnets(&interface.prefixes)).collect();
+        let is_on_lan = |report: &SpeakerReport| is_on(report, &own);
+        let others = snapshot.nodes.values().filter(|node| node.ready && !alive.contains(&node.name));
+        let elsewhere: Vec<NodeName> = others
+            .filter(|node| snapshot.speakers.get(&node.name).is_some_and(|report| report.ready && !is_on_lan(report)))
+            .map(|node| node.name.clone())
+            .collect();
+        alive.extend(elsewhere);
+        alive
+    }
+
+    /// Tells each LAN whether other speakers should be there.
+    pub(super) fn expect_others(&mut self, snapshot: &Snapshot) {
+        // This is slow in a large cluster.
+        if !self.lans.values().any(Lan::is_silent) {
+            return;
+        }
+        let is_ready = |report: &&Arc<SpeakerReport>| {
+            let is_node_ready = snapshot.nodes.get(&report.node).is_some_and(|node| node.ready);
+            report.ready && is_node_ready && report.node != self.config.node
+        };
+        let others: Vec<&Arc<SpeakerReport>> = snapshot.speakers.values().filter(is_ready).collect();
+        for (name, lan) in &mut self.lans {
+            let own =
+                self.interfaces.by_name.get(name).map(|interface| subnets(&interface.prefixes)).unwrap_or_default();
+            lan.expect_others(others.iter().any(|report| is_on(report, &own)));
+        }
+    }
+
+    /// True if a hello from this address may be of this node.
+    pub(super) fn is_of_member(&self, node: &NodeName, source: MacAddr) -> bool {
+        let is_known =
+            |snapshot: &Arc<Snapshot>| snapshot.nodes.contains_key(node) && has_address(snapshot, node, source);
+        *node != self.config.node && self.snapshot.as_ref().is_none_or(is_known)
+    }
+}
+
+fn subnets(prefixes: &[Prefix]) -> BTreeSet<Prefix> {
+    prefixes.iter().filter(|prefix| is_subnet(prefix)).map(Prefix::trunc).collect()
+}
+
+/// True if the node has an interface on one of these subnets.
+fn is_on(report: &SpeakerReport, own: &BTreeSet<Prefix>) -> bool {
+    report.interfaces.iter().any(|interface| !subnets(&interface.prefixes).is_disjoint(own))
+}
+
+/// True if the node has this Ethernet address. The addresses of a node without a Speaker object are not known yet, so any is right.
+pub(super) fn has_address(snapshot: &Snapshot, node: &NodeName, address: MacAddr) -> bool {
+    snapshot.speakers.get(node).is_none_or(|report| report.macs.contains(&address))
+}
