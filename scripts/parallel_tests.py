@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """parallel_tests.py [FOLDER...]: runs the test programs of the packages below these folders at the same time.
 
-Without a folder: all test programs, and the doc tests. PROGRAMS says how many programs run at the same time. By default there are more
-programs than processors, because most scenarios wait for a timer or for Kubernetes.
+Without a folder: all test programs, and the doc tests. PROGRAMS says how many programs run at the same time. By default there is one program
+more than processors, because most scenarios wait for a timer or for Kubernetes.
 
 This script always builds the whole workspace, because cargo builds dependencies again for each other set of packages.
 
@@ -69,7 +69,7 @@ def main():
     artifacts = [artifact for artifact in artifacts if is_wanted(artifact, wanted)]
     artifacts.sort(key=lambda artifact: (LONGEST + [artifact["target"]["name"]]).index(artifact["target"]["name"]))
     output, failed = [], []
-    with ThreadPoolExecutor(int(os.environ.get("PROGRAMS") or 2 * len(os.sched_getaffinity(0)) + 1)) as pool:
+    with ThreadPoolExecutor(int(os.environ.get("PROGRAMS") or len(os.sched_getaffinity(0)) + 1)) as pool:
         runs = {}
         for artifact in artifacts:
             folder, name = Path(artifact["manifest_path"]).parent, artifact["target"]["name"]

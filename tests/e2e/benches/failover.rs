@@ -79,9 +79,11 @@ async fn measure(sandbox: &Sandbox) -> Result<bool> {
                 let what = format!("{}: {what}", scenario.name);
                 is_fulfilled &= row(&what, &format!("{time:.1?}"), &format!("{limit:?}"), time <= limit);
             }
-            if scenario.name == SLOW {
-                let new = leader_faults::changes(&cluster).await? - changes;
-                is_fulfilled &= row("slow-api-server: changes of the leader", &new.to_string(), "0", new == 0);
+            let is_leader_fault = leader_faults::SCENARIOS.iter().any(|fault| fault.name == scenario.name);
+            if is_leader_fault || scenario.name == SLOW {
+                let (new, expected) = (leader_faults::changes(&cluster).await? - changes, i32::from(is_leader_fault));
+                let what = format!("{}: changes of the leader", scenario.name);
+                is_fulfilled &= row(&what, &new.to_string(), &expected.to_string(), new == expected);
             }
         }
         cluster.site.down().await?;

@@ -106,6 +106,21 @@ pub async fn speakers(cluster: &TestCluster) -> Result<BTreeMap<String, SpeakerS
     Ok(list.into_iter().filter_map(|speaker| Some((speaker.metadata.name?, speaker.status?))).collect())
 }
 
+/// Waits until the Speaker objects of exactly these nodes have this condition with status True.
+pub async fn wait_for_condition(cluster: &TestCluster, kind: &str, nodes: &[&str]) -> Result<()> {
+    wait_for(PATIENCE, &format!("{kind} on the Speakers of exactly {nodes:?}"), || async {
+        let has_it = |status: &SpeakerStatus| {
+            status.conditions.iter().flatten().any(|one| one.type_ == kind && one.status == "True")
+        };
+        let mut found: Vec<String> =
+            speakers(cluster).await?.into_iter().filter(|(_, s)| has_it(s)).map(|(n, _)| n).collect();
+        found.sort_unstable();
+        ensure!(found == nodes, "it is on {found:?}");
+        Ok(Some(()))
+    })
+    .await
+}
+
 /// Waits until the Speaker objects name this node as the only owner. Returns what they say about the vip.
 pub async fn wait_until_reported(cluster: &TestCluster, vip: Ipv4Addr, node: &Node) -> Result<OwnedVip> {
     wait_for(PATIENCE, &format!("the Speaker objects to show {} as the owner of {vip}", node.name()), || async {

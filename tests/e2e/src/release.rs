@@ -10,6 +10,7 @@ use ironlb_lab::{Node, wait_for};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
+use serde_json::json;
 
 use crate::cluster::{PATIENCE, TestCluster};
 use crate::owner;
@@ -134,6 +135,16 @@ pub async fn kill_speaker(node: &Node) -> Result<SystemTime> {
     .await
 }
 
+/// Stops the kubelet of a node, and reports on the Node that it shuts down. The lab has no systemd that announces a shutdown to the kubelet.
+pub async fn report_shutdown(cluster: &TestCluster, node: &Node) -> Result<()> {
+    node.kubelet().stop().await?;
+    let ready = json!({
+        "type": "Ready", "status": "False", "reason": "KubeletNotReady", "message": "node is shutting down",
+    });
+    let patch = json!({"status": {"conditions": [ready]}}).to_string();
+    cluster.site.kubectl(&["patch", "node", node.name(), "--subresource=status", "--patch", &patch]).await.map(drop)
+}
+
 /// Upgrades ironlb with values that change the speakers' pods, and waits until each pod is a new one.
 pub async fn upgrade(cluster: &TestCluster, values: &[&str]) -> Result<()> {
     let before = pods(cluster, "speaker").await?;
@@ -157,6 +168,12 @@ pub async fn metrics(cluster: &TestCluster, pod: &str) -> Result<Metrics> {
     let path = format!("/api/v1/namespaces/{NAMESPACE}/pods/{pod}:{METRICS}/proxy/metrics");
     let request = http::Request::get(path).body(Vec::new())?;
     Ok(Metrics(cluster.site.client().request_text(request).await.with_context(|| format!("metrics of {pod}"))?))
+}
+
+/// The metrics of the speaker on a node. Works without the API server.
+pub async fn speaker_metrics(node: &Node) -> Result<Metrics> {
+    let page = format!("http://{}:{METRICS}/metrics", node.ipv4());
+    Ok(Metrics(node.netns().exec(&["curl", "-sS", "--fail", &page]).await?))
 }
 
 /// A page of metrics in Prometheus' format.

@@ -26,6 +26,7 @@ pub mod helm_uninstall;
 pub mod helm_upgrade;
 pub mod interfaces;
 pub mod ipv6_layer2;
+pub mod kernel_answers;
 pub mod leader_faults;
 pub mod leaving;
 pub mod limited_addresses;
@@ -65,7 +66,7 @@ pub fn nodes() -> SitePlan {
         spec: SiteSpec::new(3).clients(2),
         // How long an address conflict counts, in seconds. A scenario waits for its end. On a busy machine, the reports of
         // speakers can be many seconds late, and the conflict must not end between two reports.
-        values: &["controller.extraArgs={--conflict-quarantine=60}"],
+        values: &["controller.extraArgs={--conflict-quarantine=60}", "speaker.excludeLabel=strict"],
         before: None,
         together: vec![
             // First, because it takes longest.
@@ -85,6 +86,7 @@ pub fn nodes() -> SitePlan {
             limited_addresses::SCENARIO,
             reported_once::SCENARIO,
             interfaces::SCENARIO,
+            kernel_answers::SCENARIO,
             address_in_use::SCENARIO,
             new_address_used::SCENARIO,
             answers_dropped::SCENARIO,

@@ -80,9 +80,7 @@ impl Probe {
     /// Stops new attempts, waits for the running ones, and returns the results.
     pub fn stop(mut self) -> io::Result<Report> {
         self.end()?;
-        let mut report = self.so_far();
-        report.forget_single_losses();
-        Ok(report)
+        Ok(self.so_far())
     }
 
     fn end(&mut self) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! At most four sites run on one machine. Each site locks one file. The kernel releases the lock when the supervisor
+//! At most three sites run on one machine. Each site locks one file. The kernel releases the lock when the supervisor
 //! ends.
 
 use std::fs::{File, TryLockError};
@@ -9,8 +9,9 @@ use anyhow::{Context, Result};
 
 use crate::sandbox::state_folder;
 
-/// A site of three nodes needs 28 inotify instances, and Linux gives a user 128. `scripts/bench.sh` takes all slots.
-const SLOTS: [&str; 4] = ["1", "2", "3", "4"];
+/// Chosen for two cores: more sites at once only wait for each other. A site of three nodes also needs 28 inotify instances, and Linux gives a
+/// user 128. `scripts/bench.sh` takes all slots.
+const SLOTS: [&str; 3] = ["1", "2", "3"];
 
 /// Set for the commands of a process that holds all slots.
 const TAKEN: &str = "IRONLB_LAB_SLOTS_TAKEN";

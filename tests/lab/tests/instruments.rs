@@ -240,9 +240,37 @@ fn a_probe_times_an_interruption_on_both_families() {
             assert_eq!(report.by_node(), BTreeMap::from([("n1".to_owned(), report.ok())]));
             let log = std::fs::read_to_string(&report.log).unwrap();
             let logged = log.lines().filter(|line| !line.starts_with('#')).count();
-            assert_eq!(logged, report.attempts.len() + report.single_losses);
+            assert_eq!(logged, report.attempts.len());
             assert_eq!(log.lines().filter(|line| line.contains("\tok\tweb-n1\tn1")).count(), report.ok());
         }
+    });
+}
+
+/// If the server remembered old connections, it would sometimes not answer a new SYN from the same port.
+#[test]
+fn a_probe_leaves_no_connection_on_the_server() {
+    isolated("a_probe_leaves_no_connection_on_the_server", || {
+        build_lan();
+        serve("n1", &[VIP.into()]);
+        let log = scratch().join("probe.log");
+        let probe = Probe::start(&Netns::named("client"), (VIP, 80).into(), &log, PATIENCE).unwrap();
+        while probe.so_far().ok() < 30 {
+            sleep(Duration::from_millis(5));
+        }
+        assert_eq!(probe.stop().unwrap().failed(), 0);
+        let connections = |states: &str| {
+            let all = format!("netns exec n1 ss -Htan {states}");
+            let output = Command::new("ip").args(all.split_whitespace()).output().expect("iproute2 is installed");
+            assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+            String::from_utf8_lossy(&output.stdout).into_owned()
+        };
+        // The server's kernel may still have to process the last packets.
+        let deadline = Instant::now() + PATIENCE;
+        while !connections("state connected exclude time-wait").is_empty() {
+            assert!(Instant::now() < deadline, "{}", connections("state connected"));
+            sleep(Duration::from_millis(5));
+        }
+        assert_eq!(connections("state time-wait"), "");
     });
 }
 

@@ -1,51 +1,63 @@
-//! Nodes are drained: one, then all.
+//! An owner hands over before it stops: its node shuts down, gets the exclude label, or is drained. Then all nodes are drained.
 //!
 //! Long connections are not tested. kube-proxy on the new owner does not know them, even if their pod still runs.
 
+use std::net::Ipv4Addr;
+
 use anyhow::{Result, ensure};
 use ironlb_lab::probe::Attempt;
-use ironlb_lab::wait_for;
+use ironlb_lab::{Node, wait_for};
+use ironlb_model::well_known::label;
 
 use crate::cluster::{PATIENCE, TestCluster};
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
-use crate::{handover, owner, web};
+use crate::{handover, owner, release, web};
 
-/// Drained by annotation, while a client connects 100 times per second.
+/// A client connects 100 times per second.
 pub const SCENARIO: Scenario = Scenario {
     name: "drain",
-    shows: "another node takes over the vip of a drained node, no connection to the new owner fails, and the Speaker shows the drain; the last node keeps the vip",
+    shows: "another node takes over the vip of a node that shuts down, is excluded or drained, and no connection to the new owner fails; the last node keeps the vip",
     first_address: 193,
     run: |ns| Box::pin(run(ns)),
 };
 
+/// Why a node hands over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    /// Its kubelet reports that the node shuts down.
+    Shutdown,
+    /// The label `node.kubernetes.io/exclude-from-external-load-balancers`. The site has `speaker.excludeLabel=strict`.
+    ExcludeLabel,
+    /// The annotation `ironlb.io/drain`.
+    Annotation,
+}
+
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
-    let cluster = ns.cluster();
     let vip = ns.serve_web(2).await?;
+    for cause in [Cause::Shutdown, Cause::ExcludeLabel, Cause::Annotation] {
+        hands_over(ns, vip, cause).await?;
+    }
+    Ok(())
+}
+
+async fn hands_over(ns: &TestNamespace<'_>, vip: Ipv4Addr, cause: Cause) -> Result<()> {
+    let cluster = ns.cluster();
     let old = owner::of(cluster, vip).await?;
-    let mut capture = cluster.capture(&ns.record("lan"))?;
-    let probe = cluster.probe(&ns.record("client"), vip)?;
+    let mut capture = cluster.capture(&ns.record(&format!("{cause:?}-lan")))?;
+    let probe = cluster.probe(&ns.record(&format!("{cause:?}-client")), vip)?;
+    // The capture shows the old owner.
+    owner::first_answer(cluster, vip).await?;
 
-    drain(ns, old.name(), "true").await?;
+    mark(ns, old, cause, true).await?;
     let new = owner::moved_from(cluster, vip, old).await?;
-    shows(cluster, old.name(), "Annotation").await?;
-    let listed = ns.kubectl(&["get", "speakers", old.name()]).await?;
-    ensure!(listed.contains("Annotation"), "kubectl get speakers shows no drain:\n{listed}");
-
-    // Now drain all other nodes. The last one keeps the vip, because no other node can announce it.
-    let others = cluster.site.nodes().iter().filter(|node| node.name() != old.name() && node.name() != new.name());
-    for node in others.chain([new]) {
-        drain(ns, node.name(), "true").await?;
+    if cause == Cause::Annotation {
+        last_node_keeps(ns, vip, old, new).await?;
     }
-    shows(cluster, new.name(), "Annotation, DrainRefusedLast for 1").await?;
-    owner::stays_with(cluster, vip, new).await?;
-    for node in cluster.site.nodes() {
-        drain(ns, node.name(), "false").await?;
-    }
-    shows(cluster, new.name(), "").await?;
+    mark(ns, old, cause, false).await?;
 
     let report = web::stop(probe).await?;
-    println!("    {report}");
+    println!("    {cause:?}: {report}");
     owner::stays_with(cluster, vip, new).await?;
     let recording = capture.look(Clone::clone)?;
     handover::check_planned(&recording, vip, owner::mac_of(old)?, owner::mac_of(new)?)?;
@@ -59,9 +71,45 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     Ok(())
 }
 
-async fn drain(ns: &TestNamespace<'_>, node: &str, value: &str) -> Result<()> {
-    let annotation = format!("{}={value}", ironlb_api::names::annotation::DRAIN);
-    ns.cluster().site.kubectl(&["annotate", "--overwrite", "node", node, &annotation]).await.map(drop)
+/// Drains all nodes. The last one keeps the vip, because no other node can announce it.
+async fn last_node_keeps(ns: &TestNamespace<'_>, vip: Ipv4Addr, drained: &Node, last: &Node) -> Result<()> {
+    let cluster = ns.cluster();
+    shows(cluster, drained.name(), "Annotation").await?;
+    let listed = ns.kubectl(&["get", "speakers", drained.name()]).await?;
+    ensure!(listed.contains("Annotation"), "kubectl get speakers shows no drain:\n{listed}");
+    let mut others: Vec<&Node> = cluster.site.nodes().iter().filter(|node| node.name() != drained.name()).collect();
+    others.sort_by_key(|node| node.name() == last.name());
+    for node in &others {
+        mark(ns, node, Cause::Annotation, true).await?;
+    }
+    shows(cluster, last.name(), "Annotation, DrainRefusedLast for 1").await?;
+    owner::stays_with(cluster, vip, last).await?;
+    // The last node first: otherwise it hands over to the others.
+    for node in others.into_iter().rev() {
+        mark(ns, node, Cause::Annotation, false).await?;
+    }
+    shows(cluster, last.name(), "").await
+}
+
+/// Makes the node hand over, or ends that.
+async fn mark(ns: &TestNamespace<'_>, node: &Node, cause: Cause, is_set: bool) -> Result<()> {
+    let site = &ns.cluster().site;
+    match cause {
+        Cause::Shutdown if is_set => release::report_shutdown(ns.cluster(), node).await,
+        Cause::Shutdown => {
+            node.kubelet().start()?;
+            site.nodes_ready().await?;
+            release::wait_until_ready(ns.cluster()).await
+        }
+        Cause::ExcludeLabel => {
+            let label = format!("{}{}", label::EXCLUDE_FROM_LOAD_BALANCERS, if is_set { "=" } else { "-" });
+            site.kubectl(&["label", "node", node.name(), &label]).await.map(drop)
+        }
+        Cause::Annotation => {
+            let annotation = format!("{}={is_set}", ironlb_api::names::annotation::DRAIN);
+            site.kubectl(&["annotate", "--overwrite", "node", node.name(), &annotation]).await.map(drop)
+        }
+    }
 }
 
 /// Waits until the node's Speaker has this text in its status field `drain`.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use ironlb_lab::Node;
 
 use crate::namespace::TestNamespace;
 use crate::owner;
@@ -11,7 +12,7 @@ use crate::runner::Scenario;
 /// The switch begins to drop hellos. Then the cable of the owner is pulled.
 pub const SCENARIO: Scenario = Scenario {
     name: "hellos-dropped",
-    shows: "if the switch drops the hellos of the speakers, each vip keeps one owner, and another node takes over when the owner is cut off",
+    shows: "if the switch drops the hellos of the speakers, the Speakers report it, each vip keeps one owner, and another node takes over when the owner is cut off",
     first_address: 219,
     run: |ns| Box::pin(run(ns)),
 };
@@ -29,6 +30,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     cluster.site.drop_udp(HELLOS)?;
     tokio::time::sleep(SILENT).await;
     owner::stays_with(cluster, vip, old).await?;
+    let nodes: Vec<&str> = cluster.site.nodes().iter().map(Node::name).collect();
+    owner::wait_for_condition(cluster, "MissingHellos", &nodes).await?;
+    owner::stays_with(cluster, vip, old).await?;
     cluster.site.cable(old.name(), false)?;
     let new = owner::moved_from(cluster, vip, old).await?;
     cluster.site.heal()?;
@@ -38,5 +42,5 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     // On a busy machine, the third node may have taken the vip too while there were no hellos.
     let last = owner::of(cluster, vip).await?;
     ensure!(last.name() != old.name(), "{} took the vip back", old.name());
-    Ok(())
+    owner::wait_for_condition(cluster, "MissingHellos", &[]).await
 }

@@ -75,15 +75,17 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     row::apply_and_check(ns, &[plain.gets(&ns.vip(2).to_string()), other]).await
 }
 
-/// Asks for the vip by ARP until `ended` is disconnected. Returns the longest time without an answer.
+/// Asks for the vip by ARP until `ended` is disconnected. Returns the longest time from a request without an answer to the next answer.
 fn longest_unanswered(asker: &Netns, vip: Ipv4Addr, ended: &Receiver<()>) -> Result<Duration> {
     let one = ArpQuery { requests: 1, window: Duration::from_millis(10), linger: Duration::ZERO };
-    let (mut longest, mut answered_at) = (Duration::ZERO, Instant::now());
+    let (mut longest, mut unanswered_since) = (Duration::ZERO, None);
     while ended.try_recv() == Err(TryRecvError::Empty) {
-        if !arp::ask(asker, NIC, vip, one)?.by_mac().is_empty() {
-            longest = longest.max(answered_at.elapsed());
-            answered_at = Instant::now();
+        let asked = Instant::now();
+        let since = *unanswered_since.get_or_insert(asked);
+        if let Some(answer) = arp::ask(asker, NIC, vip, one)?.by_request.iter().flatten().next() {
+            longest = longest.max(asked + answer.after - since);
+            unanswered_since = None;
         }
     }
-    Ok(longest.max(answered_at.elapsed()))
+    Ok(longest.max(unanswered_since.map_or(Duration::ZERO, |since| since.elapsed())))
 }

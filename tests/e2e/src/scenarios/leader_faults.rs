@@ -1,6 +1,10 @@
-//! Faults of the leading controller while Services are created and deleted. Another controller leads, the Lease has a
-//! new holder once, the old leader writes nothing more, and no address is lost, changed or doubled.
+//! Faults of the leading controller while Services are created and deleted. Another controller leads, the old leader
+//! writes nothing more, and no address is lost, changed or doubled.
+//!
+//! If the API server of a busy machine does not answer in time, the next leader loses the Lease too. So each new holder
+//! must follow the fault or a loss that a controller reports. `make bench` accepts only one new holder.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -82,7 +86,8 @@ async fn once(ns: &TestNamespace<'_>, fault: Fault) -> Result<()> {
     let cluster = ns.cluster();
     let load = Load::begin(ns).await?;
     let old = leader(cluster).await?;
-    let (changes_before, lost) = (changes(cluster).await?, lost_terms(cluster, &old).await?);
+    let changes_before = changes(cluster).await?;
+    let lost_before = lost_terms(cluster).await?;
     let (node, container) = release::container(cluster, &old).await?;
     let address = release::pods(cluster, "controller").await?.remove(&old).and_then(|pod| pod.status?.pod_ip);
 
@@ -125,18 +130,32 @@ async fn once(ns: &TestNamespace<'_>, fault: Fault) -> Result<()> {
     }
     ns.record_time("until the next address", given_again?);
 
-    if !matches!(fault, Fault::Stopped | Fault::Killed) {
-        wait_until_not_leading(cluster, &old, lost + 1.0).await?;
+    let continues = !matches!(fault, Fault::Stopped | Fault::Killed);
+    if continues {
+        let before = lost_before.get(&old).copied().unwrap_or_default();
+        wait_for(PATIENCE, &format!("{old} to report that it lost the Lease"), || async {
+            Ok((lost_terms(cluster).await?.get(&old) > Some(&before)).then_some(()))
+        })
+        .await?;
         let (_, now) = release::container(cluster, &old).await?;
         ensure!(now.lab_pid == container.lab_pid, "{old} was started again");
-        ensure!(leader(cluster).await? != old, "{old} leads again");
     }
     // After this time, late writes of the old leader would be visible.
     load.given_after(Instant::now() + Duration::from_secs(1)).await?;
     load.end(ns).await?;
     release::wait_until_ready(cluster).await?;
-    ensure!(changes(cluster).await? == changes_before + 1, "the Lease had more than one new holder");
-    Ok(())
+    let new_holders = changes(cluster).await? - changes_before;
+    // A controller reports a loss after the next one has the Lease, if its process had to wait.
+    wait_for(PATIENCE, "a reported loss before each new holder of the Lease", || async {
+        let now = lost_terms(cluster).await?;
+        // A killed process reports no loss, and the next process of its pod counts from 0.
+        let known = |pod: &String| if continues || *pod != old { lost_before.get(pod).copied() } else { None };
+        let reported: i32 = now.iter().map(|(pod, lost)| lost - known(pod).unwrap_or_default()).sum();
+        let losses = reported + i32::from(!continues);
+        ensure!(new_holders <= losses, "{new_holders} new holders after {losses} losses; {now:?}");
+        Ok(Some(()))
+    })
+    .await
 }
 
 /// Drops the forwarded packets from and to a pod. The kubelet still reaches the pod, so it does not restart it.
@@ -184,18 +203,13 @@ pub async fn changes(cluster: &TestCluster) -> Result<i32> {
     Ok(spec.lease_transitions.unwrap_or_default())
 }
 
-/// How often a controller lost the Lease, from its metrics.
-pub(super) async fn lost_terms(cluster: &TestCluster, pod: &str) -> Result<f64> {
-    Ok(release::metrics(cluster, pod).await?.sum("ironlb_controller_terms_lost_total", &[]))
-}
-
-/// Waits until the metrics of a pod show that it no longer leads, and has lost the Lease this number of times.
-async fn wait_until_not_leading(cluster: &TestCluster, pod: &str, times: f64) -> Result<()> {
-    wait_for(PATIENCE, &format!("{pod} to report that it does not lead"), || async {
-        let metrics = release::metrics(cluster, pod).await?;
-        let lost = metrics.sum("ironlb_controller_terms_lost_total", &[]);
-        ensure!(lost <= times, "it lost the Lease {lost} times");
-        Ok((metrics.sum("ironlb_controller_leading", &[]) < 1.0 && lost >= times).then_some(()))
-    })
-    .await
+/// How often each controller lost the Lease, from its metrics.
+async fn lost_terms(cluster: &TestCluster) -> Result<BTreeMap<String, i32>> {
+    let mut lost = BTreeMap::new();
+    for pod in release::pods(cluster, "controller").await?.into_keys() {
+        let terms = release::metrics(cluster, &pod).await?.sum("ironlb_controller_terms_lost_total", &[]);
+        #[expect(clippy::cast_possible_truncation, reason = "a small counter")]
+        lost.insert(pod, terms as i32);
+    }
+    Ok(lost)
 }

@@ -40,8 +40,16 @@ async fn run_without_api_server(ns: &TestNamespace<'_>) -> Result<()> {
     web::every_node_forwards(ns, 2).await?;
     cluster.site.api_server().kill()?;
     let failover = async {
-        for node in others {
+        for node in &others {
             release::kill_speaker(node).await?;
+        }
+        // Until then the new speakers know no Service and take no vip.
+        for node in others {
+            wait_for(PATIENCE, "the new speaker to use the snapshot kept on its node", || async {
+                let metrics = release::speaker_metrics(node).await?;
+                Ok((metrics.sum("ironlb_speaker_snapshot_stale", &[]) > 0.0).then_some(()))
+            })
+            .await?;
         }
         let failover = failover::cut_power_of_owner(cluster, vip, &ns.record("client")).await?;
         owner::stays_with(cluster, vip, failover.to).await?;
@@ -85,6 +93,8 @@ async fn once(ns: &TestNamespace<'_>, vip: Ipv4Addr, record: &str) -> Result<()>
     let now = owner::of(cluster, vip).await?;
     ensure!(now.name() == failover.to.name(), "{vip} moved to {}", now.name());
     ensure!(ns.addresses("web").await? == before, "the Service's address changed");
+    let takeovers = release::speaker_metrics(failover.to).await?.sum("ironlb_speaker_takeover_seconds_count", &[]);
+    ensure!(takeovers > 0.0, "the new owner's metrics show no takeover");
 
     return_power(cluster, vip, &failover).await?;
     ensure!(

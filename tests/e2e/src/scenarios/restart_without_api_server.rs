@@ -16,11 +16,14 @@ pub const SCENARIO: Scenario = Scenario {
     run: |ns| Box::pin(run(ns)),
 };
 
-/// Waits until the speakers of these nodes have stored Service `web`.
+/// Waits until the speakers of these nodes have stored all changes of Services so far.
 pub(super) async fn snapshots_are_kept(ns: &TestNamespace<'_>, nodes: &[&Node]) -> Result<()> {
-    // A speaker stores its whole snapshot after each change. So the name of this Service shows that the rest is stored too.
-    let mark = format!("{}-kept", ns.name());
-    ns.kubectl(&["create", "service", "clusterip", &mark, "--tcp=80"]).await?;
+    // A speaker stores its whole snapshot after each change. So the name of this Service shows that the rest is stored too. Speakers store
+    // only Services with an address. Without the opt-in, ironlb does not announce this one.
+    let mark = ns.prefixed("kept");
+    ns.kubectl(&["create", "service", "loadbalancer", &mark, "--tcp=80"]).await?;
+    let status = r#"{"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}}"#;
+    ns.kubectl(&["patch", "service", &mark, "--subresource=status", "--type=merge", "--patch", status]).await?;
     for node in nodes {
         wait_for(PATIENCE, "the speaker to keep its snapshot", || async {
             let found = node.exec(&["grep", "--count", &mark, "/run/ironlb/snapshot"]).await;

@@ -134,8 +134,12 @@ async fn ask(target: SocketAddr, port: &mut Option<u16>) -> Result<Answer, Failu
     let start = Instant::now();
     let mut stream = TcpStream::connect(target).await?;
     *port = Some(stream.local_addr()?.port());
+    // The connection ends with a RST. After a FIN, the back end would remember it for 1 min and take a new SYN from the same port for a part
+    // of the old connection (RFC 7323 section 5.3). If that happens twice in a row, the kernel repeats the SYN only after 1 s.
+    stream.set_zero_linger()?;
     // A server that still knows an old connection from this port makes the kernel repeat the SYN at once. Such a SYN was not lost.
-    if start.elapsed() >= ONE_SYN && lost_syn::is_first_lost(stream.as_fd())? {
+    let elapsed = start.elapsed();
+    if elapsed >= ONE_SYN && lost_syn::is_first_lost(stream.as_fd(), elapsed)? {
         return Err(Failure::SynLost);
     }
     stream.write_all(format!("GET / HTTP/1.1\r\nHost: {target}\r\nConnection: close\r\n\r\n").as_bytes()).await?;

@@ -8,9 +8,6 @@ use std::time::{Duration, SystemTime};
 
 use super::attempt::{Answer, Attempt, Failure};
 
-/// An outage of this length breaks ten attempts.
-const BESIDE: Duration = Duration::from_millis(100);
-
 /// A time without an answer. Times count from the start of the probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Gap {
@@ -37,38 +34,15 @@ pub struct Report {
     pub started: SystemTime,
     /// The time in which attempts were started.
     pub elapsed: Duration,
-    /// All attempts, in the order of their ends, except for the single losses.
+    /// All attempts, in the order of their ends.
     pub attempts: Vec<Attempt>,
-    /// The number of attempts whose SYN was lost although all attempts beside them were answered.
-    pub single_losses: usize,
     /// The longest delay of an attempt's start. The client itself can cause a gap of this length.
     pub latest_start: Duration,
 }
 
 impl Report {
     pub(super) fn new(target: SocketAddr, log: PathBuf, started: SystemTime) -> Self {
-        Self {
-            target,
-            log,
-            started,
-            elapsed: Duration::ZERO,
-            attempts: Vec::new(),
-            single_losses: 0,
-            latest_start: Duration::ZERO,
-        }
-    }
-
-    /// Removes each attempt with a lost SYN if all attempts beside it were answered. This is no outage: connection tracking drops a packet if
-    /// two connections get the same port in one moment.
-    pub(super) fn forget_single_losses(&mut self) {
-        let failed: Vec<Duration> =
-            self.attempts.iter().filter(|attempt| attempt.outcome.is_err()).map(|attempt| attempt.started).collect();
-        let is_beside = |one: Duration, other: Duration| one != other && one.abs_diff(other) <= BESIDE;
-        let all = self.attempts.len();
-        self.attempts.retain(|attempt| {
-            attempt.outcome != Err(Failure::SynLost) || failed.iter().any(|other| is_beside(attempt.started, *other))
-        });
-        self.single_losses = all - self.attempts.len();
+        Self { target, log, started, elapsed: Duration::ZERO, attempts: Vec::new(), latest_start: Duration::ZERO }
     }
 
     /// The answered attempts and their answers.
@@ -236,18 +210,6 @@ mod tests {
             let gap = report(elapsed, attempts).longest_gap();
             assert_eq!(gap, Gap { from: millis(from), to: millis(to) }, "{name}");
         }
-    }
-
-    #[test]
-    fn a_single_lost_syn_is_no_outage() {
-        let mut lossy =
-            report(400, &[(0, 1, true), (10, 1010, false), (20, 21, true), (300, 1300, false), (310, 1310, false)]);
-        lossy.attempts.iter_mut().filter(|a| a.outcome.is_err()).for_each(|a| a.outcome = Err(Failure::SynLost));
-        lossy.forget_single_losses();
-        assert_eq!((lossy.ok(), lossy.failed(), lossy.single_losses), (2, 2, 1));
-        let mut late = report(400, &[(10, 1010, false)]);
-        late.forget_single_losses();
-        assert_eq!(late.failed(), 1);
     }
 
     #[test]

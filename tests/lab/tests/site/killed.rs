@@ -199,11 +199,14 @@ impl Machine {
     }
 
     /// Waits until nothing new is on the machine. Only namespaces of the site count: other programs may create some.
+    /// The kernel gives the number of an ended namespace to the next one. So a namespace of another site does not count.
     fn wait_until_restored(&self, of_site: &BTreeSet<String>) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
         loop {
             let mut left = Self::now()?.without(self);
-            left.namespaces.retain(|namespace| of_site.contains(namespace));
+            // The supervisor of another site belongs to no control group of that site, and has its pid namespace for children.
+            let of_others = namespaces(|groups| groups.contains("ironlb-lab."))?;
+            left.namespaces.retain(|namespace| of_site.contains(namespace) && !of_others.contains(namespace));
             if left == Self::default() {
                 return Ok(());
             }

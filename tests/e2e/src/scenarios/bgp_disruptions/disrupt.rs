@@ -8,7 +8,6 @@ use futures::future::try_join_all;
 use ironlb_api::names::annotation;
 use ironlb_lab::router::RoutePath;
 use ironlb_lab::{Node, Router, Software, wait_for};
-use serde_json::json;
 
 use super::Disruption::{self, Deletion, Drain, DrainKept, Kill, PowerCut, Shutdown, Upgrade};
 use crate::cluster::PATIENCE;
@@ -65,12 +64,7 @@ pub(super) async fn disrupt(
         }
         Shutdown => {
             let speaker = release::speaker_on(node).await?;
-            node.kubelet().stop().await?;
-            let ready = json!({
-                "type": "Ready", "status": "False", "reason": "KubeletNotReady", "message": "node is shutting down",
-            });
-            let patch = json!({"status": {"conditions": [ready]}}).to_string();
-            cluster.site.kubectl(&["patch", "node", node.name(), "--subresource=status", "--patch", &patch]).await?;
+            release::report_shutdown(cluster, node).await?;
             wait_for_graceful_shutdown(ns, vip, node).await?;
             // The kubelet stops the speaker while it waits for routers to use other next hops.
             node.terminate(speaker.lab_pid)?;
@@ -179,7 +173,8 @@ impl SessionsBefore<'_> {
         for (router, node, before) in &self.sessions {
             let name = format!("{:?}'s session with {}", router.software(), node.name());
             let session = fabric::session(router, node).await?;
-            let is_same = session.is_established && fabric::session_mark(router, &session)? == *before;
+            let mark = fabric::session_mark(router, &session)?;
+            let is_same = session.is_established && mark == *before;
             let is_disrupted = node.name() == self.disrupted.name();
             let stays = match disruption {
                 Drain | DrainKept => true,
@@ -187,11 +182,11 @@ impl SessionsBefore<'_> {
                 _ => !is_disrupted,
             };
             if stays != is_same {
-                differences.push(format!("{name} {}", if stays { "was down" } else { "was never down" }));
+                let what = if stays { "was down" } else { "was never down" };
+                differences.push(format!("{name} {what}: {before} before, {mark} now, {session:?}"));
             }
             if disruption == Upgrade && router.software() == Software::Frr && protection.graceful {
                 let once = before.parse::<u64>()? + 1;
-                let mark = fabric::session_mark(router, &session)?;
                 if mark != once.to_string() {
                     differences.push(format!("{name} came up {mark} times, instead of once more than {before}"));
                 }
