@@ -21,7 +21,7 @@ scripts/images.sh release image/bench ironlb backend pause
 # Takes all slots of `tests/lab/src/slots.rs`, so that no lab site runs during a measurement.
 slots=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb/sites/slots
 mkdir -p "$slots"
-for slot in 1 2 3 4; do
+for slot in 1 2 3; do
     exec {lock}>"$slots/$slot"
     flock "$lock"
 done
@@ -45,15 +45,17 @@ while read -r services nodes policy unowned owned; do
         if [[ $value == *ms ]]; then value=${value%ms}; else value=$(awk -v us="${value//[^0-9.]/}" 'BEGIN { print us / 1000 }'); fi
         row "the speaker's decision, 10,000 Services, 100 nodes, $policy, ${pair%%:*}" "$value" ms 25
     done
-done < <(example ironlb-announce timing | tee /dev/stderr)
+done < <(example ironlb-announce timing | tee >(cat >&2))
 
-# ARP answers, compared with the kernel's on the same link, in their own network namespace. Needs root.
+# ARP and NDP answers, compared with the kernel's on the same link, in their own network namespace. Needs root.
 if ((EUID == 0)); then
     field() { sed -n "s/.*$1=\([0-9.]*\).*/\1/p" <<<"$answer"; }
-    answer=$(example ironlb-layer2 arp_latency | tee /dev/stderr | tail -n 1)
-    row 'ARP answers at 1,000/s, p50 against the kernel' "$(field ratio_p50)" x 10
-    answer=$(example ironlb-layer2 arp_latency --busy "$(nproc)" | tee /dev/stderr | tail -n 1)
-    row 'ARP answers at 1,000/s, p99 with every core busy' "$(field vip_p99_us)" us 1000
+    while read -r protocol family; do
+        answer=$(example ironlb-layer2 arp_latency --family "$family" </dev/null | tee >(cat >&2) | tail -n 1)
+        row "$protocol answers at 1,000/s, p50 against the kernel" "$(field ratio_p50)" x 10
+        answer=$(example ironlb-layer2 arp_latency --family "$family" --busy "$(nproc)" </dev/null | tee >(cat >&2) | tail -n 1)
+        row "$protocol answers at 1,000/s, p99 with every core busy" "$(field vip_p99_us)" us 1000
+    done <<<$'ARP 4\nNDP 6'
     # BGP and BFD, compared with Debian's BIRD and GoBGP.
     cargo bench --quiet --locked --package ironlb-bench --bench routers || failed=1
     # Takeovers and outages, on sites with a real Kubernetes.

@@ -1,8 +1,9 @@
 //! How long clients wait when a node fails, and what a speaker costs.
 //!
-//! `cargo bench -p ironlb-bench --bench speakers`, as root. With names after `--`, only these parts run: `power`, `killed`, `new`, `memory`,
-//! `busy`.
+//! `cargo bench -p ironlb-bench --bench speakers`, as root. With names after `--`, only these parts run: `flood`, `power`, `killed`, `new`,
+//! `memory`, `busy`.
 
+mod flood;
 mod site;
 
 use std::collections::BTreeMap;
@@ -88,6 +89,9 @@ async fn measure(sandbox: &Sandbox) -> Result<bool> {
         site.all_hear_each_other().await?;
         tokio::time::sleep(SETTLED).await;
         let vips = vips(&site).await?;
+        if nodes == 2 && is_wanted("flood") {
+            passed &= flood::floods(&mut site, &vips).await?;
+        }
         for has_api_server in [true, false].into_iter().filter(|_| is_wanted("power")) {
             let mut outages = Vec::new();
             for _ in 0..REPEATS {
@@ -105,11 +109,11 @@ async fn measure(sandbox: &Sandbox) -> Result<bool> {
         passed &= new_services(&site, "unprobed", 150, "", FIRST_ANSWER).await?;
         passed &= new_services(&site, "ipv4", 110, ", with the probe", FIRST_ANSWER_AFTER_PROBE).await?;
     }
+    if is_wanted("busy") {
+        passed &= busy_cores(&site).await?;
+    }
     if is_wanted("memory") {
         passed &= memory_and_many_vips(&mut site).await?;
-    }
-    if is_wanted("busy") {
-        passed &= busy_cores(&mut site).await?;
     }
     Ok(passed)
 }
@@ -211,15 +215,13 @@ async fn killed_speakers(site: &mut Site, is_restarted: bool) -> Result<bool> {
         site.all_hear_each_other().await?;
         let [probe] = probes;
         for (failure, count) in probe.stop()?.by_failure() {
-            *failures.entry(failure).or_insert(0) += count;
+            // The new owner does not know the connection that is open at the takeover.
+            let allowed = usize::from(!is_restarted && failure == Failure::Broken);
+            *failures.entry(failure).or_insert(0) += count.saturating_sub(allowed);
         }
     }
     let what = if is_restarted { "speaker killed and restarted" } else { "speaker killed for good" };
     println!("  {what}: failed connections: {failures:?}");
-    if !is_restarted {
-        // The new owner does not know a connection that is open at the takeover.
-        failures.remove(&Failure::Broken);
-    }
     let failed: usize = failures.into_values().sum();
     let is_quick = worst(&format!("{what}: answer to new askers"), answers, NEW_ASKERS);
     Ok(row(&format!("{what}: failed connections of known clients"), &failed.to_string(), "0", failed == 0) && is_quick)
@@ -241,18 +243,20 @@ async fn new_services(site: &Site, eip: &str, first: u8, how: &str, limit: Durat
     Ok(worst(&format!("Service created to first ARP answer{how}"), times, limit))
 }
 
-/// Creates 1,000 and 10,000 Services. With the first 1,000, the power of their only owner is cut.
+/// Creates 1,000 and 10,000 Services for one node. With the first 1,000, the power of this node is cut.
 async fn memory_and_many_vips(site: &mut Site) -> Result<bool> {
     let mut passed = true;
-    // One node owns all new vips, because it is the only one.
-    for number in 2..=NODES {
-        site.cut_power(number)?;
-    }
     let mut created = 0;
     for (count, limit) in MEMORY {
+        // The API server needs the cores to create Services. So there are no speakers meanwhile.
+        let running: Vec<u8> = site.running().collect();
+        for number in running {
+            site.cut_power(number)?;
+        }
         let new = (created..count).flat_map(|number| service(&format!("many-{number:05}"), "many", &["IPv4"], None));
         site.create(new.collect()).await?;
         created = count;
+        site.power_on(1).await?;
         let all = count as u64;
         wait_for(PATIENCE, "an answer for all vips", || async {
             Ok((site.sum("ironlb_speaker_vips_answered", &[]).await? >= all).then_some(()))
@@ -291,8 +295,7 @@ async fn many_vips(site: &mut Site) -> Result<bool> {
 }
 
 /// Keeps all cores busy. No vip may move.
-async fn busy_cores(site: &mut Site) -> Result<bool> {
-    site.power_on(3).await?;
+async fn busy_cores(site: &Site) -> Result<bool> {
     let gained = ["notice=\"Gained\""];
     let before = site.sum("ironlb_speaker_membership_notices_total", &gained).await?;
     let cores = std::thread::available_parallelism()?.get();

@@ -204,6 +204,11 @@ impl Site {
         self.speakers.values()
     }
 
+    /// The nodes whose speakers run.
+    pub(crate) fn running(&self) -> impl Iterator<Item = u8> + '_ {
+        self.speakers.keys().copied()
+    }
+
     /// The sum of a metric over all speakers.
     pub(crate) async fn sum(&self, metric: &str, labels: &[&str]) -> Result<u64> {
         let mut sum = 0;
