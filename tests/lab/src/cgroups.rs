@@ -60,6 +60,12 @@ impl Cgroups {
         Ok(Self { hierarchies })
     }
 
+    /// The CPU group of the calling process, if the kernel refuses real-time priority in new groups (`CONFIG_RT_GROUP_SCHED`).
+    pub(crate) fn realtime_group(&self) -> Option<&Path> {
+        let mut groups = self.hierarchies.iter().map(|hierarchy| hierarchy.base.as_path());
+        groups.find(|group| group.join("cpu.rt_runtime_us").exists())
+    }
+
     /// Creates `group` in every hierarchy.
     pub(crate) fn create(&self, group: &str) -> Result<()> {
         for hierarchy in &self.hierarchies {

@@ -44,6 +44,7 @@ mod pcap;
 mod pki;
 mod place;
 pub mod probe;
+pub mod realtime;
 pub mod router;
 pub mod sandbox;
 mod site;

@@ -21,6 +21,7 @@ use nix::unistd::{chroot, fchdir, sethostname};
 
 use crate::cgroups::Cgroups;
 use crate::netns::Netns;
+use crate::realtime;
 use crate::sandbox::init::reap_for_ever;
 use crate::sandbox::{ROLE, SITE_FOLDER, bind, detach_mounts, mount_on, propagate};
 
@@ -168,6 +169,7 @@ pub(crate) fn join_node() -> Result<()> {
 pub(crate) fn node_process() -> Result<()> {
     let node = std::env::var(NODE).context(NODE)?;
     let cgroups = Cgroups::detect()?;
+    let cpu_group = realtime::open();
     cgroups.become_root(&node)?;
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC | CloneFlags::CLONE_NEWUTS)
         .context("new mount, ipc and uts namespaces")?;
@@ -178,6 +180,7 @@ pub(crate) fn node_process() -> Result<()> {
     cgroups.mount()?;
     let folder = node_folder(&node);
     mount_folders(&folder)?;
+    realtime::link(cpu_group)?;
     mount_kernel_settings(&folder.join("kernel"))?;
     println!("{READY}");
     let null = fs::OpenOptions::new().write(true).open("/dev/null")?;

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use ironlb_lab::node::Container;
+use ironlb_lab::realtime;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment, ReplicaSet};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -52,6 +53,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
             );
             let name = container.name.as_deref().unwrap_or_default();
             check_rights(container.lab_pid, name).with_context(|| format!("{name} on {}", node.name()))?;
+            if name == "speaker" {
+                check_priority(container.lab_pid).with_context(|| format!("{name} on {}", node.name()))?;
+            }
             made_by_helm(ns, &container.pod).await.with_context(|| format!("pod {}", container.pod))?;
         }
     }
@@ -91,6 +95,18 @@ fn check_rights(pid: u32, container: &str) -> Result<()> {
         written.as_ref().is_err_and(|error| error.kind() == ErrorKind::ReadOnlyFilesystem),
         "a write to its root: {written:?}"
     );
+    Ok(())
+}
+
+/// Checks that a thread of a speaker has real-time priority, if this machine gives it to any program.
+fn check_priority(pid: u32) -> Result<()> {
+    let mut threads = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
+    let is_realtime = threads.any(|thread| {
+        let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+        // Field 41 is the policy, and SCHED_FIFO is 1 (proc_pid_stat(5)). Field 3 follows the name.
+        stat.rsplit(") ").next().and_then(|fields| fields.split(' ').nth(41 - 3)) == Some("1")
+    });
+    ensure!(is_realtime || !realtime::is_allowed(), "no thread has real-time priority");
     Ok(())
 }
 

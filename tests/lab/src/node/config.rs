@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::control_plane::pki_folder;
 use crate::place::node_folder;
+use crate::realtime;
 use crate::spec::{Address, POD_NETWORKS, ProxyMode, SANDBOX_IMAGE, SiteSpec};
 
 /// The folder of Debian's package containernetworking-plugins.
@@ -17,7 +18,8 @@ pub(super) fn write(address: &Address) -> Result<()> {
     let folder = node_folder(&address.name);
     fs::create_dir_all(folder.join("cni"))?;
     fs::write(folder.join("cni/10-pods.conflist"), pod_network(address)?)?;
-    fs::write(folder.join("containerd.toml"), containerd(&folder.join("cni").display().to_string()))?;
+    fs::write(folder.join("containerd.toml"), containerd(&folder.display().to_string()))?;
+    realtime::write_runc(&folder.join("runc"))?;
     fs::write(folder.join("kubelet.json"), kubelet(address)?)?;
     Ok(())
 }
@@ -41,7 +43,7 @@ fn pod_network(address: &Address) -> Result<String> {
     }))?)
 }
 
-fn containerd(pod_networks: &str) -> String {
+fn containerd(folder: &str) -> String {
     // NRI uses one socket for the whole machine. "opt" writes into the machine's own /opt. The other plugins only delay
     // the start: they look for file systems that do not exist. Without privileges, a container cannot lower OOM scores.
     format!(
@@ -60,7 +62,10 @@ disabled_plugins = [
   restrict_oom_score_adj = true
 [plugins.'io.containerd.cri.v1.runtime'.cni]
   bin_dirs = ["{PLUGINS}"]
-  conf_dir = "{pod_networks}"
+  conf_dir = "{folder}/cni"
+[plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc]
+  runtime_type = "io.containerd.runc.v2"
+  options.BinaryName = "{folder}/runc"
 "#
     )
 }

@@ -16,6 +16,7 @@ use nix::unistd::{Pid, dup2_stderr, dup2_stdin, dup2_stdout, sethostname};
 
 use super::{INSIDE, KEPT, ROLE, SITE_FOLDER, detach_mounts, mount_on};
 use crate::cgroups::Cgroups;
+use crate::realtime;
 
 /// Runs as pid 1 of the sandbox until the site's process ends. Standard input is a pipe to the supervisor.
 pub(super) fn first_process() -> Result<()> {
@@ -26,6 +27,7 @@ pub(super) fn first_process() -> Result<()> {
     let this_command = std::env::current_exe()?;
     let id = std::env::var(INSIDE).context(INSIDE)?;
     let cgroups = Cgroups::detect()?;
+    let cpu_group = cgroups.realtime_group().map(fs::File::open).transpose()?;
     cgroups.become_root(&id)?;
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWIPC | CloneFlags::CLONE_NEWUTS)
         .context("new mount, network, ipc and uts namespaces")?;
@@ -39,6 +41,7 @@ pub(super) fn first_process() -> Result<()> {
     for folder in ["/run/netns", "/run/lock", SITE_FOLDER] {
         fs::create_dir_all(folder)?;
     }
+    realtime::link(cpu_group)?;
     let site = Command::new(this_command)
         .args(std::env::args_os().skip(1))
         .env_remove(ROLE)
