@@ -21,6 +21,15 @@ pub struct Reuse {
 }
 
 impl Reuse {
+    /// Notes a write of these addresses. A user may delete the Service before any snapshot shows them.
+    ///
+    /// The next [`Reuse::observe`] forgets the addresses that still have a holder.
+    pub fn note_written(&mut self, service: &ServiceId, addresses: &[IpAddr], now: Timestamp) {
+        for address in addresses {
+            self.released.entry(*address).or_insert((BTreeSet::new(), now)).0.insert(service.clone());
+        }
+    }
+
     /// Compares the holders of addresses with the earlier ones. Returns the addresses that no other Service gets now.
     ///
     /// `written` has the addresses that the controller wrote to Services and the snapshot does not show yet.

@@ -85,6 +85,7 @@ impl Memory {
                 self.events.append(&mut write.events);
                 if let ObjectRef::Service(id) = &object {
                     self.contention.on_written(id, &write.addresses, now);
+                    self.reuse.note_written(id, &write.addresses, now);
                 }
                 write.state = WriteState::Written(version);
                 self.in_flight.keep(object, write);

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use ironlb_model::{EipName, IngressAddress, OptIn, Service, ServiceId, Snapshot, Timestamp};
+use ironlb_model::{
+    EipName, IngressAddress, OptIn, ResourceVersion, Service, ServiceId, Snapshot, Timestamp, WriteOutcome,
+};
 
 use crate::testing::*;
 use crate::{Memory, Step, step};
@@ -148,6 +150,17 @@ fn address_of_an_unsent_write_is_not_blocked() {
     gone.services.insert(other.id.clone(), Arc::new(other));
     let next = step(&gone, &mut memory, Timestamp::from_millis(2100));
     assert_eq!(vips(&next.plan, "n/b"), ips(&["10.0.0.1"]));
+}
+
+#[test]
+fn address_is_blocked_although_no_snapshot_showed_its_holder() {
+    let mut cluster = TestCluster::new("10.0.0.1", &[]);
+    cluster.store(service("n/a"));
+    let first = step(&cluster.snapshot, &mut cluster.memory, seconds(1));
+    cluster.memory.on_written(first.actions[0].id, WriteOutcome::Written { version: ResourceVersion(99) }, seconds(1));
+    cluster.delete("n/a");
+    cluster.store(service("n/b"));
+    assert_eq!(reasons(&cluster.settle(2).plan, "n/b"), ["EipFull"]);
 }
 
 #[test]

@@ -1,11 +1,12 @@
 //! Addresses with limits: reservations, quotas and the reuse delay.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use serde_json::json;
 
 use crate::namespace::TestNamespace;
 use crate::row::{self, row};
 use crate::runner::Scenario;
+use crate::scenarios::leader_faults;
 
 /// Each limit in its own Eip.
 pub const SCENARIO: Scenario = Scenario {
@@ -18,7 +19,11 @@ pub const SCENARIO: Scenario = Scenario {
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     reservations(ns).await?;
     quota(ns).await?;
-    reuse_delay(ns).await
+    let before = leader_faults::changes(ns.cluster()).await?;
+    let outcome = reuse_delay(ns).await;
+    // A new leader does not know the released addresses.
+    let changes = leader_faults::changes(ns.cluster()).await? - before;
+    outcome.with_context(|| format!("with {changes} changes of the leader"))
 }
 
 async fn reservations(ns: &TestNamespace<'_>) -> Result<()> {
