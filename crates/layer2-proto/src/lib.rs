@@ -4,7 +4,8 @@
 //! - reads and writes Ethernet frames with ARP for IPv4 and with Neighbour Discovery (NDP) for IPv6 ([`packet`]);
 //! - answers requests for the vips of one interface, reports other stations that use these vips, and stops when the node may no
 //!   longer own vips ([`Responder`]);
-//! - plans the announcements of a new vip. Their rate is limited, so that no switch drops them (`announcement.rs`).
+//! - plans the announcements of a new vip. Their rate is limited, so that no switch drops them (`announcement.rs`);
+//! - finds hosts that flood the interface ([`Floods`]).
 //!
 //! The crate has no socket, no clock and no thread; crate `layer2` has them. It does not decide which vips this node owns. It
 //! does not know whether a station that uses one of our vips is a node of the cluster or another host.
@@ -36,10 +37,12 @@
 mod announcement;
 pub mod datagram;
 mod drop_reason;
+mod flood;
 pub mod packet;
 mod rate;
 mod responder;
 
 pub use drop_reason::DropReason;
+pub use flood::Floods;
 pub use rate::Rate;
 pub use responder::{Config, Input, Output, PacketType, Purpose, Responder};

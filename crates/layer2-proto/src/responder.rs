@@ -27,6 +27,9 @@ pub struct Config {
     /// Answers to all senders. The default is 10,000 a second. Chosen: this needs a twentieth of a core (measured: 20,000 a
     /// second need 10.7 % of one). When three quarters of the limit are used, probes get no answer. The last quarter is for requests.
     pub total: Rate,
+    /// A host floods if it sends more frames than this in a second ([`Floods`](crate::Floods)). The default is 20,000. Chosen: these frames
+    /// need a tenth of a core.
+    pub flood: u32,
     /// Announced vips, with two frames for an IPv4 vip, one more for each gateway, and one frame for an IPv6 vip. The default is 500 a second. Chosen: access switches
     /// limit ARP to about 1,000 frames a second. The default for a burst is 50 vips, because small limiters hold that many frames.
     pub announcements: Rate,
@@ -39,6 +42,7 @@ impl Default for Config {
         Self {
             per_source: Rate::new(2_000, 2_000),
             total: Rate::new(10_000, 10_000),
+            flood: 20_000,
             announcements: Rate::new(500, 50),
             refresh: None,
         }

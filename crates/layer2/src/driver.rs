@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use ironlb_host::clock::{now, thread_cpu_time};
 use ironlb_host::{Backoff, CpuShare, thread};
-use ironlb_layer2_proto::{Input, Output, PacketType, Purpose, Responder};
+use ironlb_layer2_proto::{Floods, Input, Output, PacketType, Purpose, Responder};
 use ironlb_model::{InterfaceName, Interfaces, MacAddr, Timestamp};
 use tokio::sync::{mpsc, watch};
 use tracing::{debug, info, trace, warn};
@@ -60,6 +60,7 @@ pub(crate) struct Driver {
     pub(crate) counters: Arc<Counters>,
     pub(crate) progress: watch::Sender<u64>,
     pub(crate) machine: Responder,
+    pub(crate) floods: Floods,
     pub(crate) realtime: bool,
     /// The vips that were announced since they were set.
     pub(crate) announced: BTreeSet<IpAddr>,
@@ -141,6 +142,13 @@ impl Driver {
                     frames += self.receive(protocol, &mut link, &mut limit);
                 }
             }
+            if self.floods.poll_change(now()) {
+                let hosts = self.floods.flooders();
+                if !hosts.is_empty() {
+                    warn!(iface = %self.interface, ?hosts, "hosts flood the interface; ignoring most of their frames");
+                }
+                self.filter(&link);
+            }
             if frames >= BATCH {
                 frames = 0;
                 self.rest(&mut share);
@@ -161,7 +169,7 @@ impl Driver {
 
     /// True if a frame is waiting.
     fn wait(&self, link: &Link) -> bool {
-        let next = [self.machine.poll_timeout(), link.retry_at];
+        let next = [self.machine.poll_timeout(), self.floods.poll_timeout(), link.retry_at];
         let next = next.into_iter().flatten().min();
         let timeout = next.map(|next| next.since(now()));
         let sockets =
@@ -251,6 +259,15 @@ impl Driver {
                 }
             }
         }
+        self.filter(link);
+    }
+
+    fn filter(&self, link: &Link) {
+        for socket in link.sockets.values() {
+            if let Err(error) = socket.set_filter(None, self.floods.flooders()) {
+                warn!(iface = %self.interface, %error, "cannot change the filter of a packet socket");
+            }
+        }
     }
 
     fn close(&self, link: &mut Link) {
@@ -269,6 +286,7 @@ impl Driver {
             match socket.receive(&mut buffer) {
                 Ok(Some((bytes, packet_type))) => {
                     self.counters.received.add_one();
+                    self.floods.count(now(), bytes);
                     self.pass_on_fence(limit);
                     self.pass_on_frame(bytes, packet_type);
                     self.flush(link);

@@ -12,8 +12,8 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use ironlb_host::clock::{now, thread_cpu_time};
-use ironlb_layer2_proto::datagram;
 use ironlb_layer2_proto::packet::{Packet, ndp};
+use ironlb_layer2_proto::{Floods, datagram};
 use ironlb_model::{InterfaceName, Interfaces, MacAddr, Prefix, Timestamp};
 use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
@@ -33,6 +33,12 @@ const BATCH_TIME: Duration = Duration::from_millis(100);
 /// does its other work meanwhile. Chosen: a flood costs a sixth of a core, and the hellos of other speakers are still read in time.
 const PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(100)];
 
+/// A host floods if it sends more hellos than this in a second. A speaker that hears another one sends at most 500.
+const FLOOD_OF_HELLOS: u32 = 600;
+
+/// The same for ARP, and for Neighbour Discovery. Chosen: twice the frames of a node that announces 500 vips a second. The batches allow 5,000.
+const FLOOD_OF_OTHERS: u32 = 3_000;
+
 /// What was heard on a LAN.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Heard {
@@ -46,9 +52,9 @@ pub enum Heard {
 #[derive(Debug)]
 struct Sockets {
     index: u32,
-    hellos: AsyncFd<PacketSocket>,
+    hellos: Listener,
     /// Open while questions are asked.
-    hosts: BTreeMap<Protocol, AsyncFd<PacketSocket>>,
+    hosts: BTreeMap<Protocol, Listener>,
     /// When the sockets in `hosts` are closed.
     hosts_until: Timestamp,
 }
@@ -88,14 +94,7 @@ impl Lans {
     pub fn hear_only(&mut self, senders: Option<BTreeSet<MacAddr>>) {
         if self.senders != senders {
             self.senders = senders;
-            self.sockets.iter().for_each(|(interface, sockets)| self.filter(interface, &sockets.hellos));
-        }
-    }
-
-    fn filter(&self, interface: &InterfaceName, hellos: &AsyncFd<PacketSocket>) {
-        if let Err(error) = hellos.get_ref().accept_hellos_of(self.senders.as_ref()) {
-            // The speaker checks each sender as well. It needs more time for that than the kernel.
-            debug!(iface = %interface, %error, "the kernel does not filter the hellos of other hosts");
+            self.sockets.values_mut().for_each(|sockets| sockets.hellos.hear_only(self.senders.clone()));
         }
     }
 
@@ -112,7 +111,7 @@ impl Lans {
         });
         let frame = datagram::frame(source, ipv4.unwrap_or(Ipv4Addr::UNSPECIFIED), payload);
         let frame = frame.ok_or(io::ErrorKind::InvalidInput)?;
-        self.open(interface, facts.index)?.hellos.get_ref().send(&frame)
+        self.open(interface, facts.index)?.hellos.send(&frame)
     }
 
     /// Asks the LAN who has these addresses.
@@ -135,7 +134,7 @@ impl Lans {
             let protocol = Protocol::of(*address);
             let socket = match sockets.hosts.entry(protocol) {
                 Entry::Occupied(open) => open.into_mut(),
-                Entry::Vacant(missing) => missing.insert(PacketSocket::open_for_task(facts.index, protocol)?),
+                Entry::Vacant(missing) => missing.insert(Listener::open(facts.index, protocol)?),
             };
             let question = match (link_local, address) {
                 // A node that starts takes a probe of its own new address for another host with this address.
@@ -144,15 +143,15 @@ impl Lans {
                 }
                 _ => Packet::probe(mac, *address),
             };
-            socket.get_ref().send(question.frame_to(MacAddr::BROADCAST).as_bytes())?;
+            socket.send(question.frame_to(MacAddr::BROADCAST).as_bytes())?;
         }
         Ok(())
     }
 
     fn open(&mut self, interface: &InterfaceName, index: u32) -> io::Result<&mut Sockets> {
         if self.sockets.get(interface).is_none_or(|sockets| sockets.index != index) {
-            let hellos = PacketSocket::open_for_task(index, Protocol::Hello)?;
-            self.filter(interface, &hellos);
+            let mut hellos = Listener::open(index, Protocol::Hello)?;
+            hellos.hear_only(self.senders.clone());
             self.sockets.insert(
                 interface.clone(),
                 Sockets { index, hellos, hosts: BTreeMap::new(), hosts_until: Timestamp::ZERO },
@@ -192,13 +191,13 @@ impl Lans {
                 if sockets.hosts_until <= time {
                     sockets.hosts.clear();
                 }
-                let mut heard = read(&sockets.hellos, context, &mut self.batch, |frame| {
+                let mut heard = sockets.hellos.read(context, &mut self.batch, |frame| {
                     let (source, payload) = datagram::parse(frame)?;
                     Some(Heard::Hello { interface: interface.clone(), source, payload: payload.to_vec() })
                 });
-                for socket in sockets.hosts.values() {
+                for socket in sockets.hosts.values_mut() {
                     heard = heard.or_else(|| {
-                        read(socket, context, &mut self.batch, |frame| {
+                        socket.read(context, &mut self.batch, |frame| {
                             let (_, packet) = Packet::parse_frame(frame).ok()?;
                             let (address, source) = (packet.claimed()?, packet.sender_mac());
                             Some(Heard::Host { interface: interface.clone(), address, source })
@@ -220,27 +219,61 @@ impl Lans {
     }
 }
 
-/// Reads until a frame has a meaning. `None` if no frame is waiting, and the socket then wakes the task. Also `None` if the batch is full.
-fn read<T>(
-    socket: &AsyncFd<PacketSocket>,
-    context: &mut Context<'_>,
-    batch: &mut u32,
-    parse: impl Fn(&[u8]) -> Option<T>,
-) -> Option<T> {
-    let mut buffer = [0; FRAME_BUFFER];
-    while *batch < BATCH
-        && let Poll::Ready(Ok(mut guard)) = socket.poll_read_ready(context)
-    {
-        match socket.get_ref().receive(&mut buffer) {
-            Ok(Some((frame, _))) => {
-                *batch += 1;
-                if let Some(found) = parse(frame) {
-                    return Some(found);
-                }
-            }
-            // ENETDOWN is reported once. The socket stays usable.
-            Ok(None) | Err(_) => guard.clear_ready(),
+/// A socket, and the hosts whose frames the kernel passes to it.
+#[derive(Debug)]
+struct Listener {
+    socket: AsyncFd<PacketSocket>,
+    /// `None` for all hosts.
+    senders: Option<BTreeSet<MacAddr>>,
+    floods: Floods,
+}
+
+impl Listener {
+    fn open(index: u32, protocol: Protocol) -> io::Result<Self> {
+        let floods = Floods::new(if protocol == Protocol::Hello { FLOOD_OF_HELLOS } else { FLOOD_OF_OTHERS });
+        Ok(Self { socket: PacketSocket::open_for_task(index, protocol)?, senders: None, floods })
+    }
+
+    fn send(&self, frame: &[u8]) -> io::Result<()> {
+        self.socket.get_ref().send(frame)
+    }
+
+    fn hear_only(&mut self, senders: Option<BTreeSet<MacAddr>>) {
+        self.senders = senders;
+        self.filter();
+    }
+
+    fn filter(&self) {
+        let set = |senders| self.socket.get_ref().set_filter(senders, self.floods.flooders());
+        // The list of senders may be too long for the kernel. The speaker checks each sender as well.
+        if let Err(error) = set(self.senders.as_ref()).or_else(|_| set(None)) {
+            warn!(%error, "cannot change the filter of a packet socket");
         }
     }
-    None
+
+    /// Reads until a frame has a meaning. `None` if no frame is waiting, and the socket then wakes the task. Also `None` if the batch is full.
+    fn read<T>(&mut self, context: &mut Context<'_>, batch: &mut u32, parse: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+        // The speaker calls this function before each of its hellos, so the end of a flood needs no timer.
+        if self.floods.poll_change(now()) {
+            debug!(hosts = ?self.floods.flooders(), "the list of flooding hosts has changed");
+            self.filter();
+        }
+        let mut buffer = [0; FRAME_BUFFER];
+        while *batch < BATCH
+            && let Poll::Ready(Ok(mut guard)) = self.socket.poll_read_ready(context)
+        {
+            match self.socket.get_ref().receive(&mut buffer) {
+                Ok(Some((frame, _))) => {
+                    *batch += 1;
+                    self.floods.count(now(), frame);
+                    if let Some(found) = parse(frame) {
+                        return Some(found);
+                    }
+                }
+                // ENETDOWN is reported once. The socket stays usable.
+                Ok(None) | Err(_) => guard.clear_ready(),
+            }
+        }
+        None
+    }
 }

@@ -5,7 +5,7 @@ use std::thread::JoinHandle;
 
 use ironlb_host::interfaces::{self, ReadError};
 use ironlb_host::thread::Waker;
-use ironlb_layer2_proto::{self as proto, Responder};
+use ironlb_layer2_proto::{self as proto, Floods, Responder};
 use ironlb_model::{InterfaceName, Interfaces, Timestamp};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -311,6 +311,7 @@ impl Layer2 {
             counters,
             progress,
             machine: Responder::new(self.config.limits),
+            floods: Floods::new(self.config.limits.flood),
             realtime: self.config.realtime,
             announced: BTreeSet::new(),
         };

@@ -19,6 +19,7 @@
 
 mod counters;
 mod driver;
+mod filter;
 mod groups;
 mod lans;
 mod layer2;

@@ -6,14 +6,16 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::mem::MaybeUninit;
-use std::net::IpAddr;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 
-use ironlb_layer2_proto::{PacketType, datagram};
+use ironlb_layer2_proto::PacketType;
 use ironlb_model::MacAddr;
-use socket2::{Domain, SockAddr, SockAddrStorage, SockFilter, Socket, Type};
+use socket2::{Domain, SockAddr, SockAddrStorage, Socket, Type};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
+
+use crate::filter;
+pub use crate::filter::Protocol;
 
 /// Receive buffer of a socket in bytes. It holds about 500 frames, as the kernel counts their size: half a second at 1,000 frames a second.
 const RECEIVE_BUFFER: usize = 256 * 1024;
@@ -21,100 +23,6 @@ const RECEIVE_BUFFER: usize = 256 * 1024;
 /// Bytes that are read of a frame: the longest frame of ordinary Ethernet, because the checksum of a solicitation covers all its options.
 /// Longer frames are cut.
 pub const FRAME_BUFFER: usize = 1514;
-
-/// Which frames a socket receives.
-///
-/// A packet socket is for one Ethernet type or for all. For all, the kernel would run the filter on every frame of the interface, also on
-/// the frames of its VLANs. So each protocol has its own socket.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Protocol {
-    /// ARP for IPv4 over Ethernet.
-    Arp,
-    /// Neighbour Solicitations and Neighbour Advertisements.
-    Ndp,
-    /// Messages between speakers ([`datagram`]).
-    Hello,
-}
-
-impl Protocol {
-    /// The protocol that resolves `address`.
-    #[must_use]
-    pub fn of(address: IpAddr) -> Self {
-        match address {
-            IpAddr::V4(_) => Self::Arp,
-            IpAddr::V6(_) => Self::Ndp,
-        }
-    }
-
-    /// ETH_P_ARP or ETH_P_IPV6.
-    fn ether_type(self) -> u16 {
-        match self {
-            Self::Arp => 0x0806,
-            Self::Ndp => 0x86dd,
-            Self::Hello => 0x0800,
-        }
-    }
-
-    /// A classic BPF program. The kernel runs it on each frame of the Ethernet type before the frame is queued. It accepts only frames of
-    /// this protocol that this host did not send.
-    ///
-    /// No other frame needs an answer, and copies of this node's answers would double the work.
-    fn filter(self) -> Vec<SockFilter> {
-        // SKF_AD_OFF (-0x1000) + SKF_AD_PKTTYPE (4): the kernel's classification of the frame, not one of its bytes.
-        const PACKET_TYPE: u32 = 0xffff_f004;
-        let outgoing = u32::from(libc::PACKET_OUTGOING);
-        match self {
-            Self::Arp => vec![
-                SockFilter::new(LOAD_BYTE, 0, 0, PACKET_TYPE),
-                SockFilter::new(JUMP_IF_EQUAL, 5, 0, outgoing),
-                SockFilter::new(LOAD_WORD, 0, 0, 14), // ar$hrd, ar$pro
-                SockFilter::new(JUMP_IF_EQUAL, 0, 3, 0x0001_0800),
-                SockFilter::new(LOAD_HALF, 0, 0, 18), // ar$hln, ar$pln
-                SockFilter::new(JUMP_IF_EQUAL, 0, 1, 0x0604),
-                SockFilter::new(RETURN, 0, 0, u32::MAX),
-                SockFilter::new(RETURN, 0, 0, 0),
-            ],
-            Self::Ndp => vec![
-                SockFilter::new(LOAD_BYTE, 0, 0, PACKET_TYPE),
-                SockFilter::new(JUMP_IF_EQUAL, 6, 0, outgoing),
-                SockFilter::new(LOAD_BYTE, 0, 0, 20), // next header
-                SockFilter::new(JUMP_IF_EQUAL, 0, 4, 58),
-                SockFilter::new(LOAD_BYTE, 0, 0, 54), // ICMPv6 type
-                SockFilter::new(JUMP_IF_EQUAL, 1, 0, 135),
-                SockFilter::new(JUMP_IF_EQUAL, 0, 1, 136),
-                SockFilter::new(RETURN, 0, 0, u32::MAX),
-                SockFilter::new(RETURN, 0, 0, 0),
-            ],
-            Self::Hello => vec![
-                SockFilter::new(LOAD_BYTE, 0, 0, PACKET_TYPE),
-                SockFilter::new(JUMP_IF_EQUAL, 8, 0, outgoing),
-                SockFilter::new(LOAD_BYTE, 0, 0, 23), // protocol
-                SockFilter::new(JUMP_IF_EQUAL, 0, 6, 17),
-                SockFilter::new(LOAD_HALF, 0, 0, 20), // fragment offset
-                SockFilter::new(JUMP_IF_ANY_BIT, 4, 0, 0x1fff),
-                SockFilter::new(LOAD_LENGTH_OF_IPV4_HEADER, 0, 0, 14),
-                SockFilter::new(LOAD_HALF_AFTER_IT, 0, 0, 16), // destination port
-                SockFilter::new(JUMP_IF_EQUAL, 0, 1, datagram::PORT.into()),
-                SockFilter::new(RETURN, 0, 0, u32::MAX),
-                SockFilter::new(RETURN, 0, 0, 0),
-            ],
-        }
-    }
-}
-
-/// Instructions of classic BPF (linux/bpf_common.h).
-const LOAD_BYTE: u16 = 0x30;
-const LOAD_HALF: u16 = 0x28;
-const LOAD_WORD: u16 = 0x20;
-const LOAD_LENGTH_OF_IPV4_HEADER: u16 = 0xb1;
-const LOAD_HALF_AFTER_IT: u16 = 0x48;
-const JUMP: u16 = 0x05;
-const JUMP_IF_ANY_BIT: u16 = 0x45;
-const JUMP_IF_EQUAL: u16 = 0x15;
-const RETURN: u16 = 0x06;
-
-/// A program has at most 4,096 instructions (`BPF_MAXINSNS`). With more senders than this, the kernel does not check them.
-const MAX_SENDERS: usize = 2_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Binding {
@@ -127,6 +35,7 @@ pub struct Binding {
 #[derive(Debug)]
 pub struct PacketSocket {
     socket: Socket,
+    protocol: Protocol,
 }
 
 impl PacketSocket {
@@ -138,7 +47,7 @@ impl PacketSocket {
         let socket = Self::unbound()?;
         socket.set_nonblocking(true)?;
         socket.set_recv_buffer_size(RECEIVE_BUFFER)?;
-        socket.attach_filter(&protocol.filter())?;
+        socket.attach_filter(&filter::program(protocol, None, &BTreeSet::new()))?;
         let index = i32::try_from(index).map_err(io::Error::other)?;
         let mut storage = SockAddrStorage::zeroed();
         // SAFETY: sockaddr_ll is one of the platform's sockaddr types, and smaller than the storage.
@@ -150,7 +59,7 @@ impl PacketSocket {
         // SAFETY: the storage holds a sockaddr_ll of that length with its family set.
         let address = unsafe { SockAddr::new(storage, length) };
         socket.bind(&address)?;
-        Ok(Self { socket })
+        Ok(Self { socket, protocol })
     }
 
     /// The same as [`PacketSocket::open`], for a task.
@@ -160,28 +69,12 @@ impl PacketSocket {
         Ok(unsafe { AsyncFd::register_with_interest(socket, Interest::READABLE) }?)
     }
 
-    /// Receives only hellos of these stations, or of all. So the kernel drops a flood of hellos from other hosts. It compares only the last four bytes of
-    /// an Ethernet address, because the size of a filter is limited.
+    /// Receives only the frames of `senders`, or of all hosts if there is no list. Receives only a sample of the frames of `flooders`.
     ///
     /// # Errors
     /// The filter is larger than `net.core.optmem_max` allows. The old filter stays.
-    pub fn accept_hellos_of(&self, senders: Option<&BTreeSet<MacAddr>>) -> io::Result<()> {
-        let mut filter = Protocol::Hello.filter();
-        if let Some(senders) = senders.filter(|senders| senders.len() <= MAX_SENDERS)
-            && let [.., accept, _drop] = filter.as_mut_slice()
-        {
-            // Instead of accepting the frame, check its sender.
-            *accept = SockFilter::new(JUMP, 0, 0, 1);
-            filter.push(SockFilter::new(LOAD_WORD, 0, 0, 8));
-            for MacAddr([_, _, c, d, e, f]) in senders {
-                filter.extend([
-                    SockFilter::new(JUMP_IF_EQUAL, 0, 1, u32::from_be_bytes([*c, *d, *e, *f])),
-                    SockFilter::new(RETURN, 0, 0, u32::MAX),
-                ]);
-            }
-            filter.push(SockFilter::new(RETURN, 0, 0, 0));
-        }
-        self.socket.attach_filter(&filter)
+    pub fn set_filter(&self, senders: Option<&BTreeSet<MacAddr>>, flooders: &BTreeSet<MacAddr>) -> io::Result<()> {
+        self.socket.attach_filter(&filter::program(self.protocol, senders, flooders))
     }
 
     /// Checks that this process may open packet sockets.

@@ -1,5 +1,6 @@
 //! Tests of the whole crate with real sockets. Each test has its own network namespace.
 
+mod flood;
 mod site;
 mod switch;
 
@@ -7,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use ironlb_host::clock::{now, thread_cpu_time};
+use ironlb_host::clock::now;
 use ironlb_host::route::{RouteError, default_gateway, route_interface};
 use ironlb_layer2::{Config, DropReason, Heard, Lans, Layer2, Limits, Observation, Rate};
 use ironlb_layer2_proto::datagram;
@@ -87,7 +88,7 @@ fn kernel_drops_frames_that_need_no_answer() {
 fn removed_vip_is_not_answered_after_set_returns() {
     in_namespace("removed_vip_is_not_answered_after_set_returns", |site| {
         let many = Rate::new(1_000_000, 1_000_000);
-        let limits = Limits { per_source: many, total: many, ..Limits::default() };
+        let limits = Limits { per_source: many, total: many, flood: u32::MAX, ..Limits::default() };
         // The thread runs at ordinary priority. At real-time priority, it could hide that `set` returns too early.
         let (layer2, _observations) = site.start_with(Config { limits, realtime: false });
         let station = site.station();
@@ -379,38 +380,6 @@ impl Drop for KilledOnDrop {
     }
 }
 
-/// The thread has precedence over ordinary threads if it has the permission. A flood of frames must not use the whole machine.
-#[test]
-fn flood_uses_only_a_part_of_a_core_and_stops_no_other_answer() {
-    in_namespace("flood_uses_only_a_part_of_a_core_and_stops_no_other_answer", |site| {
-        let (layer2, _observations) = site.start();
-        let station = site.station();
-        let flooder = site.station();
-        site.set(&layer2, &VIPS);
-        for vip in VIPS {
-            let request = Packet::probe(MacAddr([2, 0, 0, 0, 0, 0xf1]), vip);
-            let refused = || layer2.metrics()[&nic()].ignored[&DropReason::RateLimitedSource];
-            let before = refused();
-            site::during(
-                || flooder.send(&request),
-                || {
-                    eventually("the flood is refused", || refused() > before + 10_000);
-                    // Read the clock before the CPU time, and after it at the end. So all counted CPU time is within the measured time.
-                    let since = now();
-                    let before = site::cpu_time_of("arp-lan0");
-                    assert!(VIPS.iter().all(|vip| station.resolve(*vip) == Some(NIC_MAC)), "during a flood for {vip}");
-                    std::thread::sleep(Duration::from_secs(1));
-                    let used = site::cpu_time_of("arp-lan0").saturating_sub(before);
-                    let passed = now().since(since);
-                    // A speaker may use a quarter of a core. The thread may have saved 50 ms before.
-                    let limit = passed / 4 + Duration::from_millis(50);
-                    assert!(used <= limit, "{used:?} of {passed:?} on a core, in a flood for {vip}");
-                },
-            );
-        }
-    });
-}
-
 #[test]
 fn claim_of_another_host_is_reported() {
     in_namespace("claim_of_another_host_is_reported", |site| {
@@ -551,33 +520,6 @@ fn speakers_and_answers_of_other_hosts_are_heard() {
                 assert_eq!(lans.heard().await, Heard::Host { interface: nic(), address: vip, source: STATION });
             }
         });
-    });
-}
-
-/// A host with the Ethernet address of a speaker can send any number of hellos.
-#[test]
-fn flood_of_hellos_uses_only_a_part_of_a_core() {
-    in_namespace("flood_of_hellos_uses_only_a_part_of_a_core", |site| {
-        let (layer2, _observations) = site.start();
-        let flooder = site.station();
-        let frame = datagram::frame(STATION, Ipv4Addr::UNSPECIFIED, &[7; 1000]).expect("a short payload");
-        let mut lans = Lans::new(layer2.interfaces());
-        site.runtime.block_on(async { lans.send(&nic(), b"own").expect("the interface is up") });
-        site::during(
-            || flooder.send_bytes(&frame),
-            || {
-                site.runtime.block_on(async {
-                    let (since, before, mut heard) = (now(), thread_cpu_time(), 0);
-                    while now().since(since) < Duration::from_secs(1) {
-                        lans.heard().await;
-                        heard += 1;
-                    }
-                    let (used, passed) = (thread_cpu_time().saturating_sub(before), now().since(since));
-                    assert!(heard > 100, "{heard} hellos of a flood");
-                    assert!(used < passed / 4, "{used:?} of {passed:?} on a core");
-                });
-            },
-        );
     });
 }
 

@@ -25,7 +25,7 @@ const LENGTH: Duration = Duration::from_secs(10);
 /// The part of a core that a speaker may use. Hellos and the API server need a little of it without a flood too.
 const SHARE: f64 = 0.25;
 
-/// The number of requests of another host. The speaker answers them in its bursts, so one of ten may be lost.
+/// The number of requests of another host. Requests can be lost until the speaker has found the flood.
 const REQUESTS: u32 = 100;
 
 /// Floods the speaker of the first node. The speaker of the second node is killed, and the last flood has its Ethernet address.
@@ -125,7 +125,7 @@ fn flood(site: &Site, vip: Ipv4Addr, what: &str, socket: (u32, Protocol), frames
         &format!("{:.0} %", SHARE * 100.0),
         used <= SHARE,
     );
-    let limit = 90;
+    let limit = 98;
     let what = format!("flood of {what}: answers to {REQUESTS} requests of another host");
     Ok(row(&what, &answered.to_string(), &format!("{limit} or more"), answered >= limit) && is_cheap)
 }

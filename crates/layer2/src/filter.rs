@@ -1,0 +1,138 @@
+//! Which frames the kernel passes to a packet socket.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use ironlb_layer2_proto::{Floods, datagram};
+use ironlb_model::MacAddr;
+use socket2::SockFilter;
+
+/// Which frames a socket receives.
+///
+/// A packet socket is for one Ethernet type or for all. For all, the kernel would run the filter on every frame of the interface, also on
+/// the frames of its VLANs. So each protocol has its own socket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Protocol {
+    /// ARP for IPv4 over Ethernet.
+    Arp,
+    /// Neighbour Solicitations and Neighbour Advertisements.
+    Ndp,
+    /// Messages between speakers ([`datagram`]).
+    Hello,
+}
+
+impl Protocol {
+    /// The protocol that resolves `address`.
+    #[must_use]
+    pub fn of(address: IpAddr) -> Self {
+        match address {
+            IpAddr::V4(_) => Self::Arp,
+            IpAddr::V6(_) => Self::Ndp,
+        }
+    }
+
+    /// ETH_P_ARP or ETH_P_IPV6.
+    pub(crate) fn ether_type(self) -> u16 {
+        match self {
+            Self::Arp => 0x0806,
+            Self::Ndp => 0x86dd,
+            Self::Hello => 0x0800,
+        }
+    }
+
+    /// The first part of [`program`]. Only frames of this protocol that this host did not send reach the next part.
+    ///
+    /// No other frame needs an answer, and copies of this node's answers would double the work.
+    fn filter(self) -> Vec<SockFilter> {
+        // SKF_AD_OFF (-0x1000) + SKF_AD_PKTTYPE (4): the kernel's classification of the frame, not one of its bytes.
+        const PACKET_TYPE: u32 = 0xffff_f004;
+        let outgoing = u32::from(libc::PACKET_OUTGOING);
+        match self {
+            Self::Arp => vec![
+                SockFilter::new(LOAD_BYTE, 0, 0, PACKET_TYPE),
+                SockFilter::new(JUMP_IF_EQUAL, 5, 0, outgoing),
+                SockFilter::new(LOAD_WORD, 0, 0, 14), // ar$hrd, ar$pro
+                SockFilter::new(JUMP_IF_EQUAL, 0, 3, 0x0001_0800),
+                SockFilter::new(LOAD_HALF, 0, 0, 18), // ar$hln, ar$pln
+                SockFilter::new(JUMP_IF_EQUAL, 0, 1, 0x0604),
+                SockFilter::new(JUMP, 0, 0, 1),
+                SockFilter::new(RETURN, 0, 0, 0),
+            ],
+            Self::Ndp => vec![
+                SockFilter::new(LOAD_BYTE, 0, 0, PACKET_TYPE),
+                SockFilter::new(JUMP_IF_EQUAL, 6, 0, outgoing),
+                SockFilter::new(LOAD_BYTE, 0, 0, 20), // next header
+                SockFilter::new(JUMP_IF_EQUAL, 0, 4, 58),
+                SockFilter::new(LOAD_BYTE, 0, 0, 54), // ICMPv6 type
+                SockFilter::new(JUMP_IF_EQUAL, 1, 0, 135),
+                SockFilter::new(JUMP_IF_EQUAL, 0, 1, 136),
+                SockFilter::new(JUMP, 0, 0, 1),
+                SockFilter::new(RETURN, 0, 0, 0),
+            ],
+            Self::Hello => vec![
+                SockFilter::new(LOAD_BYTE, 0, 0, PACKET_TYPE),
+                SockFilter::new(JUMP_IF_EQUAL, 8, 0, outgoing),
+                SockFilter::new(LOAD_BYTE, 0, 0, 23), // protocol
+                SockFilter::new(JUMP_IF_EQUAL, 0, 6, 17),
+                SockFilter::new(LOAD_HALF, 0, 0, 20), // fragment offset
+                SockFilter::new(JUMP_IF_ANY_BIT, 4, 0, 0x1fff),
+                SockFilter::new(LOAD_LENGTH_OF_IPV4_HEADER, 0, 0, 14),
+                SockFilter::new(LOAD_HALF_AFTER_IT, 0, 0, 16), // destination port
+                SockFilter::new(JUMP_IF_EQUAL, 0, 1, datagram::PORT.into()),
+                SockFilter::new(JUMP, 0, 0, 1),
+                SockFilter::new(RETURN, 0, 0, 0),
+            ],
+        }
+    }
+}
+
+/// Instructions of classic BPF (linux/bpf_common.h).
+const LOAD_BYTE: u16 = 0x30;
+const LOAD_HALF: u16 = 0x28;
+const LOAD_WORD: u16 = 0x20;
+const LOAD_LENGTH_OF_IPV4_HEADER: u16 = 0xb1;
+const LOAD_HALF_AFTER_IT: u16 = 0x48;
+const JUMP: u16 = 0x05;
+const JUMP_IF_ANY_BIT: u16 = 0x45;
+const JUMP_IF_EQUAL: u16 = 0x15;
+const RETURN: u16 = 0x06;
+
+/// A program has at most 4,096 instructions (`BPF_MAXINSNS`). With more senders than this, the kernel does not check them.
+const MAX_SENDERS: usize = 1_900;
+
+/// A classic BPF program. The kernel runs it on each frame of the Ethernet type before the frame is queued.
+///
+/// The program compares only the last four bytes of the Ethernet addresses in `senders`, because its size is limited.
+pub(crate) fn program(
+    protocol: Protocol,
+    senders: Option<&BTreeSet<MacAddr>>,
+    flooders: &BTreeSet<MacAddr>,
+) -> Vec<SockFilter> {
+    // SKF_AD_OFF (-0x1000) + SKF_AD_RANDOM (56).
+    const RANDOM: u32 = 0xffff_f038;
+    let accept = || SockFilter::new(RETURN, 0, 0, u32::MAX);
+    let drop = || SockFilter::new(RETURN, 0, 0, 0);
+    let mut program = protocol.filter();
+    for &MacAddr([a, b, c, d, e, f]) in flooders {
+        program.extend([
+            SockFilter::new(LOAD_WORD, 0, 0, 8), // the source address, bytes 2 to 5
+            SockFilter::new(JUMP_IF_EQUAL, 0, 5, u32::from_be_bytes([c, d, e, f])),
+            SockFilter::new(LOAD_HALF, 0, 0, 6), // bytes 0 and 1
+            SockFilter::new(JUMP_IF_EQUAL, 0, 3, u32::from_be_bytes([0, 0, a, b])),
+            SockFilter::new(LOAD_WORD, 0, 0, RANDOM),
+            SockFilter::new(JUMP_IF_ANY_BIT, 0, 1, Floods::SAMPLE - 1),
+            drop(),
+        ]);
+    }
+    match senders.filter(|senders| senders.len() <= MAX_SENDERS) {
+        Some(senders) => {
+            program.push(SockFilter::new(LOAD_WORD, 0, 0, 8));
+            for &MacAddr([_, _, c, d, e, f]) in senders {
+                program.extend([SockFilter::new(JUMP_IF_EQUAL, 0, 1, u32::from_be_bytes([c, d, e, f])), accept()]);
+            }
+            program.push(drop());
+        }
+        None => program.push(accept()),
+    }
+    program
+}
