@@ -57,8 +57,8 @@ speaker:
   helloInterval: 100
   # If this number of a node's hellos is missing (3 to 50) and its kernel does not answer, other nodes take its addresses.
   helloMultiplier: 3
-  # What the node label node.kubernetes.io/exclude-from-external-load-balancers does. `prefer`: a node with the label takes an
-  # address only if no other node can, and keeps the addresses that it announces already. `strict`: it hands its addresses over and never
+  # What the node label node.kubernetes.io/exclude-from-external-load-balancers does. `prefer`: a node that gets the label hands its
+  # addresses over. It takes an address only if no other node can. `strict`: it hands its addresses over and never
   # announces. `ignore`: the label has no effect.
   # kubeadm labels every control-plane node.
   excludeLabel: prefer

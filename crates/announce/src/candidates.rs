@@ -1,6 +1,7 @@
 //! The nodes that can own vips, and the facts about each node that are the same for all vips.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,6 +53,10 @@ pub(crate) struct Candidates<'a> {
     pub(crate) by_preference: Vec<NodeSet>,
     /// The nodes that are not drained.
     pub(crate) not_drained: NodeSet,
+    /// The nodes without the label that excludes nodes from load balancing.
+    pub(crate) not_excluded: NodeSet,
+    /// See [`Memory::excluded_vips`].
+    pub(crate) excluded_vips: BTreeSet<IpAddr>,
     /// The nodes whose network works.
     pub(crate) connected: NodeSet,
     /// The nodes whose kube-proxy answers. All nodes if none does, because some clusters have no kube-proxy.
@@ -110,6 +115,8 @@ impl<'a> Candidates<'a> {
             }),
             connected: NodeSet::filtered(size, |n| preferences.get(n) != Some(&Preference::Disconnected)),
             not_drained: NodeSet::filtered(size, |n| nodes.get(n).is_some_and(|c| c.node.drain.is_none())),
+            not_excluded: NodeSet::filtered(size, |n| nodes.get(n).is_some_and(|c| !c.node.excluded)),
+            excluded_vips: memory.excluded_vips.clone(),
             indexes,
             nodes,
         }

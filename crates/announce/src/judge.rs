@@ -34,6 +34,8 @@ enum Rule {
     Network,
     /// The node is not drained.
     Drain,
+    /// The node has no label that excludes it from load balancing. Only for [`Memory::excluded_vips`].
+    Label,
 }
 
 impl Rule {
@@ -41,7 +43,7 @@ impl Rule {
         match self {
             Self::Subnet => Some(Remark::OffSubnet),
             Self::Drain => Some(Remark::DrainRefusedLast),
-            Self::Selector | Self::Interface | Self::Endpoint | Self::Network => None,
+            Self::Selector | Self::Interface | Self::Endpoint | Self::Network | Self::Label => None,
         }
     }
 }
@@ -79,6 +81,8 @@ impl Judgement<'_> {
             Rule::Subnet => Reason::NotOnSubnet,
             Rule::Network => Reason::NetworkUnavailable,
             Rule::Drain => Reason::Draining { cause: self.candidates.nodes.get(node)?.node.drain? },
+            // The node is only preferred less. The election gives the reason.
+            Rule::Label => return None,
         })
     }
 }
@@ -332,14 +336,18 @@ impl<'a> EipRules<'a> {
         let on_subnet = self.on_subnet(candidates, vip.address);
         let mut with_interface = on_subnet.clone();
         with_interface.unite(&self.with_off_subnet);
-        vec![
+        let mut rules = vec![
             selector,
             (Rule::Interface, Cow::Owned(with_interface)),
             endpoint,
             (Rule::Subnet, Cow::Owned(on_subnet)),
             (Rule::Network, Cow::Borrowed(&candidates.connected)),
             (Rule::Drain, Cow::Borrowed(&candidates.not_drained)),
-        ]
+        ];
+        if candidates.excluded_vips.contains(&vip.address) {
+            rules.push((Rule::Label, Cow::Borrowed(&candidates.not_excluded)));
+        }
+        rules
     }
 
     fn on_subnet(&self, candidates: &Candidates<'_>, vip: IpAddr) -> NodeSet {

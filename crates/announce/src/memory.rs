@@ -11,6 +11,11 @@ use ironlb_model::{Eip, InterfaceName, NodeName, Timestamp};
 pub struct Memory {
     /// The vips for which this node answers, each with the interface.
     pub answering: BTreeMap<IpAddr, InterfaceName>,
+    /// True if the last decision saw this node without the label that excludes nodes from load balancing.
+    pub was_included: bool,
+    /// The vips in `answering` that this node had when it got that label. It hands them over. It keeps vips that it takes later, so a node that
+    /// comes back takes nothing back.
+    pub excluded_vips: BTreeSet<IpAddr>,
     /// The Eip of each vip. Its settings stay in use after a user deletes the Eip.
     pub last_eip: BTreeMap<IpAddr, Arc<Eip>>,
     /// The vips that were advertised in BGP after the last decision.

@@ -6,7 +6,7 @@ use ironlb_model::{Node, NodeName, Snapshot, Timestamp};
 
 use crate::decide::decide_on;
 use crate::vips::{Vip, vips};
-use crate::{Announcements, LocalView, Memory, ProxyQuestion, kube_proxy};
+use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyQuestion, kube_proxy};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Step {
@@ -22,10 +22,21 @@ pub struct Step {
 pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Timestamp) -> Step {
     let vips = vips(snapshot, memory);
     remember(&vips, snapshot, memory, now);
+    remember_exclusion(snapshot, view, memory);
     let questions = kube_proxy::ask(&vips, snapshot, view, memory, now);
     let announcements = decide_on(&vips, snapshot, view, memory, now);
     remember_routes(&announcements, memory);
     Step { wake_at: announcements.wake_at.into_iter().chain(memory.kube_proxy_due()).min(), questions, announcements }
+}
+
+fn remember_exclusion(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory) {
+    let Some(node) = snapshot.nodes.get(&view.node) else { return };
+    let is_excluded = node.excluded && view.exclude_label == ExcludeLabel::Prefer;
+    if is_excluded && memory.was_included {
+        memory.excluded_vips = memory.answering.keys().copied().collect();
+    }
+    memory.excluded_vips.retain(|vip| is_excluded && memory.answering.contains_key(vip));
+    memory.was_included = !is_excluded;
 }
 
 fn remember_routes(announcements: &Announcements, memory: &mut Memory) {

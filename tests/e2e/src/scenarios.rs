@@ -66,7 +66,7 @@ pub fn nodes() -> SitePlan {
         spec: SiteSpec::new(3).clients(2),
         // How long an address conflict counts, in seconds. A scenario waits for its end. On a busy machine, the reports of
         // speakers can be many seconds late, and the conflict must not end between two reports.
-        values: &["controller.extraArgs={--conflict-quarantine=60}", "speaker.excludeLabel=strict"],
+        values: &["controller.extraArgs={--conflict-quarantine=60}"],
         before: None,
         together: vec![
             // First, because it takes longest.

@@ -27,7 +27,7 @@ pub const SCENARIO: Scenario = Scenario {
 enum Cause {
     /// Its kubelet reports that the node shuts down.
     Shutdown,
-    /// The label `node.kubernetes.io/exclude-from-external-load-balancers`. The site has `speaker.excludeLabel=strict`.
+    /// The label `node.kubernetes.io/exclude-from-external-load-balancers`.
     ExcludeLabel,
     /// The annotation `ironlb.io/drain`.
     Annotation,
