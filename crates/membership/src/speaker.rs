@@ -14,7 +14,7 @@ use self::view::has_address;
 use crate::hello::Hello;
 use crate::lan::{self, Config, Lan, Link};
 use crate::timing::{LEAVE_WITHIN, SESSIONS_WITHIN};
-use crate::{Claims, Notice};
+use crate::{Cause, Claims, Notice};
 
 /// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user notices the delay.
 const MERGE: Duration = Duration::from_millis(5);
@@ -523,7 +523,13 @@ impl Speaker {
         if outputs.iter().any(|output| matches!(output, Output::Notice(_, Notice::Gone { .. }))) {
             self.rests_until = self.now;
         }
-        // A node that yields is silent before it says so.
+        if is_takeover(&outputs) {
+            // The first answer may need a new thread and a new socket. The next candidate must hear the claim meanwhile.
+            let hellos: VecDeque<Output>;
+            (hellos, outputs) = outputs.into_iter().partition(|output| matches!(output, Output::Hello(..)));
+            self.outputs.extend(hellos);
+        }
+        // A node that yields is silent before it says so. A node that takes an offered vip answers before it says so.
         if has_changed {
             self.must_decide();
             self.answer();
@@ -546,6 +552,16 @@ impl Speaker {
         self.memory.answering = answering;
         self.outputs.push_back(Output::Answer(by_interface));
     }
+}
+
+/// True if this node claims vips of dead nodes, and neither gains nor yields another vip.
+fn is_takeover(outputs: &VecDeque<Output>) -> bool {
+    let mut changes = outputs.iter().filter_map(|output| match output {
+        Output::Notice(_, Notice::Gained { cause, .. }) => Some(matches!(cause, Cause::Dead(_))),
+        Output::Notice(_, Notice::Yielded { .. }) => Some(false),
+        _ => None,
+    });
+    changes.next() == Some(true) && changes.all(|is_of_dead_node| is_of_dead_node)
 }
 
 /// Moves the outputs of a LAN to `outputs`. Returns true if one of them was [`lan::Output::Changed`].

@@ -164,7 +164,7 @@ fn hellos_end(seed: u64, bug: Bug) -> Verdict {
     let before = cluster.owners();
     cluster.network.lacks_hellos = true;
     cluster.run(8000);
-    judge(&mut cluster, 0.0, 1500.0)?;
+    judge(&mut cluster, 0.0, 0.0)?;
     nothing_moved(&cluster, &before)?;
     power_cut_without_hellos(&mut cluster)
 }
@@ -174,7 +174,7 @@ fn power_cut_without_hellos(cluster: &mut Cluster) -> Verdict {
     let (node, before) = (owner(cluster), cluster.owners());
     cluster.fault_after(0, Fault::Power(node, false));
     cluster.run(12_000);
-    judge(cluster, 9000.0, 1500.0)?;
+    judge(cluster, 9000.0, WIRE)?;
     only_its_vips_moved(cluster, &before, node)
 }
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::ExcludeLabel;
-use ironlb_membership::{Claims, Config, Epoch, Facts, Input, Output, Speaker, Timing};
+use ironlb_membership::{Claims, Config, Epoch, Facts, Hello, Input, Output, Speaker, Timing};
 use ironlb_model::{InterfaceName, MacAddr, Snapshot, Timestamp, TrafficPolicy, WithheldVip};
 
-use crate::site::{edit_service, interfaces, node_name, put_endpoints, site, vip};
+use crate::site::{edit_node, edit_service, interfaces, node_name, put_endpoints, site, vip};
 
 /// A host that is no node.
 const STRANGER: MacAddr = MacAddr([0x66; 6]);
@@ -34,10 +34,14 @@ fn mac(n: usize) -> MacAddr {
 
 impl Lan {
     fn new(nodes: u32, timing: Timing, snapshot: &Snapshot) -> Self {
+        Self::with_label(nodes, timing, snapshot, ExcludeLabel::Prefer)
+    }
+
+    fn with_label(nodes: u32, timing: Timing, snapshot: &Snapshot, label: ExcludeLabel) -> Self {
         let now = Timestamp::from_millis(1_000_000);
         let speaker = |n| {
             let config = Config { node: node_name(n), incarnation: 1 + u64::from(n), timing };
-            let mut speaker = Speaker::new(config, ExcludeLabel::Prefer, false, now);
+            let mut speaker = Speaker::new(config, label, false, now);
             speaker.adopt(now, &Claims::new(), false);
             speaker.handle_input(now, Input::Interfaces(Arc::new(interfaces(n))));
             speaker
@@ -136,6 +140,51 @@ fn a_node_that_comes_back_takes_no_vip_that_had_no_endpoint_meanwhile() {
     let epoch = |speaker: &Speaker| speaker.claims()[&eth0()].get(&vip(0)).copied();
     assert!(epoch(&lan.speakers[1]) > epoch(&before), "{:?}", lan.speakers[1].claims());
     assert!(epoch(&lan.speakers[1]).unwrap().0 > 4);
+}
+
+#[test]
+fn a_node_sends_its_claim_before_it_answers_for_a_dead_node() {
+    let mut lan = Lan::new(2, Timing::default(), &site(2, 1));
+    lan.run(Duration::from_secs(3), |_| {});
+    let mut survivor = lan.speakers.remove(usize::from(lan.answering(vip(0)).contains(&0)));
+    let mut order = Vec::new();
+    for millis in (0..1000).step_by(5) {
+        let now = lan.now + Duration::from_millis(millis);
+        survivor.handle_input(now, Input::Host { interface: &eth0(), address: vip(99), source: STRANGER });
+        survivor.handle_timeout(now);
+        order.extend(std::iter::from_fn(|| survivor.poll_output()).filter_map(|output| match output {
+            Output::Hello(_, payload) if !Hello::parse(&payload).unwrap().part.claims.is_empty() => Some("claim"),
+            Output::Answer(_) => Some("answer"),
+            _ => None,
+        }));
+    }
+    assert_eq!(order[..2], ["claim", "answer"]);
+}
+
+#[test]
+fn an_owner_that_gets_the_exclude_label_hands_over_without_a_gap() {
+    for (label, keeps) in [(ExcludeLabel::Prefer, false), (ExcludeLabel::Strict, false), (ExcludeLabel::Ignore, true)] {
+        let mut site = site(2, 1);
+        let mut lan = Lan::with_label(2, Timing::default(), &site, label);
+        lan.run(Duration::from_secs(3), |_| {});
+        let owner = lan.answering(vip(0));
+        edit_node(&mut site, u32::from(owner.contains(&1)), |node| node.excluded = true);
+        lan.show(&site);
+        lan.run(Duration::from_secs(3), |lan| assert_eq!(lan.answering(vip(0)).len(), 1, "{label:?}"));
+        assert_eq!(lan.answering(vip(0)) == owner, keeps, "{label:?}");
+    }
+}
+
+#[test]
+fn a_node_that_comes_back_takes_no_vip_from_an_excluded_node() {
+    let mut site = site(2, 1);
+    edit_node(&mut site, 0, |node| node.excluded = true);
+    let mut lan = Lan::new(2, Timing::default(), &site);
+    let away = lan.speakers.remove(1);
+    lan.run(Duration::from_secs(10), |_| {});
+    lan.speakers.push(away);
+    lan.run(Duration::from_secs(5), |lan| assert_eq!(lan.answering(vip(0)), [0].into()));
+    assert_eq!(lan.speakers[0].members(), [node_name(1)].into());
 }
 
 #[test]
