@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::TcpSocket;
 use tokio::time::{Instant, timeout_at};
 
 use super::{ONE_SYN, lost_syn};
@@ -87,7 +87,7 @@ pub struct Attempt {
     pub started: Duration,
     /// The time of the whole answer or of the failure.
     pub ended: Duration,
-    /// The client's port. None without a connection.
+    /// The client's port. None if the SYN got no answer.
     pub port: Option<u16>,
     /// The answer, or the reason for the failure.
     pub outcome: Result<Answer, Failure>,
@@ -132,8 +132,13 @@ pub(super) async fn make(target: SocketAddr, began: Instant, patience: Duration)
 
 async fn ask(target: SocketAddr, port: &mut Option<u16>) -> Result<Answer, Failure> {
     let start = Instant::now();
-    let mut stream = TcpStream::connect(target).await?;
-    *port = Some(stream.local_addr()?.port());
+    let socket = if target.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    // A RST can follow the handshake before `connect` returns. Then only this copy has the port.
+    let copy = std::net::TcpStream::from(socket.as_fd().try_clone_to_owned()?);
+    let connected = socket.connect(target).await;
+    *port = Some(copy.local_addr()?.port()).filter(|port| *port != 0);
+    drop(copy);
+    let mut stream = connected?;
     // The connection ends with a RST. After a FIN, the back end would remember it for 1 min and take a new SYN from the same port for a part
     // of the old connection (RFC 7323 section 5.3). If that happens twice in a row, the kernel repeats the SYN only after 1 s.
     stream.set_zero_linger()?;
@@ -190,6 +195,15 @@ mod tests {
         for (bytes, expected) in rows {
             assert_eq!(parse(bytes.as_bytes()), expected, "{bytes:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn an_attempt_that_gets_a_reset_has_its_port() {
+        // The port is in use, and nothing listens on it.
+        let closed = TcpSocket::new_v4().unwrap();
+        closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let attempt = make(closed.local_addr().unwrap(), Instant::now(), crate::PATIENCE).await;
+        assert_eq!((attempt.outcome, attempt.port.is_some()), (Err(Failure::Refused), true));
     }
 
     #[test]
