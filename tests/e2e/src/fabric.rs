@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use ironlb_lab::probe::{Attempt, Failure, ONE_SYN, Probe, Report, patience};
+use ironlb_lab::probe::{Attempt, Failure, Probe, Report, patience};
 use ironlb_lab::router::PeerSession;
 use ironlb_lab::{Bfd, Neighbour, Node, Router, RouterConfig, Software, wait_for};
 use serde_json::{Value, json};
@@ -170,25 +170,10 @@ pub async fn wait_for_next_hops(ns: &TestNamespace<'_>, vip: Ipv4Addr, nodes: &[
 /// work: each kube-proxy learns a new vip at another time.
 pub async fn probe(ns: &TestNamespace<'_>, router: &Router, vip: impl Into<IpAddr>, name: &str) -> Result<Probe> {
     let target = SocketAddr::new(vip.into(), 80);
-    let begin = |netns: &ironlb_lab::Netns, name: &str, patience: Duration| {
-        let file = ns.cluster().record(&format!("{}-{name}.log", ns.record(router.name())));
-        Probe::start(netns, target, &file, patience).context("a client behind a router")
-    };
-    // From the router itself. If a connection comes before kube-proxy knows the vip, the node remembers it for 2 min. In this time, new
-    // connections from the same address and port are treated like the first one.
-    wait_for(PATIENCE, &format!("{STEADY} connections behind {} without a failure", router.name()), || async {
-        let first = begin(&router.netns(), &format!("{name}-before"), ONE_SYN)?;
-        let report = web::attempts(first, STEADY).await?;
-        ensure!(report.failed() == 0, "{report}");
-        Ok(Some(()))
-    })
-    .await?;
-    begin(&router.client()?, name, patience())
+    web::wait_until_forwarded(ns, &router.netns(), target).await?;
+    let file = ns.cluster().record(&format!("{}-{name}.log", ns.record(router.name())));
+    Probe::start(&router.client()?, target, &file, patience()).context("a client behind a router")
 }
-
-/// So many successful connections in a row prove that all next hops work. Chosen: with three next hops, a broken one
-/// stays unnoticed once in 600 000 times.
-const STEADY: usize = 33;
 
 /// Waits until this client has 100 more answers: 1 s.
 pub async fn wait_for_answers(router: &Router, probe: &Probe) -> Result<()> {

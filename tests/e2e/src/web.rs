@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::{Result, ensure};
-use ironlb_lab::probe::{Probe, Report};
+use ironlb_lab::netns::{CONTROL_PLANE, Netns};
+use ironlb_lab::probe::{ONE_SYN, Probe, Report};
 use ironlb_lab::wait_for;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
@@ -55,11 +56,34 @@ pub async fn every_node_forwards(ns: &TestNamespace<'_>, pods: usize) -> Result<
     Ok(())
 }
 
+/// Waits until connections from `host` work. `host` must not be the client whose connections a scenario checks.
+///
+/// If a connection comes before kube-proxy knows the vip, the node remembers it for 2 min. In this time, connections from the same address
+/// and port hang.
+pub async fn wait_until_forwarded(ns: &TestNamespace<'_>, host: &Netns, target: SocketAddr) -> Result<()> {
+    // Chosen: with three next hops, a broken one stays unnoticed once in 600 000 times.
+    const STEADY: usize = 33;
+    let file = ns.cluster().record(&format!("{}-before.log", ns.record(host.name())));
+    wait_for(PATIENCE, &format!("{STEADY} connections from {} to {target} without a failure", host.name()), || async {
+        let report = attempts(Probe::start(host, target, &file, ONE_SYN)?, STEADY).await?;
+        ensure!(report.failed() == 0, "{report}");
+        Ok(Some(()))
+    })
+    .await
+}
+
+/// Starts the client on the LAN as soon as kube-proxy forwards connections to `target`.
+pub async fn probe(ns: &TestNamespace<'_>, name: &str, target: impl Into<SocketAddr>) -> Result<Probe> {
+    let target = target.into();
+    wait_until_forwarded(ns, &ns.cluster().site.netns(CONTROL_PLANE), target).await?;
+    ns.cluster().probe_at(&ns.record(name), target)
+}
+
 async fn answers_at(ns: &TestNamespace<'_>, target: SocketAddr, pods: usize) -> Result<BTreeMap<String, usize>> {
     wait_for(PATIENCE, &format!("answers of {target} from exactly {pods} pods"), || async {
         let ready: BTreeSet<String> = ready_pods(ns).await?.into_keys().collect();
         ensure!(ready.len() == pods, "ready are {ready:?}");
-        let report = attempts(ns.cluster().probe_at(&ns.record("answers"), target)?, ANSWERS).await?;
+        let report = attempts(probe(ns, "answers", target).await?, ANSWERS).await?;
         let by_pod = report.by_pod();
         ensure!(report.failed() == 0 && by_pod.keys().eq(&ready), "{report}; ready are {ready:?}");
         Ok(Some(by_pod))

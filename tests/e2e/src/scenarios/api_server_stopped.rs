@@ -25,7 +25,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let mut capture = cluster.capture(&ns.record("lan"))?;
     let node = owner::of(cluster, vip).await?;
     let mac = owner::mac_of(node)?;
-    let probe = cluster.probe(&ns.record("client"), vip)?;
+    let probe = web::probe(ns, "client", (vip, 80)).await?;
 
     // Stopped with SIGTERM: the API server removes itself from its Service. Each kube-proxy finds it again within a
     // minute.

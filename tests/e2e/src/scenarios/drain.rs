@@ -44,8 +44,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 async fn hands_over(ns: &TestNamespace<'_>, vip: Ipv4Addr, cause: Cause) -> Result<()> {
     let cluster = ns.cluster();
     let old = owner::of(cluster, vip).await?;
+    let probe = web::probe(ns, &format!("{cause:?}-client"), (vip, 80)).await?;
     let mut capture = cluster.capture(&ns.record(&format!("{cause:?}-lan")))?;
-    let probe = cluster.probe(&ns.record(&format!("{cause:?}-client")), vip)?;
     // The capture shows the old owner.
     owner::first_answer(cluster, vip).await?;
 

@@ -94,7 +94,7 @@ async fn answers(ns: &TestNamespace<'_>, vip: Ipv4Addr, serves: Serves) -> Resul
             ensure!(!own.is_empty(), "the owner {node} of {vip} has no pod of the Service: {pods:?}");
             // The node's kube-proxy learns of the Service later. Only pods on this node may answer then.
             let by_pod = wait_for(PATIENCE, &format!("answers at {vip} without a failure"), || async {
-                let report = web::attempts(ns.cluster().probe(&ns.record("local"), vip)?, 20).await?;
+                let report = web::attempts(web::probe(ns, "local", (vip, 80)).await?, 20).await?;
                 ensure!(report.failed() == 0, "{report}");
                 Ok(Some(report.by_pod()))
             })

@@ -37,6 +37,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         let node = owner::of(cluster, vip).await?;
         owners.push(node);
         reports.push(owner::wait_until_reported(cluster, vip, node).await?);
+        web::wait_until_forwarded(ns, &cluster.site.netns(ASKER), (vip, 80).into()).await?;
         connections.push(LongConnection::begin(cluster, vip)?);
     }
     let mut capture = cluster.capture(&ns.record("lan"))?;

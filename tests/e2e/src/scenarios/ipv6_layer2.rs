@@ -49,7 +49,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 /// Waits until a client gets an answer to each of its connections.
 async fn answers(ns: &TestNamespace<'_>, vip: IpAddr) -> Result<()> {
     wait_for(PATIENCE, &format!("answers of {vip}"), || async {
-        let report = web::attempts(ns.cluster().probe(&ns.record("client"), vip)?, 40).await?;
+        let report = web::attempts(web::probe(ns, "client", (vip, 80)).await?, 40).await?;
         ensure!(report.failed() == 0, "{report}");
         Ok(Some(()))
     })
