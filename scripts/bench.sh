@@ -13,6 +13,8 @@ row() {
         'BEGIN { printf "%s\t%s %s\t%s %s\t%s\n", what, measured, unit, limit, unit, (measured + 0 <= limit) ? "ok" : "OVER" }' \
         >>"$IRONLB_BENCH_TABLE"
 }
+# Always both packages, because cargo builds dependencies again for each other set of packages.
+bench() { scripts/with-lab.sh cargo bench --quiet --locked --package ironlb-bench --package ironlb-e2e --bench "$1"; }
 example() { cargo run --quiet --locked --release --package "$1" --example "$2" -- "${@:3}"; }
 
 # The benchmarks measure the released build.
@@ -32,9 +34,8 @@ target=$(cargo metadata --no-deps --format-version 1 --locked \
 IRONLB_BINARY=$(ls -t "$target/$(uname -m)"-*/release/ironlb | head -n 1)
 export IRONLB_BINARY
 
-cargo bench --quiet --locked --package ironlb-bench --bench plan_10k || failed=1
-IRONLB_LAB_BIN=${IRONLB_LAB_BIN:-$(tests/controlplane/build.sh | tail -n 1)} \
-    cargo bench --quiet --locked --package ironlb-bench --bench services_10k || failed=1
+bench plan_10k || failed=1
+bench services_10k || failed=1
 
 # The example `timing` prints lines such as "10000    100 Cluster    12.3ms    4.5ms".
 while read -r services nodes policy unowned owned; do
@@ -57,12 +58,11 @@ if ((EUID == 0)); then
         row "$protocol answers at 1,000/s, p99 with every core busy" "$(field vip_p99_us)" us 1000
     done <<<$'ARP 4\nNDP 6'
     # BGP and BFD, compared with Debian's BIRD and GoBGP.
-    cargo bench --quiet --locked --package ironlb-bench --bench routers || failed=1
+    bench routers || failed=1
     # Takeovers and outages, on sites with a real Kubernetes.
-    IRONLB_IMAGES=$PWD/image/bench scripts/with-lab.sh cargo bench --quiet --locked --package ironlb-e2e --bench failover || failed=1
+    IRONLB_IMAGES=$PWD/image/bench bench failover || failed=1
     # Layer 2 with up to ten speakers, without kubelets.
-    IRONLB_LAB_BIN=$(tests/controlplane/build.sh | tail -n 1) \
-        cargo bench --quiet --locked --package ironlb-bench --bench speakers || failed=1
+    bench speakers || failed=1
 else
     echo 'not root: skipping ARP answers, BGP and BFD with other routers, and takeovers'
 fi

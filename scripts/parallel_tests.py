@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """parallel_tests.py [FOLDER...]: runs the test programs of the packages below these folders at the same time.
 
-Without a folder: all test programs, and the doc tests. PROGRAMS says how many programs run at the same time. By default there is one program
-more than processors, because most scenarios wait for a timer or for Kubernetes.
+Without a folder: all test programs, and the doc tests. Three programs with lab sites run at the same time. They often wait for a timer or for
+Kubernetes, so the other programs run beside them. PROGRAMS says how many of those; the default is half the number of processors.
 
 This script always builds the whole workspace, because cargo builds dependencies again for each other set of packages.
 
@@ -25,9 +25,9 @@ COUNTS = re.compile(r"^test result: .*?(\d+) passed; (\d+) failed; (\d+) ignored
 # The message of a failed test, after all tests of a program.
 MESSAGE = re.compile(r"^---- (.+?) ----\n(.+?)\n\n", re.MULTILINE | re.DOTALL)
 
-# These programs begin first, because they take longest.
-SITES = ["leaders", "nodes", "routers", "site", "two_nodes"]
-LONGEST = [*SITES, "matrix", "real", "namespace"]
+# The programs that need a slot of tests/lab/src/slots.rs, in the order of their start. "site" needs two slots for a while.
+SITES = ["leaders", "nodes", "routers", "two_nodes", "site", "matrix"]
+SLOTS = 3
 
 
 def cargo_test(*arguments, **options):
@@ -67,15 +67,17 @@ def main():
     artifacts = [json.loads(line) for line in built.stdout.splitlines()]
     artifacts = [artifact for artifact in artifacts if artifact.get("executable") and artifact["profile"]["test"]]
     artifacts = [artifact for artifact in artifacts if is_wanted(artifact, wanted)]
-    artifacts.sort(key=lambda artifact: (LONGEST + [artifact["target"]["name"]]).index(artifact["target"]["name"]))
+    artifacts.sort(key=lambda artifact: (SITES + [artifact["target"]["name"]]).index(artifact["target"]["name"]))
     output, failed = [], []
-    with ThreadPoolExecutor(int(os.environ.get("PROGRAMS") or len(os.sched_getaffinity(0)) + 1)) as pool:
+    programs = int(os.environ.get("PROGRAMS") or max(len(os.sched_getaffinity(0)) // 2, 1))
+    with ThreadPoolExecutor(SLOTS) as sites, ThreadPoolExecutor(programs) as others:
         runs = {}
         for artifact in artifacts:
             folder, name = Path(artifact["manifest_path"]).parent, artifact["target"]["name"]
+            pool = sites if name in SITES else others
             runs[pool.submit(run, artifact["executable"], str(folder), name in SITES)] = f"{folder.name} {name}"
         if not wanted:
-            runs[pool.submit(run_doc_tests)] = "doc tests"
+            runs[others.submit(run_doc_tests)] = "doc tests"
         for future in as_completed(runs):
             text, code, seconds = future.result()
             print(f"\n     Running {runs[future]}\n{text.rstrip()}\n     {runs[future]}: {seconds:.1f} s", flush=True)
