@@ -1,4 +1,4 @@
-//! Autonomous system numbers as they stand in objects.
+//! Autonomous system numbers in Kubernetes objects.
 
 use std::borrow::Cow;
 

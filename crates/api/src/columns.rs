@@ -32,7 +32,7 @@ const COLUMNS: &[Column] = &[
     column("BgpConf", "as", "integer", ".spec.as"),
     column("BgpConf", "ready", "string", READY),
     column("BgpConf", "age", "date", CREATED),
-    // The first of both spellings that is there, as they are read: v1alpha1 says `config`.
+    // v1alpha1 calls the field `config`. The column shows the first spelling that is set.
     column("BgpPeer", "address", "string", ".spec['conf','config'].neighborAddress"),
     column("BgpPeer", "as", "integer", ".spec['conf','config'].peerAs"),
     column("BgpPeer", "ready", "string", ".status.conditions[?(@.type=='Accepted')].status"),

@@ -1,12 +1,11 @@
 //! The CRDs, made from the types and the [rules](crate::rules).
 //!
-//! What the derive gives is stamped with [`CRD_VERSION`], gets its columns, and is changed in four ways, each for a reason
-//! found on a real API server:
-//! - every `nullable` is taken out, so that a `null` (what a template renders for an empty value) counts as absent;
-//! - the rules are put in;
-//! - OpenELB's kinds are served as `v1alpha1` as well, with the same schema and status subresource: a narrower schema
-//!   would drop on each write through that version what the other wrote;
-//! - `spec` may be absent where no field of it is required, and is then the empty object.
+//! This module adds [`CRD_VERSION`] and the columns to each derived CRD. It also makes four changes:
+//! - It removes every `nullable`, so that `null` counts as absent. Templates write `null` for an empty value.
+//! - It adds the rules.
+//! - It adds `v1alpha1` to OpenELB's kinds, with the same schema and status subresource. With a smaller schema, each write in `v1alpha1`
+//!   would remove the newer fields.
+//! - It makes `spec` optional if no field of `spec` is required. The default is the empty object.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, CustomResourceDefinitionVersion, JSON, JSONSchemaProps, JSONSchemaPropsOrArray,
@@ -19,8 +18,7 @@ use crate::rules::{RULES, Versions};
 use crate::{BgpConf, BgpPeer, Eip, Speaker};
 use ironlb_model::well_known::annotation;
 
-/// The number of the CRDs' contents, raised by one with every change of a schema or rule that is released: the greater
-/// one is never replaced by the smaller.
+/// The version of the CRDs. Add 1 in each release that changes a schema or a rule. ironlb never replaces a CRD by an older one.
 pub const CRD_VERSION: u32 = 1;
 
 /// The version OpenELB's kinds are stored in.
@@ -46,7 +44,7 @@ pub fn crd_version(crd: &CustomResourceDefinition) -> Option<u32> {
     crd.metadata.annotations.as_ref()?.get(annotation::CRD_VERSION)?.parse().ok()
 }
 
-/// Is the CRD in the cluster newer than the one we would put in its place?
+/// True if the CRD in the cluster is newer than the CRD of this binary.
 #[must_use]
 pub fn is_newer_than_ours(installed: &CustomResourceDefinition) -> bool {
     crd_version(installed).is_some_and(|installed| installed > CRD_VERSION)
@@ -77,7 +75,7 @@ fn finish(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     crd
 }
 
-/// Serves the same schema as `v1alpha1` as well, less the rules that do not stand there.
+/// Adds `v1alpha1` with the same schema, without the rules that only `v1alpha2` has.
 fn with_old_version(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     let Some(stored) = crd.spec.versions.first() else { return crd };
     let mut old = stored.clone();

@@ -1,5 +1,4 @@
-//! The Kubernetes API of ironlb: its custom resources as Rust types, the CRDs made from them, and every name we share
-//! with OpenELB or give ourselves.
+//! The Kubernetes API of ironlb: the types of its custom resources, their CRDs, and the names of annotations and labels.
 //!
 //! - [`Eip`], [`BgpConf`] and [`BgpPeer`] of group `network.kubesphere.io` are OpenELB's kinds with every field of its
 //!   versions `v1alpha1` and `v1alpha2` in one schema, and our optional additions.
@@ -7,15 +6,12 @@
 //! - [`crds()`] gives the four CRDs; the files under `crds/` are its output (`cargo run -p ironlb-api --example crds -- crds/`).
 //! - [`names`] holds annotations, labels, finalizers, condition types and Event reasons.
 //!
-//! What it does not do: it gives no field a meaning. An address, a selector or a pair of spellings is read by
-//! `translate`; here a field is text or a number, as it travels.
+//! This crate does not interpret fields. Crate `translate` reads addresses, selectors and the two spellings of a field.
 //!
 //! Invariants:
 //! - Both served versions of a kind have the same schema, so that neither loses fields of the other.
-//! - The CRDs refuse what OpenELB's admission refused and nothing more ([`rules`]). Everything else that can be wrong is
-//!   for `translate` to report as an issue.
-//! - Every field is optional in Rust, save `spec.address` of an Eip: an object that was stored by an older version of a
-//!   CRD can be read.
+//! - The CRDs refuse only the objects that OpenELB's webhook refused ([`rules`]). `translate` reports all other mistakes as issues.
+//! - Every field is optional in Rust, except `spec.address` of an Eip. So ironlb can read objects that an older CRD has stored.
 //!
 //! Start reading at [`eip`], then [`rules`] and [`crd`].
 

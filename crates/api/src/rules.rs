@@ -1,35 +1,36 @@
-//! What the API server refuses: rules in CEL, each with the message a user reads.
+//! The rules in CEL by which the API server refuses objects.
 //!
-//! They refuse what OpenELB's admission refused. Only the bounds of AS numbers ([`crate::Asn`]), the three protocols and
-//! the length of `address` stand in the schema itself. A rule sits on the one field it is about, where it can, because
-//! the API server does not run a rule again on a part of an object that did not change: what was stored before a rule
-//! existed can still be changed elsewhere, patched in its status, and deleted.
+//! The rules refuse the same objects as OpenELB's webhook. The schema itself limits only AS numbers ([`crate::Asn`]), the protocol and the
+//! length of `address`.
+//!
+//! If possible, a rule belongs to a single field. The API server does not check a field that did not change. So users can still edit and
+//! delete an object that is older than the rule.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::ValidationRule;
 
-/// The versions a rule stands in.
+/// The API versions that have a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Versions {
     /// Both.
     All,
-    /// Not in `v1alpha1`, whose objects come from a time when the field did not exist.
+    /// Only `v1alpha2`. Objects in `v1alpha1` are older than the field.
     V1alpha2,
 }
 
 /// A rule and its place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CrdRule {
-    /// The kind it is for.
+    /// The kind of the checked objects.
     pub kind: &'static str,
-    /// The property it sits on, from the root of the object.
+    /// The path of the checked property, from the root of the object.
     pub path: &'static [&'static str],
-    /// The versions it stands in.
+    /// The API versions that have this rule.
     pub versions: Versions,
-    /// The expression, of which `self` is the property's value.
+    /// The expression. `self` is the value of the property.
     pub rule: &'static str,
-    /// What the user reads.
+    /// The message for the user.
     pub message: &'static str,
-    /// The field the message is about, below `path`.
+    /// The field that the message names, below `path`.
     pub field: Option<&'static str>,
 }
 
@@ -47,15 +48,14 @@ impl CrdRule {
 /// The longest `spec.address` of an Eip, in characters; `maxLength` in the schema.
 pub const MAX_ADDRESS_CHARACTERS: usize = 4096;
 
-/// The most parts of a `spec.address` that is a list: what 4096 characters hold of the shortest IPv4 addresses.
+/// The highest number of parts in `spec.address`. So many of the shortest IPv4 addresses fit into 4096 characters.
 pub const MAX_ADDRESS_PARTS: usize = 512;
 
 /// Every rule.
 ///
-/// `address`: the limit of `split` is there for the API server's cost estimate, which takes an unlimited split for a
-/// list as long as the text. [`MAX_ADDRESS_PARTS`] cost about 0.75 of the budget (measured on 1.36: 650 parts pass, 700 do
-/// not). Blanks are allowed around a comma and around the dash of a range; OpenELB refuses them. That a range goes
-/// upwards and stays in one family is not asked here: CEL cannot order IPv6 addresses.
+/// `address`: `split` has a limit, or the API server would estimate one part for each character. [`MAX_ADDRESS_PARTS`] need about 0.75 of the
+/// cost budget (measured on 1.36: 650 parts pass, 700 do not). The rule allows blanks around commas and dashes, although OpenELB refuses them.
+/// The rule does not check the order and the family of the ends of a range, because CEL cannot order IPv6 addresses.
 pub const RULES: &[CrdRule] = &[
     CrdRule {
         kind: "Eip",

@@ -7,12 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::Asn;
 
-/// How many entries `layer2.owned` may have; the count beside it is exact. Chosen, because an entry takes about 150
-/// bytes: the list stays below 150 KiB, a tenth of what the store takes for one object.
+/// The highest number of entries in `layer2.owned`. The count beside the list is exact. Chosen: an entry has about 150 bytes, so the list
+/// needs a tenth of the largest object in etcd.
 pub const MAX_OWNED: usize = 1000;
 
-/// How many entries `withheld` may have; the count beside it is exact. Chosen, because nobody reads more, and each
-/// carries a sentence.
+/// The highest number of entries in `withheld`. The count beside the list is exact. Chosen: each entry has a whole sentence.
 pub const MAX_WITHHELD: usize = 100;
 
 /// Nothing: a Speaker has a status only, there is nothing to want of it.
