@@ -25,8 +25,14 @@ const LENGTH: Duration = Duration::from_secs(10);
 /// The part of a core that a speaker may use. Hellos and the API server need a little of it without a flood too.
 const SHARE: f64 = 0.25;
 
-/// The number of requests of another host. Requests can be lost until the speaker has found the flood.
+/// The number of requests of another host.
 const REQUESTS: u32 = 100;
+
+/// The answers that these requests need. Requests can be lost until the speaker has found the flooding host.
+const ANSWERS: usize = 98;
+
+/// The same if the flood has many Ethernet addresses, so that the kernel cannot drop it. Chosen: clients ask three times.
+const ANSWERS_WITHOUT_FILTER: usize = 50;
 
 /// Floods the speaker of the first node. The speaker of the second node is killed, and the last flood has its Ethernet address.
 pub(crate) async fn floods(site: &mut Site, vips: &[IpAddr]) -> Result<bool> {
@@ -39,17 +45,20 @@ pub(crate) async fn floods(site: &mut Site, vips: &[IpAddr]) -> Result<bool> {
     let index = link(&site.host(NODES + 1)).await?["ifindex"].as_u64().context("an index")?.try_into()?;
     // The first node owns all vips after 2 s.
     tokio::time::sleep(Duration::from_secs(5)).await;
-    let stranger = MacAddr([2, 0, 0, 0, 0, 0xf1]);
-    let request = |vip: IpAddr| Packet::probe(stranger, vip).frame_to(MacAddr::BROADCAST).as_bytes().to_vec();
+    let requests = |vip: IpAddr, hosts: u16| -> Vec<Vec<u8>> {
+        let hosts = (0..hosts).map(u16::to_be_bytes).map(|[high, low]| MacAddr([2, 0, 0, 0xf1, high, low]));
+        hosts.map(|host| Packet::probe(host, vip).frame_to(MacAddr::BROADCAST).as_bytes().to_vec()).collect()
+    };
     let joined = ["notice=\"Joined\""];
     let before = site.sum("ironlb_speaker_membership_notices_total", &joined).await?;
     let mut passed = true;
-    for (what, protocol, frames) in [
-        ("ARP requests", Protocol::Arp, vec![request(vip.into())]),
-        ("Neighbour Solicitations", Protocol::Ndp, vec![request(vip6)]),
-        ("hellos of a node", Protocol::Hello, hellos(node.name(), mac)?),
+    for (what, protocol, frames, limit) in [
+        ("ARP requests", Protocol::Arp, requests(vip.into(), 1), ANSWERS),
+        ("ARP requests of 10,000 hosts", Protocol::Arp, requests(vip.into(), 10_000), ANSWERS_WITHOUT_FILTER),
+        ("Neighbour Solicitations", Protocol::Ndp, requests(vip6, 1), ANSWERS),
+        ("hellos of a node", Protocol::Hello, hellos(node.name(), mac)?, ANSWERS),
     ] {
-        passed &= flood(site, vip, what, (index, protocol), &frames)?;
+        passed &= flood(site, vip, what, (index, protocol), &frames, limit)?;
     }
     let after = site.sum("ironlb_speaker_membership_notices_total", &joined).await?;
     ensure!(after > before, "the speaker ignored the hellos of the flood");
@@ -88,7 +97,14 @@ async fn link(host: &Netns) -> Result<Value> {
     Ok(links[0].clone())
 }
 
-fn flood(site: &Site, vip: Ipv4Addr, what: &str, socket: (u32, Protocol), frames: &[Vec<u8>]) -> Result<bool> {
+fn flood(
+    site: &Site,
+    vip: Ipv4Addr,
+    what: &str,
+    socket: (u32, Protocol),
+    frames: &[Vec<u8>],
+    limit: usize,
+) -> Result<bool> {
     let flooder = site.host(NODES + 1);
     let ended = AtomicBool::new(false);
     let speaker = site.speakers().next().context("a speaker")?;
@@ -125,7 +141,6 @@ fn flood(site: &Site, vip: Ipv4Addr, what: &str, socket: (u32, Protocol), frames
         &format!("{:.0} %", SHARE * 100.0),
         used <= SHARE,
     );
-    let limit = 98;
     let what = format!("flood of {what}: answers to {REQUESTS} requests of another host");
     Ok(row(&what, &answered.to_string(), &format!("{limit} or more"), answered >= limit) && is_cheap)
 }
