@@ -15,11 +15,19 @@ use std::process::Command;
 /// A link to the CPU group, in the site and on each node. It is missing if the kernel needs no such group.
 const LINK: &str = "/run/cpu-group";
 
-/// True if a process in the CPU group of the containers can get real-time priority. Call it inside a site.
+/// An environment variable. It is set in a site if the machine refuses real-time priority.
+const REFUSED: &str = "IRONLB_LAB_REALTIME_REFUSED";
+
+/// True if the command that started this site could get real-time priority.
 #[must_use]
 pub fn is_allowed() -> bool {
-    let script = format!("[ ! -e {LINK} ] || echo 0 >{LINK}/cgroup.procs; chrt --fifo 1 true");
-    Command::new("sh").args(["-c", &script]).output().is_ok_and(|output| output.status.success())
+    std::env::var_os(REFUSED).is_none()
+}
+
+/// The environment for [`is_allowed`]. Call it before the process enters the control groups of the site.
+pub(crate) fn probe() -> io::Result<Option<(&'static str, &'static str)>> {
+    let tried = Command::new("chrt").args(["--fifo", "1", "true"]).output()?;
+    Ok((!tried.status.success()).then_some((REFUSED, "1")))
 }
 
 /// Opens the CPU group of the site, for a node.

@@ -28,6 +28,7 @@ pub(super) fn first_process() -> Result<()> {
     let id = std::env::var(INSIDE).context(INSIDE)?;
     let cgroups = Cgroups::detect()?;
     let cpu_group = cgroups.realtime_group().map(fs::File::open).transpose()?;
+    let refusal = realtime::probe().context("chrt")?;
     cgroups.become_root(&id)?;
     unshare(CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWIPC | CloneFlags::CLONE_NEWUTS)
         .context("new mount, network, ipc and uts namespaces")?;
@@ -45,6 +46,7 @@ pub(super) fn first_process() -> Result<()> {
     let site = Command::new(this_command)
         .args(std::env::args_os().skip(1))
         .env_remove(ROLE)
+        .envs(refusal)
         .stdin(Stdio::null())
         .spawn()
         .context("starting the command inside the sandbox")?;
