@@ -96,14 +96,17 @@ impl DueWrites<'_> {
         let mut has_more = false;
         for entry in &plan.services {
             let (service, verdict) = (&entry.service, &entry.verdict);
-            let object = ObjectRef::Service(service.id.clone());
-            if verdict.in_flight {
-                self.note_failure(&object);
+            let object = || ObjectRef::Service(service.id.clone());
+            // A full round has no room for this Service, even if its addresses change.
+            let must_wait =
+                has_more && due.last_key_value().is_some_and(|(last, _)| *last < (false, service.created, &service.id));
+            if verdict.in_flight || must_wait {
+                self.note_failure(&object());
                 continue;
             }
             let Some(wanted) = project(service, verdict, &announcers) else { continue };
             let Some((patch, events)) = patch_service(service, verdict, &wanted) else { continue };
-            if !self.may_write(&object) {
+            if !self.may_write(&object()) {
                 continue;
             }
             let write = Write {
