@@ -51,6 +51,8 @@ pub(crate) struct Candidates<'a> {
     pub(crate) all: NodeSet,
     /// The nodes of each preference, best first.
     pub(crate) by_preference: Vec<NodeSet>,
+    /// `by_preference` with each set divided: first the nodes whose kube-proxy answers, then the others.
+    pub(crate) tiers: Vec<NodeSet>,
     /// The nodes that are not drained.
     pub(crate) not_drained: NodeSet,
     /// The nodes without the label that excludes nodes from load balancing.
@@ -59,8 +61,6 @@ pub(crate) struct Candidates<'a> {
     pub(crate) excluded_vips: BTreeSet<IpAddr>,
     /// The nodes whose network works.
     pub(crate) connected: NodeSet,
-    /// The nodes whose kube-proxy answers. All nodes if none does, because some clusters have no kube-proxy.
-    pub(crate) with_kube_proxy: NodeSet,
 }
 
 impl<'a> Candidates<'a> {
@@ -99,6 +99,12 @@ impl<'a> Candidates<'a> {
         let kube_proxies: Vec<Option<bool>> = nodes.iter().map(kube_proxy).collect();
         let is_any_answering = kube_proxies.contains(&Some(true));
         let having = |wanted| NodeSet::filtered(size, |n| preferences.get(n) == Some(&wanted));
+        let by_preference =
+            [Preference::Healthy, Preference::Impaired, Preference::Excluded, Preference::Disconnected].map(having);
+        // Some clusters have no kube-proxy at all.
+        let lacks_proxy = |n| is_any_answering && kube_proxies.get(n) == Some(&Some(false));
+        let by_proxy = [NodeSet::filtered(size, |n| !lacks_proxy(n)), NodeSet::filtered(size, lacks_proxy)];
+        let tiers = by_preference.iter().flat_map(|preferred| by_proxy.iter().filter_map(|part| preferred.both(part)));
         Self {
             own: indexes.get(&view.node).copied(),
             why_not_candidate: match snapshot.nodes.get(&view.node) {
@@ -107,12 +113,8 @@ impl<'a> Candidates<'a> {
                 Some(_) => Reason::SpeakerNotReady,
             },
             all: NodeSet::filtered(size, |_| true),
-            by_preference: [Preference::Healthy, Preference::Impaired, Preference::Excluded, Preference::Disconnected]
-                .map(having)
-                .to_vec(),
-            with_kube_proxy: NodeSet::filtered(size, |n| {
-                !is_any_answering || kube_proxies.get(n) != Some(&Some(false))
-            }),
+            tiers: tiers.collect(),
+            by_preference: by_preference.to_vec(),
             connected: NodeSet::filtered(size, |n| preferences.get(n) != Some(&Preference::Disconnected)),
             not_drained: NodeSet::filtered(size, |n| nodes.get(n).is_some_and(|c| c.node.drain.is_none())),
             not_excluded: NodeSet::filtered(size, |n| nodes.get(n).is_some_and(|c| !c.node.excluded)),

@@ -77,8 +77,8 @@ pub(crate) fn decide_on(
         judged.push((vip, refusal, remarks));
     }
 
-    let (mut layer2, mut withheld, mut clashes) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
-    let (mut candidacies, mut new) = (BTreeMap::new(), BTreeSet::new());
+    let (mut layer2, mut withheld, mut clashes) = (BTreeMap::new(), Vec::with_capacity(vips.len()), Vec::new());
+    let (mut candidacies, mut new) = (Vec::new(), BTreeSet::new());
     let mut interfaces = judge.own_interfaces();
     let mut to_report: Vec<(IpAddr, Reason)> = Vec::new();
     let elected = vip_candidates.iter().zip(elect(&vip_candidates, &candidates));
@@ -109,7 +109,7 @@ pub(crate) fn decide_on(
             let is_reported = reports || tested.is_some();
             let reason = tested.or(refusal).unwrap_or_else(|| reason_of_other_owner(&candidates, winner, owner));
             to_report.extend(is_reported.then(|| (vip.address, reason.clone())));
-            withheld.insert(vip.address, reason);
+            withheld.push((vip.address, reason));
         }
     }
     to_report.extend(clashes.iter().cloned());
@@ -129,6 +129,8 @@ pub(crate) fn decide_on(
         outcome.plan
     });
     let report = report(snapshot, view, &memory.answering, bgp.as_ref(), &advertised, to_report);
+    // A map is built much faster from a sorted list than by single inserts.
+    let (candidacies, withheld) = (BTreeMap::from_iter(candidacies), BTreeMap::from_iter(withheld));
     Announcements { layer2, candidacies, new, interfaces, bgp, withheld, clashes, report, wake_at }
 }
 

@@ -3,7 +3,6 @@
 //! An owner keeps its vip while it may announce the vip. A vip without an owner goes to a node of the best preference. Among these nodes the
 //! rendezvous hash decides, but a node gets at most ceil(1.25 x the even share) of all vips with the same candidates.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -85,21 +84,24 @@ pub(crate) fn elect(vips: &[VipCandidates], candidates: &Candidates<'_>) -> Vec<
 /// The rank of a node that was not elected: 1 for the best of them.
 pub(crate) fn rank(vip: &VipCandidates, node: usize, elected: usize, candidates: &Candidates<'_>) -> u32 {
     let key = VipKey::of(vip.vip);
-    let value = |n: usize| {
-        let preference = candidates.by_preference.iter().position(|preferred| preferred.contains(n));
-        let is_without_proxy = !candidates.with_kube_proxy.contains(n);
-        (preference, is_without_proxy, Reverse(candidates.nodes.get(n).map(|candidate| candidate.key.score(key))), n)
-    };
-    let own = value(node);
-    let better = vip.nodes.iter().filter(|n| *n != elected && value(*n) < own).count();
+    let score = |n: usize| candidates.nodes.get(n).map_or(0, |candidate| candidate.key.score(key));
+    let own = score(node);
+    let mut better = 0;
+    for tier in candidates.tiers.iter().filter_map(|tier| vip.nodes.both(tier)) {
+        let others = tier.iter().filter(|n| *n != elected);
+        if tier.contains(node) {
+            // Of two equal scores, the name that sorts first wins.
+            better += others.filter(|n| if *n < node { score(*n) >= own } else { score(*n) > own }).count();
+            break;
+        }
+        better += others.count();
+    }
     u32::try_from(better).unwrap_or(u32::MAX).saturating_add(1)
 }
 
 /// The nodes in this set with the best preference, and of these the ones whose kube-proxy answers.
 pub(crate) fn best_of(nodes: &NodeSet, candidates: &Candidates<'_>) -> NodeSet {
-    let best = candidates.by_preference.iter().find_map(|preferred| nodes.both(preferred));
-    let best = best.unwrap_or_else(|| nodes.clone());
-    best.both(&candidates.with_kube_proxy).unwrap_or(best)
+    candidates.tiers.iter().find_map(|tier| nodes.both(tier)).unwrap_or_else(|| nodes.clone())
 }
 
 /// The node with the highest score among the nodes below the bound, or among all nodes if none is below.
@@ -119,14 +121,10 @@ pub(crate) fn preferred(
     is_allowed: impl Fn(usize) -> bool,
 ) -> Option<usize> {
     let key = VipKey::of(vip);
-    let mut best: Option<(u64, usize)> = None;
-    for n in nodes {
-        let Some(candidate) = candidates.nodes.get(n) else { continue };
-        let score = candidate.key.score(key);
+    let scores = nodes.filter_map(|n| Some((candidates.nodes.get(n)?.key.score(key), n)));
+    let best = scores.fold(None, |best: Option<(u64, usize)>, (score, n)| {
         // The candidates are sorted by name. So of two equal scores, the name that sorts first wins.
-        if best.is_none_or(|(highest, _)| score > highest) && is_allowed(n) {
-            best = Some((score, n));
-        }
-    }
+        if best.is_none_or(|(highest, _)| score > highest) && is_allowed(n) { Some((score, n)) } else { best }
+    });
     best.map(|(_, n)| n)
 }

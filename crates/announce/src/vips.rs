@@ -38,16 +38,19 @@ impl Vip<'_> {
 
 /// Every vip, in the order of the addresses. A Service that is being deleted has none.
 pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
-    let mut holders: BTreeMap<IpAddr, Vec<&Service>> = BTreeMap::new();
+    let mut holders: Vec<(IpAddr, &Service)> = Vec::new();
     for service in snapshot.services.values().filter(|s| !s.deleting && snapshot.settings.selects(s)) {
         for address in service.addresses().filter(|address| is_announced_by_us(service, *address)) {
-            holders.entry(address).or_default().push(service);
+            holders.push((address, service));
         }
     }
+    holders.sort_by_key(|(address, _)| *address);
     let pools = Pools::new(snapshot);
     let nodes = snapshot.nodes.values().flat_map(|node| node.all_addresses().map(move |a| (a, &node.name)));
     let nodes: BTreeMap<IpAddr, &NodeName> = nodes.collect();
-    let vip = |(address, holders): (IpAddr, Vec<&'a Service>)| {
+    let vip = |holders: &[(IpAddr, &'a Service)]| {
+        let address = holders.first()?.0;
+        let holders: Vec<&Service> = holders.iter().map(|(_, service)| *service).collect();
         let (served, clashes) = if holders.len() > 1 { by_ports(holders) } else { (holders, Vec::new()) };
         let service = *served.first()?;
         let own = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
@@ -64,7 +67,7 @@ pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> 
             served,
         })
     };
-    holders.into_iter().filter_map(vip).collect()
+    holders.chunk_by(|one, other| one.0 == other.0).filter_map(vip).collect()
 }
 
 /// True if ironlb or OpenELB allocated this address to the Service. Another load balancer announces the addresses that it wrote itself.
