@@ -1,12 +1,14 @@
 //! A set of nodes. An election for 10,000 vips intersects tens of thousands of these sets, so a set is a bit field.
 
+use smallvec::{SmallVec, smallvec};
+
 /// A set of nodes by their index among the candidates. All sets of one election have the same size, so equal sets compare equal.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct NodeSet(Vec<u64>);
+pub(crate) struct NodeSet(SmallVec<[u64; 2]>);
 
 impl NodeSet {
     pub(crate) fn none(size: usize) -> Self {
-        Self(vec![0; size.div_ceil(64)])
+        Self(smallvec![0; size.div_ceil(64)])
     }
 
     pub(crate) fn filtered(size: usize, which: impl Fn(usize) -> bool) -> Self {

@@ -5,9 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Arc;
 
-use ironlb_model::{ADDRESS_ASSIGNED, Eip, IpFamily, Service, ServiceId, Snapshot};
+use ironlb_model::{ADDRESS_ASSIGNED, Eip, IpFamily, Service, ServiceId, ShortVec, Snapshot};
 
 use crate::allocatable::AllocatablePools;
 use crate::overlay::Overlay;
@@ -59,9 +58,9 @@ impl Need {
 
 #[derive(Debug)]
 pub(crate) struct Draft<'a> {
-    pub(crate) service: &'a Arc<Service>,
+    pub(crate) service: &'a Service,
     pub(crate) verdict: Verdict,
-    pub(crate) needs: Vec<Need>,
+    pub(crate) needs: ShortVec<Need>,
 }
 
 #[derive(Debug)]
@@ -87,9 +86,9 @@ pub(crate) fn listed_by_openelb(snapshot: &Snapshot) -> BTreeMap<&ServiceId, Vec
     listed
 }
 
-pub(crate) fn draft<'s>(service: &'s Arc<Service>, view: &View<'_>) -> Draft<'s> {
+pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
     let verdict = Verdict::new(check_ours(service, &view.snapshot.settings));
-    let mut draft = Draft { service, verdict, needs: Vec::new() };
+    let mut draft = Draft { service, verdict, needs: ShortVec::new() };
     if let Some(addresses) = view.overlay.written.get(&service.id) {
         draft.verdict.in_flight = true;
         for address in addresses {
@@ -106,7 +105,7 @@ pub(crate) fn draft<'s>(service: &'s Arc<Service>, view: &View<'_>) -> Draft<'s>
                 service.addresses().filter(|a| is_written_by_us(service, *a, view)).collect()
             } else {
                 // The API server has removed the status together with the type. ironlb still sends an Event about the released address.
-                service.remembered.clone()
+                service.remembered.to_vec()
             };
         }
         return draft;
@@ -257,8 +256,9 @@ impl Draft<'_> {
                     self.verdict.notes.push(Reason::HeldOutsideEip { address, eip: eip.clone() });
                 }
                 Some(eip) if !self.verdict.outdated.contains(&address) => {
-                    if let Some(named) =
-                        names(self.service).next().filter(|_| !is_in_named_eip(self.service, address, view))
+                    if self.service.wanted_eip.as_ref() != Some(eip)
+                        && !is_in_named_eip(self.service, address, view)
+                        && let Some(named) = names(self.service).next()
                     {
                         let (eip, named) = (eip.clone(), named.into());
                         self.verdict.notes.push(Reason::HeldInOtherEip { address, eip, named });
@@ -323,8 +323,8 @@ fn is_written_by_us(service: &Service, address: IpAddr, view: &View<'_>) -> bool
 /// Only the record on the Service shows what the user has changed. The Eip that has the address now does not show this, because users edit
 /// Eips. Without a record, nothing counts as changed.
 fn is_requested_elsewhere(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
-    names(service).next().is_some()
-        && named_at_allocation(service, address).is_some_and(|text| !names_same_eips(service, text))
+    named_at_allocation(service, address).is_some_and(|text| !names_same_eips(service, text))
+        && names(service).next().is_some()
         && !is_in_named_eip(service, address, view)
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ironlb_model::{FamilyPolicy, IpFamily, Service, ServiceId, Snapshot};
+use ironlb_model::{FamilyPolicy, IpFamily, Service, ServiceId, ShortVec, Snapshot, WallTime};
 
 use crate::allocatable::AllocatablePools;
 use crate::allocation::{Allocation, AllocationResult, Observer};
@@ -61,15 +61,21 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     let listed = keep::listed_by_openelb(snapshot);
     let reserved = Reserved::new(&pools);
     let view = View { snapshot, overlay, pools: &pools, taken: &taken, reserved: &reserved, listed };
-    let mut drafts: Vec<Draft<'_>> = snapshot.services.values().map(|service| keep::draft(service, &view)).collect();
-
-    let mut in_need: Vec<&mut Draft<'_>> = drafts.iter_mut().filter(|draft| !draft.needs.is_empty()).collect();
-    let needs = || in_need.iter().flat_map(|draft| &draft.needs);
-    // A pass without candidates is skipped: it would visit 10,000 drafts that are not in memory order.
-    let has_requests = needs().any(|need| need.requested.is_some());
-    let has_remembered = needs().any(|need| need.remembered.is_some());
-    // The drafts are in the order of their names, and a stable sort keeps that order.
-    in_need.sort_by_cached_key(|draft| draft.service.created);
+    // Reading 10,000 Services from memory takes most of the time. So only the Services with needs are read again after this loop.
+    let mut services = Vec::with_capacity(snapshot.services.len());
+    let mut waiting = Vec::new();
+    let (mut has_requests, mut has_remembered) = (false, false);
+    for (index, shared) in snapshot.services.values().enumerate() {
+        let Draft { service, verdict, needs } = keep::draft(shared, &view);
+        services.push(ServiceVerdict { service: Arc::clone(shared), verdict });
+        if !needs.is_empty() {
+            has_requests |= needs.iter().any(|need| need.requested.is_some());
+            has_remembered |= needs.iter().any(|need| need.remembered.is_some());
+            waiting.push(Waiting { created: service.created, index, service, needs });
+        }
+    }
+    // The Services are in the order of their names, and a stable sort keeps that order.
+    waiting.sort_by_cached_key(|waiting| waiting.created);
     let precedence = Precedence::new(snapshot, &pools);
     let quotas = Quotas::new(snapshot, &pools, &taken);
     let cursor = FreeCursor::default();
@@ -83,8 +89,8 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
         (Pass::Any, true, Allocation::allocate_any),
     ];
     for (pass, _, give) in passes.into_iter().filter(|(_, is_asked_for, _)| *is_asked_for) {
-        for draft in &mut in_need {
-            let Draft { service, verdict, needs } = &mut **draft;
+        for Waiting { index, service, needs, .. } in &mut waiting {
+            let verdict = &mut services[*index].verdict;
             for need in needs.iter_mut().filter(|need| need.is_open(pass)) {
                 let Some(outcome) = give(&mut allocation, service, need) else { continue };
                 observer.settled(&mut allocation, service, need, pass, &outcome);
@@ -96,19 +102,28 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
                 // A refused request stays refused, even if the Service gets back an address that it held before.
                 need.outcome = need.outcome.take().or(Some(outcome));
             }
+            if pass == Pass::Any {
+                conclude(verdict, service, needs.drain(..));
+            }
         }
     }
     observer.ended(&mut allocation);
-    let services =
-        drafts.into_iter().map(|draft| ServiceVerdict { service: Arc::clone(draft.service), verdict: conclude(draft) });
-    Plan { services: services.collect() }
+    Plan { services }
+}
+
+/// A Service that needs an address.
+struct Waiting<'a> {
+    created: WallTime,
+    /// The place in [`Plan::services`].
+    index: usize,
+    service: &'a Service,
+    needs: ShortVec<Need>,
 }
 
 type Allocate<'a> = fn(&mut Allocation<'a>, &'a Service, &Need) -> Option<AllocationResult>;
 
-/// Makes the verdict from the outcome of each need.
-fn conclude(draft: Draft<'_>) -> Verdict {
-    let Draft { service, mut verdict, needs } = draft;
+/// Adds the outcome of each need to the verdict, after the last pass.
+fn conclude(verdict: &mut Verdict, service: &Service, needs: impl Iterator<Item = Need>) {
     let has_any = !verdict.vips.is_empty();
     for need in needs {
         match need.outcome {
@@ -135,7 +150,6 @@ fn conclude(draft: Draft<'_>) -> Verdict {
     let families = wanted_families(service);
     let place = |vip: &Vip| families.iter().position(|family| *family == IpFamily::of(vip.address));
     verdict.vips.sort_by_key(|vip| if vip.is_new { (true, place(vip)) } else { (false, None) });
-    verdict
 }
 
 #[cfg(test)]

@@ -205,18 +205,16 @@ impl<'a> Precedence<'a> {
     }
 
     /// The Eips in this list that can serve this Service. Error with the first reason if none can.
-    fn usable(&self, eips: Vec<EipIndex>, service: &Service, family: IpFamily) -> Result<Vec<EipIndex>, Reason> {
+    fn usable(&self, mut eips: Vec<EipIndex>, service: &Service, family: IpFamily) -> Result<Vec<EipIndex>, Reason> {
         let mut refused = None;
-        let mut usable = Vec::with_capacity(eips.len());
-        for eip in eips {
-            match self.may_serve(eip, service, family) {
-                Ok(()) => usable.push(eip),
-                Err(reason) => refused = refused.or(Some(reason)),
-            }
-        }
-        match (usable.is_empty(), refused) {
-            (true, Some(reason)) => Err(reason),
-            _ => Ok(usable),
+        eips.retain(|eip| {
+            let Err(reason) = self.may_serve(*eip, service, family) else { return true };
+            refused.get_or_insert(reason);
+            false
+        });
+        match refused {
+            Some(reason) if eips.is_empty() => Err(reason),
+            _ => Ok(eips),
         }
     }
 

@@ -87,7 +87,8 @@ impl<'a> Taken<'a> {
             .get(&address)
             .into_iter()
             .flat_map(|holders| std::iter::once(holders.first).chain(holders.others.iter().copied()))
-            .filter(move |holder| holder.id != service.id)
+            // Mostly the only holder is this Service. The pointers show that faster than the names.
+            .filter(move |holder| !std::ptr::eq(*holder, service) && holder.id != service.id)
     }
 
     pub(crate) fn is_free(&self, address: IpAddr) -> bool {

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{EipName, FamilyPolicy, IpFamily, Service, ServiceId};
+use ironlb_model::{EipName, FamilyPolicy, IpFamily, Service, ServiceId, ShortVec};
 
 use crate::reason::{ASSIGNED, Reason, SHARED};
 use crate::requested::{named_at_allocation, wanted_families};
@@ -54,7 +54,7 @@ impl VerdictKind {
 pub struct Verdict {
     pub ours: Result<(), NotOurs>,
     /// The addresses that the Service should hold, in the order of its status.
-    pub vips: Vec<Vip>,
+    pub vips: ShortVec<Vip>,
     /// The addresses that the Service releases.
     pub released: Vec<IpAddr>,
     /// Held addresses that ironlb replaces as soon as the Eip that the user names now has a free address.
@@ -73,7 +73,7 @@ impl Verdict {
     pub(crate) fn new(ours: Result<(), NotOurs>) -> Self {
         Self {
             ours,
-            vips: Vec::new(),
+            vips: ShortVec::new(),
             released: Vec::new(),
             outdated: Vec::new(),
             unmet: Vec::new(),
@@ -123,7 +123,7 @@ impl Verdict {
         let families = wanted_families(service);
         let is_lost = |address: &IpAddr| families.contains(&IpFamily::of(*address)) && !self.released.contains(address);
         let lost = service.remembered.iter().copied().filter(is_lost);
-        let mut addresses: Vec<IpAddr> = Vec::new();
+        let mut addresses = ShortVec::new();
         for address in self.addresses().chain(lost) {
             if addresses.iter().all(|other| IpFamily::of(*other) != IpFamily::of(address)) {
                 addresses.push(address);
@@ -135,7 +135,7 @@ impl Verdict {
             let is_settled = self.addresses().any(|held| held == *address) && !self.outdated.contains(address);
             if is_settled { now } else { named_at_allocation(service, *address).unwrap_or(now) }
         };
-        let mut texts: Vec<&str> = addresses.iter().map(text).collect();
+        let mut texts: ShortVec<&str> = addresses.iter().map(text).collect();
         texts.dedup();
         let requested_eip = (!texts.is_empty()).then(|| texts.join(";").into());
         let new = self.vips.iter().filter(|vip| vip.is_new && !vip.is_restored).map(|vip| vip.address);
@@ -149,7 +149,7 @@ impl Verdict {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Record {
     /// Annotation `ironlb.io/addresses`: an address of each family that the Service holds, or held before its status was lost.
-    pub addresses: Vec<IpAddr>,
+    pub addresses: ShortVec<IpAddr>,
     /// Annotation `ironlb.io/requested-eip`: the Eips that the Service named when it got the addresses.
     pub requested_eip: Option<EipName>,
     /// Annotation `ironlb.io/unannounced`: the addresses that the Service got and that no node has announced yet.

@@ -70,8 +70,8 @@ pub use rendezvous::{NodeKey, VipKey, compare_preference};
 pub use route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes};
 pub use selector::{Operator, Requirement, Selector};
 pub use service::{
-    Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, RequestSource, Service, TrafficPolicy,
-    Transport,
+    Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, RequestSource, Service, ShortVec,
+    TrafficPolicy, Transport,
 };
 pub use settings::{SelectionRule, ServiceSelection, Settings};
 pub use snapshot::Snapshot;

@@ -9,6 +9,11 @@ use serde::{Deserialize, Serialize};
 use crate::well_known::condition::ADDRESS_ASSIGNED;
 use crate::{EipName, IpFamily, Labels, ResourceVersion, ServiceId, WallTime};
 
+/// A list that mostly has one element, and then needs no allocation.
+///
+/// A decision on 10,000 Services spends most of its time waiting for memory.
+pub type ShortVec<T> = smallvec::SmallVec<[T; 1]>;
+
 /// The annotation `lb.kubesphere.io/v1alpha1`, which selects the load balancer of a Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub enum OptIn {
@@ -151,7 +156,7 @@ pub struct Service {
     pub requested_unreadable: Option<String>,
     /// Annotation `ironlb.io/addresses`: the addresses that the Service had, for example before a backup was restored. ironlb
     /// treats them as a request, not as proof.
-    pub remembered: Vec<IpAddr>,
+    pub remembered: ShortVec<IpAddr>,
     /// `spec.clusterIPs` and `spec.externalIPs`. kube-proxy handles them on every node.
     pub cluster_addresses: Vec<IpAddr>,
     /// Annotation `ironlb.io/requested-eip`: the Eip that the Service requested when it got the addresses of `remembered`. Empty
@@ -161,7 +166,7 @@ pub struct Service {
     /// those that the Service has lost, because another host uses them.
     pub unannounced: Vec<IpAddr>,
     /// `spec.ipFamilies`, in order.
-    pub families: Vec<IpFamily>,
+    pub families: ShortVec<IpFamily>,
     /// `spec.ipFamilyPolicy`.
     pub family_policy: FamilyPolicy,
     /// `spec.externalTrafficPolicy`.
@@ -179,7 +184,7 @@ pub struct Service {
     /// True if the object has a finalizer of OpenELB.
     pub has_openelb_finalizer: bool,
     /// `status.loadBalancer.ingress`. It alone decides which addresses the Service holds.
-    pub ingress: Vec<IngressAddress>,
+    pub ingress: ShortVec<IngressAddress>,
     /// The last other program that wrote the status, from `managedFields`. A program that wrote the addresses comes first. The
     /// API server does not record a program that only removes fields.
     pub status_writer: Option<String>,
@@ -228,7 +233,7 @@ impl Service {
         self.addresses().next()?;
         (self.uid, self.version, self.status_writer) = (String::new(), ResourceVersion(0), None);
         (self.wanted_eip, self.requested_eip, self.requested_unreadable) = (None, None, None);
-        (self.requested, self.cluster_addresses, self.families) = (Vec::new(), Vec::new(), Vec::new());
+        (self.requested, self.cluster_addresses, self.families) = (Vec::new(), Vec::new(), ShortVec::new());
         (self.selector, self.labels) = (Labels::default(), Labels::default());
         self.conditions.retain(|condition| condition.kind == ADDRESS_ASSIGNED);
         self.conditions.shrink_to_fit();

@@ -8,7 +8,7 @@ use ironlb_model::{
     Condition, ConditionStatus, EipName, InterfaceName, IpFamily, NodeName, Snapshot, SpeakerReport, WithheldVip,
 };
 
-use crate::condition::{ANNOUNCED, condition};
+use crate::condition::{ANNOUNCED, condition, joined};
 
 /// A message names at most this many nodes. Chosen: mostly the reason is the same on all nodes.
 const MAX_NODES: usize = 3;
@@ -43,9 +43,9 @@ pub(crate) struct Announcers<'a> {
     any: bool,
 }
 
-struct Finding {
+struct Finding<'a> {
     status: ConditionStatus,
-    reason: String,
+    reason: &'a str,
     message: String,
 }
 
@@ -100,19 +100,20 @@ impl<'a> Announcers<'a> {
 
     /// The condition of a Service with these vips. `None` if it has no vip.
     pub(crate) fn condition(&self, verdict: &Verdict) -> Option<Condition> {
-        let findings: Vec<(IpAddr, Finding)> =
+        if let [vip] = verdict.vips.as_slice() {
+            let Finding { status, reason, message } = self.finding(vip);
+            return Some(condition(ANNOUNCED, status, reason, message));
+        }
+        let findings: Vec<(IpAddr, Finding<'_>)> =
             verdict.vips.iter().map(|vip| (vip.address, self.finding(vip))).collect();
-        let rank = |finding: &Finding| match finding.status {
+        let rank = |finding: &Finding<'_>| match finding.status {
             ConditionStatus::False => 0,
             ConditionStatus::Unknown => 1,
             ConditionStatus::True => 2,
         };
         let (_, worst) = findings.iter().min_by_key(|(_, finding)| rank(finding))?;
-        let text = match findings.as_slice() {
-            [(_, one)] => one.message.clone(),
-            several => several.iter().map(|(vip, f)| format!("{vip}: {}", f.message)).collect::<Vec<_>>().join("; "),
-        };
-        Some(condition(ANNOUNCED, worst.status, &worst.reason, text))
+        let text = joined(findings.iter().map(|(vip, finding)| format!("{vip}: {}", finding.message)), "; ");
+        Some(condition(ANNOUNCED, worst.status, worst.reason, text))
     }
 
     /// The record without the vips that a node announces. After all vips were announced, the earlier addresses do not matter either.
@@ -156,14 +157,12 @@ impl<'a> Announcers<'a> {
         withheld.iter().map(|(_, node, withheld)| ((*node).clone(), (*withheld).clone())).collect()
     }
 
-    fn finding(&self, of: &Vip) -> Finding {
+    fn finding(&self, of: &Vip) -> Finding<'a> {
         let vip = of.address;
-        let found = |status, reason: &str, message: String| Finding { status, reason: reason.to_owned(), message };
+        let found = |status, reason: &'a str, message: String| Finding { status, reason, message };
         let answering = of_vip(&self.answering, vip, |(vip, ..)| *vip);
         if !answering.is_empty() {
-            let answers: Vec<String> =
-                answering.iter().map(|(_, node, nic)| format!("node {node} answers on {nic}")).collect();
-            let answers = answers.join(", ");
+            let answers = joined(answering.iter().map(|(_, node, nic)| format!("node {node} answers on {nic}")), ", ");
             let tests = of_vip(&self.withheld, vip, |(vip, ..)| *vip).iter();
             let mut faults = tests.filter(|(_, _, withheld)| WRONG_ANSWERS.contains(&withheld.reason.as_str()));
             if let Some((_, node, fault)) = faults.next() {
@@ -267,7 +266,7 @@ pub(crate) const NOT_YET: &str = "NotYetAnnounced";
 fn of_vip<T>(sorted: &[T], vip: IpAddr, key: impl Fn(&T) -> IpAddr) -> &[T] {
     let begin = sorted.partition_point(|entry| key(entry) < vip);
     let rest = sorted.get(begin..).unwrap_or_default();
-    rest.get(..rest.partition_point(|entry| key(entry) == vip)).unwrap_or_default()
+    rest.get(..rest.iter().take_while(|entry| key(entry) == vip).count()).unwrap_or_default()
 }
 
 /// The reason that most nodes report. If two are equally frequent, the first by name.

@@ -49,6 +49,11 @@ pub(crate) fn condition(kind: &str, status: ConditionStatus, reason: &str, messa
     Condition { kind: kind.to_owned(), status, reason: reason.to_owned(), message: cut(message) }
 }
 
+/// The texts with a separator between them. Unlike `join`, it does not copy a single text, and most Services have one.
+pub(crate) fn joined(texts: impl Iterator<Item = String>, separator: &str) -> String {
+    texts.reduce(|all, next| all + separator + &next).unwrap_or_default()
+}
+
 fn cut(mut message: String) -> String {
     const MARK: &str = " ...";
     if message.len() > MAX_MESSAGE {

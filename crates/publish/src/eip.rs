@@ -48,14 +48,14 @@ pub(crate) struct EipProjection<'a> {
 pub(crate) fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipProjection<'a>> {
     let pools = AllocatablePools::new(snapshot);
     let reserved = Reserved::new(&pools);
-    let mut used: BTreeMap<EipIndex, Used<'_>> = BTreeMap::new();
+    let mut used = vec![Used::new(); snapshot.eips.len()];
     let mut facts: BTreeMap<EipIndex, Facts<'_, '_>> = BTreeMap::new();
     for service in snapshot.services.values() {
         for address in service.addresses() {
             if let Some(eip) =
                 pools.eip_of(address, &service.id).filter(|_| is_held(service, address, snapshot, &pools))
             {
-                used.entry(eip).or_default().push((address, &service.id));
+                used[eip.number()].push((address, &service.id));
                 if service.traffic_policy == TrafficPolicy::Cluster && is_weighted(pools.eip(eip)) {
                     facts.entry(eip).or_default().unweighted.insert(&service.id);
                 }
@@ -80,11 +80,12 @@ pub(crate) fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec
         .collect();
     let mut all: Vec<EipProjection<'_>> = pools
         .all()
-        .map(|(index, eip)| {
+        .zip(used)
+        .map(|((index, eip), used)| {
             let issues = issues.remove(&ObjectRef::Eip(eip.name.clone())).unwrap_or_default();
             let looping = looping_message(eip, &looping);
             let facts = Facts { looping, issues, ..facts.remove(&index).unwrap_or_default() };
-            project(&pools, &reserved, index, used.remove(&index).unwrap_or_default(), &first_defaults, facts)
+            project(&pools, &reserved, index, used, &first_defaults, facts)
         })
         .collect();
     all.sort_by(|a, b| a.eip.name.cmp(&b.eip.name));

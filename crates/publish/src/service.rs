@@ -5,17 +5,18 @@ use std::net::IpAddr;
 use ironlb_ipam::{OtherService, Reason, Record, Verdict, Vip};
 use ironlb_model::{
     Change, Condition, ConditionStatus, EipName, Event, EventType, IngressAddress, ObjectRef, Service, ServicePatch,
+    ShortVec,
 };
 
 use crate::announcers::{Announcers, BGP, NOT_YET};
-use crate::condition::{ADDRESS_ASSIGNED, ANNOUNCED, changes, condition};
+use crate::condition::{ADDRESS_ASSIGNED, ANNOUNCED, changes, condition, joined};
 use crate::event;
 
 /// What a Service should show. ironlb always removes OpenELB's finalizer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ServiceProjection {
     /// `status.loadBalancer.ingress`. Entries of other programs stay where they are.
-    pub ingress: Vec<IngressAddress>,
+    pub ingress: ShortVec<IngressAddress>,
     /// Label `eip.openelb.kubesphere.io/v1alpha2`: the Eip of the first vip.
     pub label: Option<EipName>,
     pub record: Record,
@@ -40,7 +41,7 @@ pub(crate) fn project(service: &Service, verdict: &Verdict, announcers: &Announc
     })
 }
 
-fn ingress(service: &Service, verdict: &Verdict) -> Vec<IngressAddress> {
+fn ingress(service: &Service, verdict: &Verdict) -> ShortVec<IngressAddress> {
     let stays = |entry: &&IngressAddress| match entry {
         IngressAddress::Ip(address) => !verdict.released.contains(address),
         IngressAddress::Foreign(_) => true,
@@ -59,9 +60,8 @@ fn label(service: &Service, verdict: &Verdict) -> Option<EipName> {
 
 fn assigned(service: &Service, verdict: &Verdict) -> Condition {
     let remarks = verdict.unmet.iter().chain(&verdict.notes).map(Reason::to_string);
-    let message = verdict.vips.iter().map(|vip| held(vip, service)).collect::<Vec<_>>().join(", ");
-    let message =
-        std::iter::once(message).filter(|text| !text.is_empty()).chain(remarks).collect::<Vec<_>>().join("; ");
+    let vips = joined(verdict.vips.iter().map(|vip| held(vip, service)), ", ");
+    let message = joined(std::iter::once(vips).filter(|text| !text.is_empty()).chain(remarks), "; ");
     let status = if verdict.is_assigned(service) { ConditionStatus::True } else { ConditionStatus::False };
     condition(ADDRESS_ASSIGNED, status, verdict.reason(), message)
 }
@@ -69,8 +69,7 @@ fn assigned(service: &Service, verdict: &Verdict) -> Condition {
 fn held(vip: &Vip, service: &Service) -> String {
     let mut text = vip.address.to_string();
     if let Some(eip) = &vip.eip {
-        text.push_str(" from Eip ");
-        text.push_str(eip.as_str());
+        text = [&text, " from Eip ", eip.as_str()].concat();
     }
     if let Some(first) = &vip.shared_with {
         text.push_str(", shared with ");
@@ -86,26 +85,26 @@ pub(crate) fn patch_service(
     wanted: &ServiceProjection,
 ) -> Option<(ServicePatch, Vec<Event>)> {
     let moves = wanted.ingress != service.ingress;
+    let Record { addresses, requested_eip, unannounced } = &wanted.record;
+    // The time of this condition is the time at which the addresses were allocated.
+    let conditions = changes(&service.conditions, &wanted.conditions, if moves { &[ADDRESS_ASSIGNED] } else { &[] });
+    let is_same = (&service.eip_label, &service.remembered, &service.requested_eip, &service.unannounced)
+        == (&wanted.label, addresses, requested_eip, unannounced);
+    if is_same && !moves && conditions.is_empty() && !service.has_openelb_finalizer {
+        return None;
+    }
     let patch = ServicePatch {
         id: service.id.clone(),
         version: service.version,
-        ingress: moves.then(|| wanted.ingress.clone()),
+        ingress: moves.then(|| wanted.ingress.to_vec()),
         label: change(service.eip_label.as_ref(), wanted.label.as_ref()),
-        addresses: change_list(&service.remembered, &wanted.record.addresses),
-        unannounced: change_list(&service.unannounced, &wanted.record.unannounced),
-        requested_eip: change(service.requested_eip.as_ref(), wanted.record.requested_eip.as_ref()),
-        // The time of this condition is the time at which the addresses were allocated.
-        conditions: changes(&service.conditions, &wanted.conditions, if moves { &[ADDRESS_ASSIGNED] } else { &[] }),
+        addresses: change_list(&service.remembered, addresses),
+        unannounced: change_list(&service.unannounced, unannounced),
+        requested_eip: change(service.requested_eip.as_ref(), requested_eip.as_ref()),
+        conditions,
         remove_finalizer: service.has_openelb_finalizer,
     };
-    let is_empty = patch.ingress.is_none()
-        && patch.label.is_none()
-        && patch.addresses.is_none()
-        && patch.requested_eip.is_none()
-        && patch.unannounced.is_none()
-        && patch.conditions.is_empty()
-        && !patch.remove_finalizer;
-    (!is_empty).then(|| (patch, events(service, verdict, wanted)))
+    Some((patch, events(service, verdict, wanted)))
 }
 
 fn change<T: Clone + PartialEq>(shown: Option<&T>, wanted: Option<&T>) -> Option<Change<T>> {
@@ -119,7 +118,7 @@ fn change<T: Clone + PartialEq>(shown: Option<&T>, wanted: Option<&T>) -> Option
 fn change_list(shown: &[IpAddr], wanted: &[IpAddr]) -> Option<Change<String>> {
     (shown != wanted).then(|| match wanted {
         [] => Change::Remove,
-        wanted => Change::Set(wanted.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(",")),
+        wanted => Change::Set(joined(wanted.iter().map(IpAddr::to_string), ",")),
     })
 }
 

@@ -115,7 +115,7 @@ proptest! {
         if let Ok(addresses) = requested::parse(&text) {
             let canonical = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
             prop_assert_eq!(requested::parse(&canonical), Ok(addresses.clone()));
-            prop_assert_eq!(requested::parse_recorded(&canonical), addresses);
+            prop_assert_eq!(&*requested::parse_recorded(&canonical), addresses);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::IpFamily;
+use ironlb_model::{IpFamily, ShortVec};
 
 use crate::address::{self, AddressFault};
 
@@ -38,8 +38,8 @@ pub(crate) fn parse(text: &str) -> Result<Vec<IpAddr>, RequestFault> {
 }
 
 /// Reads an address list that ironlb wrote on a Service. Skips text that ironlb cannot have written.
-pub(crate) fn parse_recorded(text: &str) -> Vec<IpAddr> {
-    let mut remembered: Vec<IpAddr> = Vec::new();
+pub(crate) fn parse_recorded(text: &str) -> ShortVec<IpAddr> {
+    let mut remembered = ShortVec::new();
     for address in text.split(',').filter_map(|part| part.trim().parse::<IpAddr>().ok()) {
         if !remembered.iter().any(|other| IpFamily::of(*other) == IpFamily::of(address)) {
             remembered.push(address);
@@ -88,8 +88,8 @@ mod tests {
 
     #[test]
     fn invalid_recorded_addresses_are_skipped() {
-        assert_eq!(parse_recorded("192.0.2.7,2001:db8::7"), addresses(&["192.0.2.7", "2001:db8::7"]));
-        assert_eq!(parse_recorded("gone, 192.0.2.7,192.0.2.8,"), addresses(&["192.0.2.7"]));
+        assert_eq!(*parse_recorded("192.0.2.7,2001:db8::7"), addresses(&["192.0.2.7", "2001:db8::7"]));
+        assert_eq!(*parse_recorded("gone, 192.0.2.7,192.0.2.8,"), addresses(&["192.0.2.7"]));
         assert!(parse_recorded("").is_empty());
     }
 }

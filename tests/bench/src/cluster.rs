@@ -8,8 +8,8 @@ use std::time::Duration;
 use ironlb_ipam::{Overlay, plan};
 use ironlb_model::{
     AddressRange, Announcement, Change, ConditionWrite, Eip, EipStatus, FamilyPolicy, IngressAddress, IpFamily, Labels,
-    Node, NodeName, OptIn, Pool, Port, Prefix, ResourceVersion, Service, ServiceId, ServicePatch, Sharing, Snapshot,
-    SpeakerReport, Timestamp, TrafficPolicy, Transport, WallTime,
+    Node, NodeName, OptIn, Pool, Port, Prefix, ResourceVersion, Service, ServiceId, ServicePatch, Sharing, ShortVec,
+    Snapshot, SpeakerReport, Timestamp, TrafficPolicy, Transport, WallTime,
 };
 use ironlb_publish::{Action, Limits, Memory, step};
 
@@ -107,13 +107,13 @@ pub fn newcomer(room: Prefix, is_full: bool) -> Snapshot {
     let family = IpFamily::of(range.first());
     for n in 0..SERVICES {
         let mut held = service(ServiceId::new("team", &format!("{n:05}")), "room", i64::from(n));
-        held.families = vec![IpFamily::of(at(n))];
-        held.ingress = vec![IngressAddress::Ip(at(n))];
+        held.families = [IpFamily::of(at(n))].into();
+        held.ingress = [IngressAddress::Ip(at(n))].into();
         held.wanted_eip = None;
         snapshot.services.insert(held.id.clone(), Arc::new(held));
     }
     let mut new = service(ServiceId::new("team", "newcomer"), "room", i64::from(SERVICES));
-    new.families = vec![family];
+    new.families = [family].into();
     snapshot.services.insert(new.id.clone(), Arc::new(new));
     snapshot
 }
@@ -170,7 +170,7 @@ fn write_service(snapshot: &mut Snapshot, patch: &ServicePatch) {
     let service = Arc::make_mut(service);
     service.version = ResourceVersion(service.version.0 + 1);
     if let Some(ingress) = &patch.ingress {
-        service.ingress.clone_from(ingress);
+        service.ingress = ingress.clone().into();
         service.remembered = service.addresses().collect();
         service.assigned_at = Some(WallTime(0));
     }
@@ -224,11 +224,11 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         request_source: None,
         overruled_request: None,
         requested_unreadable: None,
-        remembered: Vec::new(),
+        remembered: ShortVec::new(),
         cluster_addresses: Vec::new(),
         requested_eip: None,
         unannounced: Vec::new(),
-        families: vec![IpFamily::V4],
+        families: [IpFamily::V4].into(),
         family_policy: FamilyPolicy::SingleStack,
         traffic_policy: TrafficPolicy::Cluster,
         health_check_node_port: None,
@@ -237,7 +237,7 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         labels: [("app", id.name.as_ref())].into(),
         eip_label: None,
         has_openelb_finalizer: false,
-        ingress: Vec::<IngressAddress>::new(),
+        ingress: ShortVec::new(),
         conditions: Vec::new(),
         assigned_at: None,
         status_writer: None,

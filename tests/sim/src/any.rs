@@ -68,10 +68,10 @@ fn any_service(index: usize) -> impl Strategy<Value = Service> {
                 s.traffic_policy = TrafficPolicy::Local;
             }
             (s.families, s.family_policy) = match stack {
-                0 => (vec![IpFamily::V4, IpFamily::V6], FamilyPolicy::PreferDualStack),
-                1 => (vec![IpFamily::V6, IpFamily::V4], FamilyPolicy::RequireDualStack),
-                2 => (vec![IpFamily::V6], FamilyPolicy::SingleStack),
-                _ => (vec![IpFamily::V4], FamilyPolicy::SingleStack),
+                0 => (vec![IpFamily::V4, IpFamily::V6].into(), FamilyPolicy::PreferDualStack),
+                1 => (vec![IpFamily::V6, IpFamily::V4].into(), FamilyPolicy::RequireDualStack),
+                2 => (vec![IpFamily::V6].into(), FamilyPolicy::SingleStack),
+                _ => (vec![IpFamily::V4].into(), FamilyPolicy::SingleStack),
             };
             s.ingress.extend(held.map(IngressAddress::Ip));
             if has_condition && held.is_some() {

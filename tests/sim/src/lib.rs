@@ -16,8 +16,8 @@ use ironlb_model::{
     ADDRESS_ASSIGNED, AddressRange, Announcement, Change, Condition, ConditionStatus, ConditionWrite, Eip, EipPatch,
     EipStatus, FamilyPolicy, IngressAddress, InterfaceName, IpFamily, Labels, MacAddr, Namespace, Node, NodeName,
     OptIn, Pool, Port, Prefix, ReportedConflict, ReportedInterface, Reservation, Reservee, ResourceVersion, Selector,
-    Service, ServiceId, ServicePatch, Sharing, Snapshot, SpeakerReport, Timestamp, TrafficPolicy, Transport, WallTime,
-    WithheldVip, successor,
+    Service, ServiceId, ServicePatch, Sharing, ShortVec, Snapshot, SpeakerReport, Timestamp, TrafficPolicy, Transport,
+    WallTime, WithheldVip, successor,
 };
 
 pub fn ip(text: &str) -> IpAddr {
@@ -53,11 +53,11 @@ pub fn service(id: &str) -> Service {
         request_source: None,
         overruled_request: None,
         requested_unreadable: None,
-        remembered: Vec::new(),
+        remembered: ShortVec::new(),
         cluster_addresses: Vec::new(),
         requested_eip: None,
         unannounced: Vec::new(),
-        families: vec![IpFamily::V4],
+        families: [IpFamily::V4].into(),
         family_policy: FamilyPolicy::SingleStack,
         traffic_policy: TrafficPolicy::Cluster,
         health_check_node_port: None,
@@ -66,7 +66,7 @@ pub fn service(id: &str) -> Service {
         labels: Labels::default(),
         eip_label: None,
         has_openelb_finalizer: false,
-        ingress: Vec::new(),
+        ingress: ShortVec::new(),
         conditions: Vec::new(),
         assigned_at: None,
         status_writer: None,
@@ -106,7 +106,7 @@ impl ServiceWith for Service {
     }
     fn dual(self, policy: FamilyPolicy) -> Self {
         self.with(|s| {
-            s.families = vec![IpFamily::V4, IpFamily::V6];
+            s.families = vec![IpFamily::V4, IpFamily::V6].into();
             s.family_policy = policy;
         })
     }
@@ -273,7 +273,7 @@ pub fn add_node(snapshot: &mut Snapshot, node: &str, address: &str, interfaces: 
 pub fn patched(service: &Service, patch: &ServicePatch, now: WallTime) -> Service {
     let mut after = service.clone();
     if let Some(ingress) = &patch.ingress {
-        after.ingress.clone_from(ingress);
+        after.ingress = ingress.clone().into();
     }
     match &patch.label {
         Some(Change::Set(label)) => after.eip_label = Some(label.clone()),

@@ -530,7 +530,7 @@ fn an_ipv6_route_needs_an_ipv6_address_of_the_node() {
         Arc::new(Eip { announcement: Announcement::Bgp, ..crate::site::eip("six", "2001:db8:1::/64") }),
     );
     let mut six = service("six", &[ip("2001:db8:1::5")]);
-    six.families = vec![IpFamily::V6];
+    six.families = vec![IpFamily::V6].into();
     put_service(&mut snapshot, six);
     let endpoints = vec![Endpoint { family: IpFamily::V6, ..endpoint(0, 0) }];
     snapshot.endpoints.insert(ServiceId::new("default", "six"), Arc::new(Endpoints { endpoints }));

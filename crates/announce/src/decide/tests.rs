@@ -516,7 +516,7 @@ fn only_addresses_from_ironlb_or_openelb_are_announced() {
     let rows: [Row; 7] = [
         ("ironlb gave it", |_| {}, true),
         ("another load balancer gave it", |s| s.remembered.clear(), false),
-        ("OpenELB gave it", |s| (s.remembered, s.has_openelb_finalizer) = (vec![], true), true),
+        ("OpenELB gave it", |s| (s.remembered, s.has_openelb_finalizer) = (vec![].into(), true), true),
         ("another gave a second one", |s| s.ingress.insert(0, IngressAddress::Ip(vip(9))), true),
         (
             "the annotation was removed",
@@ -529,7 +529,7 @@ fn only_addresses_from_ironlb_or_openelb_are_announced() {
         (
             "the annotation was changed",
             |s| {
-                s.remembered = vec![vip(9)];
+                s.remembered = [vip(9)].into();
                 set_assigned(s, ConditionStatus::True);
             },
             true,
@@ -537,7 +537,7 @@ fn only_addresses_from_ironlb_or_openelb_are_announced() {
         (
             "the controller says that another gave it",
             |s| {
-                s.remembered = vec![vip(9)];
+                s.remembered = [vip(9)].into();
                 set_assigned(s, ConditionStatus::False);
             },
             false,

@@ -52,8 +52,8 @@ fn a_speaker_that_starts_announces_a_vip_whose_eip_was_deleted_before() {
     {
         let mut site = site(1, 1);
         site.eips.clear();
-        edit_service(&mut site, "s0", |service| service.ingress = vec![IngressAddress::Ip(address)]);
-        edit_service(&mut site, "s0", |service| service.remembered = vec![address]);
+        edit_service(&mut site, "s0", |service| service.ingress = [IngressAddress::Ip(address)].into());
+        edit_service(&mut site, "s0", |service| service.remembered = [address].into());
         let settings = |site: &Snapshot| {
             let mut memory = Memory::default();
             let _ = step(site, &view(), &mut memory, at(0));

@@ -47,8 +47,8 @@ pub(crate) fn service(name: &str, vips: &[IpAddr]) -> Service {
         cluster_addresses: Vec::new(),
         requested_eip: None,
         unannounced: Vec::new(),
-        remembered: vips.to_vec(),
-        families: vec![IpFamily::V4],
+        remembered: vips.into(),
+        families: [IpFamily::V4].into(),
         family_policy: FamilyPolicy::default(),
         traffic_policy: TrafficPolicy::Cluster,
         health_check_node_port: None,
@@ -217,7 +217,7 @@ pub(crate) fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
         service.requested_unreadable = Some("any".to_owned());
         service.requested = service.addresses().collect();
         service.cluster_addresses = vec![ip("10.96.0.1")];
-        service.families = vec![IpFamily::V6];
+        service.families = [IpFamily::V6].into();
         service.status_writer = Some("kubectl".to_owned());
         service.conditions = vec![condition(ADDRESS_ASSIGNED), condition("Announced")];
     }

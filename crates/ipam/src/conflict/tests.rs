@@ -75,7 +75,7 @@ type Row = (&'static str, ConflictDetection, Vec<Service>, &'static [&'static st
 fn no_new_service_gets_a_claimed_address_if_the_eip_enforces_that() {
     use ConflictDetection::{Enforce, Off, Warn};
     let wants = || service("n/b").requested(&["10.0.0.1"]);
-    let lost = || service("n/b").with(|s| s.remembered = ips(&["10.0.0.1"]));
+    let lost = || service("n/b").with(|s| s.remembered = ips(&["10.0.0.1"]).into());
     let holder = || service("n/a").holds(&["10.0.0.1"]).ports(&[443]);
     let rows: [Row; 9] = [
         ("any address", Enforce, vec![service("n/b")], &["10.0.0.2"], &[]),

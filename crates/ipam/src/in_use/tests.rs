@@ -74,7 +74,7 @@ fn no_service_gets_an_address_in_use() {
     ] {
         let pool = eip("a", &format!("{used},{free}")).default_eip();
         let free = free.split(',').next_back().unwrap();
-        let family = |s: &mut Service| s.families = vec![IpFamily::of(ip(used))];
+        let family = |s: &mut Service| s.families = [IpFamily::of(ip(used))].into();
         let requested = service("n/requests").requested(&[used]).created(-1).with(family);
         let mut snapshot = two_nodes(&[pool], &[requested, service("n/s").with(family), service("n/t").with(family)]);
         change(&mut snapshot);
@@ -141,7 +141,7 @@ fn address_of_a_service_on_an_interface_is_not_in_use() {
 fn held_address_in_use_is_kept_and_reported() {
     let pool = eip("a", "192.168.0.0/29").default_eip();
     for (given, by) in [
-        ("ironlb", (|s| s.remembered = ips(&["192.168.0.3"])) as fn(&mut Service)),
+        ("ironlb", (|s| s.remembered = ips(&["192.168.0.3"]).into()) as fn(&mut Service)),
         ("OpenELB", |s| s.has_openelb_finalizer = true),
     ] {
         let held = service("n/s").holds(&["192.168.0.3"]).with(by);

@@ -39,7 +39,7 @@ fn held_address_stays_after_any_change_of_its_eip() {
     ];
     let better = eip("better", "10.1.0.0/24").default_eip().with(|e| e.priority = -1);
     for named in [None, Some("a")] {
-        let mut held = service("n/s").holds(&["10.0.0.5"]).with(|s| s.remembered = ips(&["10.0.0.5"]));
+        let mut held = service("n/s").holds(&["10.0.0.5"]).with(|s| s.remembered = ips(&["10.0.0.5"]).into());
         held.wanted_eip = named.map(Into::into);
         for (what, change) in &changes {
             let pool = eip("a", "10.0.0.1-10.0.0.9").used(&[("10.0.0.5", "n/s")]).with(change);
@@ -68,7 +68,7 @@ fn only_a_change_by_the_user_moves_an_address() {
     let eips = [eip("a", "10.0.0.1-10.0.0.9").default_eip(), eip("b", "10.0.1.1-10.0.1.9")];
     let held = || {
         service("n/s").holds(&["10.0.0.5"]).with(|s| {
-            s.remembered = ips(&["10.0.0.5"]);
+            s.remembered = ips(&["10.0.0.5"]).into();
             s.requested_eip = Some("".into());
         })
     };
@@ -92,7 +92,7 @@ fn address_stays_if_its_range_moves_to_another_eip() {
     let eips = [eip("a", "10.0.1.1-10.0.1.9"), eip("b", "10.0.0.1-10.0.0.9")];
     let held = |record: Option<&str>, named: &str| {
         service("n/s").holds(&["10.0.0.5"]).eip(named).with(|s| {
-            s.remembered = ips(&["10.0.0.5"]);
+            s.remembered = ips(&["10.0.0.5"]).into();
             s.requested_eip = record.map(Into::into);
             s.eip_label = Some("b".into());
         })
@@ -131,7 +131,7 @@ fn refused_request_keeps_the_old_address() {
     ];
     let held = || {
         service("n/s").holds(&["10.0.0.5"]).with(|s| {
-            s.remembered = ips(&["10.0.0.5"]);
+            s.remembered = ips(&["10.0.0.5"]).into();
             s.requested_eip = Some("".into());
         })
     };
@@ -158,7 +158,7 @@ fn refused_request_keeps_the_old_address() {
 #[test]
 fn lost_status_is_restored() {
     let pool = || eip("a", "10.0.0.1-10.0.0.9").default_eip();
-    let remembers = |id: &str, address: &str| service(id).with(|s| s.remembered = ips(&[address]));
+    let remembers = |id: &str, address: &str| service(id).with(|s| s.remembered = ips(&[address]).into());
     let plan = planned(&snapshot(&[pool()], &[service("n/auto"), remembers("n/back", "10.0.0.1").created(9)]));
     assert_eq!(vips(&plan, "n/back"), ips(&["10.0.0.1"]));
     assert_eq!(vips(&plan, "n/auto"), ips(&["10.0.0.2"]));
@@ -195,7 +195,7 @@ fn leaving_service_releases_only_addresses_from_ironlb() {
     let pool = eip("a", "10.0.0.1-10.0.0.9");
     let was_ours = |addresses: &[&str], remembered: &[&str]| {
         with_reason(service("n/s").holds(addresses), "Assigned", 1).with(|s| {
-            s.remembered = ips(remembered);
+            s.remembered = ips(remembered).into();
             s.opt_in = OptIn::Other;
         })
     };
@@ -303,7 +303,7 @@ fn nothing_is_allocated_while_openelb_runs() {
 fn only_services_with_a_class_get_an_address_beside_another_load_balancer() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();
     let with_class = |s: Service| s.with(|s| s.load_balancer_class = Some("ironlb.io/ironlb".to_owned()));
-    let given = |s: Service| s.holds(&["10.0.0.5"]).with(|s| s.remembered = ips(&["10.0.0.5"]));
+    let given = |s: Service| s.holds(&["10.0.0.5"]).with(|s| s.remembered = ips(&["10.0.0.5"]).into());
     let blocked = &["OtherLoadBalancer"][..];
     for (what, service, classless, other_class) in [
         ("new", service("n/s"), (&[][..], blocked), &["10.0.0.1"][..]),
@@ -319,7 +319,7 @@ fn only_services_with_a_class_get_an_address_beside_another_load_balancer() {
         ("a new request", given(service("n/s").requested(&["10.0.0.7"])), (&["10.0.0.5"], blocked), &["10.0.0.7"]),
         (
             "its status was lost",
-            service("n/s").with(|s| s.remembered = ips(&["10.0.0.5"])),
+            service("n/s").with(|s| s.remembered = ips(&["10.0.0.5"]).into()),
             (&["10.0.0.5"], blocked),
             &["10.0.0.5"],
         ),

@@ -57,7 +57,7 @@ fn after_plan(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
             }
         }
         if verdict.no_longer_ours {
-            (service.remembered, service.conditions, service.has_openelb_finalizer) = (vec![], vec![], false);
+            (service.remembered, service.conditions, service.has_openelb_finalizer) = (vec![].into(), vec![], false);
         } else if verdict.ours.is_ok() {
             service = with_reason(service, verdict.reason(), 1);
             if !verdict.is_assigned(&entry.service) {
@@ -242,7 +242,7 @@ fn full_eip_has_no_free_address(planner: Planner, snapshot: &Snapshot) -> Result
         snapshot.services.values().flat_map(|s| s.addresses().collect::<Vec<_>>()).collect();
     taken.extend(plan.services.iter().flat_map(|s| s.verdict.addresses().collect::<Vec<_>>()));
     for entry in &plan.services {
-        let wanted: Vec<IpFamily> = entry.service.families.clone();
+        let wanted: Vec<IpFamily> = entry.service.families.to_vec();
         for reason in &entry.verdict.unmet {
             if let Reason::EipFull { eips, used, total, .. } = reason {
                 for name in eips {

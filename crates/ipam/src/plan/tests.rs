@@ -33,7 +33,7 @@ fn huge_pools_do_not_overflow() {
         ("255.255.255.254", IpFamily::V4, "255.255.255.254"),
         ("fec0::-ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff", IpFamily::V6, "fec0::"),
     ] {
-        let one = |id: &str| service(id).with(|s| s.families = vec![family]);
+        let one = |id: &str| service(id).with(|s| s.families = [family].into());
         let plan = planned(&snapshot(&[eip("a", pool).default_eip()], &[one("n/a"), one("n/b")]));
         assert_eq!(vips(&plan, "n/a"), ips(&[want]), "{pool}");
     }
@@ -121,9 +121,9 @@ fn address_in_flight_is_taken_and_its_service_waits() {
 fn a_write_in_flight_leaves_the_service_its_address_of_each_other_family() {
     // The snapshot shows an Eip that the controller did not know when it wrote.
     let pools = [eip("a", "10.0.0.1-10.0.0.2").default_eip(), eip("b", "fd00::1-fd00::2").default_eip()];
-    let of = |id: &str, families: &[IpFamily]| service(id).with(|s| s.families = families.to_vec());
+    let of = |id: &str, families: &[IpFamily]| service(id).with(|s| s.families = families.into());
     let mine = ["10.0.0.1", "fd00::1"];
-    let lost = of("n/s", &IpFamily::ALL).with(|s| s.remembered = ips(&mine));
+    let lost = of("n/s", &IpFamily::ALL).with(|s| s.remembered = ips(&mine).into());
     for waiting in [lost, of("n/s", &IpFamily::ALL).requested(&mine)] {
         for (family, written, want) in
             [(IpFamily::V4, &[][..], "10.0.0.2"), (IpFamily::V6, &[], "fd00::2"), (IpFamily::V6, &mine[..1], "fd00::2")]
@@ -139,7 +139,8 @@ fn a_write_in_flight_leaves_the_service_its_address_of_each_other_family() {
 fn address_of_a_lost_status_comes_back_even_if_a_request_is_refused() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();
     let holder = service("n/holder").holds(&["10.0.0.3"]);
-    let lost = |requested: &str| service("n/s").requested(&[requested]).with(|s| s.remembered = ips(&["10.0.0.7"]));
+    let lost =
+        |requested: &str| service("n/s").requested(&[requested]).with(|s| s.remembered = ips(&["10.0.0.7"]).into());
     for (requested, want, why) in [
         ("10.0.0.3", "10.0.0.7", vec!["WishTaken"]),
         ("10.9.9.9", "10.0.0.7", vec!["WishOutsideEveryEip"]),

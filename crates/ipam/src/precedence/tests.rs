@@ -208,7 +208,7 @@ fn unbound_eip_serves_each_service_of_ours() {
     let mut all = snapshot(&[plain()], &[any_service()]);
     all.settings.service_selection = ServiceSelection::All;
     assert_eq!(vips(&planned(&all), "n/s"), ips(&["10.0.0.0"]), "a plain Service and a plain Eip");
-    let six = || service("n/s").with(|s| s.families = vec![IpFamily::V6]);
+    let six = || service("n/s").with(|s| s.families = [IpFamily::V6].into());
     for (what, eips, one, want) in [
         ("bound first", vec![plain(), eip("z", "10.0.1.0/24").for_namespace("n")], service("n/s"), "10.0.1.0"),
         ("default first", vec![plain(), eip("z", "10.0.1.0/24").default_eip()], service("n/s"), "10.0.1.0"),

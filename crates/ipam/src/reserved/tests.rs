@@ -64,7 +64,7 @@ fn only_the_services_of_a_reservation_get_its_address() {
         (
             "of the other family",
             pool(),
-            vec![service("n/web").with(|s| s.families = vec![ironlb_model::IpFamily::V6])],
+            vec![service("n/web").with(|s| s.families = [ironlb_model::IpFamily::V6].into())],
             "n/web -",
         ),
         ("not ours", pool(), vec![service("n/web").with(|s| s.opt_in = OptIn::Absent)], "n/web -"),
@@ -97,7 +97,7 @@ fn refused_request_names_the_reservation() {
     let owner = service("n/web").holds(&["10.0.0.1"]);
     let guest = service("n/a").ports(&[81]).requested(&["10.0.0.1"]);
     assert_eq!(reasons(&planned(&snapshot(std::slice::from_ref(&pool), &[owner, guest])), "n/a"), ["Reserved"]);
-    let restored = service("n/a").with(|s| s.remembered = ips(&["10.0.0.1"]));
+    let restored = service("n/a").with(|s| s.remembered = ips(&["10.0.0.1"]).into());
     assert_eq!(vips(&planned(&snapshot(&[pool], &[restored])), "n/a"), ips(&["10.0.0.2"]));
 }
 

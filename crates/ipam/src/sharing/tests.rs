@@ -118,10 +118,10 @@ fn later_holder_loses_the_address_after_a_race_of_two_leaders() {
 fn service_with_a_foreign_status_loses_the_address_to_its_holder() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();
     let given = |id: &str| with_reason(service(id).created(5).holds(&["10.0.0.1"]), "Assigned", 5);
-    let given = |id: &str| given(id).with(|s| s.remembered = ips(&["10.0.0.1"]));
+    let given = |id: &str| given(id).with(|s| s.remembered = ips(&["10.0.0.1"]).into());
     let written = || service("n/w").created(1).holds(&["10.0.0.1"]);
     let waiting = with_reason(written(), "EipFull", 1).with(|s| s.conditions[0].status = ConditionStatus::False);
-    let moved = with_reason(written(), "Assigned", 1).with(|s| s.remembered = ips(&["10.0.0.7"]));
+    let moved = with_reason(written(), "Assigned", 1).with(|s| s.remembered = ips(&["10.0.0.7"]).into());
     for (what, newcomer) in [("new", written()), ("it waited", waiting), ("it held another", moved)] {
         let plan = planned(&snapshot(std::slice::from_ref(&pool), &[given("n/g"), newcomer]));
         assert_eq!((vips(&plan, "n/g"), reasons(&plan, "n/g")), (ips(&["10.0.0.1"]), Vec::<&str>::new()), "{what}");

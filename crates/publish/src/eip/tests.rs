@@ -88,7 +88,7 @@ fn held_excluded_addresses_do_not_make_an_eip_full() {
     let pool = eip("a", "10.0.0.1-10.0.0.3").exclude("10.0.0.1");
     let held = |n: u8| {
         service(&format!("n/s{n}")).with(|s| {
-            s.ingress = vec![IngressAddress::Ip(IpAddr::from([10, 0, 0, n]))];
+            s.ingress = [IngressAddress::Ip(IpAddr::from([10, 0, 0, n]))].into();
             s.remembered = s.addresses().collect();
         })
     };
@@ -207,7 +207,7 @@ fn unreadable_entries_are_replaced() {
 fn too_long_list_is_cut_and_counters_stay_exact() {
     let held = |n: u32, name: &str| {
         let address = IpAddr::V4(std::net::Ipv4Addr::from(0x0a00_0000 + n));
-        service(&format!("n/{name}{n:06}")).with(|s| s.ingress = vec![IngressAddress::Ip(address)])
+        service(&format!("n/{name}{n:06}")).with(|s| s.ingress = [IngressAddress::Ip(address)].into())
     };
     let many: Vec<_> = (0..20_001).map(|n| held(n, "s")).collect();
     let status = written(&snapshot(&[eip("a", "10.0.0.0/8")], &many), "a").unwrap();
@@ -320,7 +320,7 @@ fn partly_unreadable_eip_reports_that() {
 #[test]
 fn eip_shows_how_many_addresses_it_gives_out() {
     let pool = eip("a", "192.168.0.0/30").default_eip();
-    let held = service("n/s").holds(&["192.168.0.1"]).with(|s| s.remembered = ips(&["192.168.0.1"]));
+    let held = service("n/s").holds(&["192.168.0.1"]).with(|s| s.remembered = ips(&["192.168.0.1"]).into());
     let mut snapshot = snapshot(&[pool], &[held]);
     add_node(&mut snapshot, "n1", "192.168.0.2", &[("eth0", &["192.168.0.2/24"])]);
     add_node(&mut snapshot, "n2", "192.168.0.3", &[("eth0", &["192.168.0.3/24"])]);
@@ -339,7 +339,7 @@ fn only_addresses_that_ironlb_keeps_are_in_use() {
     for (given_by_ironlb, usage) in [(true, 1), (false, 0)] {
         let held = service("n/s").holds(&["192.168.0.3"]).with(|s| {
             if given_by_ironlb {
-                s.remembered = ips(&["192.168.0.3"]);
+                s.remembered = ips(&["192.168.0.3"]).into();
             }
         });
         let mut snapshot = snapshot(&[eip("a", "192.168.0.0/29")], &[held]);

@@ -101,7 +101,10 @@ fn request_is_checked_in_one_eip() {
         (service("n/s").requested(&["192.0.2.1"]), ["z WithoutWish", "first WithoutWish", "later WithoutWish"]),
         (service("n/s").requested(&["10.0.0.1"]), ["z WithoutWish", "first WishTaken", "later WithoutWish"]),
         // The address from before the status was lost is requested from the Eip that has it.
-        (service("n/s").with(|s| s.remembered = ips(&["10.0.0.6"])), ["z NotAsked", "first NotAsked", "later Gives"]),
+        (
+            service("n/s").with(|s| s.remembered = ips(&["10.0.0.6"]).into()),
+            ["z NotAsked", "first NotAsked", "later Gives"],
+        ),
     ] {
         let holder = service("n/holder").holds(&["10.0.0.1"]);
         let lines = results(&snapshot(&pools, &[holder, requester.clone()]), "n/s");
@@ -119,7 +122,7 @@ fn request_is_checked_in_one_eip() {
 #[test]
 fn lost_address_of_another_holder_is_reported() {
     let holder = service("n/holder").holds(&["10.0.0.1"]);
-    let lost = service("n/s").with(|s| s.remembered = ips(&["10.0.0.1"]));
+    let lost = service("n/s").with(|s| s.remembered = ips(&["10.0.0.1"]).into());
     let explained = explained(&snapshot(&[eip("a", "10.0.0.1-10.0.0.4").default_eip()], &[holder, lost]), "n/s");
     let search = &explained.families[0];
     let gone = LostAddress { address: ip("10.0.0.1"), because: None, held_by: vec![ServiceId::new("n", "holder")] };

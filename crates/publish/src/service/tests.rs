@@ -17,9 +17,9 @@ fn assigned_of(projection: &ServiceProjection) -> (ConditionStatus, &str, &str) 
 #[test]
 fn allocated_address_is_in_status_label_and_record() {
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1").default_eip()], &[service("n/s")])).unwrap();
-    assert_eq!(shown.ingress, [IngressAddress::Ip(ip("10.0.0.1"))]);
+    assert_eq!(*shown.ingress, [IngressAddress::Ip(ip("10.0.0.1"))]);
     assert_eq!(shown.label, Some(EipName::from("a")));
-    assert_eq!(shown.record.addresses, ips(&["10.0.0.1"]));
+    assert_eq!(*shown.record.addresses, ips(&["10.0.0.1"]));
     assert_eq!(assigned_of(&shown), (ConditionStatus::True, "Assigned", "10.0.0.1 from Eip a"));
     assert_eq!(shown.conditions[1].reason, "NoSpeaker");
 }
@@ -29,7 +29,7 @@ fn new_address_is_recorded_until_a_node_announces_it() {
     let pool = eip("a", "10.0.0.1").default_eip();
     let mut new = snapshot(std::slice::from_ref(&pool), &[service("n/s")]);
     assert_eq!(projected(&new).unwrap().record.unannounced, ips(&["10.0.0.1"]));
-    let restored = service("n/s").with(|s| s.remembered = ips(&["10.0.0.1"]));
+    let restored = service("n/s").with(|s| s.remembered = ips(&["10.0.0.1"]).into());
     assert!(projected(&snapshot(&[pool], &[restored])).unwrap().record.unannounced.is_empty());
     // The first address was used by another host.
     let written = service("n/s").holds(&["10.0.0.1"]).with(|s| s.unannounced = ips(&["10.0.0.9", "10.0.0.1"]));
@@ -42,9 +42,9 @@ fn new_address_is_recorded_until_a_node_announces_it() {
 #[test]
 fn address_is_added_beside_the_host_name_of_another_controller() {
     let host = IngressAddress::Foreign("web.example.org".to_owned());
-    let named = service("n/s").with(|s| s.ingress = vec![host.clone()]);
+    let named = service("n/s").with(|s| s.ingress = [host.clone()].into());
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1").default_eip()], &[named])).unwrap();
-    assert_eq!(shown.ingress, [host, IngressAddress::Ip(ip("10.0.0.1"))]);
+    assert_eq!(*shown.ingress, [host, IngressAddress::Ip(ip("10.0.0.1"))]);
     assert_eq!(assigned_of(&shown), (ConditionStatus::True, "Assigned", "10.0.0.1 from Eip a"));
 }
 
@@ -52,7 +52,7 @@ fn address_is_added_beside_the_host_name_of_another_controller() {
 fn request_for_a_missing_family_is_reported() {
     let both = service("n/s").requested(&["fd00::7", "10.0.0.1"]);
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1,fd00::7")], &[both])).unwrap();
-    assert_eq!(shown.ingress, [IngressAddress::Ip(ip("10.0.0.1"))]);
+    assert_eq!(*shown.ingress, [IngressAddress::Ip(ip("10.0.0.1"))]);
     let (status, reason, message) = assigned_of(&shown);
     assert_eq!((status, reason), (ConditionStatus::True, "Assigned"));
     assert!(message.starts_with("10.0.0.1 from Eip a; no IPv6 address: the requested address fd00::7"), "{message}");
@@ -92,19 +92,19 @@ fn missing_family_is_an_error_only_if_it_is_required() {
 
 #[test]
 fn lost_addresses_stay_recorded_until_the_service_gets_them_back() {
-    let lost = service("n/s").with(|s| s.remembered = ips(&["10.0.0.1"]));
+    let lost = service("n/s").with(|s| s.remembered = ips(&["10.0.0.1"]).into());
     let off = eip("a", "10.0.0.1").default_eip().with(|e| e.disabled = true);
     let shown = projected(&snapshot(&[off], std::slice::from_ref(&lost))).unwrap();
-    assert_eq!((shown.ingress.len(), shown.record.addresses), (0, ips(&["10.0.0.1"])));
-    let dual = lost.dual(FamilyPolicy::PreferDualStack).with(|s| s.remembered = ips(&["10.0.0.1", "fd00::1"]));
+    assert_eq!((shown.ingress.len(), shown.record.addresses.to_vec()), (0, ips(&["10.0.0.1"])));
+    let dual = lost.dual(FamilyPolicy::PreferDualStack).with(|s| s.remembered = ips(&["10.0.0.1", "fd00::1"]).into());
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1").default_eip()], &[dual])).unwrap();
-    assert_eq!(shown.record.addresses, ips(&["10.0.0.1", "fd00::1"]));
+    assert_eq!(*shown.record.addresses, ips(&["10.0.0.1", "fd00::1"]));
 }
 
 #[test]
 fn label_follows_the_first_vip_and_stays_without_an_eip() {
     let held = service("n/s").holds(&["10.0.0.1"]).with(|s| {
-        s.remembered = ips(&["10.0.0.1"]);
+        s.remembered = ips(&["10.0.0.1"]).into();
         s.eip_label = Some("old".into());
     });
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1")], std::slice::from_ref(&held))).unwrap();
@@ -118,13 +118,13 @@ fn label_follows_the_first_vip_and_stays_without_an_eip() {
 fn leaving_service_keeps_nothing_of_ironlb() {
     let left = service("n/s").holds(&["10.0.0.1"]).with(|s| {
         s.opt_in = OptIn::Absent;
-        s.remembered = ips(&["10.0.0.1"]);
+        s.remembered = ips(&["10.0.0.1"]).into();
         s.ingress.push(IngressAddress::Foreign("lb.example.org".to_owned()));
         s.eip_label = Some("a".into());
     });
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1")], &[left])).unwrap();
     let nothing = ServiceProjection {
-        ingress: vec![IngressAddress::Foreign("lb.example.org".to_owned())],
+        ingress: [IngressAddress::Foreign("lb.example.org".to_owned())].into(),
         label: None,
         record: Record::default(),
         conditions: vec![],

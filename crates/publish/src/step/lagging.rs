@@ -176,7 +176,8 @@ fn lost_addresses_are_found() {
 #[test]
 fn entry_of_another_program_stays_in_the_status() {
     let mut simulation = Simulation::new(Rules::Real);
-    simulation.store(service("n/s0").with(|s| s.ingress = vec![IngressAddress::Foreign("lb.example.org".to_owned())]));
+    simulation
+        .store(service("n/s0").with(|s| s.ingress = [IngressAddress::Foreign("lb.example.org".to_owned())].into()));
     assert_eq!(simulation.settle(), Ok(()));
     let after = &simulation.services[&id(0)];
     assert_eq!(after.ingress.first(), Some(&IngressAddress::Foreign("lb.example.org".to_owned())));

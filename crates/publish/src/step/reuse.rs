@@ -167,7 +167,7 @@ fn address_is_blocked_although_no_snapshot_showed_its_holder() {
 fn address_of_another_load_balancer_is_blocked_after_its_release() {
     let other = service("n/other").with(|s| {
         s.opt_in = OptIn::Absent;
-        s.ingress = vec![IngressAddress::Ip(ip("10.0.0.1"))];
+        s.ingress = [IngressAddress::Ip(ip("10.0.0.1"))].into();
     });
     let mut cluster = TestCluster::new("10.0.0.1", &[other]);
     cluster.delete("n/other");

@@ -55,11 +55,11 @@ fn the_service_of_the_quick_start_is_read() {
             request_source: None,
             overruled_request: None,
             requested_unreadable: None,
-            remembered: vec![],
+            remembered: vec![].into(),
             cluster_addresses: addresses(&["10.96.0.9", "192.0.2.8"]),
             requested_eip: None,
             unannounced: vec![],
-            families: vec![IpFamily::V4],
+            families: [IpFamily::V4].into(),
             family_policy: FamilyPolicy::SingleStack,
             traffic_policy: TrafficPolicy::Local,
             health_check_node_port: Some(30123),
@@ -69,7 +69,7 @@ fn the_service_of_the_quick_start_is_read() {
             labels: [("app", "web"), ("eip.openelb.kubesphere.io/v1alpha2", "pool")].into(),
             eip_label: Some("pool".into()),
             has_openelb_finalizer: true,
-            ingress: vec![IngressAddress::Ip("192.0.2.7".parse().unwrap())],
+            ingress: [IngressAddress::Ip("192.0.2.7".parse().unwrap())].into(),
             conditions: vec![Condition {
                 kind: "ironlb.io/AddressAssigned".to_owned(),
                 status: ConditionStatus::True,
@@ -167,7 +167,7 @@ fn addresses_are_read_in_every_form_and_other_texts_are_kept() {
     let foreign = |text: &str| IngressAddress::Foreign(text.to_owned());
     let ip = |text: &str| IngressAddress::Ip(text.parse().unwrap());
     assert_eq!(
-        read.ingress,
+        *read.ingress,
         [
             ip("192.0.2.7"),
             ip("2001:db8::7"),
@@ -177,7 +177,7 @@ fn addresses_are_read_in_every_form_and_other_texts_are_kept() {
             foreign("")
         ]
     );
-    assert_eq!(read.remembered, addresses(&["192.0.2.7", "2001:db8::7"]));
+    assert_eq!(*read.remembered, addresses(&["192.0.2.7", "2001:db8::7"]));
     assert_eq!(read.requested_eip, Some("a;b".into()));
 }
 

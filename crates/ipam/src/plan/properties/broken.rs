@@ -64,7 +64,7 @@ fn choosing_again(snapshot: &Snapshot) -> Plan {
         snapshot.services.values().flat_map(|s| s.addresses().collect::<Vec<_>>()).filter(IpAddr::is_ipv4).max();
     for service in changed.services.values_mut() {
         let service = Arc::make_mut(service);
-        (service.ingress, service.remembered) = (Vec::new(), Vec::new());
+        (service.ingress, service.remembered) = Default::default();
     }
     if let Some(highest) = highest {
         let blocker = service("zz/blocker").with(|s| {

@@ -408,7 +408,7 @@ impl Simulation {
         let Some(before) = self.services.get(id).cloned() else { return };
         let held: Vec<IpAddr> = before.addresses().collect();
         let mut after = (*before).clone();
-        (after.ingress, after.conditions, after.assigned_at) = (Vec::new(), Vec::new(), None);
+        (after.ingress, after.conditions, after.assigned_at) = Default::default();
         if after == *before {
             return;
         }
@@ -427,7 +427,7 @@ impl Simulation {
             && !held.is_empty()
             && !before.deleting
             && !requests_another
-            && held == before.remembered
+            && held == *before.remembered
             && held.iter().all(is_clear)
         {
             self.lost.insert(id.clone(), held);
@@ -485,7 +485,7 @@ impl Simulation {
             }
             let vips: Vec<IpAddr> = service.addresses().collect();
             // Addresses that a disabled or shrunk Eip cannot allocate now stay recorded for later.
-            if service.remembered != vips && !(vips.is_empty() && is_ours) {
+            if *service.remembered != vips && !(vips.is_empty() && is_ours) {
                 return Err(format!("{} holds {vips:?} and remembers {:?}", service.id, service.remembered));
             }
             for address in vips {
