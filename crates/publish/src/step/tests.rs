@@ -30,6 +30,16 @@ fn all_written(step: &Step, memory: &mut Memory, version: u64, now: Timestamp) {
 }
 
 #[test]
+fn a_full_round_makes_room_for_a_new_address_and_for_no_younger_service() {
+    let pending = (0..1100).map(|n| service(&format!("n/p{n:04}")).created(0).eip("none"));
+    let newcomers = (0..1100).map(|n| service(&format!("n/s{n:04}")).created(n));
+    let snapshot = snapshot(&[eip("a", "10.0.0.0/16").default_eip()], &pending.chain(newcomers).collect::<Vec<_>>());
+    let step = step(&snapshot, &mut memory(), seconds(1));
+    assert!(service_patches(&step).into_keys().eq((0..1024).map(|n| format!("n/s{n:04}"))));
+    assert_eq!(step.next_wake, Some(seconds(1)), "more writes are due");
+}
+
+#[test]
 fn addresses_come_first_beginning_with_the_oldest_service() {
     let services = [
         service("n/young").created(5),
