@@ -49,7 +49,7 @@ fuzz_target!(|data: &[u8]| {
             assert!(end.poll_timeout().is_none_or(|at| at > now), "what is due was done");
         }
     }
-    // Silence from here on: nobody may stay up longer than the Detection Time.
+    // Silence from here on: no session may stay up longer than the Detection Time.
     let longest = ends.iter().filter_map(Session::detection_time).max().unwrap_or_default();
     now = now + longest + Duration::from_millis(1);
     for end in &mut ends {

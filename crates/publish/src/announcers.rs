@@ -140,8 +140,8 @@ impl<'a> Announcers<'a> {
     /// The nodes that advertise this vip in BGP, with the BgpPeers that may have the route.
     pub(crate) fn advertising(&self, vip: &Vip) -> Vec<(NodeName, BTreeSet<String>)> {
         let advertising = of_vip(&self.advertising, vip.address, |(vip, ..)| *vip);
-        let told = |peers| self.may_have(vip, peers).map(str::to_owned).collect();
-        advertising.iter().map(|(_, node, peers)| ((*node).clone(), told(peers))).collect()
+        let names = |peers| self.may_have(vip, peers).map(str::to_owned).collect();
+        advertising.iter().map(|(_, node, peers)| ((*node).clone(), names(peers))).collect()
     }
 
     /// The BgpPeers of these sessions that carry the family of this vip, and to which its Eip is advertised.
@@ -195,16 +195,20 @@ impl<'a> Announcers<'a> {
         let reports: Vec<_> = reports.filter(|(_, _, withheld)| withheld.reason != "PortClash").copied().collect();
         if !reports.is_empty() {
             let reason = most_frequent(&reports);
-            let told: Vec<String> = reports
+            let listed: Vec<String> = reports
                 .iter()
                 .filter(|(_, _, withheld)| withheld.reason == reason)
                 .take(MAX_NODES)
                 .map(|(_, node, withheld)| format!("{node}: {}", withheld.message))
                 .collect();
-            let more = reports.len() - told.len();
+            let more = reports.len() - listed.len();
             let rest = if more > 0 { format!("; and {more} more nodes") } else { String::new() };
             let reason = if is_condition_reason(reason) { reason } else { "Withheld" };
-            return found(ConditionStatus::False, reason, format!("no node announces it ({}{rest})", told.join("; ")));
+            return found(
+                ConditionStatus::False,
+                reason,
+                format!("no node announces it ({}{rest})", listed.join("; ")),
+            );
         }
         if let Some(node) = self.cut {
             let message =

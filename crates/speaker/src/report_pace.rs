@@ -22,7 +22,7 @@ impl<T> Default for ReportPace<T> {
 }
 
 impl<T: PartialEq> ReportPace<T> {
-    /// When to write this content. `None` if it is written already, or another write has not ended. `is_stored` is false if somebody has deleted
+    /// When to write this content. `None` if it is written already, or another write has not ended. `is_stored` is false if a user has deleted
     /// the object. Other speakers need it to recognise this one.
     pub(crate) fn due(&self, content: &T, is_stored: bool, now: Timestamp) -> Option<Timestamp> {
         let is_right = is_stored && self.written.as_ref() == Some(content);

@@ -63,7 +63,7 @@ impl Speaker {
         alive
     }
 
-    /// Tells each LAN whether other speakers should be there.
+    /// Sets for each LAN whether other speakers should be there.
     pub(super) fn expect_others(&mut self, snapshot: &Snapshot) {
         // This is slow in a large cluster.
         if !self.lans.values().any(Lan::is_silent) {

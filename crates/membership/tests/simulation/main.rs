@@ -327,7 +327,7 @@ fn one_way(seed: u64, bug: Bug) -> Verdict {
         _ => cluster.network.cut(node, (node + 1) % 2, true),
     }
     cluster.run(6000);
-    // A node that hears nobody notices it after a second.
+    // A node that hears no other node notices that after a second.
     judge(&mut cluster, 1600.0, FIRST_HELLO + 200.0)?;
     cluster.network.mute(node, false);
     cluster.network.deafen(node, false);

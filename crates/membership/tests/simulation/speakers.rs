@@ -12,7 +12,7 @@ use ironlb_model::{InterfaceName, MacAddr, Snapshot, Timestamp, TrafficPolicy, W
 use crate::site::{edit_node, edit_service, interfaces, node_name, put_endpoints, site, vip};
 
 /// A host that is no node.
-const STRANGER: MacAddr = MacAddr([0x66; 6]);
+const OTHER_HOST: MacAddr = MacAddr([0x66; 6]);
 
 struct Lan {
     now: Timestamp,
@@ -150,7 +150,7 @@ fn a_node_sends_its_claim_before_it_answers_for_a_dead_node() {
     let mut order = Vec::new();
     for millis in (0..1000).step_by(5) {
         let now = lan.now + Duration::from_millis(millis);
-        survivor.handle_input(now, Input::Host { interface: &eth0(), address: vip(99), source: STRANGER });
+        survivor.handle_input(now, Input::Host { interface: &eth0(), address: vip(99), source: OTHER_HOST });
         survivor.handle_timeout(now);
         order.extend(std::iter::from_fn(|| survivor.poll_output()).filter_map(|output| match output {
             Output::Hello(_, payload) if !Hello::parse(&payload).unwrap().part.claims.is_empty() => Some("claim"),
@@ -206,7 +206,7 @@ fn a_vip_is_defended_once_in_ten_seconds() {
     lan.run(Duration::from_secs(3), |_| {});
     assert_eq!(lan.answering(vip(0)), [0].into());
     for _ in 0..250 {
-        let claimed = Input::Claimed { interface: &eth0(), vip: vip(0), source: STRANGER };
+        let claimed = Input::Claimed { interface: &eth0(), vip: vip(0), source: OTHER_HOST };
         lan.speakers[0].handle_input(lan.now, claimed);
         lan.run(Duration::from_millis(100), |_| {});
     }
@@ -236,7 +236,7 @@ fn a_vip_without_an_answer_is_announced_again_after_each_report() {
 #[test]
 fn a_hello_of_a_host_that_is_no_node_changes_nothing() {
     let site = site(2, 1);
-    for (source, keeps) in [(STRANGER, true), (mac(1), false)] {
+    for (source, keeps) in [(OTHER_HOST, true), (mac(1), false)] {
         let mut lan = Lan::new(1, Timing::default(), &site);
         lan.run(Duration::from_secs(10), |_| {});
         assert_eq!(lan.answering(vip(0)), [0].into());

@@ -1,4 +1,4 @@
-//! Tells a lost SYN from a late answer.
+//! Distinguishes a lost SYN from a late answer.
 #![expect(unsafe_code, reason = "TCP_INFO has no safe wrapper among our dependencies")]
 
 use std::io;
