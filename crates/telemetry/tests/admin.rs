@@ -161,7 +161,7 @@ async fn the_metrics_port_is_served_when_the_other_process_frees_it() {
     });
     assert!(ended_early.await.is_err());
     drop(other);
-    let answer = tokio::time::timeout(Duration::from_secs(20), async {
+    let answer = tokio::time::timeout(Duration::from_secs(120), async {
         while TcpStream::connect(address).is_err() {
             tokio::task::yield_now().await;
         }

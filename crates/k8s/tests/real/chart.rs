@@ -100,7 +100,7 @@ async fn speaker_writes_only_its_own_node_and_reads_the_secrets_for_bgp() -> Res
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(120), in_force).await.context("the policy never takes effect")?;
+    tokio::time::timeout(crate::PATIENCE, in_force).await.context("the policy never takes effect")?;
 
     // The usual writes of a speaker.
     let (down, identity) = (session("IDLE"), api::NodeConfStatus::default());

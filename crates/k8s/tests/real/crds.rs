@@ -122,7 +122,7 @@ async fn objects_stored_by_an_old_openelb_stay_readable_and_writable() -> Result
     let eip = json!({"apiVersion": "network.kubesphere.io/v1alpha1", "kind": "Eip", "metadata": {"name": "old"},
         "spec": {"address": "192.0.2.1-192.0.2.9", "protocol": "layer2", "usingKnownIPs": true},
         "status": {"occupied": false, "poolSize": 9, "usage": 1}});
-    let created = tokio::time::timeout(Duration::from_secs(30), async {
+    let created = tokio::time::timeout(crate::PATIENCE, async {
         // The API server serves the kind a moment after the CRD was created.
         while old.create(&PostParams::default(), &serde_json::from_value(eip.clone())?).await.is_err() {
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -144,7 +144,7 @@ async fn objects_stored_by_an_old_openelb_stay_readable_and_writable() -> Result
     let conversion = crds.get(EIPS).await?.spec.conversion.map(|c| (c.strategy, c.webhook));
     assert_eq!(conversion, Some(("None".to_owned(), None)));
     for api in [&old, &new] {
-        let read = tokio::time::timeout(Duration::from_secs(30), async {
+        let read = tokio::time::timeout(crate::PATIENCE, async {
             loop {
                 // The API server uses a changed CRD a moment later.
                 match api.get("old").await {

@@ -25,6 +25,9 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::{Mutex, MutexGuard, OnceCell};
 
+/// How long a test waits for anything. It only ends a test that hangs.
+const PATIENCE: Duration = Duration::from_secs(120);
+
 /// A server, with the clients of the crate under test.
 struct Server(ApiServer);
 
@@ -126,7 +129,7 @@ fn are_watching(stores: &Stores) -> bool {
 
 /// Waits until `check` is true. A watch needs much less than this time limit.
 async fn eventually(what: &str, mut check: impl FnMut() -> bool) -> Result<()> {
-    let waited = tokio::time::timeout(Duration::from_secs(120), async {
+    let waited = tokio::time::timeout(PATIENCE, async {
         while !check() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

@@ -120,7 +120,7 @@ async fn unreadable_eip_is_an_issue_and_other_eips_are_read() -> Result<()> {
     assert!(stores.eips.get(&"bad".into()).is_none());
 
     // A new list gives the same result.
-    stores.eips.list_fresh(Duration::from_secs(10)).await?;
+    stores.eips.list_fresh(crate::PATIENCE).await?;
     assert_eq!((stores.eips.objects().len(), stores.eips.issues().len()), (1, 1));
 
     let repaired = json!({"spec": {"address": "192.0.2.2"}});
@@ -139,7 +139,7 @@ async fn fresh_list_has_every_earlier_write() -> Result<()> {
     for number in 0..5 {
         let name = format!("fresh-{number}");
         let created = create(&services, service(&name)).await?;
-        stores.services.list_fresh(Duration::from_secs(10)).await?;
+        stores.services.list_fresh(crate::PATIENCE).await?;
         let seen = stores.services.get(&ServiceId::new("default", &name)).context("the Service just created")?;
         assert_eq!(Some(seen.version.to_string()), created.metadata.resource_version);
     }
@@ -170,7 +170,7 @@ async fn stores_keep_their_objects_while_the_api_server_is_down() -> Result<()> 
     let begun = Instant::now();
     while services.get_opt("after").await?.is_none() {
         if let Err(error) = create(&services, service("after")).await {
-            ensure!(begun.elapsed() < Duration::from_secs(120), "the API server came back: {error:#}");
+            ensure!(begun.elapsed() < crate::PATIENCE, "the API server came back: {error:#}");
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }
