@@ -93,7 +93,9 @@ async fn site(console: &mut Console, sandbox: &Sandbox) -> Result<TestCluster> {
     let routers = |spec: SiteSpec| spec.router_with_client(Software::Frr).router_with_client(Software::Frr);
     let spec = routers(SiteSpec::new(3).clients(2));
     let begin = Instant::now();
-    let cluster = TestCluster::without_ironlb(sandbox, spec, &[], &records).await?;
+    let mut cluster = TestCluster::without_ironlb(sandbox, spec, &[], &records).await?;
+    // The default of a BgpPeer. With the interval of tests, a power cut costs clients 7 s.
+    cluster.bfd_ms = 300;
     console.print(&format!("the site runs after {:.1} s", begin.elapsed().as_secs_f64()));
     kubectl(console, &cluster, &["get", "nodes", "-o", "wide"]).await?;
     Ok(cluster)
