@@ -474,3 +474,30 @@ fn each_property_finds_what_breaks_it() {
         assert!(found, "{what}: not found");
     }
 }
+
+/// One vip only, because the load of the nodes changes the election but not the ranks.
+#[test]
+fn the_next_rank_is_elected_when_the_better_nodes_are_gone() {
+    for address in (0..20).map(vip) {
+        let mut snapshot = site(6, 0);
+        put_service(&mut snapshot, service("web", &[address]));
+        put_endpoints(&mut snapshot, "web", &[0]);
+        for n in [1, 4] {
+            edit_node(&mut snapshot, n, |node| node.cordoned = true);
+        }
+        let rank = |n: u32, alive: &[u32]| {
+            let candidates = alive.iter().copied().map(node_name).collect();
+            let view = LocalView { interfaces: interfaces(n), candidates, ready: true, ..LocalView::new(node_name(n)) };
+            match decide(&snapshot, &view, &Memory::default(), NOW).candidacies[&address].1 {
+                Candidacy::Candidate { rank } => rank,
+                other => panic!("{address}, node {n}: {other:?}"),
+            }
+        };
+        let all = [0, 1, 2, 3, 4, 5];
+        let mut order = all;
+        order.sort_by_key(|n| rank(*n, &all));
+        for (gone, next) in order.iter().enumerate() {
+            assert_eq!(rank(*next, &order[gone..]), 0, "{address}: {order:?} without the first {gone}");
+        }
+    }
+}
