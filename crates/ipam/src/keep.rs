@@ -256,6 +256,7 @@ impl Draft<'_> {
                     self.verdict.notes.push(Reason::HeldOutsideEip { address, eip: eip.clone() });
                 }
                 Some(eip) if !self.verdict.outdated.contains(&address) => {
+                    // The first comparison only saves time: it skips the search in the usual case.
                     if self.service.wanted_eip.as_ref() != Some(eip)
                         && !is_in_named_eip(self.service, address, view)
                         && let Some(named) = names(self.service).next()

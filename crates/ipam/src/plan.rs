@@ -86,6 +86,7 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
         (Pass::Remembered, has_remembered, Allocation::allocate_remembered),
         (Pass::Reserved, !reserved.is_empty(), Allocation::allocate_reserved),
         (Pass::Released, !overlay.released.is_empty(), Allocation::allocate_released),
+        // Must be the last pass, because it also completes the verdicts.
         (Pass::Any, true, Allocation::allocate_any),
     ];
     for (pass, _, give) in passes.into_iter().filter(|(_, is_asked_for, _)| *is_asked_for) {
@@ -113,6 +114,7 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
 
 /// A Service that needs an address.
 struct Waiting<'a> {
+    /// A copy, so that the sort does not read each Service from memory.
     created: WallTime,
     /// The place in [`Plan::services`].
     index: usize,

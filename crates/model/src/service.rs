@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::well_known::condition::ADDRESS_ASSIGNED;
 use crate::{EipName, IpFamily, Labels, ResourceVersion, ServiceId, WallTime};
 
-/// A list that mostly has one element, and then needs no allocation.
+/// A list that mostly has one element, and then needs no memory on the heap.
 ///
 /// A decision on 10,000 Services spends most of its time waiting for memory.
 pub type ShortVec<T> = smallvec::SmallVec<[T; 1]>;
