@@ -135,6 +135,11 @@ impl Member {
         self.timing.silence()
     }
 
+    /// When the questions to its kernel begin, if no hello comes.
+    pub(crate) fn questions_begin(&self) -> Duration {
+        self.heard_at + self.timing.suspicion()
+    }
+
     /// The time since its last hello.
     pub(crate) fn silent(&self, awake: Duration) -> Duration {
         awake.saturating_sub(self.heard_at)
@@ -147,8 +152,8 @@ impl Member {
 
     /// The addresses to ask for now, because the speaker is silent.
     pub(crate) fn ask(&mut self, awake: Duration, host_heard_at: Duration) -> Option<&[IpAddr]> {
+        let is_suspicious = awake >= self.questions_begin();
         let questions = &mut self.questions;
-        let is_suspicious = awake.saturating_sub(self.heard_at) >= self.timing.suspicion();
         let has_heard = questions.asked > 0 && host_heard_at >= questions.first_at;
         questions.is_host_heard |= has_heard && awake <= questions.next_at + LONGEST_TICK;
         if self.is_gone || !is_suspicious || awake < questions.next_at {

@@ -26,6 +26,10 @@ pub(crate) struct Members {
     all: BTreeMap<(NodeName, u32), Member>,
     /// The number of stored claims.
     claims: usize,
+    /// The number of living speakers. Each hello needs this number several times.
+    living: usize,
+    /// No living speaker is silent before this time. So a hello does not cause a search through all speakers.
+    next_search: Duration,
     /// The time that this process ran since the start. A process that was suspended does not find other nodes dead.
     awake: Duration,
     /// When another host was heard.
@@ -71,6 +75,8 @@ impl Members {
         let others = self.claims.saturating_sub(member.table.len());
         let heard = member.hear(hello, self.awake, others < MAX_CLAIMS);
         self.claims = others + member.table.len();
+        self.living = (self.living + usize::from(was_gone)).saturating_sub(usize::from(member.is_gone()));
+        self.next_search = self.next_search.min(member.questions_begin());
         let node = || hello.node.clone();
         let notice = match (was_gone, member.is_gone()) {
             (true, false) => Some(Notice::Joined { node: node() }),
@@ -99,8 +105,9 @@ impl Members {
 
     /// True if no host was heard for [`DEAF`], and at least one other speaker still counts as alive.
     pub(crate) fn is_deaf(&self) -> bool {
-        let longest = self.all.values().filter(|member| !member.is_gone()).map(Member::silence).max();
-        longest.is_some_and(|silence| self.awake.saturating_sub(self.host_heard_at) > DEAF.max(silence))
+        let silent = self.awake.saturating_sub(self.host_heard_at);
+        let longest = || self.all.values().filter(|member| !member.is_gone()).map(Member::silence).max();
+        silent > DEAF && longest().is_some_and(|silence| silent > silence)
     }
 
     /// True if no other speaker has sent a hello for some time.
@@ -110,13 +117,13 @@ impl Members {
 
     /// See [`Lan::lacks_hellos`](crate::Lan::lacks_hellos).
     pub(crate) fn lack_hellos(&self) -> bool {
-        let has_kernel = self.all.is_empty() || self.all.values().any(Member::has_kernel);
-        self.are_expected && !self.is_starting() && self.are_silent() && has_kernel
+        let has_kernel = || self.all.is_empty() || self.all.values().any(Member::has_kernel);
+        self.are_expected && !self.is_starting() && self.are_silent() && has_kernel()
     }
 
     /// The number of living speakers.
     pub(crate) fn count(&self) -> usize {
-        self.all.values().filter(|member| !member.is_gone()).count()
+        self.living
     }
 
     /// The nodes whose speakers are alive.
@@ -144,6 +151,7 @@ impl Members {
         let before = self.all.len();
         self.all.retain(|(node, _), member| is_kept(node, member.source));
         self.claims = self.all.values().map(|member| member.table.len()).sum();
+        self.living = self.heard().count();
         self.all.len() != before
     }
 
@@ -153,13 +161,19 @@ impl Members {
     pub(crate) fn find_gone(&mut self, gateways: &BTreeSet<IpAddr>) -> (BTreeSet<IpAddr>, Vec<(NodeName, Duration)>) {
         let (awake, host_heard_at) = (self.awake, self.host_heard_at);
         let (mut questions, mut gone) = (BTreeSet::new(), Vec::new());
-        for ((node, _), member) in &mut self.all {
+        if awake < self.next_search {
+            return (questions, gone);
+        }
+        self.next_search = Duration::MAX;
+        for ((node, _), member) in self.all.iter_mut().filter(|(_, member)| !member.is_gone()) {
+            self.next_search = self.next_search.min(member.questions_begin());
             if let Some(addresses) = member.ask(awake, host_heard_at) {
                 questions.extend(addresses.iter().chain(gateways));
             } else if member.is_found_gone(awake) {
                 gone.push((node.clone(), member.silent(awake)));
             }
         }
+        self.living = self.living.saturating_sub(gone.len());
         (questions, gone)
     }
 

@@ -19,9 +19,9 @@ use crate::{Cause, Claims, Notice};
 /// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user notices the delay.
 const MERGE: Duration = Duration::from_millis(5);
 
-/// The pause after a decision, for each vip. Chosen: on a busy machine, a decision on 4,000 vips takes 40 ms, and this thread runs before other
-/// programs. So it uses a tenth of a core at most. A takeover does not wait.
-const PAUSE_FOR_EACH_VIP: Duration = Duration::from_micros(100);
+/// The pause after a decision, for each vip and each node. Chosen: on a busy machine, a decision on 4,000 vips takes 40 ms, and this thread runs
+/// before other programs. So it uses a tenth of a core at most. A takeover does not wait.
+const PAUSE_FOR_EACH: Duration = Duration::from_micros(100);
 
 /// The next decision after a node has claimed new vips. It balances the load with these claims. Chosen: long, because a decision on 10,000
 /// vips is slow, and no vip waits for this one.
@@ -486,8 +486,8 @@ impl Speaker {
             lan.forget_epochs(exists);
         }
         self.defended.retain(|vip, _| exists(*vip));
-        let vips = u32::try_from(layer2.len() + withheld.len()).unwrap_or(u32::MAX);
-        self.rests_until = self.now + PAUSE_FOR_EACH_VIP.saturating_mul(vips);
+        let size = u32::try_from(layer2.len() + withheld.len() + snapshot.nodes.len()).unwrap_or(u32::MAX);
+        self.rests_until = self.now + PAUSE_FOR_EACH.saturating_mul(size);
         let is_unused = |name: &InterfaceName, lan: &mut Lan| {
             !step.announcements.interfaces.contains(name) && lan.answers().next().is_none()
         };
