@@ -232,8 +232,7 @@ impl Lan {
         if heard == Heard::Change {
             if matches!(notice, Some(Notice::Joined { .. })) {
                 // The other speaker may not know the claims of this node. If many speakers come at once, each pause is longer.
-                let pause = Duration::from_millis(u64::try_from(self.speakers()).unwrap_or(u64::MAX));
-                self.next_hello = self.next_hello.min(self.sent_at.map_or(now, |sent| sent + pause));
+                self.next_hello = self.next_hello.min(self.sent_at.map_or(now, |sent| sent + self.pause()));
             }
             self.outputs.extend(notice.map(Output::Notice));
             self.compare_claims();
@@ -488,12 +487,17 @@ impl Lan {
 
     /// After a change, a speaker sends the next part after 1 ms for each speaker on the LAN. So all speakers together send at most 1,000
     /// hellos a second.
+    fn pause(&self) -> Duration {
+        Duration::from_millis(u64::try_from(self.speakers()).unwrap_or(u64::MAX))
+    }
+
+    /// When this speaker can send a change of its claims.
+    fn earliest_hello(&self) -> Timestamp {
+        self.sent_at.map_or(self.next_hello, |sent| self.next_hello.min(sent + self.pause()))
+    }
+
     fn hello_due(&self) -> Timestamp {
-        let pause = Duration::from_millis(u64::try_from(self.speakers()).unwrap_or(u64::MAX));
-        match self.sent_at {
-            Some(sent) if self.own.is_urgent() => self.next_hello.min(sent + pause),
-            _ => self.next_hello,
-        }
+        if self.own.is_urgent() { self.earliest_hello() } else { self.next_hello }
     }
 
     fn send(&mut self, state: State) {

@@ -79,6 +79,11 @@ impl Probes {
         if is_owned { Next::Owned } else { host.map_or(Next::Free, Next::UsedBy) }
     }
 
+    /// True if the probe of this vip has sent its last question.
+    pub(crate) fn has_asked(&self, vip: IpAddr) -> bool {
+        self.probes.get(&vip).is_some_and(|probe| probe.asked >= PROBES)
+    }
+
     /// Another node has answered for this address.
     pub(crate) fn hear_node(&mut self, address: IpAddr) {
         if let Some(probe) = self.probes.get_mut(&address) {

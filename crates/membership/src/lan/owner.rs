@@ -8,7 +8,7 @@ use ironlb_announce::Candidacy;
 
 use super::{Lan, Output};
 use crate::probe::{self, Next};
-use crate::timing::{BETWEEN_CANDIDATES, BETWEEN_CANDIDATES_OF_OFFERED, CHANGE_ARRIVES, START};
+use crate::timing::{BETWEEN_CANDIDATES, BETWEEN_CANDIDATES_OF_OFFERED, CHANGE_ARRIVES, START, TICK};
 use crate::watched::{self, Watched};
 use crate::{Cause, Claim, Notice, wins};
 
@@ -57,6 +57,9 @@ impl Lan {
     /// Gives up a vip if another node keeps a worse claim for too long. That node does not hear this one, and one of the two must yield.
     /// While parts of the other node's table are missing, its old claims count. Then this node does not yield.
     pub(super) fn yield_after_wait(&mut self) {
+        if self.contested.is_empty() {
+            return;
+        }
         let limit = self.timing().silence();
         let incomplete = self.members.incomplete();
         let is_late = |(vip, since): &(&IpAddr, &Duration)| {
@@ -116,7 +119,8 @@ impl Lan {
                 }
                 _ => (BETWEEN_CANDIDATES, Duration::ZERO),
             };
-            let wait = between * *rank + probing + change;
+            // On a large LAN, the candidate before this one waits for its next hello.
+            let wait = between.max(self.pause() * 2) * *rank + probing + change;
             (self.members.awake().saturating_sub(*since) >= wait).then_some(*vip)
         };
         let due: Vec<IpAddr> = self.free.iter().filter_map(is_due).filter(|vip| !self.watched.contains(*vip)).collect();
@@ -127,9 +131,14 @@ impl Lan {
             Some(watched::Next::Free(vip)) => _ = self.free.insert(vip, self.members.awake()),
             None => {}
         }
+        // A node answers as soon as it claims, but the other nodes learn the claim only from a hello. On a large LAN, hellos are rare.
+        let waits_for_hello = !lacks_hellos && self.earliest_hello() > self.now + TICK;
         for vip in due {
             // Without hellos, the answers of other nodes show the owner.
             let is_probed = lacks_hellos || self.is_first_use(vip);
+            if waits_for_hello && (!is_probed || self.probes.has_asked(vip)) {
+                continue;
+            }
             let is_new = self.new.contains(&vip);
             match if is_probed { self.probes.next(vip, is_new, self.members.awake()) } else { Next::Free } {
                 // Only a new vip is left to the other host. This node claims any other vip, even if that host answers for it.

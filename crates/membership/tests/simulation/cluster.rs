@@ -111,8 +111,9 @@ pub(crate) struct Cluster {
     pub(crate) vips: Vec<IpAddr>,
     /// The vips that a host outside the cluster uses.
     pub(crate) used: BTreeSet<IpAddr>,
-    /// Watching each moment is slow in a large cluster.
-    pub(crate) is_watched: bool,
+    /// The shortest time between two calls of the watcher. Watching each moment is slow in a large cluster.
+    pub(crate) watch_every: Duration,
+    watched_until: Timestamp,
     pub(crate) watcher: Watcher,
     /// The number of hellos on the LAN.
     pub(crate) hellos: usize,
@@ -161,7 +162,8 @@ impl Cluster {
             kept: BTreeMap::new(),
             vips: (0..vips).map(site::vip).collect(),
             used: BTreeSet::new(),
-            is_watched: true,
+            watch_every: Duration::ZERO,
+            watched_until: Timestamp::from_millis(1_000_000),
             watcher: Watcher::default(),
             hellos: 0,
             log: Vec::new(),
@@ -249,9 +251,10 @@ impl Cluster {
     }
 
     fn pass(&mut self, to: Timestamp) {
-        if self.is_watched {
+        if to.since(self.watched_until) >= self.watch_every {
             let answering = self.answering();
-            self.watcher.see(self.now, to, &self.vips, &answering);
+            self.watcher.see(self.watched_until, to, &self.vips, &answering);
+            self.watched_until = to;
         }
         self.now = to;
     }

@@ -514,13 +514,14 @@ fn every_fault_in_the_speakers_is_found() {
     }
 }
 
-/// All speakers of a large LAN together send at most 1,000 hellos a second, and still take over the vips of a dead node.
+/// All speakers of a large LAN together send at most 1,000 hellos a second, and still take over the vips of a dead node. The rare hellos
+/// do not let two nodes answer for long: not at the start, not in a takeover and not in a drain.
 #[test]
 fn a_large_lan_has_few_hellos_and_fails_over() {
     let sizes: &[u32] = if config().cases > USUAL { &[200, 1000] } else { &[90] };
     for nodes in sizes {
         let mut cluster = Cluster::new(*nodes, 100, 1, Bug::None);
-        cluster.is_watched = false;
+        cluster.watch_every = std::time::Duration::from_millis(5);
         // Hellos are rarer on a larger LAN.
         let pause = 1500 + 5 * u64::from(*nodes);
         cluster.run(1500 + pause);
@@ -533,5 +534,17 @@ fn a_large_lan_has_few_hellos_and_fails_over() {
         cluster.run(pause);
         assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());
         only_its_vips_moved(&cluster, &before, node).unwrap();
+        let drained: BTreeSet<u32> = (0..5).map(|_| owner(&mut cluster)).collect();
+        for node in &drained {
+            cluster.fault_after(0, Fault::Drain(*node, true));
+            // The snapshots must arrive in order.
+            cluster.run(300);
+        }
+        cluster.run(pause);
+        let owners: BTreeSet<NodeName> = cluster.owners().into_values().flatten().collect();
+        assert!(drained.iter().all(|node| !owners.contains(&site::node_name(*node))), "{nodes} nodes: {owners:?}");
+        assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());
+        // A claim waits for its hello for up to 25 ms.
+        assert!(cluster.watcher.longest_double() <= 25.0 + WIRE, "{nodes} nodes: {:?}", cluster.watcher.doubles);
     }
 }
