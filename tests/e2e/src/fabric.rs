@@ -197,8 +197,12 @@ pub fn session_mark(router: &Router, session: &PeerSession) -> Result<String> {
             let details: Value = serde_json::from_str(&session.details)?;
             details.get("connectionsEstablished").map(Value::to_string)
         }
-        // `n1         BGP        ---        up     17:25:33.123  Established`
-        _ => session.details.split_whitespace().nth(4).map(str::to_owned),
+        // BIRD shows no counter. It computes the start time of a session from two clocks, so that time differs between two queries.
+        _ => {
+            let protocol = session.details.split_whitespace().next().unwrap_or_default();
+            let starts = router.log("bird")?.matches(&format!(" {protocol}: BGP session established")).count();
+            (starts > 0).then(|| starts.to_string())
+        }
     };
     found.with_context(|| format!("{} does not show the start of the session: {}", router.name(), session.details))
 }

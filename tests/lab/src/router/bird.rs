@@ -32,7 +32,8 @@ pub(super) fn describe(address: &Address, config: &RouterConfig, folder: &Path) 
     }
     text += &bfd(address, config);
     for (number, neighbour) in (1..).zip(&config.neighbours) {
-        _ = writeln!(text, "protocol bgp n{number} {{ {} }}", session(address, config, neighbour));
+        // Scenarios count the starts of a session in the log.
+        _ = writeln!(text, "protocol bgp n{number} {{ debug {{ events }}; {} }}", session(address, config, neighbour));
     }
     let argv = ["bird", "-f", "-c", &format!("{folder}/bird.conf"), "-s", &format!("{folder}/bird.ctl")];
     let argv = argv.map(str::to_owned).to_vec();
