@@ -224,6 +224,10 @@ impl Lan {
         self.pass(now);
         self.hear_any();
         let (heard, notice) = self.members.hear(source, hello);
+        if self.members.has_missed_hellos() {
+            // The real length is not known. It is at least this long.
+            self.listen_again(self.timing().suspicion());
+        }
         if heard != Heard::Nothing {
             for (vip, claim) in &hello.part.claims {
                 self.epochs.note(*vip, claim.epoch);
@@ -402,13 +406,17 @@ impl Lan {
         }
         let silent = self.sent_at.map(|sent| self.now.since(sent));
         if let Some(silent) = silent.filter(|silent| self.link.is_up && *silent >= self.timing().fence()) {
-            // Another node may have taken the vips. Its next hello says so.
-            self.listens_until = self.now + self.timing().listen();
-            self.next_hello = self.now;
-            self.sent_at = None;
-            self.members.restart_silence();
-            self.outputs.push_back(Output::Notice(Notice::Late { silent }));
+            self.listen_again(silent);
         }
+    }
+
+    /// Stops the answers after a pause of this length. Another node may have taken the vips, and its next hello says so.
+    fn listen_again(&mut self, silent: Duration) {
+        self.listens_until = self.now + self.timing().listen();
+        self.next_hello = self.now;
+        self.sent_at = None;
+        self.members.restart_silence();
+        self.outputs.push_back(Output::Notice(Notice::Late { silent }));
     }
 
     fn hear_any(&mut self) {

@@ -125,6 +125,12 @@ impl Member {
         if is_changed { Heard::Change } else { Heard::Alive }
     }
 
+    /// True if so many hellos are missing before this one that other nodes may have found this node dead meanwhile.
+    pub(crate) fn is_after_gap(&self, hello: &Hello) -> bool {
+        let is_next = !self.is_gone && !self.is_stale && self.incarnation == hello.incarnation;
+        is_next && hello.sequence.saturating_sub(self.sequence) >= u64::from(self.timing.multiplier)
+    }
+
     /// The silence begins now. The next hello shows whether the claims are the same.
     pub(crate) fn restart_silence(&mut self, awake: Duration) {
         (self.heard_at, self.questions, self.is_stale) = (awake, Questions::default(), true);

@@ -20,6 +20,10 @@ const MAX_INTERFACES: usize = 4;
 /// No further claims are stored. Chosen: five times the number of vips that ironlb is built for.
 const MAX_CLAIMS: usize = 50_000;
 
+/// Gaps in the hellos of this number of nodes in a row show a fault of this node. Chosen: lost frames do not cause so many gaps, and a large
+/// LAN has ten hellos in 10 ms.
+const GAPS: usize = 10;
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Members {
     /// By node and interface.
@@ -34,6 +38,8 @@ pub(crate) struct Members {
     awake: Duration,
     /// When another host was heard.
     host_heard_at: Duration,
+    /// The senders of the last hellos, if each of these hellos came after a gap.
+    after_gap: BTreeSet<NodeName>,
     /// True if other speakers should be on this LAN.
     pub(crate) are_expected: bool,
 }
@@ -71,6 +77,11 @@ impl Members {
         }
         let member = self.all.entry(key).or_insert_with(|| Member::new(hello.incarnation));
         member.source = source;
+        if member.is_after_gap(hello) {
+            self.after_gap.insert(hello.node.clone());
+        } else {
+            self.after_gap.clear();
+        }
         let was_gone = member.is_gone();
         let others = self.claims.saturating_sub(member.table.len());
         let heard = member.hear(hello, self.awake, others < MAX_CLAIMS);
@@ -101,6 +112,12 @@ impl Members {
         let awake = self.awake;
         self.all.values_mut().filter(|member| !member.is_gone()).for_each(|member| member.restart_silence(awake));
         self.host_heard_at = awake;
+        self.after_gap.clear();
+    }
+
+    /// True if this node has missed hellos of many nodes. A virtual machine that was paused together with its clocks sees no other sign.
+    pub(crate) fn has_missed_hellos(&self) -> bool {
+        self.after_gap.len() >= GAPS
     }
 
     /// True if no host was heard for [`DEAF`], and at least one other speaker still counts as alive.

@@ -75,9 +75,9 @@ pub enum Notice {
         /// The epoch of its claim.
         epoch: Epoch,
     },
-    /// This node did not send hellos for too long. It answers again after it has heard the others.
+    /// This node did not send or did not hear hellos for too long. It answers again after it has heard the others.
     Late {
-        /// The time since its last hello.
+        /// The length of the pause, or a part of it.
         silent: Duration,
     },
 }

@@ -45,6 +45,22 @@ fn a_hello_that_was_not_sent_does_not_allow_to_answer() {
 }
 
 #[test]
+fn only_gaps_in_the_hellos_of_ten_nodes_stop_the_answers() {
+    // The number of nodes with gaps, the missing hellos in each gap, and whether this node still answers.
+    for (nodes, missing, answers) in [(10, 2, false), (10, 1, true), (9, 2, true), (1, 2, true)] {
+        let mut lan = lan(at(1000));
+        let Some(Output::Hello(mut hello)) = lan.poll_output() else { panic!("no first hello") };
+        hello.state = State::Ready;
+        for node in (0..nodes).cycle().take(40) {
+            hello.node = format!("other-{node}").into();
+            hello.sequence += if node == 0 { 1 + missing } else { 0 };
+            lan.hear(at(1000), MacAddr([2; 6]), &hello);
+        }
+        assert_eq!(lan.valid_until().is_some(), answers, "{nodes} nodes, {missing} missing hellos");
+    }
+}
+
+#[test]
 fn a_speaker_that_gives_up_adopted_claims_says_so() {
     let vip = [192, 0, 2, 7].into();
     let mut lan = lan(at(1000));

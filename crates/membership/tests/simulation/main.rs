@@ -515,7 +515,7 @@ fn every_fault_in_the_speakers_is_found() {
 }
 
 /// All speakers of a large LAN together send at most 1,000 hellos a second, and still take over the vips of a dead node. The rare hellos
-/// do not let two nodes answer for long: not at the start, not in a takeover and not in a drain.
+/// do not let two nodes answer for long: not at the start, not in a takeover, not after a pause of a virtual machine and not in a drain.
 #[test]
 fn a_large_lan_has_few_hellos_and_fails_over() {
     let sizes: &[u32] = if config().cases > USUAL { &[200, 1000] } else { &[90] };
@@ -534,6 +534,12 @@ fn a_large_lan_has_few_hellos_and_fails_over() {
         cluster.run(pause);
         assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());
         only_its_vips_moved(&cluster, &before, node).unwrap();
+        let paused: BTreeSet<u32> = (0..5).map(|_| owner(&mut cluster)).collect();
+        for node in paused {
+            cluster.fault_after(0, Fault::Pause(node, true));
+            cluster.fault_after(pause, Fault::Pause(node, false));
+        }
+        cluster.run(pause + pause / 2);
         let drained: BTreeSet<u32> = (0..5).map(|_| owner(&mut cluster)).collect();
         for node in &drained {
             cluster.fault_after(0, Fault::Drain(*node, true));
