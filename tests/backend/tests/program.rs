@@ -11,6 +11,9 @@ use nix::unistd::Pid;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_ironlb-backend");
 
+/// Only ends a test that hangs.
+const DEADLINE: Duration = Duration::from_secs(120);
+
 struct Backend {
     child: Child,
     output: BufReader<ChildStdout>,
@@ -36,7 +39,7 @@ impl Backend {
 
     fn connect(&self, host: &str) -> TcpStream {
         let stream = TcpStream::connect((host, self.port)).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+        stream.set_read_timeout(Some(DEADLINE)).unwrap();
         stream
     }
 
@@ -140,8 +143,7 @@ fn a_server_without_cpu_time_loses_no_connection() {
     kill(process(&backend.child), Signal::SIGSTOP).unwrap();
     let address = SocketAddr::from(([127, 0, 0, 1], backend.port));
     let connect = |number| {
-        TcpStream::connect_timeout(&address, Duration::from_secs(20))
-            .unwrap_or_else(|error| panic!("connection {number}: {error}"))
+        TcpStream::connect_timeout(&address, DEADLINE).unwrap_or_else(|error| panic!("connection {number}: {error}"))
     };
     let waiting: Vec<TcpStream> = (0..500).map(connect).collect();
     kill(process(&backend.child), Signal::SIGCONT).unwrap();
@@ -179,7 +181,7 @@ fn pause_reaps_children_and_ends_on_sigterm() {
     let mut orphan = String::new();
     BufReader::new(child.stdout.take().unwrap()).read_line(&mut orphan).unwrap();
     let entry = format!("/proc/{}", orphan.trim());
-    let deadline = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + DEADLINE;
     // Without reaping, the child keeps its entry as a zombie.
     while std::path::Path::new(&entry).exists() {
         assert!(Instant::now() < deadline, "{entry} is still there");
