@@ -9,7 +9,7 @@ use crate::cluster::{PATIENCE, TestCluster};
 use crate::failover::{self, Failover};
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
-use crate::scenarios::restart_without_api_server::snapshots_are_kept;
+use crate::scenarios::restart_without_api_server::{kept_snapshot_is_used, snapshots_are_kept};
 use crate::{handover, owner, release, web};
 
 /// All processes of the node are killed at once.
@@ -45,11 +45,7 @@ async fn run_without_api_server(ns: &TestNamespace<'_>) -> Result<()> {
         }
         // Until then the new speakers know no Service and take no vip.
         for node in others {
-            wait_for(PATIENCE, "the new speaker to use the snapshot kept on its node", || async {
-                let metrics = release::speaker_metrics(node).await?;
-                Ok((metrics.sum("ironlb_speaker_snapshot_stale", &[]) > 0.0).then_some(()))
-            })
-            .await?;
+            kept_snapshot_is_used(node).await?;
         }
         let failover = failover::cut_power_of_owner(cluster, vip, &ns.record("client")).await?;
         owner::stays_with(cluster, vip, failover.to).await?;

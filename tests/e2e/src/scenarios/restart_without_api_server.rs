@@ -34,6 +34,15 @@ pub(super) async fn snapshots_are_kept(ns: &TestNamespace<'_>, nodes: &[&Node]) 
     Ok(())
 }
 
+/// Waits until the new speaker of this node uses the snapshot that the old speaker kept.
+pub(super) async fn kept_snapshot_is_used(node: &Node) -> Result<()> {
+    wait_for(PATIENCE, "the new speaker to use the snapshot kept on its node", || async {
+        let metrics = release::speaker_metrics(node).await?;
+        Ok((metrics.sum("ironlb_speaker_snapshot_stale", &[]) > 0.0).then_some(()))
+    })
+    .await
+}
+
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
     let vip = ns.serve_web(2).await?;
@@ -45,6 +54,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     // Killed, not stopped: a stopped API server removes itself from its Service. Then a speaker waits for kube-proxy.
     cluster.site.api_server().kill()?;
     release::kill_speaker(node).await?;
+    // If the API server is back within 5 s, the speaker never uses the kept snapshot.
+    kept_snapshot_is_used(node).await?;
     // On a busy machine the speaker needs more than 2 s for its restart. Then another node takes the vip.
     let answered = owner::first_answer(cluster, vip).await;
     let mut capture = cluster.capture(&ns.record("lan"))?;
