@@ -1,11 +1,13 @@
 //! When packets are sent, and their content: RFC 5880 §6.8.2, §6.8.7.
 
-use std::time::Duration;
-
 use ironlb_model::Timestamp;
 
 use super::{Output, Session};
 use crate::packet::Packet;
+
+/// Periodic packets leave only at multiples of the interval divided by this number. So one wake-up of the thread serves several sessions.
+/// Chosen: steps of 5 % give six different gaps between 75 % and 100 %.
+const STEPS: u64 = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Periodic {
@@ -62,7 +64,7 @@ impl Session {
             //
             // The time counts from the last packet. So a shorter interval is used at once (§6.8.3), and no packet is sent too
             // early.
-            let at = self.periodic.last.map_or(self.now, |last| last + self.jittered(interval));
+            let at = self.periodic.last.map_or(self.now, |last| self.jittered(last, interval));
             self.periodic.next = Some((at.max(self.now), interval));
         }
     }
@@ -116,8 +118,8 @@ impl Session {
         self.outputs.push_back(Output::Send(packet.encode()));
     }
 
-    /// The time until the next packet: `interval` in microseconds, with jitter.
-    fn jittered(&mut self, interval: u64) -> Duration {
+    /// The time of the next packet: `interval` in microseconds after `last`, with jitter.
+    fn jittered(&mut self, last: Timestamp, interval: u64) -> Timestamp {
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.7
         //# The periodic transmission of BFD Control packets MUST be jittered on
         //# a per-packet basis by up to 25%, that is, the interval MUST be
@@ -131,6 +133,8 @@ impl Session {
         //# transmission interval, and MUST be no less than 75% of the negotiated
         //# transmission interval.
         let most = if self.config.detect_mult.get() == 1 { nanos / 10 * 9 } else { nanos };
-        Duration::from_nanos(self.random.between(least, most))
+        let step = (nanos / STEPS).max(1);
+        let (earliest, latest) = (last.as_nanos().saturating_add(least), last.as_nanos().saturating_add(most));
+        Timestamp::from_nanos(self.random.between(earliest.div_ceil(step), latest / step).saturating_mul(step))
     }
 }

@@ -60,6 +60,17 @@ fn jitter_shortens_intervals_by_up_to_a_quarter() {
     }
 }
 
+#[test]
+fn periodic_packets_leave_at_times_that_all_sessions_share() {
+    let mut bench = Bench::up(config());
+    bench.wait_receiving(100, packet(State::Up));
+    let step = bench.session.transmit_interval().unwrap().as_nanos() / 20;
+    for _ in 0..100 {
+        bench.wait_receiving(50, packet(State::Up));
+        assert_eq!(u128::from(bench.session.periodic.due().unwrap().as_nanos()) % step, 0);
+    }
+}
+
 //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.7
 //= type=test
 //# A system MUST NOT periodically transmit BFD Control packets if
