@@ -16,7 +16,7 @@ use crate::members::Members;
 use crate::probe::Probes;
 use crate::self_test::SelfTest;
 use crate::table::{Epochs, OwnTable};
-use crate::timing::{TICK, Timing};
+use crate::timing::{START, TICK, Timing, pause};
 use crate::watched::{BETWEEN_QUESTIONS, Watched};
 use crate::{Cause, Claim, Epoch, Notice};
 
@@ -63,6 +63,15 @@ pub enum Output {
     Notice(Notice),
 }
 
+/// A hello of this speaker.
+#[derive(Debug, Clone, Copy)]
+struct Sent {
+    at: Timestamp,
+    /// The end of the answers that this hello allows. It depends on the interval in the hello, and the interval can change afterwards.
+    valid_until: Timestamp,
+    state: State,
+}
+
 /// One interface of a node, and the LAN behind it.
 ///
 /// Call any method when something happens, and [`Lan::handle_timeout`] at the time that [`Lan::poll_timeout`] returns. After each call, do
@@ -73,6 +82,8 @@ pub struct Lan {
     now: Timestamp,
     link: Link,
     members: Members,
+    /// The number of other speakers on the LAN, by their Speaker objects. It counts during the start.
+    expected: usize,
     own: OwnTable,
     candidacies: Option<BTreeMap<IpAddr, Candidacy>>,
     /// The vips to probe before the first answer: by the snapshot, no node has announced them yet. The snapshot can be late.
@@ -94,25 +105,28 @@ pub struct Lan {
     contested: BTreeMap<IpAddr, Duration>,
     epochs: Epochs,
     sequence: u64,
-    sent_at: Option<Timestamp>,
-    /// `sent_at` before the last hello.
-    sent_before: Option<Timestamp>,
+    /// The last hello, and the one before it.
+    sent: Option<Sent>,
+    sent_before: Option<Sent>,
     next_hello: Timestamp,
     /// This node does not answer and does not claim before this time.
     listens_until: Timestamp,
     is_leaving: bool,
+    is_needed: bool,
     outputs: VecDeque<Output>,
 }
 
 impl Lan {
-    /// An interface that is down.
+    /// An interface that is down. `expected`: the number of other speakers on the LAN, by their Speaker objects.
     #[must_use]
-    pub fn new(config: Config, now: Timestamp) -> Self {
+    pub fn new(config: Config, expected: usize, now: Timestamp) -> Self {
+        let start = START.max(config.timing.for_speakers(expected + 1).listen());
         Self {
             config,
             now,
             link: Link::default(),
-            members: Members::default(),
+            members: Members::new(start),
+            expected,
             own: OwnTable::default(),
             candidacies: None,
             new: BTreeSet::new(),
@@ -129,11 +143,12 @@ impl Lan {
             // An earlier `Lan` may have sent hellos from this interface, and these must have lower numbers. No `Lan` sends a hello each
             // nanosecond, so the current time is high enough.
             sequence: now.as_nanos(),
-            sent_at: None,
+            sent: None,
             sent_before: None,
             next_hello: now,
             listens_until: now,
             is_leaving: false,
+            is_needed: true,
             outputs: VecDeque::new(),
         }
     }
@@ -225,8 +240,7 @@ impl Lan {
         self.hear_any();
         let (heard, notice) = self.members.hear(source, hello);
         if self.members.has_missed_hellos() {
-            // The real length is not known. It is at least this long.
-            self.listen_again(self.timing().suspicion());
+            self.listen_again(Notice::MissedHellos);
         }
         if heard != Heard::Nothing {
             for (vip, claim) in &hello.part.claims {
@@ -235,8 +249,8 @@ impl Lan {
         }
         if heard == Heard::Change {
             if matches!(notice, Some(Notice::Joined { .. })) {
-                // The other speaker may not know the claims of this node. If many speakers come at once, each pause is longer.
-                self.next_hello = self.next_hello.min(self.sent_at.map_or(now, |sent| sent + self.pause()));
+                // The other speaker may not know the claims of this node.
+                self.next_hello = self.earliest_hello();
             }
             self.outputs.extend(notice.map(Output::Notice));
             self.compare_claims();
@@ -247,7 +261,7 @@ impl Lan {
 
     /// The last hello was not sent, so it does not allow this node to answer.
     pub fn note_unsent(&mut self) {
-        self.sent_at = self.sent_before;
+        self.sent = self.sent_before;
     }
 
     /// Another host has sent a frame from this address. `is_node`: the host is a node of the cluster.
@@ -299,6 +313,18 @@ impl Lan {
         self.is_leaving && self.own.is_empty()
     }
 
+    /// Notes whether an Eip needs this LAN. If none does and this node has no claim, the next hello says that this speaker leaves.
+    pub fn set_needed(&mut self, is_needed: bool) {
+        self.is_needed = is_needed;
+    }
+
+    /// True if no Eip needs this LAN, and this speaker has nothing more to send on it.
+    #[must_use]
+    pub fn is_unused(&self) -> bool {
+        let has_said = !self.link.is_up || self.sent.is_some_and(|sent| sent.state == State::Leaving);
+        !self.is_needed && self.own.is_empty() && has_said
+    }
+
     /// Ends at once and returns the claims. If no other speaker of this node continues them, a last hello says that this speaker leaves.
     pub fn end(&mut self, now: Timestamp, is_handed_over: bool) -> BTreeMap<IpAddr, Epoch> {
         self.pass(now);
@@ -348,7 +374,7 @@ impl Lan {
     #[must_use]
     pub fn valid_until(&self) -> Option<Timestamp> {
         let may_answer = self.link.is_up && self.now >= self.listens_until;
-        self.sent_at.filter(|_| may_answer).map(|sent| sent + self.timing().fence())
+        self.sent.filter(|_| may_answer).map(|sent| sent.valid_until)
     }
 
     /// The other nodes whose speakers this node hears.
@@ -383,7 +409,7 @@ impl Lan {
         self.self_test.faults()
     }
 
-    /// True in the first second. Until then, some speakers may not have been heard.
+    /// True in the first second, or longer on a large LAN. Until then, some speakers may not have been heard.
     #[must_use]
     pub fn is_starting(&self) -> bool {
         self.members.is_starting()
@@ -391,7 +417,7 @@ impl Lan {
 
     /// The number of speakers on the LAN, this one included.
     fn speakers(&self) -> usize {
-        self.members.count() + 1
+        self.members.count().max(if self.is_starting() { self.expected } else { 0 }) + 1
     }
 
     fn timing(&self) -> Timing {
@@ -404,19 +430,17 @@ impl Lan {
         if has_started {
             self.outputs.push_back(Output::Changed);
         }
-        let silent = self.sent_at.map(|sent| self.now.since(sent));
-        if let Some(silent) = silent.filter(|silent| self.link.is_up && *silent >= self.timing().fence()) {
-            self.listen_again(silent);
+        if let Some(sent) = self.sent.take_if(|sent| self.link.is_up && self.now >= sent.valid_until) {
+            self.listen_again(Notice::Late { silent: self.now.since(sent.at) });
         }
     }
 
-    /// Stops the answers after a pause of this length. Another node may have taken the vips, and its next hello says so.
-    fn listen_again(&mut self, silent: Duration) {
+    /// Stops the answers after a pause. Another node may have taken the vips, and its next hello says so.
+    fn listen_again(&mut self, notice: Notice) {
         self.listens_until = self.now + self.timing().listen();
-        self.next_hello = self.now;
-        self.sent_at = None;
+        self.next_hello = self.earliest_hello();
         self.members.restart_silence();
-        self.outputs.push_back(Output::Notice(Notice::Late { silent }));
+        self.outputs.push_back(Output::Notice(notice));
     }
 
     fn hear_any(&mut self) {
@@ -438,6 +462,7 @@ impl Lan {
         self.test();
         if self.now >= self.hello_due() {
             self.send(match self.candidacies {
+                _ if !self.is_needed && self.own.is_empty() => State::Leaving,
                 // A `Starting` hello shows no claims. A speaker that has adopted claims must show which of them it still has.
                 None if self.own.is_new() => State::Starting,
                 _ if self.members.is_deaf() => State::Deaf,
@@ -493,15 +518,13 @@ impl Lan {
         }
     }
 
-    /// After a change, a speaker sends the next part after 1 ms for each speaker on the LAN. So all speakers together send at most 1,000
-    /// hellos a second.
     fn pause(&self) -> Duration {
-        Duration::from_millis(u64::try_from(self.speakers()).unwrap_or(u64::MAX))
+        pause(self.speakers())
     }
 
     /// When this speaker can send a change of its claims.
     fn earliest_hello(&self) -> Timestamp {
-        self.sent_at.map_or(self.next_hello, |sent| self.next_hello.min(sent + self.pause()))
+        self.sent.map_or(self.next_hello, |sent| self.next_hello.min(sent.at + self.pause()))
     }
 
     fn hello_due(&self) -> Timestamp {
@@ -511,11 +534,11 @@ impl Lan {
     fn send(&mut self, state: State) {
         let timing = self.timing();
         self.sequence += 1;
-        self.sent_before = self.sent_at.replace(self.now);
+        self.sent_before = self.sent.replace(Sent { at: self.now, valid_until: self.now + timing.fence(), state });
         // Between 3/4 of the interval and all of it, so that the hellos of the speakers do not come together.
         let random = SplitMix64::new(self.config.incarnation ^ self.sequence).next_u64();
         let spread = u32::try_from(random % 250).unwrap_or_default();
-        self.next_hello = self.now + timing.interval * (750 + spread) / 1000;
+        self.next_hello = self.now + self.pause().max(timing.interval * (750 + spread) / 1000);
         self.outputs.push_back(Output::Hello(Hello {
             node: self.config.node.clone(),
             interface: self.link.index,

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use ironlb_model::{MacAddr, NodeName};
 
-use crate::hello::Hello;
+use crate::hello::{Hello, State};
 use crate::member::{Heard, Member};
-use crate::timing::{DEAF, LONGEST_TICK, START};
+use crate::timing::{DEAF, LONGEST_TICK};
 use crate::{Cause, Claim, Notice};
 
 /// More speakers than this on a LAN are ignored. Chosen: twice the number of nodes that ironlb is built for.
@@ -30,8 +30,10 @@ pub(crate) struct Members {
     all: BTreeMap<(NodeName, u32), Member>,
     /// The number of stored claims.
     claims: usize,
-    /// The number of living speakers. Each hello needs this number several times.
-    living: usize,
+    /// See [`Members::count`]. Each hello needs this number several times.
+    count: usize,
+    /// The length of the start.
+    start: Duration,
     /// No living speaker is silent before this time. So a hello does not cause a search through all speakers.
     next_search: Duration,
     /// The time that this process ran since the start. A process that was suspended does not find other nodes dead.
@@ -45,6 +47,11 @@ pub(crate) struct Members {
 }
 
 impl Members {
+    /// No speakers. `start`: the time in which this node hears all other speakers.
+    pub(crate) fn new(start: Duration) -> Self {
+        Self { start, ..Self::default() }
+    }
+
     /// The time that this process ran since the start.
     pub(crate) fn awake(&self) -> Duration {
         self.awake
@@ -57,18 +64,19 @@ impl Members {
         was_starting && !self.is_starting()
     }
 
-    /// True in the first second. Until then, some speakers may not have been heard.
+    /// True during the start. Until its end, some speakers may not have been heard.
     pub(crate) fn is_starting(&self) -> bool {
-        self.awake < START
+        self.awake < self.start
     }
 
     /// Takes a hello. Returns what changed, and a notice if the speaker came or left.
     pub(crate) fn hear(&mut self, source: MacAddr, hello: &Hello) -> (Heard, Option<Notice>) {
         let key = (hello.node.clone(), hello.interface);
-        if self.all.len() >= MAX_MEMBERS && !self.all.contains_key(&key) {
+        let is_new = !self.all.contains_key(&key);
+        if is_new && self.all.len() >= MAX_MEMBERS {
             return (Heard::Nothing, None);
         }
-        if !self.all.contains_key(&key) && self.of(&hello.node).count() >= MAX_INTERFACES {
+        if is_new && self.of(&hello.node).count() >= MAX_INTERFACES {
             // An interface that is created again has another index.
             self.all.retain(|(node, _), member| *node != hello.node || !member.is_gone());
             if self.of(&hello.node).count() >= MAX_INTERFACES {
@@ -86,7 +94,6 @@ impl Members {
         let others = self.claims.saturating_sub(member.table.len());
         let heard = member.hear(hello, self.awake, others < MAX_CLAIMS);
         self.claims = others + member.table.len();
-        self.living = (self.living + usize::from(was_gone)).saturating_sub(usize::from(member.is_gone()));
         self.next_search = self.next_search.min(member.questions_begin());
         let node = || hello.node.clone();
         let notice = match (was_gone, member.is_gone()) {
@@ -94,6 +101,9 @@ impl Members {
             (false, true) => Some(Notice::Left { node: node() }),
             _ => None,
         };
+        if is_new || notice.is_some() || hello.state == State::Leaving {
+            self.count_again();
+        }
         (heard, notice.filter(|_| heard == Heard::Change))
     }
 
@@ -138,9 +148,17 @@ impl Members {
         self.are_expected && !self.is_starting() && self.are_silent() && has_kernel()
     }
 
-    /// The number of living speakers.
+    /// The number of other speakers that may send hellos. A dead node counts until its Node object is deleted: all nodes behind a partition
+    /// come back in the same moment.
     pub(crate) fn count(&self) -> usize {
-        self.living
+        self.count
+    }
+
+    /// Each living interface of a node counts. A node without a living interface counts once, unless its speaker has left.
+    fn count_again(&mut self) {
+        let members: Vec<_> = self.all.iter().filter(|(_, member)| !member.has_left()).collect();
+        let nodes = members.chunk_by(|((one, _), _), ((other, _), _)| one == other);
+        self.count = nodes.map(|node| node.iter().filter(|(_, member)| !member.is_gone()).count().max(1)).sum();
     }
 
     /// The nodes whose speakers are alive.
@@ -168,7 +186,7 @@ impl Members {
         let before = self.all.len();
         self.all.retain(|(node, _), member| is_kept(node, member.source));
         self.claims = self.all.values().map(|member| member.table.len()).sum();
-        self.living = self.heard().count();
+        self.count_again();
         self.all.len() != before
     }
 
@@ -190,7 +208,9 @@ impl Members {
                 gone.push((node.clone(), member.silent(awake)));
             }
         }
-        self.living = self.living.saturating_sub(gone.len());
+        if !gone.is_empty() {
+            self.count_again();
+        }
         (questions, gone)
     }
 
@@ -235,7 +255,7 @@ impl Members {
 mod tests {
     use super::*;
     use crate::Epoch;
-    use crate::hello::{Part, State};
+    use crate::hello::Part;
 
     fn hello(node: &str, interface: u32, part: Part) -> Hello {
         Hello {

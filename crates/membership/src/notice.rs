@@ -75,11 +75,13 @@ pub enum Notice {
         /// The epoch of its claim.
         epoch: Epoch,
     },
-    /// This node did not send or did not hear hellos for too long. It answers again after it has heard the others.
+    /// This node sent no hello for too long. It answers again after it has heard the others.
     Late {
-        /// The length of the pause, or a part of it.
+        /// The time since its last hello.
         silent: Duration,
     },
+    /// This node missed hellos of many nodes. It answers again after it has heard the others.
+    MissedHellos,
 }
 
 impl Notice {
@@ -93,6 +95,7 @@ impl Notice {
             Self::Gained { .. } => "Gained",
             Self::Yielded { .. } => "Yielded",
             Self::Late { .. } => "Late",
+            Self::MissedHellos => "MissedHellos",
         }
     }
 }

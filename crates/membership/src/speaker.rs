@@ -142,6 +142,8 @@ pub struct Speaker {
     exclude_label: ExcludeLabel,
     now: Timestamp,
     snapshot: Option<Arc<Snapshot>>,
+    /// The last snapshot before this speaker got the lock. It shows the number of speakers for the first hellos.
+    early_snapshot: Option<Arc<Snapshot>>,
     interfaces: Arc<Interfaces>,
     /// Since when an interface is down. A short loss of the carrier changes no owner.
     down_since: BTreeMap<InterfaceName, Timestamp>,
@@ -175,6 +177,7 @@ impl Speaker {
             exclude_label,
             now,
             snapshot: None,
+            early_snapshot: None,
             interfaces: Arc::default(),
             down_since: BTreeMap::new(),
             facts: Facts::default(),
@@ -198,8 +201,9 @@ impl Speaker {
     pub fn adopt(&mut self, now: Timestamp, claims: &Claims, is_handed_over: bool) {
         self.now = self.now.max(now);
         self.turn = Turn::Announcing(self.now);
+        let snapshot = self.early_snapshot.take().unwrap_or_default();
         for (interface, claims) in claims {
-            self.add_lan(interface.clone());
+            self.add_lan(interface, &snapshot);
             if let Some(lan) = self.lans.get_mut(interface) {
                 lan.adopt(now, claims, is_handed_over);
             }
@@ -214,11 +218,11 @@ impl Speaker {
             return;
         }
         match input {
-            Input::Snapshot(_) if self.turn == Turn::Preparing => {
-                self.turn = Turn::Waiting;
+            Input::Snapshot(snapshot) if self.turn == Turn::Preparing => {
+                (self.turn, self.early_snapshot) = (Turn::Waiting, Some(snapshot));
                 self.outputs.push_back(Output::TakeLock);
             }
-            Input::Snapshot(_) if self.turn == Turn::Waiting => {}
+            Input::Snapshot(snapshot) if self.turn == Turn::Waiting => self.early_snapshot = Some(snapshot),
             Input::Snapshot(snapshot) => {
                 // Before the first snapshot, every host was heard.
                 let is_first = self.snapshot.is_none();
@@ -428,11 +432,11 @@ impl Speaker {
         self.decide_at = Some(self.decide_at.map_or(soon, |at| at.min(soon)));
     }
 
-    fn add_lan(&mut self, interface: InterfaceName) {
-        if !self.lans.contains_key(&interface) {
-            let mut lan = Lan::new(self.config.clone(), self.now);
-            lan.set_link(self.now, self.link(&interface));
-            self.lans.insert(interface, lan);
+    fn add_lan(&mut self, interface: &InterfaceName, snapshot: &Snapshot) {
+        if !self.lans.contains_key(interface) {
+            let mut lan = Lan::new(self.config.clone(), self.others_on(interface, snapshot).count(), self.now);
+            lan.set_link(self.now, self.link(interface));
+            self.lans.insert(interface.clone(), lan);
         }
     }
 
@@ -469,7 +473,7 @@ impl Speaker {
         self.expect_others(&snapshot);
         let view = self.view(&snapshot);
         let step = step(&snapshot, &view, &mut self.memory, self.now);
-        step.announcements.interfaces.iter().for_each(|interface| self.add_lan(interface.clone()));
+        step.announcements.interfaces.iter().for_each(|interface| self.add_lan(interface, &snapshot));
         let mut elected: BTreeMap<&InterfaceName, BTreeMap<IpAddr, _>> = BTreeMap::new();
         for (vip, (interface, candidacy)) in &step.announcements.candidacies {
             elected.entry(interface).or_default().insert(*vip, *candidacy);
@@ -482,19 +486,13 @@ impl Speaker {
             let waits = |vip: &IpAddr| self.memory.waits_for_kube_proxy(*vip) && !new.contains(vip);
             candidacies.retain(|vip, _| lan.owns(*vip) || !waits(vip));
             let new = new.iter().filter(|vip| candidacies.contains_key(vip)).copied().collect();
+            lan.set_needed(step.announcements.interfaces.contains(interface));
             lan.elect(self.now, candidacies, new);
             lan.forget_epochs(exists);
         }
         self.defended.retain(|vip, _| exists(*vip));
         let size = u32::try_from(layer2.len() + withheld.len() + snapshot.nodes.len()).unwrap_or(u32::MAX);
         self.rests_until = self.now + PAUSE_FOR_EACH.saturating_mul(size);
-        let is_unused = |name: &InterfaceName, lan: &mut Lan| {
-            !step.announcements.interfaces.contains(name) && lan.answers().next().is_none()
-        };
-        for (interface, mut lan) in self.lans.extract_if(.., is_unused) {
-            lan.end(self.now, false);
-            take_outputs(&interface, &mut lan, &mut self.outputs);
-        }
         let lans = self.lans.len();
         self.lans.values_mut().for_each(|lan| lan.share_questions(lans));
         let end_of_short_loss = self.down_since.values().map(|since| *since + self.config.timing.silence());
@@ -514,6 +512,7 @@ impl Speaker {
         for (interface, lan) in &mut self.lans {
             has_changed |= take_outputs(interface, lan, &mut outputs);
         }
+        has_changed |= self.lans.extract_if(.., |_, lan| lan.is_unused()).count() > 0;
         for output in &outputs {
             if let Output::Used(_, vip, host) = output {
                 self.used.insert(*vip, (*host, self.now + PROBE_AGAIN));

@@ -39,12 +39,27 @@ impl Timing {
         self.interval + self.interval / 2
     }
 
-    /// The same with an interval for this number of speakers on the LAN. Together they send less than 1,000 hellos a second: the real
-    /// interval is 7/8 of `interval` on average.
+    /// The same with an interval for this number of speakers on the LAN. The interval is at least a fifth longer than [`pause`], so the
+    /// speakers can spread their hellos.
     pub(crate) fn for_speakers(self, speakers: usize) -> Self {
-        let shared = Duration::from_micros(u64::try_from(speakers).unwrap_or(u64::MAX).saturating_mul(1_200));
-        Self { interval: self.interval.max(shared), ..self }
+        let shared = u64::try_from((pause(speakers) * 6 / 5).as_millis()).unwrap_or(u64::MAX);
+        Self { interval: self.interval.max(Duration::from_millis(shared)), ..self }
     }
+}
+
+/// The most hellos of all speakers of a LAN in one second.
+const HELLOS_PER_SECOND: u64 = 1_000;
+
+/// The shortest time between two hellos of a speaker, on a LAN with this number of speakers.
+///
+/// Each speaker gets a whole number of hellos in each second. So [`HELLOS_PER_SECOND`] holds even if all speakers send in the same moments.
+/// With more speakers than that, the limit holds on average.
+pub(crate) fn pause(speakers: usize) -> Duration {
+    let speakers = u64::try_from(speakers).unwrap_or(u64::MAX).max(1);
+    Duration::from_micros(match HELLOS_PER_SECOND / speakers {
+        0 => speakers.saturating_mul(1_000_000 / HELLOS_PER_SECOND),
+        each => 1_000_000_u64.div_ceil(each),
+    })
 }
 
 /// The machine wants a call at least this often. It then sees when its process did not run. Chosen: a quarter of the interval.
@@ -89,7 +104,7 @@ pub(crate) const BETWEEN_CANDIDATES_OF_OFFERED: Duration = Duration::from_millis
 /// machine.
 pub(crate) const CHANGE_ARRIVES: Duration = Duration::from_secs(20);
 
-/// A speaker that starts claims nothing for this long. By then it has heard the claims of all others.
+/// A speaker that starts claims nothing for this long, or longer on a large LAN. By then it has heard the claims of all others.
 pub(crate) const START: Duration = Duration::from_secs(1);
 
 /// The longest time for other nodes to claim the vips of a speaker that ends. Chosen: they need some milliseconds, and the last node of a
@@ -112,9 +127,18 @@ mod tests {
             assert!(timing.fence() < timing.silence());
             // A hello arrives before the fence of the last one ends, even if a call is late.
             assert!(timing.interval + LONGEST_TICK < timing.fence());
-            // All speakers together send at most 1,000 hellos a second.
-            assert!(timing.interval * 7 / 8 >= u32::try_from(speakers).unwrap() * Duration::from_millis(1));
         }
         assert!(Timing::default().silence() + u32::from(QUESTIONS) * BETWEEN_QUESTIONS < SPEAKER_RESTARTS);
+    }
+
+    #[test]
+    fn speakers_that_send_together_keep_the_limit() {
+        for speakers in 1..=1000 {
+            let each = 1_000_000_u128.div_ceil(pause(speakers).as_micros());
+            assert!(each * speakers as u128 <= 1000, "{speakers} speakers");
+            let timing = Timing::default().for_speakers(speakers);
+            assert!(pause(speakers) < timing.interval, "{speakers} speakers");
+            assert_eq!(timing == Timing::default(), speakers <= 83, "{speakers} speakers");
+        }
     }
 }

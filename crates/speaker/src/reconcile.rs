@@ -482,7 +482,10 @@ fn log(interface: &InterfaceName, notice: &Notice) {
             info!({ fields::VIP } = %vip, { fields::IFACE } = %interface, to = %to, epoch = epoch.0, "another node owns the vip");
         }
         Notice::Late { silent } => {
-            warn!({ fields::IFACE } = %interface, ?silent, "this speaker sent or heard no hello for too long: it listens before it answers again");
+            warn!({ fields::IFACE } = %interface, ?silent, "this speaker sent no hello for too long: it listens before it answers again");
+        }
+        Notice::MissedHellos => {
+            warn!({ fields::IFACE } = %interface, "this speaker missed hellos of many nodes: it listens before it answers again");
         }
     }
 }

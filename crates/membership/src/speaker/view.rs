@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ironlb_announce::LocalView;
-use ironlb_model::{Interface, MacAddr, NodeName, Prefix, Snapshot, SpeakerReport, is_subnet};
+use ironlb_model::{Interface, InterfaceName, MacAddr, NodeName, Prefix, Snapshot, SpeakerReport, is_subnet};
 
 use super::{Facts, Speaker};
 use crate::lan::Lan;
@@ -45,7 +45,7 @@ impl Speaker {
         }
     }
 
-    /// The nodes that are alive: by their hellos if they are on a LAN of this node, or else by Kubernetes. In its first second, a speaker has
+    /// The nodes that are alive: by their hellos if they are on a LAN of this node, or else by Kubernetes. During its start, a speaker has
     /// not heard all others.
     fn candidates(&self, snapshot: &Snapshot) -> BTreeSet<NodeName> {
         let mut alive = self.members();
@@ -69,16 +69,21 @@ impl Speaker {
         if !self.lans.values().any(Lan::is_silent) {
             return;
         }
-        let is_ready = |report: &&Arc<SpeakerReport>| {
-            let is_node_ready = snapshot.nodes.get(&report.node).is_some_and(|node| node.ready);
-            report.ready && is_node_ready && report.node != self.config.node
-        };
-        let others: Vec<&Arc<SpeakerReport>> = snapshot.speakers.values().filter(is_ready).collect();
-        for (name, lan) in &mut self.lans {
-            let own =
-                self.interfaces.by_name.get(name).map(|interface| subnets(&interface.prefixes)).unwrap_or_default();
-            lan.expect_others(others.iter().any(|report| is_on(report, &own)));
-        }
+        let is_ready =
+            |report: &SpeakerReport| report.ready && snapshot.nodes.get(&report.node).is_some_and(|node| node.ready);
+        let expected: Vec<bool> = self.lans.keys().map(|name| self.others_on(name, snapshot).any(is_ready)).collect();
+        self.lans.values_mut().zip(expected).for_each(|(lan, are_expected)| lan.expect_others(are_expected));
+    }
+
+    /// The Speaker objects of the other nodes on a subnet of this interface.
+    pub(super) fn others_on<'a>(
+        &'a self,
+        interface: &InterfaceName,
+        snapshot: &'a Snapshot,
+    ) -> impl Iterator<Item = &'a SpeakerReport> {
+        let own = self.interfaces.by_name.get(interface).map(|own| subnets(&own.prefixes)).unwrap_or_default();
+        let reports = snapshot.speakers.values().map(Arc::as_ref);
+        reports.filter(move |report| report.node != self.config.node && is_on(report, &own))
     }
 
     /// True if a hello from this address may be of this node.

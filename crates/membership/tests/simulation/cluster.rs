@@ -55,6 +55,8 @@ pub(crate) enum Fault {
     Terminate(u32),
     /// The Service of the `n`th vip is deleted.
     Delete(u32),
+    /// All Eips and Services are deleted.
+    DeleteAll,
 }
 
 type Pid = usize;
@@ -115,8 +117,8 @@ pub(crate) struct Cluster {
     pub(crate) watch_every: Duration,
     watched_until: Timestamp,
     pub(crate) watcher: Watcher,
-    /// The number of hellos on the LAN.
-    pub(crate) hellos: usize,
+    /// When each hello was sent.
+    hellos: Vec<Timestamp>,
     pub(crate) log: Vec<String>,
 }
 
@@ -165,7 +167,7 @@ impl Cluster {
             watch_every: Duration::ZERO,
             watched_until: Timestamp::from_millis(1_000_000),
             watcher: Watcher::default(),
-            hellos: 0,
+            hellos: Vec::new(),
             log: Vec::new(),
         };
         for n in 0..nodes {
@@ -218,6 +220,12 @@ impl Cluster {
             }
         }
         owners
+    }
+
+    /// The highest number of hellos in any second so far.
+    pub(crate) fn most_hellos(&self) -> usize {
+        let before = |end: Timestamp| self.hellos.partition_point(|at| *at < end);
+        self.hellos.iter().map(|from| before(*from + Duration::from_secs(1)) - before(*from)).max().unwrap_or(0)
     }
 
     /// True if a speaker of this node runs.
@@ -402,7 +410,7 @@ impl Cluster {
     }
 
     fn broadcast(&mut self, from: u32, payload: &[u8]) {
-        self.hellos += 1;
+        self.hellos.push(self.now);
         if self.network.lacks_hellos {
             return;
         }
@@ -628,6 +636,11 @@ impl Cluster {
             Fault::Delete(n) => {
                 self.site.services.remove(&ServiceId::new("default", &format!("s{n}")));
                 self.publish(15_000);
+            }
+            Fault::DeleteAll => {
+                self.site.eips.clear();
+                self.site.services.clear();
+                self.publish(10);
             }
         }
     }

@@ -526,9 +526,7 @@ fn a_large_lan_has_few_hellos_and_fails_over() {
         let pause = 1500 + 5 * u64::from(*nodes);
         cluster.run(1500 + pause);
         assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());
-        let (before, hellos) = (cluster.owners(), cluster.hellos);
-        cluster.run(1000);
-        assert!(cluster.hellos - hellos <= 1000, "{nodes} nodes sent {} hellos in a second", cluster.hellos - hellos);
+        let before = cluster.owners();
         let node = owner(&mut cluster);
         cluster.fault_after(0, Fault::Power(node, false));
         cluster.run(pause);
@@ -552,5 +550,34 @@ fn a_large_lan_has_few_hellos_and_fails_over() {
         assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());
         // A claim waits for its hello for up to 25 ms.
         assert!(cluster.watcher.longest_double() <= 25.0 + WIRE, "{nodes} nodes: {:?}", cluster.watcher.doubles);
+        assert!(cluster.most_hellos() <= 1000, "{nodes} nodes sent {} hellos in a second", cluster.most_hellos());
     }
+}
+
+/// Each of these events reaches all speakers in the same moment.
+#[test]
+fn no_second_has_more_than_1000_hellos() {
+    let nodes = if config().cases > USUAL { 400 } else { 120 };
+    let pause = 1500 + 5 * u64::from(nodes);
+    let mut cluster = Cluster::new(nodes, 10, 1, Bug::None);
+    cluster.watch_every = std::time::Duration::from_millis(100);
+    let mut most = Vec::new();
+    let mut run = |cluster: &mut Cluster, event: &'static str| {
+        cluster.run(pause);
+        most.push((event, cluster.most_hellos()));
+    };
+    run(&mut cluster, "start");
+    for node in 0..nodes {
+        cluster.fault_after(0, Fault::Stall(node, true));
+        cluster.fault_after(pause / 2, Fault::Stall(node, false));
+    }
+    run(&mut cluster, "all speakers continue");
+    for (is_cut, event) in [(true, "partition"), (false, "end of the partition")] {
+        cluster.network.part(&(0..nodes / 2).collect(), nodes, is_cut);
+        run(&mut cluster, event);
+    }
+    assert!(has_one_owner_each(&cluster), "{:?}", cluster.owners());
+    cluster.fault_after(0, Fault::DeleteAll);
+    run(&mut cluster, "deletion of the last Eip");
+    assert!(cluster.most_hellos() <= 1000, "{most:?}");
 }
