@@ -91,7 +91,7 @@ pub(crate) fn rank(vip: &VipCandidates, node: usize, elected: usize, candidates:
         let others = tier.iter().filter(|n| *n != elected);
         if tier.contains(node) {
             // Of two equal scores, the name that sorts first wins.
-            better += others.filter(|n| if *n < node { score(*n) >= own } else { score(*n) > own }).count();
+            better += others.filter(|n| (score(*n), node) > (own, *n)).count();
             break;
         }
         better += others.count();

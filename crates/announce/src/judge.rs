@@ -105,11 +105,11 @@ impl<'a> Judge<'a> {
     /// The nodes that may announce this vip. The error is a reason that all nodes have.
     pub(crate) fn judge(&mut self, vip: &'a Vip<'a>) -> Result<Judgement<'_>, Reason> {
         let eip = self.check(vip)?;
-        let Self { snapshot, view, candidates, .. } = *self;
+        let Self { view, candidates, .. } = *self;
         let mut remarks = BTreeSet::new();
         remarks.extend(vip.is_eip_deleted.then_some(Remark::PoolMissing));
         remarks.extend((eip.announcement == Announcement::Vip).then_some(Remark::VipAsLayer2));
-        let endpoint = with_endpoints(snapshot, candidates, vip, &mut remarks)?;
+        let endpoint = with_endpoints(candidates, vip, &mut remarks)?;
         let eip = &*self.eips.entry(Arc::as_ptr(eip)).or_insert_with(|| EipRules::new(eip, candidates, view));
         let rules = eip.rules(candidates, vip, endpoint);
         let owner = view.owners.get(&vip.address).and_then(|node| candidates.index_of(node));
@@ -208,15 +208,14 @@ pub fn excluded_nodes(snapshot: &Snapshot, address: IpAddr) -> BTreeMap<NodeName
 
 /// The nodes on which a connection to the vip finds an endpoint of one of its Services.
 fn with_endpoints<'a>(
-    snapshot: &Snapshot,
     candidates: &'a Candidates<'_>,
     vip: &Vip<'_>,
     remarks: &mut BTreeSet<Remark>,
 ) -> Result<Cow<'a, NodeSet>, Reason> {
     let family = IpFamily::of(vip.address);
     let mut union: Option<Cow<'_, NodeSet>> = None;
-    for service in &vip.served {
-        let Some(endpoints) = snapshot.endpoints.get(&service.id).filter(|e| e.any_usable(family)) else { continue };
+    for (service, endpoints) in &vip.served {
+        let Some(endpoints) = endpoints.filter(|e| e.any_usable(family)) else { continue };
         let nodes = match service.traffic_policy {
             TrafficPolicy::Cluster => Cow::Borrowed(&candidates.all),
             TrafficPolicy::Local => {

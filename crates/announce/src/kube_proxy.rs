@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use ironlb_model::{IpFamily, Node, Service, Snapshot, Timestamp, TrafficPolicy};
+use ironlb_model::{IpFamily, Node, Snapshot, Timestamp, TrafficPolicy};
 
 use crate::memory::Proxied;
-use crate::vips::Vip;
+use crate::vips::{Served, Vip};
 use crate::{LocalView, Memory, ProxyQuestion};
 
 /// The longest wait for kube-proxy. Chosen, because kube-proxy programs a node once a second by default (`minSyncPeriod`), and some
@@ -36,7 +36,7 @@ pub(crate) fn ask(
     let mut questions = BTreeSet::new();
     let Some(node) = snapshot.nodes.get(&view.node) else { return questions };
     for Vip { address: vip, served, .. } in vips {
-        let addresses = served.iter().filter_map(|service| address_to_ask(snapshot, node, service, *vip));
+        let addresses = served.iter().filter_map(|served| address_to_ask(node, *served, *vip));
         let addresses: Vec<SocketAddr> = addresses.collect();
         if addresses.is_empty() {
             continue;
@@ -64,10 +64,10 @@ pub(crate) fn ask(
 ///
 /// kube-proxy counts only ready endpoints, and has one server for each family. A terminating endpoint was ready before, so kube-proxy knows
 /// it already.
-fn address_to_ask(snapshot: &Snapshot, node: &Node, service: &Service, vip: IpAddr) -> Option<SocketAddr> {
+fn address_to_ask(node: &Node, (service, endpoints): Served<'_>, vip: IpAddr) -> Option<SocketAddr> {
     let port = service.health_check_node_port.filter(|_| service.traffic_policy == TrafficPolicy::Local)?;
     let family = IpFamily::of(vip);
-    let mut ready = snapshot.endpoints.get(&service.id)?.usable(family).filter(|endpoint| endpoint.ready);
+    let mut ready = endpoints?.usable(family).filter(|endpoint| endpoint.ready);
     ready.find(|endpoint| endpoint.node.as_ref() == Some(&node.name))?;
     let address = node.addresses.iter().find(|address| IpFamily::of(**address) == family)?;
     Some(SocketAddr::new(*address, port))

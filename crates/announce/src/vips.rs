@@ -5,11 +5,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    ADDRESS_ASSIGNED, Announcement, ConflictDetection, Eip, NodeName, Pools, Service, Snapshot, is_subnet,
+    ADDRESS_ASSIGNED, Announcement, ConflictDetection, Eip, Endpoints, NodeName, Pools, Service, Snapshot, is_subnet,
 };
 
 use crate::reason::Remark;
 use crate::{Memory, Reason};
+
+/// A Service and its endpoints.
+pub(crate) type Served<'a> = (&'a Service, Option<&'a Endpoints>);
 
 /// An address of at least one Service that ironlb serves.
 #[derive(Debug)]
@@ -18,7 +21,7 @@ pub(crate) struct Vip<'a> {
     /// The Service that got the address first.
     pub(crate) service: &'a Service,
     /// The Services for which the vip is announced, in the order in which they got it.
-    pub(crate) served: Vec<&'a Service>,
+    pub(crate) served: Vec<Served<'a>>,
     /// A [`Reason::PortClash`] for each other Service.
     pub(crate) clashes: Vec<Reason>,
     /// The Eip of the address. After that Eip was deleted: its last settings, if they are known.
@@ -38,21 +41,25 @@ impl Vip<'_> {
 
 /// Every vip, in the order of the addresses. A Service that is being deleted has none.
 pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
-    let mut holders: Vec<(IpAddr, &Service)> = Vec::new();
-    for service in snapshot.services.values().filter(|s| !s.deleting && snapshot.settings.selects(s)) {
+    let mut holders: Vec<(IpAddr, Served<'_>)> = Vec::new();
+    // Both maps have the same order, so one walk replaces a search for each Service.
+    let mut all_endpoints = snapshot.endpoints.iter().peekable();
+    for (id, service) in snapshot.services.iter().filter(|(_, s)| !s.deleting && snapshot.settings.selects(s)) {
+        while all_endpoints.next_if(|(other, _)| *other < id).is_some() {}
+        let endpoints = all_endpoints.next_if(|(other, _)| *other == id).map(|(_, endpoints)| endpoints.as_ref());
         for address in service.addresses().filter(|address| is_announced_by_us(service, *address)) {
-            holders.push((address, service));
+            holders.push((address, (service, endpoints)));
         }
     }
     holders.sort_by_key(|(address, _)| *address);
     let pools = Pools::new(snapshot);
     let nodes = snapshot.nodes.values().flat_map(|node| node.all_addresses().map(move |a| (a, &node.name)));
     let nodes: BTreeMap<IpAddr, &NodeName> = nodes.collect();
-    let vip = |holders: &[(IpAddr, &'a Service)]| {
+    let vip = |holders: &[(IpAddr, Served<'a>)]| {
         let address = holders.first()?.0;
-        let holders: Vec<&Service> = holders.iter().map(|(_, service)| *service).collect();
+        let holders: Vec<Served<'_>> = holders.iter().map(|(_, served)| *served).collect();
         let (served, clashes) = if holders.len() > 1 { by_ports(holders) } else { (holders, Vec::new()) };
-        let service = *served.first()?;
+        let (service, _) = *served.first()?;
         let own = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
         let known = own.or_else(|| memory.last_eip.get(&address)).cloned();
         let is_enforced = own.is_some_and(|eip| eip.conflict_detection == ConflictDetection::Enforce);
@@ -62,7 +69,7 @@ pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> 
             clashes,
             eip: known.or_else(|| of_deleted_eip(snapshot, service, address).map(Arc::new)),
             is_eip_deleted: own.is_none(),
-            is_new: is_enforced && served.iter().all(|service| service.unannounced.contains(&address)),
+            is_new: is_enforced && served.iter().all(|(service, _)| service.unannounced.contains(&address)),
             node: nodes.get(&address).copied(),
             served,
         })
@@ -82,17 +89,18 @@ fn is_announced_by_us(service: &Service, vip: IpAddr) -> bool {
 ///
 /// Services may share an address while their ports are disjoint. But two leaders may allocate one address at the same time, and users
 /// change ports. Then the Service that got the address first is served.
-fn by_ports(mut holders: Vec<&Service>) -> (Vec<&Service>, Vec<Reason>) {
-    holders.sort_by(|a, b| a.compare_allocation_time(b));
-    holders.dedup_by_key(|service| &service.id);
-    let (mut served, mut clashes): (Vec<&Service>, Vec<Reason>) = Default::default();
-    for service in holders {
-        let clash = served.iter().find_map(|older| Some((older, older.ports.intersection(&service.ports).next()?)));
+fn by_ports(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<Reason>) {
+    holders.sort_by(|(a, _), (b, _)| a.compare_allocation_time(b));
+    holders.dedup_by_key(|(service, _)| &service.id);
+    let (mut served, mut clashes): (Vec<Served<'_>>, Vec<Reason>) = Default::default();
+    for (service, endpoints) in holders {
+        let clash =
+            served.iter().find_map(|(older, _)| Some((older, older.ports.intersection(&service.ports).next()?)));
         if let Some((older, port)) = clash {
             let (service, older) = (service.id.clone(), older.id.clone());
             clashes.push(Reason::PortClash { service, older, port: *port });
         } else {
-            served.push(service);
+            served.push((service, endpoints));
         }
     }
     (served, clashes)

@@ -72,7 +72,6 @@ struct EipFacts {
 }
 
 struct Inputs<'a> {
-    snapshot: &'a Snapshot,
     view: &'a LocalView,
     memory: &'a Memory,
     now: Timestamp,
@@ -116,7 +115,6 @@ impl<'a> Inputs<'a> {
             of_rack: NodeSet::filtered(size, |n| {
                 own_rack.is_none_or(|(conf, rack)| node(n).and_then(|node| rack_of(node, conf)) == Some(rack))
             }),
-            snapshot,
             view,
             memory,
             now,
@@ -144,7 +142,7 @@ impl<'a> Inputs<'a> {
         judgement: Judgement<'_>,
         facts: &EipFacts,
     ) -> Result<VipRoute, Reason> {
-        let Self { snapshot, view, memory, now, candidates, .. } = *self;
+        let Self { view, memory, now, candidates, .. } = *self;
         if let Some(reason) = judgement.of_own() {
             return Err(reason);
         }
@@ -167,12 +165,12 @@ impl<'a> Inputs<'a> {
         } else if candidates.nodes.get(own).is_some_and(|candidate| candidate.node.drain.is_some()) {
             remarks.insert(Remark::DrainRefusedLast);
         }
-        let is_local = vip.served.iter().all(|service| service.traffic_policy == TrafficPolicy::Local);
+        let is_local = vip.served.iter().all(|(service, _)| service.traffic_policy == TrafficPolicy::Local);
         Ok(VipRoute {
             eip: Arc::clone(eip),
             service: vip.service.id.clone(),
             is_local,
-            weight: (is_local && eip.routes.weighted).then(|| weight(snapshot, view, vip)),
+            weight: (is_local && eip.routes.weighted).then(|| weight(view, vip)),
             others: self.others(own, &nodes),
             has_better_node: nodes.both(&facts.better_with_session).is_some(),
             withdraw_at,
@@ -222,8 +220,8 @@ fn better(candidates: &Candidates<'_>) -> NodeSet {
 }
 
 /// The number of pods on this node that can take a connection to the vip. Services that share the vip may share pods.
-fn weight(snapshot: &Snapshot, view: &LocalView, vip: &Vip<'_>) -> u32 {
-    let endpoints = vip.served.iter().filter_map(|service| snapshot.endpoints.get(&service.id));
+fn weight(view: &LocalView, vip: &Vip<'_>) -> u32 {
+    let endpoints = vip.served.iter().filter_map(|(_, endpoints)| *endpoints);
     let usable = endpoints.flat_map(|endpoints| endpoints.usable(IpFamily::of(vip.address)));
     let pods: BTreeSet<PodKey> = usable.filter(|e| e.node.as_ref() == Some(&view.node)).map(|e| e.pod).collect();
     pods.len().try_into().unwrap_or(u32::MAX)
