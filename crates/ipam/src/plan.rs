@@ -143,7 +143,11 @@ fn conclude(verdict: &mut Verdict, service: &Service, needs: impl Iterator<Item 
             {
                 verdict.notes.push(Reason::SecondFamilyMissing { family: need.family, because: Box::new(because) });
             }
-            Some(Err(reason)) => verdict.unmet.push(reason),
+            Some(Err(reason)) => {
+                // `push` alone would allocate room for four reasons, for each of thousands of pending Services.
+                verdict.unmet.reserve_exact(1);
+                verdict.unmet.push(reason);
+            }
             // The last pass settles every need.
             None => {}
         }

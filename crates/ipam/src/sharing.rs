@@ -106,6 +106,9 @@ pub(crate) fn sharing_state(
     pools: &AllocatablePools<'_>,
     settings: &Settings,
 ) -> SharingState {
+    if !taken.is_shared(address) {
+        return SharingState::First;
+    }
     let consents = |other: &Service| {
         let eip = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
         // If the Eip was deleted, the holders keep the address.

@@ -15,6 +15,8 @@ use crate::overlay::Overlay;
 #[derive(Debug, Default)]
 pub(crate) struct Taken<'a> {
     holders: BTreeMap<IpAddr, Holders<'a>>,
+    /// The addresses with several holders. They are few, so a search is fast.
+    shared: BTreeSet<IpAddr>,
     /// Addresses that ironlb does not allocate for now, although no Service holds them.
     blocked: BTreeSet<IpAddr>,
     /// The blocked addresses that a host outside the cluster uses.
@@ -38,13 +40,14 @@ impl<'a> Taken<'a> {
             let ((address, first), others) = group.split_first()?;
             Some((*address, Holders { first, others: others.iter().map(|(_, other)| *other).collect() }))
         });
+        let shared = shown.windows(2).filter(|pair| pair[0].0 == pair[1].0).map(|pair| pair[0].0).collect();
         let is_enforced = |address: &IpAddr| {
             let eip = pools.spanning(*address);
             eip.is_some_and(|eip| pools.eip(eip).conflict_detection == ConflictDetection::Enforce)
         };
         let conflicts: BTreeSet<IpAddr> = overlay.conflicts.keys().copied().filter(is_enforced).collect();
         let blocked = overlay.released.keys().chain(&conflicts).copied().collect();
-        let mut taken = Self { holders: holders.collect(), blocked, conflicts };
+        let mut taken = Self { holders: holders.collect(), shared, blocked, conflicts };
         for (id, addresses) in &overlay.written {
             // A deleted Service holds no address.
             let Some(service) = snapshot.services.get(id) else { continue };
@@ -72,6 +75,7 @@ impl<'a> Taken<'a> {
             .and_modify(|holders| {
                 if holders.first.id != service.id && holders.others.iter().all(|other| other.id != service.id) {
                     holders.others.push(service);
+                    self.shared.insert(address);
                 }
             })
             .or_insert(Holders { first: service, others: Vec::new() });
@@ -89,6 +93,11 @@ impl<'a> Taken<'a> {
             .flat_map(|holders| std::iter::once(holders.first).chain(holders.others.iter().copied()))
             // Mostly the only holder is this Service. The pointers show that faster than the names.
             .filter(move |holder| !std::ptr::eq(*holder, service) && holder.id != service.id)
+    }
+
+    /// False if at most one Service holds the address.
+    pub(crate) fn is_shared(&self, address: IpAddr) -> bool {
+        self.shared.contains(&address)
     }
 
     pub(crate) fn is_free(&self, address: IpAddr) -> bool {
