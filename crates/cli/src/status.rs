@@ -272,7 +272,7 @@ impl Served {
         let services = snapshot.services.values().map(AsRef::as_ref);
         for service in services.filter(|s| snapshot.settings.selects(s) && !s.deleting) {
             served.all += 1;
-            let lacking = |c: &Condition| (service.id.to_string(), c.reason.clone(), c.message.clone());
+            let lacking = |c: &Condition| (service.id.to_string(), c.reason.to_string(), c.message.clone());
             match service.condition(ADDRESS_ASSIGNED) {
                 Some(assigned) if assigned.status == ConditionStatus::True => {
                     let announced = service.condition(ANNOUNCED).filter(|c| c.status == ConditionStatus::False);

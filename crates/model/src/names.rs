@@ -1,17 +1,17 @@
 //! Names of objects, with a type for each kind.
 //!
-//! The text is shared, because many places hold a name: a store, the snapshot, decisions, writes. A clone copies no text.
+//! A name of up to 23 bytes is stored in place, because a decision on 10,000 Services mostly waits for memory. Clones share a longer name.
 
 use std::fmt;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 macro_rules! name {
     ($(#[$doc:meta])* $type:ident) => {
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
-        pub struct $type(Arc<str>);
+        pub struct $type(SmolStr);
 
         impl $type {
             /// The text.
@@ -64,7 +64,7 @@ pub struct ServiceId {
     /// The namespace.
     pub namespace: NamespaceName,
     /// The name.
-    pub name: Arc<str>,
+    pub name: SmolStr,
 }
 
 impl ServiceId {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 use crate::well_known::condition::ADDRESS_ASSIGNED;
 use crate::{EipName, IpFamily, Labels, ResourceVersion, ServiceId, WallTime};
@@ -113,11 +114,11 @@ impl ConditionStatus {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Condition {
     /// The type, such as `ironlb.io/AddressAssigned`.
-    pub kind: String,
+    pub kind: SmolStr,
     /// The status.
     pub status: ConditionStatus,
     /// A reason from a closed list.
-    pub reason: String,
+    pub reason: SmolStr,
     /// The message.
     pub message: String,
 }

@@ -46,7 +46,7 @@ const MAX_MESSAGE: usize = 1024;
 
 /// A condition. A message that is too long is cut.
 pub(crate) fn condition(kind: &str, status: ConditionStatus, reason: &str, message: String) -> Condition {
-    Condition { kind: kind.to_owned(), status, reason: reason.to_owned(), message: cut(message) }
+    Condition { kind: kind.into(), status, reason: reason.into(), message: cut(message) }
 }
 
 /// The texts with a separator between them. Unlike `join`, it does not copy a single text, and most Services have one.
@@ -74,7 +74,7 @@ pub(crate) fn changes(shown: &[Condition], wanted: &[Condition], anew: &[&str]) 
             .then(|| ConditionWrite::Set { condition: condition.clone(), transition })
     });
     let gone = shown.iter().filter(|c| wanted.iter().all(|w| w.kind != c.kind));
-    set.chain(gone.map(|c| ConditionWrite::Remove { kind: c.kind.clone() })).collect()
+    set.chain(gone.map(|c| ConditionWrite::Remove { kind: c.kind.to_string() })).collect()
 }
 
 /// The whole list of conditions after `wanted` replaces those whose type is `ours`. `None` if nothing changes.
@@ -91,7 +91,7 @@ pub(crate) fn replacement(
     }
     let since = |c: &Condition| {
         let is_same = shown.iter().any(|s| s.kind == c.kind && s.status == c.status);
-        times.get(&c.kind).copied().filter(|_| is_same)
+        times.get(c.kind.as_str()).copied().filter(|_| is_same)
     };
     Some(wanted.iter().chain(others).map(|c| TimedCondition { condition: c.clone(), since: since(c) }).collect())
 }

@@ -173,7 +173,7 @@ impl EipProjection<'_> {
         }
         let conditions = conditions.unwrap_or_else(|| {
             // No condition changes. The patch still lists all conditions, because it replaces the whole status.
-            let since = |c: &Condition| shown.condition_times.get(&c.kind).copied();
+            let since = |c: &Condition| shown.condition_times.get(c.kind.as_str()).copied();
             shown.conditions.iter().map(|c| TimedCondition { condition: c.clone(), since: since(c) }).collect()
         });
         Some(EipPatch {

@@ -56,13 +56,13 @@ pub(crate) fn condition_times(given: Option<&[meta::Condition]>) -> BTreeMap<Str
 
 fn condition(given: &meta::Condition) -> Condition {
     Condition {
-        kind: given.type_.clone(),
+        kind: given.type_.as_str().into(),
         status: match given.status.as_str() {
             "True" => ConditionStatus::True,
             "False" => ConditionStatus::False,
             _ => ConditionStatus::Unknown,
         },
-        reason: given.reason.clone(),
+        reason: given.reason.as_str().into(),
         message: given.message.clone(),
     }
 }

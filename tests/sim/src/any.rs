@@ -85,9 +85,9 @@ fn any_service(index: usize) -> impl Strategy<Value = Service> {
 
 fn assigned(reason: &str) -> Condition {
     Condition {
-        kind: ADDRESS_ASSIGNED.to_owned(),
+        kind: ADDRESS_ASSIGNED.into(),
         status: ConditionStatus::True,
-        reason: reason.to_owned(),
+        reason: reason.into(),
         message: String::new(),
     }
 }

@@ -334,7 +334,7 @@ pub fn patched_eip(eip: &Eip, patch: &EipPatch) -> Eip {
         condition_times: text
             .conditions
             .iter()
-            .map(|c| (c.condition.kind.clone(), c.since.unwrap_or(WallTime(1))))
+            .map(|c| (c.condition.kind.to_string(), c.since.unwrap_or(WallTime(1))))
             .collect(),
     };
     Eip { status, ..eip.clone() }
@@ -342,21 +342,16 @@ pub fn patched_eip(eip: &Eip, patch: &EipPatch) -> Eip {
 
 /// The condition of an Eip to which ironlb has written.
 pub fn ready() -> Condition {
-    Condition {
-        kind: "Ready".to_owned(),
-        status: ConditionStatus::True,
-        reason: "Ready".to_owned(),
-        message: String::new(),
-    }
+    Condition { kind: "Ready".into(), status: ConditionStatus::True, reason: "Ready".into(), message: String::new() }
 }
 
 /// The Service with condition `ironlb.io/AddressAssigned` True for this reason since this time.
 pub fn with_reason(s: Service, reason: &str, at: i64) -> Service {
-    let reason = reason.to_owned();
+    let reason = reason.into();
     s.with(|s| {
         s.assigned_at = Some(WallTime(at));
         s.conditions = vec![Condition {
-            kind: ADDRESS_ASSIGNED.to_owned(),
+            kind: ADDRESS_ASSIGNED.into(),
             status: ConditionStatus::True,
             reason,
             message: String::new(),

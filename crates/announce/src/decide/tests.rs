@@ -438,7 +438,7 @@ fn first_of_overlapping_eips_counts() {
     younger.created = WallTime(1_800_000_000);
     site.eips.insert("a-younger".into(), younger.into());
     assert_eq!(decide_at(0, 1, &site).layer2.get(&vip(0)).unwrap().eip.as_str(), "pool");
-    let ready = |status| Condition { kind: "Ready".to_owned(), status, reason: String::new(), message: String::new() };
+    let ready = |status| Condition { kind: "Ready".into(), status, reason: "".into(), message: String::new() };
     let younger = Arc::make_mut(site.eips.get_mut(&"a-younger".into()).unwrap());
     younger.status.conditions.push(ready(ConditionStatus::True));
     assert_eq!(decide_at(0, 1, &site).layer2.get(&vip(0)).unwrap().eip.as_str(), "a-younger");
@@ -484,7 +484,7 @@ fn older_of_two_services_with_one_port_is_served() {
     }
     assert_eq!(owners(&site, vip(0), &views(2)), [node_name(1)], "the node with the endpoint of the older Service");
     let found = decide_at(1, 2, &site);
-    assert_eq!(found.layer2.get(&vip(0)).unwrap().service.name.as_ref(), "b");
+    assert_eq!(found.layer2.get(&vip(0)).unwrap().service.name.as_str(), "b");
     let reported: Vec<&str> = found.report.withheld.iter().map(|w| w.reason.as_str()).collect();
     assert_eq!(reported, ["PortClash"]);
     assert!(decide_at(0, 2, &site).report.withheld.is_empty(), "one node reports");
@@ -504,8 +504,8 @@ fn older_of_two_services_with_one_port_is_served() {
 
 /// Sets the condition by which the controller reports whether the Service has its address.
 fn set_assigned(service: &mut Service, status: ConditionStatus) {
-    let (reason, message) = (String::new(), String::new());
-    service.conditions = vec![Condition { kind: ADDRESS_ASSIGNED.to_owned(), status, reason, message }];
+    service.conditions =
+        vec![Condition { kind: ADDRESS_ASSIGNED.into(), status, reason: "".into(), message: String::new() }];
 }
 
 /// Name, change of the Service, and whether its address is announced.

@@ -61,9 +61,9 @@ fn a_speaker_that_starts_announces_a_vip_whose_eip_was_deleted_before() {
         };
         assert_eq!(settings(&site), None, "its Eip may not be listed yet");
         let assigned = Condition {
-            kind: ADDRESS_ASSIGNED.to_owned(),
+            kind: ADDRESS_ASSIGNED.into(),
             status: ConditionStatus::True,
-            reason: "PoolMissing".to_owned(),
+            reason: "PoolMissing".into(),
             message: String::new(),
         };
         edit_service(&mut site, "s0", |service| service.conditions = vec![assigned]);

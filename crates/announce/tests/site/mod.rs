@@ -206,9 +206,9 @@ pub(crate) fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
     for service in filled.services.values_mut().map(Arc::make_mut) {
         let labels: Labels = [("app".to_owned(), "web".to_owned())].into();
         let condition = |kind: &str| Condition {
-            kind: kind.to_owned(),
+            kind: kind.into(),
             status: ConditionStatus::True,
-            reason: "PoolMissing".to_owned(),
+            reason: "PoolMissing".into(),
             message: "no Eip has this address".to_owned(),
         };
         (service.selector, service.labels) = (labels.clone(), labels);

@@ -64,7 +64,7 @@ fn first_and_last_addresses_do_not_overflow() {
 
 #[test]
 fn ready_eip_comes_first_and_overlapping_eip_comes_last() {
-    let condition = |kind: &&str| Condition { kind: (*kind).to_owned(), ..ready() };
+    let condition = |kind: &&str| Condition { kind: (*kind).into(), ..ready() };
     let with_conditions = |name: &str, kinds: &[&str]| {
         eip(name, "10.0.0.1").with(|e| e.status.conditions = kinds.iter().map(condition).collect())
     };

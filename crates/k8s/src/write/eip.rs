@@ -70,9 +70,9 @@ mod tests {
     #[test]
     fn status_has_the_form_of_openelb() {
         let ready = Condition {
-            kind: "Ready".to_owned(),
+            kind: "Ready".into(),
             status: ConditionStatus::True,
-            reason: "Ready".to_owned(),
+            reason: "Ready".into(),
             message: "m".to_owned(),
         };
         let full = eip_patch(EipStatusText {

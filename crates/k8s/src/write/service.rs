@@ -98,9 +98,9 @@ mod tests {
     #[test]
     fn all_changes_are_in_one_patch() {
         let condition = Condition {
-            kind: "ironlb.io/AddressAssigned".to_owned(),
+            kind: "ironlb.io/AddressAssigned".into(),
             status: ConditionStatus::True,
-            reason: "Assigned".to_owned(),
+            reason: "Assigned".into(),
             message: "m".to_owned(),
         };
         let full = ServicePatch {

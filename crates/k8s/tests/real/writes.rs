@@ -20,7 +20,7 @@ use tokio::task::JoinSet;
 use crate::{clients, create};
 
 fn condition(kind: &str, status: ConditionStatus, message: &str) -> Condition {
-    Condition { kind: kind.to_owned(), status, reason: "Because".to_owned(), message: message.to_owned() }
+    Condition { kind: kind.into(), status, reason: "Because".into(), message: message.to_owned() }
 }
 
 fn version(meta: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta) -> ResourceVersion {

@@ -8,7 +8,7 @@ fn announced(snapshot: &Snapshot) -> Option<(ConditionStatus, String, String)> {
     let plan = planned(snapshot);
     let condition = Announcers::new(snapshot).condition(&plan.services[0].verdict)?;
     assert_eq!(condition.kind, ANNOUNCED);
-    Some((condition.status, condition.reason, condition.message))
+    Some((condition.status, condition.reason.into(), condition.message))
 }
 
 fn holding(addresses: &[&str]) -> Snapshot {

@@ -54,7 +54,7 @@ fn set(site: &mut Snapshot, node: &str, session: Result<(), &str>) {
 fn shown(site: &Snapshot) -> (ConditionStatus, String, String) {
     let all = peer_conditions(site, &site.bgp_peers["leaf"]);
     let found = all.into_iter().find(|condition| condition.kind == ESTABLISHED).unwrap();
-    (found.status, found.reason, found.message)
+    (found.status, found.reason.into(), found.message)
 }
 
 fn said(status: ConditionStatus, reason: &str, message: &str) -> (ConditionStatus, String, String) {
@@ -131,7 +131,7 @@ fn object_with_invalid_fields_is_not_fully_accepted() {
         (ConditionStatus::False, "spec.conf.peerAs: missing")
     );
     faulty.issues = vec![issue(IssueReason::Ignored)];
-    assert_eq!(first(&faulty).reason, "Ignored");
+    assert_eq!(first(&faulty).reason.to_string(), "Ignored");
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn bgp_conf_names_nodes_with_equal_identifiers() {
     let site = site(&[("n1", Ok(())), ("n2", Ok(())), ("n3", Ok(()))]);
     let ready = |own: LocalBgpConfig, nodes: &[(&str, &str)]| {
         let last = conf_conditions(&site, &conf(own, nodes)).pop().unwrap();
-        (last.status, last.reason, last.message)
+        (last.status, last.reason.to_string(), last.message)
     };
     let (status, reason, _) = ready(local_config(), &[("n1", "192.0.2.1"), ("n2", "192.0.2.2")]);
     assert_eq!((status, reason.as_str()), (ConditionStatus::True, "Ready"));

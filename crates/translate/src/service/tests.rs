@@ -71,9 +71,9 @@ fn the_service_of_the_quick_start_is_read() {
             has_openelb_finalizer: true,
             ingress: [IngressAddress::Ip("192.0.2.7".parse().unwrap())].into(),
             conditions: vec![Condition {
-                kind: "ironlb.io/AddressAssigned".to_owned(),
+                kind: "ironlb.io/AddressAssigned".into(),
                 status: ConditionStatus::True,
-                reason: "Assigned".to_owned(),
+                reason: "Assigned".into(),
                 message: "m".to_owned(),
             }],
             assigned_at: Some(WallTime(1_767_323_046)),

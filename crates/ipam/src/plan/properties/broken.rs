@@ -74,7 +74,7 @@ fn choosing_again(snapshot: &Snapshot) -> Plan {
         changed.services.insert(blocker.id.clone(), Arc::new(blocker));
     }
     let mut plan = real_planner(&changed);
-    plan.services.retain(|entry| entry.service.id.name.as_ref() != "blocker");
+    plan.services.retain(|entry| entry.service.id.name.as_str() != "blocker");
     with_services_of(snapshot, plan)
 }
 
