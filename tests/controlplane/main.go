@@ -1,9 +1,9 @@
-// Command controlplane is the Kubernetes of the lab: etcd, the control plane, the parts of a node and kubectl in one
+// Command controlplane is the Kubernetes of the lab: etcd, the control plane and the parts of a node in one
 // binary, built from the published modules. The first argument chooses the part, the rest are that part's own flags:
 //
-//	controlplane etcd|apiserver|controller-manager|scheduler|proxy|kubelet|kubectl [flags]
+//	controlplane etcd|apiserver|controller-manager|scheduler|proxy|kubelet [flags]
 //
-// One binary instead of seven, because they share nearly all of their code: one link instead of seven, a seventh of
+// One binary instead of six, because they share nearly all of their code: one link instead of six, a sixth of
 // the disk, and pages of the text shared in memory by every process of a site.
 package main
 
@@ -19,7 +19,6 @@ import (
 	"k8s.io/component-base/cli"
 	_ "k8s.io/component-base/metrics/prometheus/clientgo"
 	_ "k8s.io/component-base/metrics/prometheus/version"
-	kubectl "k8s.io/kubectl/pkg/cmd"
 	apiserver "k8s.io/kubernetes/cmd/kube-apiserver/app"
 	controllers "k8s.io/kubernetes/cmd/kube-controller-manager/app"
 	proxy "k8s.io/kubernetes/cmd/kube-proxy/app"
@@ -34,7 +33,6 @@ var parts = map[string]func() *cobra.Command{
 	"scheduler":          func() *cobra.Command { return scheduler.NewSchedulerCommand() },
 	"proxy":              proxy.NewProxyCommand,
 	"kubelet":            func() *cobra.Command { return kubelet.NewKubeletCommand(context.Background()) },
-	"kubectl":            kubectl.NewDefaultKubectlCommand,
 }
 
 func usage() {

@@ -156,13 +156,8 @@ impl ApiServer {
     /// # Errors
     /// kubectl fails. The error contains its standard error.
     pub fn kubectl(&self, arguments: &[&str]) -> Result<String> {
-        let mut command = Command::new(program("controlplane")?);
-        command
-            .arg("kubectl")
-            .arg("--kubeconfig")
-            .arg(self.admin())
-            .arg("--cache-dir")
-            .arg(self.folder.join("kubectl"));
+        let mut command = Command::new(program("kubectl")?);
+        command.arg("--kubeconfig").arg(self.admin()).arg("--cache-dir").arg(self.folder.join("kubectl"));
         let output = command.args(arguments).stdin(Stdio::null()).output().context("kubectl")?;
         let errors = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "kubectl {}: {}: {}", arguments.join(" "), output.status, errors.trim());
@@ -237,7 +232,7 @@ impl ApiServer {
     }
 }
 
-/// The path of one of the lab's programs: `controlplane`, which contains etcd and the API server, or `helm`.
+/// The path of one of the lab's programs: `controlplane`, which contains etcd and the API server, `kubectl` or `helm`.
 fn program(name: &str) -> Result<PathBuf> {
     let missing =
         "no Kubernetes to test against: `make test` builds it, or set IRONLB_LAB_BIN to the folder with `controlplane`";

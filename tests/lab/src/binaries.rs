@@ -21,7 +21,7 @@ impl Binaries {
             None => newest(&cache_folder()?.join("bin"))
                 .context("the lab's Kubernetes is not built yet (`make lab-bin`, or tests/controlplane/build.sh)")?,
         };
-        for name in ["controlplane", "containerd", "containerd-shim-runc-v2", "ctr", "helm"] {
+        for name in ["controlplane", "kubectl", "containerd", "containerd-shim-runc-v2", "ctr", "helm"] {
             if !folder.join(name).is_file() {
                 bail!("{} is missing (`make lab-bin` builds it)", folder.join(name).display());
             }

@@ -65,7 +65,7 @@ impl State {
 /// Replaces this process with kubectl, with all rights. Call it inside a site. Returns only with an error.
 pub fn kubectl(arguments: &[String]) -> Result<ExitCode> {
     let binaries = Binaries::find()?;
-    let argv = [&[binaries.path("controlplane"), "kubectl".to_owned()], arguments].concat();
+    let argv = [&[binaries.path("kubectl")], arguments].concat();
     replace_process(with_kubeconfig(&argv, &binaries)?)
 }
 

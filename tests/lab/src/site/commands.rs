@@ -24,7 +24,7 @@ impl Site {
 
     /// [`Site::kubectl`] with text for standard input.
     pub async fn kubectl_with(&self, arguments: &[&str], input: &str) -> Result<String> {
-        let mut argv = vec![self.binaries.path("controlplane"), "kubectl".to_owned()];
+        let mut argv = vec![self.binaries.path("kubectl")];
         argv.extend(arguments.iter().map(|argument| (*argument).to_owned()));
         self.run(argv, input.to_owned()).await
     }
@@ -32,7 +32,7 @@ impl Site {
     /// [`Site::kubectl`] with a folder of plugins in PATH.
     pub async fn kubectl_with_plugins(&self, folder: &Path, arguments: &[&str]) -> Result<String> {
         let path = format!("PATH={}:{}", folder.display(), self.binaries.search_path());
-        let mut argv = vec!["/usr/bin/env".to_owned(), path, self.binaries.path("controlplane"), "kubectl".to_owned()];
+        let mut argv = vec!["/usr/bin/env".to_owned(), path, self.binaries.path("kubectl")];
         argv.extend(arguments.iter().map(|argument| (*argument).to_owned()));
         self.run(argv, String::new()).await
     }
@@ -47,9 +47,7 @@ impl Site {
     /// Runs a shell script in a folder and returns its standard output. `kubectl` and `helm` use the site. The script
     /// ends at the first command that fails.
     pub async fn shell(&self, folder: &Path, script: &str) -> Result<String> {
-        let (kubectl, helm) = (self.binaries.path("controlplane"), self.binaries.path("helm"));
-        let programs = format!("kubectl() {{ '{kubectl}' kubectl \"$@\"; }}\nhelm() {{ '{helm}' \"$@\"; }}\n");
-        let script = format!("{programs}cd '{}'\n{script}", folder.display());
+        let script = format!("cd '{}'\n{script}", folder.display());
         self.run(vec!["/bin/bash".to_owned(), "-euc".to_owned(), script], String::new()).await
     }
 
