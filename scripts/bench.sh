@@ -23,7 +23,7 @@ scripts/images.sh release image/bench ironlb backend pause
 # Takes all slots of `tests/lab/src/slots.rs`, so that no lab site runs during a measurement.
 slots=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb/sites/slots
 mkdir -p "$slots"
-for slot in 1 2 3; do
+for slot in 1 2 3 4; do
     exec {lock}>"$slots/$slot"
     flock "$lock"
 done

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """parallel_tests.py [FOLDER...]: runs the test programs of the packages below these folders at the same time.
 
-Without a folder: all test programs, and the doc tests. Three programs with lab sites run at the same time. They often wait for a timer or for
+Without a folder: all test programs, and the doc tests. Four programs with lab sites run at the same time. They often wait for a timer or for
 Kubernetes, so the other programs run beside them. PROGRAMS says how many of those; the default is half the number of processors.
 
 This script always builds the whole workspace, because cargo builds dependencies again for each other set of packages.
@@ -27,7 +27,7 @@ MESSAGE = re.compile(r"^---- (.+?) ----\n(.+?)\n\n", re.MULTILINE | re.DOTALL)
 
 # The programs that need a slot of tests/lab/src/slots.rs, in the order of their start. "site" needs two slots for a while.
 SITES = ["leaders", "nodes", "routers", "two_nodes", "site", "matrix"]
-SLOTS = 3
+SLOTS = 4
 
 
 def cargo_test(*arguments, **options):

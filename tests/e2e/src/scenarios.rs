@@ -115,7 +115,7 @@ pub fn nodes() -> SitePlan {
 /// Three nodes, for faults of controllers, of the API server and of the release.
 #[must_use]
 pub fn leaders() -> SitePlan {
-    let mut scenarios = vec![double_address::SCENARIO, slow_api_server::SCENARIO, survives_slow_server::SCENARIO];
+    let mut scenarios = vec![double_address::SCENARIO, slow_api_server::SCENARIO];
     scenarios.extend(leader_faults::SCENARIOS);
     scenarios.extend([
         // A kubelet restarts a container at once only after its first end. The new pods have no restarts yet.
@@ -159,6 +159,7 @@ pub fn two_nodes() -> SitePlan {
         scenarios: vec![
             Scenario { name: "quick-start-iptables", ..quick_start::SCENARIO },
             selection::SCENARIO,
+            survives_slow_server::SCENARIO,
             with_metallb::SCENARIO,
             helm_uninstall::SCENARIO,
             Scenario { name: "power-cut-two-nodes", ..power_cut::SCENARIO },

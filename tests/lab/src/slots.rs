@@ -1,4 +1,4 @@
-//! At most three sites run on one machine. Each site locks one file. The kernel releases the lock when the supervisor
+//! At most four sites run on one machine. Each site locks one file. The kernel releases the lock when the supervisor
 //! ends.
 
 use std::fs::{File, TryLockError};
@@ -9,9 +9,9 @@ use anyhow::{Context, Result};
 
 use crate::sandbox::state_folder;
 
-/// Chosen for two cores: more sites at once only wait for each other. A site of three nodes also needs 28 inotify instances, and Linux gives a
+/// Chosen for two cores: sites mostly wait for timers of Kubernetes, and four keep both cores busy. A site of three nodes also needs 28 inotify instances, and Linux gives a
 /// user 128. `scripts/bench.sh` takes all slots.
-const SLOTS: [&str; 3] = ["1", "2", "3"];
+const SLOTS: [&str; 4] = ["1", "2", "3", "4"];
 
 /// Set for the commands of a process that holds all slots.
 const TAKEN: &str = "IRONLB_LAB_SLOTS_TAKEN";

@@ -21,8 +21,9 @@ const TESTS: [Test; 5] = [
     ("routers_exchange_routes_and_then_a_cluster_is_real_and_has_faults", || parts::run_part("sites")),
     ("a_kept_site_outlives_its_command_and_can_be_taken_down", parts::kept),
     ("a_killed_process_inside_ends_the_site_at_once", killed::supervisor_removes_remains),
-    ("two_sites_at_once_are_separate_and_end_with_their_parent", killed::leaves_no_children),
     ("a_kill_leaves_nothing_after_the_next_start", killed::leaves_nothing),
+    // Last, because it waits for a second slot.
+    ("two_sites_at_once_are_separate_and_end_with_their_parent", killed::leaves_no_children),
 ];
 
 fn main() -> Result<ExitCode> {
