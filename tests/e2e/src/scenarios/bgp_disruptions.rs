@@ -146,7 +146,7 @@ async fn once(
     fabric::established(ns, protection).await?;
     let sessions = sessions_before(ns, node).await?;
 
-    let begun = disrupt(ns, vip, node, disruption).await?;
+    let begun = disrupt(ns, vip, node, protection, disruption).await?;
     if disruption.takes_node() {
         fabric::wait_for_next_hops(ns, vip, &others).await?;
     } else {

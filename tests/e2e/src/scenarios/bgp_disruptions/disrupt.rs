@@ -37,6 +37,7 @@ pub(super) async fn disrupt(
     ns: &TestNamespace<'_>,
     vip: Ipv4Addr,
     node: &Node,
+    protection: Protection,
     disruption: Disruption,
 ) -> Result<SystemTime> {
     let cluster = ns.cluster();
@@ -53,6 +54,16 @@ pub(super) async fn disrupt(
             };
             let pod = pods.iter().find(|(_, pod)| on_node(pod)).context("a speaker's pod")?.0;
             cluster.site.kubectl(&["--namespace", release::NAMESPACE, "delete", "pod", pod]).await?;
+        }
+        // With 3 x 50 ms, routers detect the kill before the speaker is back. The slow BFD of the tests needs the same order: see
+        // "A restart within the detection time" in `docs/design/interop.md`.
+        Kill if protection.bfd => {
+            node.kubelet().freeze()?;
+            let restart = async {
+                wait_for_end_of_bfd(ns, node).await?;
+                node.kubelet().thaw()
+            };
+            (begun, ()) = tokio::try_join!(release::kill_speaker(node), restart)?;
         }
         Kill => {
             begun = release::kill_speaker(node).await?;
@@ -82,6 +93,17 @@ pub(super) async fn disrupt(
         }
     }
     Ok(begun)
+}
+
+async fn wait_for_end_of_bfd(ns: &TestNamespace<'_>, node: &Node) -> Result<()> {
+    for router in ns.cluster().site.routers() {
+        wait_for(PATIENCE, &format!("the end of BFD between {} and {}", router.name(), node.name()), || async {
+            let sessions = router.bfd_sessions().await?;
+            Ok(sessions.iter().all(|session| session.peer != node.ipv4() || !session.is_up).then_some(()))
+        })
+        .await?;
+    }
+    Ok(())
 }
 
 /// Ends the disruption and waits until ironlb is ready.
