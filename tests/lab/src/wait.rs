@@ -5,14 +5,17 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 
-/// How long a test waits for anything. It only ends a test that hangs, so all tests use it. Chosen: a kubelet waits up
-/// to 5 min before it restarts a container that ended several times.
+/// How long a test waits for anything. It only ends a test that hangs, so all tests use it. Chosen: ten times the longest
+/// retry delay of Kubernetes' programs.
 pub const PATIENCE: Duration = Duration::from_mins(10);
 
 /// The shortest and the longest time between two calls. The time grows with the wait, because many scenarios wait at the same time. It is at
 /// least as long as the last call, because a command like kubectl keeps a processor busy.
 const PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_millis(300);
+
+/// Longer waits are printed, to show where a slow run spends its time.
+const REPORTED: Duration = Duration::from_secs(15);
 
 /// Calls `look` until it returns a value.
 ///
@@ -29,7 +32,12 @@ where
         let called = Instant::now();
         // A call that hangs must not outlive the deadline.
         match tokio::time::timeout_at(deadline.into(), look()).await {
-            Ok(Ok(Some(value))) => return Ok(value),
+            Ok(Ok(Some(value))) => {
+                if began.elapsed() >= REPORTED {
+                    eprintln!("    waited {:.0?} for {what}", began.elapsed());
+                }
+                return Ok(value);
+            }
             Ok(Ok(None)) => last = None,
             Ok(Err(error)) => last = Some(error),
             Err(_) => {}

@@ -97,6 +97,8 @@ fn kubelet(address: &Address) -> Result<String> {
         // The disk belongs to the whole machine. The kubelet must not delete images: the lab cannot pull them again.
         "evictionHard": {},
         "imageGCHighThresholdPercent": 100,
+        // Scenarios kill containers again and again. By default the delay before a restart grows to 5 min.
+        "crashLoopBackOff": {"maxContainerRestartPeriod": "2s"},
         // kube-proxy writes these chains.
         "makeIPTablesUtilChains": false,
         "volumePluginDir": "/var/lib/kubelet/volume-plugins",
