@@ -115,13 +115,12 @@ pub fn nodes() -> SitePlan {
 /// Three nodes, for faults of controllers, of the API server and of the release.
 #[must_use]
 pub fn leaders() -> SitePlan {
-    let mut scenarios = vec![double_address::SCENARIO, slow_api_server::SCENARIO];
+    // Kubernetes' programs double their retry delay with each outage of the API server within 2 min. So one outage comes first.
+    let mut scenarios = vec![api_server_stopped::SCENARIO, double_address::SCENARIO, slow_api_server::SCENARIO];
     scenarios.extend(leader_faults::SCENARIOS);
     scenarios.extend([
-        // A kubelet restarts a container at once only after its first end. The new pods have no restarts yet.
         helm_upgrade::SCENARIO,
         first_address::SCENARIO,
-        api_server_stopped::SCENARIO,
         restart_without_api_server::SCENARIO,
         power_cut::WITHOUT_API_SERVER,
     ]);
