@@ -1,5 +1,7 @@
 //! A cluster in virtual time: the real machine of each speaker, a LAN between them, and faults.
 
+mod faults;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -7,8 +9,9 @@ use std::time::Duration;
 
 use ironlb_announce::{ExcludeLabel, Reason};
 use ironlb_membership::{Claims, Config, Facts, Hello, Input, Output, Speaker, Timing};
-use ironlb_model::{DrainCause, InterfaceName, MacAddr, NodeName, ServiceId, Snapshot, SplitMix64, Timestamp};
+use ironlb_model::{InterfaceName, MacAddr, NodeName, Snapshot, SplitMix64, Timestamp};
 
+pub(crate) use self::faults::Fault;
 use crate::network::{GATEWAY, Network};
 use crate::random::Random;
 use crate::site;
@@ -36,27 +39,6 @@ pub(crate) enum Bug {
     IgnoresHellos,
     /// Answers for new vips at once.
     NeverProbes,
-}
-
-#[derive(Debug, Clone)]
-pub(crate) enum Fault {
-    /// A speaker starts. If another speaker of the node runs, that one hands over.
-    Start(u32),
-    Kill(u32),
-    Stop(u32, bool),
-    /// Only the thread of the machine stands still. The threads that answer run.
-    Stall(u32, bool),
-    /// The whole machine stands still, with its clocks.
-    Pause(u32, bool),
-    Power(u32, bool),
-    Cable(u32, bool),
-    Drain(u32, bool),
-    /// The pod is deleted.
-    Terminate(u32),
-    /// The Service of the `n`th vip is deleted.
-    Delete(u32),
-    /// All Eips and Services are deleted.
-    DeleteAll,
 }
 
 type Pid = usize;
@@ -539,109 +521,6 @@ impl Cluster {
         self.processes[pid].is_running = false;
         if is_handed_over {
             self.kept.insert(node, claims);
-        }
-    }
-
-    fn each_of(&mut self, node: u32, change: impl Fn(&mut Self, Pid)) {
-        for pid in 0..self.processes.len() {
-            if self.processes[pid].node == node && self.processes[pid].is_running {
-                change(self, pid);
-            }
-        }
-    }
-
-    fn go_on(&mut self, pid: Pid) {
-        let inbox = std::mem::take(&mut self.processes[pid].inbox);
-        let late = self.up_to(self.schedule);
-        for event in inbox {
-            self.at(self.now + late, event);
-        }
-    }
-
-    /// Passes the objects to all speakers. Watches of the API server are not equally fast: up to `latest` milliseconds.
-    fn publish(&mut self, latest: u64) {
-        let site = Arc::new(self.site.clone());
-        for pid in 0..self.processes.len() {
-            let late = self.up_to(latest);
-            self.at(self.now + late, Event::Snapshot(pid, Arc::clone(&site)));
-        }
-    }
-
-    fn fault(&mut self, fault: Fault) {
-        self.log.push(format!("{} {fault:?}", self.millis()));
-        match fault {
-            Fault::Start(node) if !self.off.contains(&node) && node < self.nodes => self.start(node),
-            Fault::Start(_) => {}
-            Fault::Kill(node) => self.each_of(node, |cluster, pid| {
-                let claims = cluster.processes[pid].machine.clone().end(Timestamp::ZERO, true);
-                cluster.kept.insert(node, claims);
-                cluster.processes[pid].is_running = false;
-            }),
-            Fault::Stop(node, is_stopped) => self.each_of(node, |cluster, pid| {
-                cluster.processes[pid].is_stopped = is_stopped;
-                if !is_stopped {
-                    cluster.go_on(pid);
-                }
-            }),
-            Fault::Stall(node, is_stalled) => self.each_of(node, |cluster, pid| {
-                cluster.processes[pid].is_stalled = is_stalled;
-                if !is_stalled {
-                    cluster.go_on(pid);
-                }
-            }),
-            Fault::Pause(node, is_paused) => {
-                let now = self.now;
-                let (total, since) = self.paused.entry(node).or_default();
-                if is_paused {
-                    since.get_or_insert(now);
-                } else if let Some(began) = since.take() {
-                    *total += now.since(began);
-                    self.each_of(node, Self::go_on);
-                }
-            }
-            Fault::Power(node, is_on) => {
-                self.network.mute(node, !is_on);
-                self.network.deafen(node, !is_on);
-                if is_on {
-                    self.off.remove(&node);
-                    self.start(node);
-                } else {
-                    self.off.insert(node);
-                    self.kept.remove(&node);
-                    self.each_of(node, |cluster, pid| cluster.processes[pid].is_running = false);
-                }
-            }
-            Fault::Cable(node, is_in) => {
-                self.network.mute(node, !is_in);
-                self.network.deafen(node, !is_in);
-                self.each_of(node, |cluster, pid| {
-                    let late = cluster.up_to(5);
-                    cluster.at(cluster.now + late, Event::Interfaces(pid, is_in));
-                });
-            }
-            Fault::Drain(node, is_drained) if node < self.nodes => {
-                site::edit_node(&mut self.site, node, |node| {
-                    node.drain = is_drained.then_some(DrainCause::Annotation);
-                });
-                self.publish(300);
-            }
-            Fault::Drain(..) => {}
-            Fault::Terminate(node) => self.each_of(node, |cluster, pid| {
-                if cluster.bug == Bug::LeavesAtOnce {
-                    return cluster.end(pid, false);
-                }
-                cluster.processes[pid].is_leaving = true;
-                cluster.input(pid, Input::Leave);
-            }),
-            Fault::Delete(n) => {
-                self.site.services.remove(&ServiceId::new("default", &format!("s{n}")));
-                self.publish(15_000);
-            }
-            Fault::DeleteAll => {
-                self.site.eips.clear();
-                self.site.services.clear();
-                self.publish(10);
-            }
         }
     }
 }
