@@ -16,7 +16,7 @@ use crate::members::Members;
 use crate::probe::Probes;
 use crate::self_test::SelfTest;
 use crate::table::{Epochs, OwnTable};
-use crate::timing::{START, TICK, Timing, pause};
+use crate::timing::{LEAVE_WITHIN, START, TICK, Timing, pause};
 use crate::watched::{BETWEEN_QUESTIONS, Watched};
 use crate::{Cause, Claim, Epoch, Notice};
 
@@ -84,6 +84,8 @@ pub struct Lan {
     members: Members,
     /// The number of other speakers on the LAN, by their Speaker objects. It counts during the start.
     expected: usize,
+    /// The number of other speakers whose Speaker objects show this LAN. This node may never have heard those behind a partition.
+    reported: usize,
     own: OwnTable,
     candidacies: Option<BTreeMap<IpAddr, Candidacy>>,
     /// The vips to probe before the first answer: by the snapshot, no node has announced them yet. The snapshot can be late.
@@ -111,7 +113,8 @@ pub struct Lan {
     next_hello: Timestamp,
     /// This node does not answer and does not claim before this time.
     listens_until: Timestamp,
-    is_leaving: bool,
+    /// When this node withdraws the vips that no other node has claimed. `None` until the speaker leaves.
+    leaves_at: Option<Timestamp>,
     is_needed: bool,
     outputs: VecDeque<Output>,
 }
@@ -127,6 +130,7 @@ impl Lan {
             link: Link::default(),
             members: Members::new(start),
             expected,
+            reported: 0,
             own: OwnTable::default(),
             candidacies: None,
             new: BTreeSet::new(),
@@ -147,7 +151,7 @@ impl Lan {
             sent_before: None,
             next_hello: now,
             listens_until: now,
-            is_leaving: false,
+            leaves_at: None,
             is_needed: true,
             outputs: VecDeque::new(),
         }
@@ -176,7 +180,7 @@ impl Lan {
             .claims()
             .filter_map(|(vip, claim)| {
                 let wanted = candidacies.get(&vip).map(|candidacy| Claim {
-                    is_offered: self.is_leaving || *candidacy == Candidacy::HandsOver,
+                    is_offered: self.leaves_at.is_some() || *candidacy == Candidacy::HandsOver,
                     ..claim
                 });
                 (wanted != Some(claim)).then_some((vip, wanted))
@@ -198,6 +202,11 @@ impl Lan {
     /// Notes whether other speakers should be on this LAN, as their Speaker objects say.
     pub fn expect_others(&mut self, are_expected: bool) {
         self.members.are_expected = are_expected;
+    }
+
+    /// Notes how many Speaker objects of other nodes show this LAN.
+    pub fn set_reported(&mut self, speakers: usize) {
+        self.reported = speakers;
     }
 
     /// Notes on how many LANs this node asks for vips of other nodes. All questions of a node count together.
@@ -298,19 +307,20 @@ impl Lan {
         self.settle();
     }
 
-    /// Offers all vips. [`Lan::has_left`] is true when other nodes have claimed them.
+    /// Offers all vips. When other nodes have claimed them, or after 2 s, a hello says that this speaker leaves.
     pub fn leave(&mut self, now: Timestamp) {
         self.pass(now);
-        self.is_leaving = true;
+        self.leaves_at = Some(now + LEAVE_WITHIN);
+        self.next_hello = self.earliest_hello();
         let offered = self.own.claims().map(|(vip, claim)| (vip, Some(Claim { is_offered: true, ..claim }))).collect();
         self.change(offered);
         self.settle();
     }
 
-    /// True if this node leaves and answers for no vip.
+    /// True after [`Lan::leave`], when this speaker has nothing more to send on this LAN.
     #[must_use]
     pub fn has_left(&self) -> bool {
-        self.is_leaving && self.own.is_empty()
+        self.leaves_at.is_some() && self.has_sent_last()
     }
 
     /// Notes whether an Eip needs this LAN. If none does and this node has no claim, the next hello says that this speaker leaves.
@@ -321,16 +331,15 @@ impl Lan {
     /// True if no Eip needs this LAN, and this speaker has nothing more to send on it.
     #[must_use]
     pub fn is_unused(&self) -> bool {
-        let has_said = !self.link.is_up || self.sent.is_some_and(|sent| sent.state == State::Leaving);
-        !self.is_needed && self.own.is_empty() && has_said
+        !self.is_needed && self.has_sent_last()
     }
 
     /// Ends at once and returns the claims. If no other speaker of this node continues them, a last hello says that this speaker leaves.
     pub fn end(&mut self, now: Timestamp, is_handed_over: bool) -> BTreeMap<IpAddr, Epoch> {
         self.pass(now);
         let claims = self.claims();
-        self.change(claims.keys().map(|vip| (*vip, None)).collect());
-        if !is_handed_over {
+        self.withdraw_all();
+        if !is_handed_over && !self.has_sent_last() {
             self.send(State::Leaving);
         }
         self.link.is_up = false;
@@ -417,7 +426,17 @@ impl Lan {
 
     /// The number of speakers on the LAN, this one included.
     fn speakers(&self) -> usize {
-        self.members.count().max(if self.is_starting() { self.expected } else { 0 }) + 1
+        let expected = if self.is_starting() { self.expected } else { 0 };
+        self.members.count().max(self.reported).max(expected) + 1
+    }
+
+    /// True if this node has no claim, and has said that it leaves or cannot say so.
+    fn has_sent_last(&self) -> bool {
+        self.own.is_empty() && (!self.link.is_up || self.sent.is_some_and(|sent| sent.state == State::Leaving))
+    }
+
+    fn withdraw_all(&mut self) {
+        self.change(self.own.claims().map(|(vip, _)| (vip, None)).collect());
     }
 
     fn timing(&self) -> Timing {
@@ -452,6 +471,9 @@ impl Lan {
     }
 
     fn settle(&mut self) {
+        if self.leaves_at.is_some_and(|at| at <= self.now) {
+            self.withdraw_all();
+        }
         if !self.link.is_up {
             self.self_test = SelfTest::default();
             return;
@@ -462,7 +484,7 @@ impl Lan {
         self.test();
         if self.now >= self.hello_due() {
             self.send(match self.candidacies {
-                _ if !self.is_needed && self.own.is_empty() => State::Leaving,
+                _ if (!self.is_needed || self.leaves_at.is_some()) && self.own.is_empty() => State::Leaving,
                 // A `Starting` hello shows no claims. A speaker that has adopted claims must show which of them it still has.
                 None if self.own.is_new() => State::Starting,
                 _ if self.members.is_deaf() => State::Deaf,

@@ -13,7 +13,7 @@ use ironlb_model::{InterfaceName, Interfaces, MacAddr, NodeName, Prefix, Snapsho
 use self::view::has_address;
 use crate::hello::Hello;
 use crate::lan::{self, Config, Lan, Link};
-use crate::timing::{LEAVE_WITHIN, SESSIONS_WITHIN};
+use crate::timing::{LAST_HELLO_WITHIN, LEAVE_WITHIN, SESSIONS_WITHIN};
 use crate::{Cause, Claims, Notice};
 
 /// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user notices the delay.
@@ -162,7 +162,7 @@ pub struct Speaker {
     decide_at: Option<Timestamp>,
     /// No decision comes before this time.
     rests_until: Timestamp,
-    /// When this speaker ends, although no other node has claimed its vips.
+    /// When this speaker ends, even if it could not send its last hello.
     leaves_until: Option<Timestamp>,
     has_ended: bool,
     outputs: VecDeque<Output>,
@@ -286,7 +286,7 @@ impl Speaker {
                 self.outputs.push_back(Output::LeaveBgp { is_drained: false });
             }
             Input::Leave => {
-                self.leaves_until = Some(self.now + LEAVE_WITHIN);
+                self.leaves_until = Some(self.now + LEAVE_WITHIN + LAST_HELLO_WITHIN);
                 let node = self.snapshot.as_ref().and_then(|snapshot| snapshot.nodes.get(&self.config.node));
                 let is_drained = node.is_some_and(|node| node.drain.is_some());
                 self.outputs.push_back(Output::LeaveBgp { is_drained });
@@ -367,7 +367,7 @@ impl Speaker {
         self.lans.values().flat_map(Lan::ready).cloned().collect()
     }
 
-    /// True after [`Input::Leave`], when other nodes have claimed all vips of this node, or after 2 s. Then call [`Speaker::end`].
+    /// True after [`Input::Leave`], when [`Lan::has_left`] is true for each LAN, or after 3 s. Then call [`Speaker::end`].
     #[must_use]
     pub fn has_left(&self) -> bool {
         self.leaves_until.is_some_and(|until| until <= self.now || self.lans.values().all(Lan::has_left))
@@ -436,6 +436,9 @@ impl Speaker {
         if !self.lans.contains_key(interface) {
             let mut lan = Lan::new(self.config.clone(), self.others_on(interface, snapshot).count(), self.now);
             lan.set_link(self.now, self.link(interface));
+            if self.leaves_until.is_some() {
+                lan.leave(self.now);
+            }
             self.lans.insert(interface.clone(), lan);
         }
     }
@@ -474,6 +477,7 @@ impl Speaker {
         let view = self.view(&snapshot);
         let step = step(&snapshot, &view, &mut self.memory, self.now);
         step.announcements.interfaces.iter().for_each(|interface| self.add_lan(interface, &snapshot));
+        self.count_reported(&snapshot);
         let mut elected: BTreeMap<&InterfaceName, BTreeMap<IpAddr, _>> = BTreeMap::new();
         for (vip, (interface, candidacy)) in &step.announcements.candidacies {
             elected.entry(interface).or_default().insert(*vip, *candidacy);

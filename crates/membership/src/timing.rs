@@ -111,6 +111,9 @@ pub(crate) const START: Duration = Duration::from_secs(1);
 /// cluster waits in vain.
 pub(crate) const LEAVE_WITHIN: Duration = Duration::from_secs(2);
 
+/// After [`LEAVE_WITHIN`], a speaker that ends waits at most this long until it may send its last hello. Chosen: the [`pause`] of 1,000 speakers.
+pub(crate) const LAST_HELLO_WITHIN: Duration = Duration::from_secs(1);
+
 /// An older speaker of this node stays for this long until the sessions with routers are up again. Chosen: a session that needs longer was
 /// down before.
 pub(crate) const SESSIONS_WITHIN: Duration = Duration::from_secs(10);

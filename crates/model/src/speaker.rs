@@ -152,7 +152,8 @@ impl SpeakerReport {
     pub fn trimmed(self) -> Self {
         let Self { node, ready, macs, interfaces, kube_proxy, withheld, .. } = self;
         let bgp = BgpReport { established: self.bgp.established, ..BgpReport::default() };
-        Self { node, ready, macs, interfaces, kube_proxy, withheld, bgp, ..Self::default() }
+        let hears = self.hears.into_keys().map(|interface| (interface, BTreeSet::new())).collect();
+        Self { node, ready, macs, interfaces, kube_proxy, hears, withheld, bgp, ..Self::default() }
     }
 
     /// The number of vips that the node owns and that are missing in `owned`.

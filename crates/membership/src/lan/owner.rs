@@ -100,8 +100,10 @@ impl Lan {
         if !lacks_hellos {
             self.watched = Watched::default();
         }
-        let may_claim =
-            !self.is_leaving && !self.is_starting() && self.now >= self.listens_until && !self.members.is_deaf();
+        let may_claim = self.leaves_at.is_none()
+            && !self.is_starting()
+            && self.now >= self.listens_until
+            && !self.members.is_deaf();
         if self.free.is_empty() || !may_claim || !self.members.incomplete().is_empty() {
             return;
         }

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ironlb_announce::LocalView;
-use ironlb_model::{Interface, InterfaceName, MacAddr, NodeName, Prefix, Snapshot, SpeakerReport, is_subnet};
+use ironlb_model::{
+    Interface, InterfaceName, MacAddr, NodeName, Prefix, ReportedInterface, Snapshot, SpeakerReport, is_subnet,
+};
 
 use super::{Facts, Speaker};
 use crate::lan::Lan;
@@ -75,6 +77,18 @@ impl Speaker {
         self.lans.values_mut().zip(expected).for_each(|(lan, are_expected)| lan.expect_others(are_expected));
     }
 
+    /// Sets for each LAN how many other speakers send hellos there, as their Speaker objects say.
+    pub(super) fn count_reported(&mut self, snapshot: &Snapshot) {
+        for (name, lan) in &mut self.lans {
+            let own = self.interfaces.by_name.get(name).map(|own| subnets(&own.prefixes)).unwrap_or_default();
+            let sends = |report: &SpeakerReport| {
+                let mut lans = report.interfaces.iter().filter(|interface| report.hears.contains_key(&interface.name));
+                report.node != self.config.node && lans.any(|interface| has_subnet(interface, &own))
+            };
+            lan.set_reported(snapshot.speakers.values().filter(|report| sends(report)).count());
+        }
+    }
+
     /// The Speaker objects of the other nodes on a subnet of this interface.
     pub(super) fn others_on<'a>(
         &'a self,
@@ -100,7 +114,11 @@ fn subnets(prefixes: &[Prefix]) -> BTreeSet<Prefix> {
 
 /// True if the node has an interface on one of these subnets.
 fn is_on(report: &SpeakerReport, own: &BTreeSet<Prefix>) -> bool {
-    report.interfaces.iter().any(|interface| !subnets(&interface.prefixes).is_disjoint(own))
+    report.interfaces.iter().any(|interface| has_subnet(interface, own))
+}
+
+fn has_subnet(interface: &ReportedInterface, own: &BTreeSet<Prefix>) -> bool {
+    interface.prefixes.iter().any(|prefix| own.contains(&prefix.trunc()))
 }
 
 /// True if the node has this Ethernet address. The addresses of a node without a Speaker object are not known yet, so any is right.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::{ExcludeLabel, Reason};
-use ironlb_membership::{Claims, Config, Facts, Hello, Input, Output, Speaker, Timing};
+use ironlb_membership::{Claims, Config, Facts, Hello, Input, Output, Speaker, State, Timing};
 use ironlb_model::{InterfaceName, MacAddr, NodeName, Snapshot, SplitMix64, Timestamp};
 
 pub(crate) use self::faults::Fault;
@@ -100,7 +100,9 @@ pub(crate) struct Cluster {
     watched_until: Timestamp,
     pub(crate) watcher: Watcher,
     /// When each hello was sent.
-    hellos: Vec<Timestamp>,
+    pub(crate) hellos: Vec<Timestamp>,
+    /// The nodes that have said in a hello that they leave.
+    pub(crate) left: BTreeSet<u32>,
     pub(crate) log: Vec<String>,
 }
 
@@ -150,6 +152,7 @@ impl Cluster {
             watched_until: Timestamp::from_millis(1_000_000),
             watcher: Watcher::default(),
             hellos: Vec::new(),
+            left: BTreeSet::new(),
             log: Vec::new(),
         };
         for n in 0..nodes {
@@ -393,6 +396,7 @@ impl Cluster {
 
     fn broadcast(&mut self, from: u32, payload: &[u8]) {
         self.hellos.push(self.now);
+        self.left.extend((Hello::parse(payload).unwrap().state == State::Leaving).then_some(from));
         if self.network.lacks_hellos {
             return;
         }

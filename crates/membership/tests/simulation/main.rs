@@ -554,30 +554,58 @@ fn a_large_lan_has_few_hellos_and_fails_over() {
     }
 }
 
-/// Each of these events reaches all speakers in the same moment.
-#[test]
-fn no_second_has_more_than_1000_hellos() {
+/// A large LAN whose speakers have started within one second, and the milliseconds after which an event on it has ended.
+fn large_lan() -> (Cluster, u32, u64) {
     let nodes = if config().cases > USUAL { 400 } else { 120 };
     let pause = 1500 + 5 * u64::from(nodes);
     let mut cluster = Cluster::new(nodes, 10, 1, Bug::None);
     cluster.watch_every = std::time::Duration::from_millis(100);
-    let mut most = Vec::new();
-    let mut run = |cluster: &mut Cluster, event: &'static str| {
-        cluster.run(pause);
-        most.push((event, cluster.most_hellos()));
-    };
-    run(&mut cluster, "start");
+    keeps_the_limit(&mut cluster, pause, "the start");
+    cluster.fault_after(0, Fault::ReportLan);
+    (cluster, nodes, pause)
+}
+
+fn keeps_the_limit(cluster: &mut Cluster, millis: u64, event: &str) {
+    cluster.run(millis);
+    assert!(cluster.most_hellos() <= 1000, "{} hellos in a second after {event}", cluster.most_hellos());
+}
+
+#[test]
+fn no_second_has_more_than_1000_hellos() {
+    let (mut cluster, nodes, pause) = large_lan();
     for node in 0..nodes {
         cluster.fault_after(0, Fault::Stall(node, true));
         cluster.fault_after(pause / 2, Fault::Stall(node, false));
     }
-    run(&mut cluster, "all speakers continue");
-    for (is_cut, event) in [(true, "partition"), (false, "end of the partition")] {
-        cluster.network.part(&(0..nodes / 2).collect(), nodes, is_cut);
-        run(&mut cluster, event);
+    keeps_the_limit(&mut cluster, pause, "a stall of all speakers");
+
+    let part = (0..nodes / 2).collect();
+    cluster.network.part(&part, nodes, true);
+    for node in &part {
+        cluster.fault_after(0, Fault::Kill(*node));
+        cluster.fault_after(pause / 2, Fault::Start(*node));
     }
+    keeps_the_limit(&mut cluster, pause + pause / 2, "a restart of the speakers behind a partition");
+    cluster.network.part(&part, nodes, false);
+    keeps_the_limit(&mut cluster, pause, "the end of the partition");
     assert!(has_one_owner_each(&cluster), "{:?}", cluster.owners());
+
+    (0..5).for_each(|node| cluster.fault_after(200 * u64::from(node), Fault::Start(node)));
+    keeps_the_limit(&mut cluster, pause, "an upgrade");
+
     cluster.fault_after(0, Fault::DeleteAll);
-    run(&mut cluster, "deletion of the last Eip");
-    assert!(cluster.most_hellos() <= 1000, "{most:?}");
+    keeps_the_limit(&mut cluster, pause, "the deletion of the last Eip");
+    assert_eq!(cluster.left, (0..nodes).collect());
+    let sent = cluster.hellos.len();
+    cluster.run(pause);
+    assert_eq!(cluster.hellos.len(), sent, "hellos on a LAN without an Eip");
+}
+
+#[test]
+fn speakers_that_end_together_keep_the_limit_of_hellos() {
+    let (mut cluster, nodes, pause) = large_lan();
+    (0..nodes).for_each(|node| cluster.fault_after(100, Fault::Terminate(node)));
+    keeps_the_limit(&mut cluster, 2000 + pause, "the end of all speakers");
+    assert_eq!(cluster.left, (0..nodes).collect());
+    assert!((0..nodes).all(|node| !cluster.is_running(node)));
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ironlb_membership::Input;
 use ironlb_model::{DrainCause, ServiceId, Timestamp};
 
-use super::{Bug, Cluster, Event, Pid};
+use super::{Bug, Cluster, Event, Pid, eth0};
 use crate::site;
 
 #[derive(Debug, Clone)]
@@ -27,6 +27,8 @@ pub(crate) enum Fault {
     Delete(u32),
     /// All Eips and Services are deleted.
     DeleteAll,
+    /// All Speaker objects show the LAN.
+    ReportLan,
 }
 
 impl Cluster {
@@ -124,6 +126,12 @@ impl Cluster {
             Fault::Delete(n) => {
                 self.site.services.remove(&ServiceId::new("default", &format!("s{n}")));
                 self.publish(15_000);
+            }
+            Fault::ReportLan => {
+                for report in self.site.speakers.values_mut() {
+                    Arc::make_mut(report).hears.entry(eth0()).or_default();
+                }
+                self.publish(10);
             }
             Fault::DeleteAll => {
                 self.site.eips.clear();
