@@ -20,6 +20,9 @@ use crate::namespace::{SCENARIO, TestNamespace, addresses, condition_of};
 /// The name of the scenarios in `managedFields`.
 pub const MANAGER: &str = "e2e";
 
+/// The field selector for the Events of ironlb. The API server also writes Events about Services.
+pub const EVENTS_OF_IRONLB: &str = "reportingComponent=ironlb-controller";
+
 /// The expected result for a Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Expected {
@@ -255,7 +258,7 @@ pub async fn check(ns: &TestNamespace<'_>, rows: &[Row]) -> Result<()> {
     .await?;
     for row in rows.iter().filter(|row| row.expected == Expected::Nothing) {
         let api: Api<Event> = Api::namespaced(ns.cluster().site.client(), &row.namespace(ns));
-        let about = ListParams::default().fields(&format!("involvedObject.name={}", row.name));
+        let about = ListParams::default().fields(&format!("{EVENTS_OF_IRONLB},involvedObject.name={}", row.name));
         let events = api.list(&about).await?.items;
         ensure!(events.is_empty(), "Events about {}, which did not opt in: {events:?}", row.name);
     }

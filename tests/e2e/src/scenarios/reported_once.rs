@@ -68,7 +68,7 @@ async fn events_are(ns: &TestNamespace<'_>, about: &[&str], wanted: &BTreeMap<St
     let api: Api<Event> = Api::namespaced(ns.cluster().site.client(), ns.name());
     wait_for(PATIENCE, &format!("the Events to be {wanted:?}"), || async {
         let mut found: BTreeMap<String, usize> = BTreeMap::new();
-        for event in api.list(&ListParams::default()).await? {
+        for event in api.list(&ListParams::default().fields(row::EVENTS_OF_IRONLB)).await? {
             let (name, reason) = (event.involved_object.name.unwrap_or_default(), event.reason.unwrap_or_default());
             if about.contains(&name.as_str()) && reason != event::SET_BALANCER {
                 let times = event.count.filter(|count| *count > 0).unwrap_or(1);
