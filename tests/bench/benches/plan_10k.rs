@@ -14,6 +14,8 @@ const STEP_LIMIT: Duration = Duration::from_millis(50);
 /// The same time, plus the usual difference between two measurements on a busy machine.
 const ROOM_LIMIT: f64 = 1.1;
 const RUNS: usize = 21;
+/// The speed of a virtual machine changes within seconds. Chosen: both best times come from a fast phase.
+const COMPARED_RUNS: usize = 201;
 
 fn main() -> ExitCode {
     println!("the controller's decision for 10,000 Services, 100 nodes");
@@ -38,7 +40,7 @@ fn main() -> ExitCode {
         let given = plan(&full, &Overlay::default());
         assert!(given.services.iter().all(|entry| entry.verdict.addresses().count() == 1), "{room} has room for all");
         let what = format!("the last address of a full {room}, compared with an empty {small}");
-        passed &= compare(&what, RUNS, ROOM_LIMIT, || decide(&full), || decide(&empty));
+        passed &= compare(&what, COMPARED_RUNS, ROOM_LIMIT, || decide(&full), || decide(&empty));
     }
     if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
