@@ -42,7 +42,7 @@ impl Vip<'_> {
 /// Every vip, in the order of the addresses. A Service that is being deleted has none.
 pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
     let mut holders: Vec<(IpAddr, Served<'_>)> = Vec::new();
-    // Both maps have the same order, so one walk replaces a search for each Service.
+    // Both maps have the same order, so one pass over both replaces a search for each Service.
     let mut all_endpoints = snapshot.endpoints.iter().peekable();
     for (id, service) in snapshot.services.iter().filter(|(_, s)| !s.deleting && snapshot.settings.selects(s)) {
         while all_endpoints.next_if(|(other, _)| *other < id).is_some() {}

@@ -5,8 +5,8 @@ use ironlb_model::Timestamp;
 use super::{Output, Session};
 use crate::packet::Packet;
 
-/// Periodic packets leave only at multiples of the interval divided by this number. So one wake-up of the thread serves several sessions.
-/// Chosen: steps of 5 % give six different gaps between 75 % and 100 %.
+/// The interval has this number of steps, and a periodic packet leaves only at the end of a step. So one wake-up of the thread serves several
+/// sessions. Chosen: with steps of 5 %, the jitter still has six values, from 75 % to 100 % of the interval.
 const STEPS: u64 = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -131,7 +131,7 @@ fn object_with_invalid_fields_is_not_fully_accepted() {
         (ConditionStatus::False, "spec.conf.peerAs: missing")
     );
     faulty.issues = vec![issue(IssueReason::Ignored)];
-    assert_eq!(first(&faulty).reason.to_string(), "Ignored");
+    assert_eq!(first(&faulty).reason, "Ignored");
 }
 
 #[test]
