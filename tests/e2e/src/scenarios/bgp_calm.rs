@@ -96,10 +96,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Stops every kubelet and waits until all nodes are NotReady. Kubernetes' node controller needs 50 s. With small
-/// numbers, this function writes the condition itself.
+/// Stops every kubelet and marks all nodes NotReady, as Kubernetes' node controller does after its grace period.
 async fn stop_kubelets(ns: &TestNamespace<'_>) -> Result<()> {
-    let (site, in_full) = (&ns.cluster().site, ns.cluster().scale.everything);
+    let site = &ns.cluster().site;
     for node in site.nodes() {
         node.kubelet().freeze()?;
     }
@@ -111,7 +110,7 @@ async fn stop_kubelets(ns: &TestNamespace<'_>) -> Result<()> {
     let api: Api<k8s_openapi::api::core::v1::Node> = Api::all(site.client());
     wait_for(PATIENCE, "all nodes to be NotReady", || async {
         // Repeated, because a stopped kubelet may have had a write in progress.
-        for node in site.nodes().iter().filter(|_| !in_full) {
+        for node in site.nodes() {
             site.kubectl(&["patch", "node", node.name(), "--subresource=status", "--patch", &patch]).await?;
         }
         let conditions = api.list(&ListParams::default()).await?.into_iter();
