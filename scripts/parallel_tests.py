@@ -26,7 +26,7 @@ COUNTS = re.compile(r"^test result: .*?(\d+) passed; (\d+) failed; (\d+) ignored
 MESSAGE = re.compile(r"^---- (.+?) ----\n(.+?)\n\n", re.MULTILINE | re.DOTALL)
 
 # The programs that need a slot of tests/lab/src/slots.rs, in the order of their start. "site" needs two slots for a while.
-SITES = ["leaders", "nodes", "routers", "two_nodes", "site", "matrix"]
+SITES = ["leaders", "nodes", "routers", "matrix", "two_nodes", "site"]
 SLOTS = 4
 
 
