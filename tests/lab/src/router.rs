@@ -181,7 +181,7 @@ impl Router {
     /// The sessions with all configured neighbours.
     pub async fn sessions(&self) -> Result<Vec<PeerSession>> {
         match self.software {
-            Software::Frr => frr::sessions(&self.cli(frr::SESSIONS).await?),
+            Software::Frr => frr::sessions(&frr::ask(&self.folder(), "bgpd", frr::SESSIONS).await?),
             Software::Bird => bird::sessions(&self.cli(bird::SESSIONS).await?),
             Software::GoBgp => gobgp::sessions(&self.cli(gobgp::SESSIONS).await?),
             Software::OpenBgpd => openbgpd::sessions(&self.cli(openbgpd::SESSIONS).await?),
@@ -206,7 +206,7 @@ impl Router {
     /// All paths to this prefix, including the router's own.
     pub async fn paths(&self, prefix: &str) -> Result<Vec<RoutePath>> {
         match self.software {
-            Software::Frr => frr::paths(&self.cli(&frr::paths_command(prefix)).await?),
+            Software::Frr => frr::paths(&frr::ask(&self.folder(), "bgpd", &frr::paths_command(prefix)).await?),
             Software::Bird => bird::paths(&self.cli(&bird::paths_command(prefix)).await?, prefix),
             Software::GoBgp => gobgp::paths(&self.cli(&gobgp::paths_command(prefix)).await?),
             Software::OpenBgpd => openbgpd::paths(&self.cli(&openbgpd::paths_command(prefix)).await?, prefix),
@@ -216,7 +216,7 @@ impl Router {
     /// The BFD sessions. GoBGP and OpenBGPD of Debian 12 have no BFD.
     pub async fn bfd_sessions(&self) -> Result<Vec<BfdSession>> {
         match self.software {
-            Software::Frr => frr::bfd_sessions(&self.cli(frr::BFD).await?),
+            Software::Frr => frr::bfd_sessions(&frr::ask(&self.folder(), "bfdd", frr::BFD).await?),
             Software::Bird => bird::bfd_sessions(&self.cli(bird::BFD).await?),
             Software::GoBgp | Software::OpenBgpd => Ok(Vec::new()),
         }

@@ -6,9 +6,10 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use nix::unistd::{Group, User, chown};
 use serde_json::Value;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::Program;
 use super::describe::{Bfd, Files, Neighbour, RouterConfig, is_link_local};
@@ -168,10 +169,31 @@ pub(super) fn answers(folder: &Path, daemon: &str) -> Result<()> {
     Ok(())
 }
 
+/// Runs a command at one daemon, without `vtysh`. Tests ask often, and each start of `vtysh` needs 0.1 s of CPU time.
+pub(super) async fn ask(folder: &Path, daemon: &str, command: &str) -> Result<String> {
+    let socket = folder.join(format!("{daemon}.vty"));
+    let mut vty = tokio::net::UnixStream::connect(&socket).await.with_context(|| socket.display().to_string())?;
+    let mut text = String::new();
+    for line in ["enable", command] {
+        vty.write_all(format!("{line}\0").as_bytes()).await?;
+        let mut answer = Vec::new();
+        // An answer ends with three zero bytes and a status: 0 is success, 1 is a warning.
+        let status = loop {
+            ensure!(vty.read_buf(&mut answer).await? > 0, "{daemon} ended during `{line}`");
+            if let [output @ .., 0, 0, 0, status] = answer.as_slice() {
+                text = String::from_utf8_lossy(output).into_owned();
+                break *status;
+            }
+        };
+        ensure!(status <= 1, "{daemon} refused `{line}`: {text}");
+    }
+    Ok(text)
+}
+
 /// Fails if the daemon ignored a line of its configuration. FRR only logs such a line.
 pub(super) fn check_config(log: &str) -> Result<()> {
     let refused: Vec<&str> = log.lines().filter(|line| line.contains("on config line")).collect();
-    anyhow::ensure!(refused.is_empty(), "it ignored:\n{}", refused.join("\n"));
+    ensure!(refused.is_empty(), "it ignored:\n{}", refused.join("\n"));
     Ok(())
 }
 
