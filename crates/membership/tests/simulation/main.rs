@@ -1,10 +1,11 @@
-//! Clusters in virtual time. The machine of each speaker is the one that ships.
+//! Clusters in virtual time. The state machine of each speaker is the one that ships.
 //!
 //! Each scenario has a bound for the longest time in which no node answers for a vip, and for the longest time in which two nodes do. Each
 //! fault that is put into the speakers on purpose must break a scenario.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed step is a failed test")]
 
 mod cluster;
+mod large_lan;
 mod network;
 mod random;
 #[expect(dead_code, reason = "this test uses a part of the module")]
@@ -361,7 +362,7 @@ fn partition(seed: u64, bug: Bug) -> Verdict {
     judge(&mut cluster, 0.0, FIRST_HELLO)
 }
 
-/// Processes and machines are late again and again, and frames are lost. Nothing moves.
+/// Processes are late again and again, and frames are lost. Nothing moves.
 fn noise(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
     let before = cluster.owners();
@@ -512,100 +513,4 @@ fn every_fault_in_the_speakers_is_found() {
     for (bug, scenario) in faults {
         assert!((0..100).any(|seed| scenario(seed, bug).is_err()), "{bug:?} is not found");
     }
-}
-
-/// All speakers of a large LAN together send at most 1,000 hellos a second, and still take over the vips of a dead node. The rare hellos
-/// do not let two nodes answer for long: not at the start, not in a takeover, not after a pause of a virtual machine and not in a drain.
-#[test]
-fn a_large_lan_has_few_hellos_and_fails_over() {
-    let sizes: &[u32] = if config().cases > USUAL { &[200, 1000] } else { &[90] };
-    for nodes in sizes {
-        let mut cluster = Cluster::new(*nodes, 100, 1, Bug::None);
-        cluster.watch_every = std::time::Duration::from_millis(5);
-        // Hellos are rarer on a larger LAN.
-        let pause = 1500 + 5 * u64::from(*nodes);
-        cluster.run(1500 + pause);
-        assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());
-        let before = cluster.owners();
-        let node = owner(&mut cluster);
-        cluster.fault_after(0, Fault::Power(node, false));
-        cluster.run(pause);
-        assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());
-        only_its_vips_moved(&cluster, &before, node).unwrap();
-        let paused: BTreeSet<u32> = (0..5).map(|_| owner(&mut cluster)).collect();
-        for node in paused {
-            cluster.fault_after(0, Fault::Pause(node, true));
-            cluster.fault_after(pause, Fault::Pause(node, false));
-        }
-        cluster.run(pause + pause / 2);
-        let drained: BTreeSet<u32> = (0..5).map(|_| owner(&mut cluster)).collect();
-        for node in &drained {
-            cluster.fault_after(0, Fault::Drain(*node, true));
-            // The snapshots must arrive in order.
-            cluster.run(300);
-        }
-        cluster.run(pause);
-        let owners: BTreeSet<NodeName> = cluster.owners().into_values().flatten().collect();
-        assert!(drained.iter().all(|node| !owners.contains(&site::node_name(*node))), "{nodes} nodes: {owners:?}");
-        assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());
-        // A claim waits for its hello for up to 25 ms.
-        assert!(cluster.watcher.longest_double() <= 25.0 + WIRE, "{nodes} nodes: {:?}", cluster.watcher.doubles);
-        assert!(cluster.most_hellos() <= 1000, "{nodes} nodes sent {} hellos in a second", cluster.most_hellos());
-    }
-}
-
-/// A large LAN whose speakers have started within one second, and the milliseconds after which an event on it has ended.
-fn large_lan() -> (Cluster, u32, u64) {
-    let nodes = if config().cases > USUAL { 400 } else { 120 };
-    let pause = 1500 + 5 * u64::from(nodes);
-    let mut cluster = Cluster::new(nodes, 10, 1, Bug::None);
-    cluster.watch_every = std::time::Duration::from_millis(100);
-    keeps_the_limit(&mut cluster, pause, "the start");
-    cluster.fault_after(0, Fault::ReportLan);
-    (cluster, nodes, pause)
-}
-
-fn keeps_the_limit(cluster: &mut Cluster, millis: u64, event: &str) {
-    cluster.run(millis);
-    assert!(cluster.most_hellos() <= 1000, "{} hellos in a second after {event}", cluster.most_hellos());
-}
-
-#[test]
-fn no_second_has_more_than_1000_hellos() {
-    let (mut cluster, nodes, pause) = large_lan();
-    for node in 0..nodes {
-        cluster.fault_after(0, Fault::Stall(node, true));
-        cluster.fault_after(pause / 2, Fault::Stall(node, false));
-    }
-    keeps_the_limit(&mut cluster, pause, "a stall of all speakers");
-
-    let part = (0..nodes / 2).collect();
-    cluster.network.part(&part, nodes, true);
-    for node in &part {
-        cluster.fault_after(0, Fault::Kill(*node));
-        cluster.fault_after(pause / 2, Fault::Start(*node));
-    }
-    keeps_the_limit(&mut cluster, pause + pause / 2, "a restart of the speakers behind a partition");
-    cluster.network.part(&part, nodes, false);
-    keeps_the_limit(&mut cluster, pause, "the end of the partition");
-    assert!(has_one_owner_each(&cluster), "{:?}", cluster.owners());
-
-    (0..5).for_each(|node| cluster.fault_after(200 * u64::from(node), Fault::Start(node)));
-    keeps_the_limit(&mut cluster, pause, "an upgrade");
-
-    cluster.fault_after(0, Fault::DeleteAll);
-    keeps_the_limit(&mut cluster, pause, "the deletion of the last Eip");
-    assert_eq!(cluster.left, (0..nodes).collect());
-    let sent = cluster.hellos.len();
-    cluster.run(pause);
-    assert_eq!(cluster.hellos.len(), sent, "hellos on a LAN without an Eip");
-}
-
-#[test]
-fn speakers_that_end_together_keep_the_limit_of_hellos() {
-    let (mut cluster, nodes, pause) = large_lan();
-    (0..nodes).for_each(|node| cluster.fault_after(100, Fault::Terminate(node)));
-    keeps_the_limit(&mut cluster, 2000 + pause, "the end of all speakers");
-    assert_eq!(cluster.left, (0..nodes).collect());
-    assert!((0..nodes).all(|node| !cluster.is_running(node)));
 }
