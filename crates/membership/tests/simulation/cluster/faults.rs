@@ -1,9 +1,10 @@
 //! What can happen to a speaker, to a node or to the objects.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ironlb_membership::Input;
-use ironlb_model::{DrainCause, ServiceId, Timestamp};
+use ironlb_model::{DrainCause, ServiceId, SpeakerReport, Timestamp};
 
 use super::{Bug, Cluster, Event, Pid, eth0};
 use crate::site;
@@ -14,9 +15,9 @@ pub(crate) enum Fault {
     Start(u32),
     Kill(u32),
     Stop(u32, bool),
-    /// Only the thread of the machine stands still. The threads that answer run.
+    /// Only the thread that decides is stopped. The threads that answer run.
     Stall(u32, bool),
-    /// The whole machine stands still, with its clocks.
+    /// A hypervisor pauses the node together with its clocks.
     Pause(u32, bool),
     Power(u32, bool),
     Cable(u32, bool),
@@ -27,7 +28,7 @@ pub(crate) enum Fault {
     Delete(u32),
     /// All Eips and Services are deleted.
     DeleteAll,
-    /// All Speaker objects show the LAN.
+    /// All Speaker objects show the LAN. The speakers get the objects trimmed, as from their watch.
     ReportLan,
 }
 
@@ -129,7 +130,8 @@ impl Cluster {
             }
             Fault::ReportLan => {
                 for report in self.site.speakers.values_mut() {
-                    Arc::make_mut(report).hears.entry(eth0()).or_default();
+                    let hears = [(eth0(), BTreeSet::new())].into();
+                    *report = Arc::new(SpeakerReport { hears, ..SpeakerReport::clone(report) }.trimmed());
                 }
                 self.publish(10);
             }
