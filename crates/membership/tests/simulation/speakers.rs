@@ -22,6 +22,8 @@ struct Lan {
     /// How often a speaker has announced vips again.
     announcements: usize,
     decisions: usize,
+    /// False if each attempt to send a hello fails.
+    can_send: bool,
 }
 
 fn eth0() -> InterfaceName {
@@ -46,8 +48,8 @@ impl Lan {
             speaker.handle_input(now, Input::Interfaces(Arc::new(interfaces(n))));
             speaker
         };
-        let mut lan =
-            Self { now, speakers: (0..nodes).map(speaker).collect(), defences: 0, announcements: 0, decisions: 0 };
+        let speakers = (0..nodes).map(speaker).collect();
+        let mut lan = Self { now, speakers, defences: 0, announcements: 0, decisions: 0, can_send: true };
         lan.show(snapshot);
         lan
     }
@@ -66,6 +68,9 @@ impl Lan {
                 self.speakers[n].handle_timeout(self.now);
                 while let Some(output) = self.speakers[n].poll_output() {
                     match output {
+                        Output::Hello(..) if !self.can_send => {
+                            self.speakers[n].handle_input(self.now, Input::Unsent(&eth0()));
+                        }
                         Output::Hello(_, payload) => {
                             for (_, other) in self.speakers.iter_mut().enumerate().filter(|(other, _)| *other != n) {
                                 let hello = Input::Hello { interface: &eth0(), source: mac(n), payload: &payload };
@@ -268,4 +273,31 @@ fn a_speaker_pauses_after_a_decision_on_many_vips() {
         lan.run(Duration::from_millis(5), |_| {});
     }
     assert!((1..=7).contains(&lan.decisions), "{} decisions in a second", lan.decisions);
+}
+
+#[test]
+fn a_speaker_that_cannot_send_its_last_hello_ends_after_three_seconds() {
+    for (can_send, millis) in [(true, 2000), (false, 3000)] {
+        let mut lan = Lan::new(1, Timing::default(), &site(1, 1));
+        lan.run(Duration::from_secs(3), |_| {});
+        lan.can_send = can_send;
+        lan.speakers[0].handle_input(lan.now, Input::Leave);
+        let end = lan.now + Duration::from_millis(millis);
+        lan.run(Duration::from_millis(millis), |lan| {
+            assert_eq!(lan.speakers[0].has_left(), lan.now == end, "can send: {can_send}");
+        });
+    }
+}
+
+#[test]
+fn a_speaker_that_ends_claims_no_vip_of_a_new_eip() {
+    let mut without_eips = site(1, 0);
+    without_eips.eips.clear();
+    let mut lan = Lan::new(1, Timing::default(), &without_eips);
+    lan.run(Duration::from_secs(1), |_| {});
+    assert_eq!(lan.speakers[0].claims(), Claims::new());
+    lan.speakers[0].handle_input(lan.now, Input::Leave);
+    lan.show(&site(1, 1));
+    lan.run(Duration::from_secs(3), |lan| assert_eq!(lan.answering(vip(0)), [].into()));
+    assert_eq!(lan.speakers[0].claims(), [(eth0(), [].into())].into());
 }
