@@ -113,7 +113,7 @@ pub struct Lan {
     next_hello: Timestamp,
     /// This node does not answer and does not claim before this time.
     listens_until: Timestamp,
-    /// When this node withdraws the vips that no other node has claimed. `None` until the speaker leaves.
+    /// Set by [`Lan::leave`]. At this time, this node withdraws the vips that it still owns.
     leaves_at: Option<Timestamp>,
     is_needed: bool,
     outputs: VecDeque<Output>,
@@ -430,7 +430,7 @@ impl Lan {
         self.members.count().max(self.reported).max(expected) + 1
     }
 
-    /// True if this node has no claim, and has said that it leaves or cannot say so.
+    /// True if no further hello is needed: this node has no claim, and the link is down or the last hello had the state `Leaving`.
     fn has_sent_last(&self) -> bool {
         self.own.is_empty() && (!self.link.is_up || self.sent.is_some_and(|sent| sent.state == State::Leaving))
     }

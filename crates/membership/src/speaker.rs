@@ -1,4 +1,4 @@
-//! The machine of a speaker: everything that it decides, on all LANs of its node.
+//! The state machine of a speaker: everything that it decides, on all LANs of its node.
 
 mod view;
 
@@ -19,7 +19,7 @@ use crate::{Cause, Claims, Notice};
 /// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user notices the delay.
 const MERGE: Duration = Duration::from_millis(5);
 
-/// The pause after a decision, for each vip and each node. Chosen: on a busy machine, a decision on 4,000 vips takes 40 ms, and this thread runs
+/// The pause after a decision, for each vip and each node. Chosen: on a busy node, a decision on 4,000 vips takes 40 ms, and this thread runs
 /// before other programs. So it uses a tenth of a core at most. A takeover does not wait.
 const PAUSE_FOR_EACH: Duration = Duration::from_micros(100);
 
@@ -132,7 +132,7 @@ enum Turn {
     GivenUp,
 }
 
-/// The machine of a speaker. It has no clock and no socket.
+/// The state machine of a speaker. It has no clock and no socket.
 ///
 /// After each call, do what [`Speaker::poll_output`] returns until it returns `None`, and pass [`Speaker::valid_until`] to the part that
 /// answers. Call [`Speaker::handle_timeout`] at the time that [`Speaker::poll_timeout`] returns.

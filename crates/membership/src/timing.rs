@@ -62,7 +62,7 @@ pub(crate) fn pause(speakers: usize) -> Duration {
     })
 }
 
-/// The machine wants a call at least this often. It then sees when its process did not run. Chosen: a quarter of the interval.
+/// The state machine needs a call at least this often. It then sees when its process did not run. Chosen: a quarter of the interval.
 pub(crate) const TICK: Duration = Duration::from_millis(25);
 
 /// A longer time than this between two calls counts as this time, because the process did not run for the rest.
@@ -111,7 +111,7 @@ pub(crate) const START: Duration = Duration::from_secs(1);
 /// cluster waits in vain.
 pub(crate) const LEAVE_WITHIN: Duration = Duration::from_secs(2);
 
-/// After [`LEAVE_WITHIN`], a speaker that ends waits at most this long until it may send its last hello. Chosen: the [`pause`] of 1,000 speakers.
+/// The extra time after [`LEAVE_WITHIN`] for the last hello. Then the speaker ends without that hello. Chosen: the [`pause`] of 1,000 speakers.
 pub(crate) const LAST_HELLO_WITHIN: Duration = Duration::from_secs(1);
 
 /// An older speaker of this node stays for this long until the sessions with routers are up again. Chosen: a session that needs longer was

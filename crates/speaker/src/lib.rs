@@ -1,6 +1,6 @@
 //! The speaker announces vips from its node, by ARP, Neighbour Discovery and BGP.
 //!
-//! It is a loop around a pure machine, [`ironlb_membership::Speaker`]. The loop gives the machine what it sees: the cluster, the interfaces,
+//! It is a loop around a pure state machine, [`ironlb_membership::Speaker`]. The loop gives the machine what it sees: the cluster, the interfaces,
 //! the hellos of other speakers, and the time. It does what the machine returns: answer for vips, send hellos, apply the BGP sessions and
 //! routes, and report.
 //!

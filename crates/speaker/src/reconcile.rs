@@ -1,4 +1,4 @@
-//! The loop of the speaker: it gives the machine of crate `membership` what it sees, and does what the machine returns.
+//! The loop of the speaker: it gives the state machine of crate `membership` what it sees, and does what the machine returns.
 //!
 //! `reconcile/node_lock.rs` takes and gives the lock of the node. `reconcile/reporting.rs` writes the Speaker object and the statuses of BGP
 //! objects.
@@ -171,7 +171,7 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
 impl Loop {
     async fn serve(&mut self, shutdown: CancellationToken) {
         loop {
-            // On a busy machine, frames wait. They may show that a silent node is alive, or that a vip has an owner.
+            // On a busy node, frames wait. They may show that a silent node is alive, or that a vip has an owner.
             while let Some(heard) = self.lans.heard_already() {
                 self.hear(heard);
             }

@@ -5,7 +5,7 @@ use ironlb_model::Timestamp;
 use super::{Output, Session};
 use crate::packet::Packet;
 
-/// The interval has this number of steps, and a periodic packet leaves only at the end of a step. So one wake-up of the thread serves several
+/// The time of a periodic packet is rounded to a multiple of `interval / STEPS`. So one wake-up of the thread sends the packets of several
 /// sessions. Chosen: with steps of 5 %, the jitter still has six values, from 75 % to 100 % of the interval.
 const STEPS: u64 = 20;
 

@@ -1,4 +1,4 @@
-//! A cluster in virtual time: the real machine of each speaker, a LAN between them, and faults.
+//! A cluster in virtual time: the real state machine of each speaker, a LAN between them, and faults.
 
 mod faults;
 
@@ -23,7 +23,7 @@ pub(crate) enum Bug {
     None,
     /// Answers frames after `valid_until`.
     NoFence,
-    /// Answers for half a second after the machine wanted to stop.
+    /// Answers for half a second after the state machine wanted to stop.
     StopsLate,
     /// Does not ask the kernel of a silent node.
     IgnoresKernels,
@@ -282,7 +282,7 @@ impl Cluster {
             }
             let is_paused = self.paused.get(&process.node).is_some_and(|(_, since)| since.is_some());
             if process.is_stopped || process.is_stalled || is_paused {
-                // The card of a paused machine drops frames. The kernel keeps them for a stopped process.
+                // The network card of a paused node drops frames. The kernel keeps them for a stopped process.
                 if !is_paused || !matches!(event, Event::Hello(..) | Event::Host(..)) {
                     process.inbox.push_back(event);
                 }
@@ -325,7 +325,7 @@ impl Cluster {
         }
     }
 
-    /// Calls the machine for each moment in which the process did not run.
+    /// Calls the state machine for each moment in which the process did not run.
     fn tick_through(&mut self, pid: Pid, now: Timestamp) {
         while let Some(at) = self.processes[pid].machine.poll_timeout().filter(|at| *at < now) {
             self.processes[pid].machine.handle_timeout(at);
