@@ -278,7 +278,7 @@ impl Router {
             }
             match self.software {
                 // The socket files exist before the daemon listens.
-                Software::Frr => frr::answers(&self.folder(), daemon.name())?,
+                Software::Frr => frr::answers(&self.folder(), daemon.name()).await?,
                 Software::Bird => _ = self.cli("show status").await?,
                 Software::GoBgp => _ = self.cli("global").await?,
                 Software::OpenBgpd => _ = self.cli("show summary").await?,

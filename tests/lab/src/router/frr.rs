@@ -1,15 +1,13 @@
 //! FRR: one configuration file for each daemon. `vtysh -f` would silently skip daemons that do not listen yet.
 
 use std::fmt::Write as _;
-use std::io::{Read, Write as _};
-use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::unistd::{Group, User, chown};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
 
 use super::Program;
 use super::describe::{Bfd, Files, Neighbour, RouterConfig, is_link_local};
@@ -156,15 +154,11 @@ pub(super) fn set_owner(folder: &Path) -> Result<()> {
 }
 
 /// Fails if the daemon does not answer. A daemon accepts connections before it reads its configuration, and answers afterwards.
-pub(super) fn answers(folder: &Path, daemon: &str) -> Result<()> {
+pub(super) async fn answers(folder: &Path, daemon: &str) -> Result<()> {
     let name = daemon.rsplit('/').next().unwrap_or(daemon);
-    let mut vty = UnixStream::connect(folder.join(format!("{name}.vty")))?;
-    vty.set_read_timeout(Some(Duration::from_secs(1)))?;
-    // vtysh ends each command with a zero byte.
-    vty.write_all(b"show version\0")?;
-    vty.read_exact(&mut [0])?;
+    ask(folder, name, "show version").await?;
     if name == "zebra" {
-        UnixStream::connect(folder.join("zserv.api"))?;
+        UnixStream::connect(folder.join("zserv.api")).await?;
     }
     Ok(())
 }
@@ -172,7 +166,7 @@ pub(super) fn answers(folder: &Path, daemon: &str) -> Result<()> {
 /// Runs a command at one daemon, without `vtysh`. Tests ask often, and each start of `vtysh` needs 0.1 s of CPU time.
 pub(super) async fn ask(folder: &Path, daemon: &str, command: &str) -> Result<String> {
     let socket = folder.join(format!("{daemon}.vty"));
-    let mut vty = tokio::net::UnixStream::connect(&socket).await.with_context(|| socket.display().to_string())?;
+    let mut vty = UnixStream::connect(&socket).await.with_context(|| socket.display().to_string())?;
     let mut text = String::new();
     for line in ["enable", command] {
         vty.write_all(format!("{line}\0").as_bytes()).await?;
