@@ -80,13 +80,13 @@ impl ControlPlane {
             ),
             // With the default of 20 requests per second, the controllers need 4 s to get their tokens.
             // A restart of the API server on a busy machine can exceed the default grace period of 50 s. Then all nodes become NotReady,
-            // and kube-proxy forwards no connection. A scenario that needs a NotReady node writes the condition.
+            // and kube-proxy forwards no connection. Chosen: 5 min is longer than such a restart, and shorter than `PATIENCE`.
             controller_manager: program(
                 "controller-manager",
                 format!(
                     "--kubeconfig {pki}/controller-manager.conf --root-ca-file {pki}/ca.crt
                      --service-account-private-key-file {pki}/tokens.key --use-service-account-credentials
-                     --leader-elect=false --secure-port 0 --profiling=false --node-monitor-grace-period 1h
+                     --leader-elect=false --secure-port 0 --profiling=false --node-monitor-grace-period 5m
                      --flex-volume-plugin-dir {SITE_FOLDER}/volume-plugins --kube-api-qps 500 --kube-api-burst 1000"
                 ),
             ),

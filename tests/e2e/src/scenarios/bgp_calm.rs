@@ -96,9 +96,10 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Stops every kubelet and marks all nodes NotReady, as Kubernetes' node controller does after its grace period.
+/// Stops every kubelet and waits until all nodes are NotReady. The lab's node controller needs 5 min, so only `make soak`
+/// waits for the controller. Otherwise this function writes the condition.
 async fn stop_kubelets(ns: &TestNamespace<'_>) -> Result<()> {
-    let site = &ns.cluster().site;
+    let (site, is_soak) = (&ns.cluster().site, ns.cluster().scale.everything);
     for node in site.nodes() {
         node.kubelet().freeze()?;
     }
@@ -110,7 +111,7 @@ async fn stop_kubelets(ns: &TestNamespace<'_>) -> Result<()> {
     let api: Api<k8s_openapi::api::core::v1::Node> = Api::all(site.client());
     wait_for(PATIENCE, "all nodes to be NotReady", || async {
         // Repeated, because a stopped kubelet may have had a write in progress.
-        for node in site.nodes() {
+        for node in site.nodes().iter().filter(|_| !is_soak) {
             site.kubectl(&["patch", "node", node.name(), "--subresource=status", "--patch", &patch]).await?;
         }
         let conditions = api.list(&ListParams::default()).await?.into_iter();
