@@ -2,13 +2,13 @@
 //! with all nodes as next hops, and clients behind the router.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use ironlb_api::names::condition;
 use ironlb_api::{BgpConf, BgpPeer, Speaker};
-use ironlb_lab::probe::{Probe, Report, patience};
+use ironlb_lab::probe::Report;
 use ironlb_lab::router::{KernelRoute, NextHop};
 use ironlb_lab::{Neighbour, Router, RouterConfig, wait_for};
 use kube::api::{Api, ListParams};
@@ -115,8 +115,7 @@ async fn uses_every_node(ns: &TestNamespace<'_>, router: &Router, vip: Ipv4Addr)
     let cluster = ns.cluster();
     let all: BTreeSet<String> = cluster.site.nodes().iter().map(|node| node.name().to_owned()).collect();
     wait_for(PATIENCE, "answers through each node", || async {
-        let file = cluster.record(&format!("{}.log", ns.record("answers")));
-        let probe = Probe::start(&router.client()?, SocketAddr::from((vip, 80)), &file, patience())?;
+        let probe = fabric::probe(ns, router, vip, "answers").await?;
         let report = web::attempts(probe, CONNECTIONS).await?;
         let by_node = connections_by_node(cluster, &report);
         ensure!(report.failed() == 0 && by_node.keys().eq(&all), "{report}; by node: {by_node:?}");
