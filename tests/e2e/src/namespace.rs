@@ -3,11 +3,12 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ironlb_api::{Eip, EipStatus};
+use ironlb_lab::sandbox::SITE_FOLDER;
 use ironlb_lab::wait_for;
 use k8s_openapi::api::core::v1::{Namespace, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -100,6 +101,14 @@ impl<'a> TestNamespace<'a> {
     #[must_use]
     pub fn record(&self, what: &str) -> String {
         format!("{}-{what}", self.namespace)
+    }
+
+    /// Creates a folder for the scenario's files. The folder ends with the site. The machine's `/tmp` does not fit, because all sites
+    /// share it.
+    pub fn folder(&self) -> Result<PathBuf> {
+        let folder = Path::new(SITE_FOLDER).join("scenarios").join(&self.namespace);
+        std::fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
+        Ok(folder)
     }
 
     /// Address `number` of the scenario, counted from 0.

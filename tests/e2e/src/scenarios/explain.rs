@@ -90,9 +90,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     )?;
     ensure!(!part.contains("EipFull") && !part.contains("NoEip"), "a decision without the Eips:\n{part}");
     status(ns, &plugin, &viewer).await?;
-    view_shows_it(ns).await?;
-    fs::remove_dir_all(&plugin.folder)?;
-    Ok(())
+    view_shows_it(ns).await
 }
 
 /// Checks the overview: the leader, the speakers and the waiting Services.
@@ -179,8 +177,7 @@ pub(super) struct Plugin<'a> {
 impl<'a> Plugin<'a> {
     /// Copies the binary of a running container.
     pub(super) async fn unpack(ns: &'a TestNamespace<'a>) -> Result<Self> {
-        let folder = std::env::temp_dir().join(format!("{}-plugin-{}", ns.name(), std::process::id()));
-        fs::create_dir_all(&folder)?;
+        let folder = ns.folder()?;
         let node = ns.cluster().site.node(1);
         let speaker = release::speaker_on(node).await?;
         let (program, link) = (folder.join("ironlb"), folder.join("kubectl-ironlb"));

@@ -89,18 +89,9 @@ struct Guide<'a> {
     folder: PathBuf,
 }
 
-impl Drop for Guide<'_> {
-    fn drop(&mut self) {
-        // Otherwise the system cleans its temporary folder.
-        let _ = std::fs::remove_dir_all(&self.folder);
-    }
-}
-
 impl<'a> Guide<'a> {
     fn open(ns: &'a TestNamespace<'a>) -> Result<Self> {
-        let folder = std::env::temp_dir().join(format!("{}-{}", ns.name(), std::process::id()));
-        std::fs::create_dir_all(&folder)?;
-        Ok(Self { page: Page::read("docs/migration-from-openelb.md")?, ns, folder })
+        Ok(Self { page: Page::read("docs/migration-from-openelb.md")?, ns, folder: ns.folder()? })
     }
 
     async fn run(&self, commands: &str) -> Result<String> {

@@ -120,7 +120,7 @@ async fn speaker_token_is_limited(ns: &TestNamespace<'_>) -> Result<()> {
     let speaker = release::speaker_on(site.node(1)).await?;
     let token = format!("/proc/{}/root/var/run/secrets/kubernetes.io/serviceaccount/token", speaker.lab_pid);
     let token = fs::read_to_string(&token).with_context(|| token.clone())?;
-    let config = std::env::temp_dir().join(format!("{}-{}.json", ns.name(), std::process::id()));
+    let config = ns.folder()?.join("speaker.json");
     fs::write(&config, ns.kubeconfig_of(&token).await?)?;
     let config_flag = format!("--kubeconfig={}", config.display());
     let ask = async |arguments: &[&str], input: &str| -> String {
@@ -156,7 +156,6 @@ async fn speaker_token_is_limited(ns: &TestNamespace<'_>) -> Result<()> {
     ] {
         ensure!(answer.contains(want), "{answer:?} lacks {want:?}");
     }
-    fs::remove_file(&config)?;
     Ok(())
 }
 
