@@ -38,7 +38,8 @@ def run(program, folder, is_site):
     begun = time.monotonic()
     # Property tests use all processors. The sites come first, because they take longest.
     command = [program] if is_site else ["nice", program]
-    environment = {**os.environ, "CARGO_MANIFEST_DIR": folder, "CARGO": "cargo"}
+    # Four sites run more than 50 Go programs. With one running thread each, a site needs 7 % less CPU time (measured on 2 cores).
+    environment = {"GOMAXPROCS": "1", **os.environ, "CARGO_MANIFEST_DIR": folder, "CARGO": "cargo"}
     # A file, not a pipe: a process that a test leaves behind would keep a pipe open.
     with tempfile.TemporaryFile() as output:
         done = subprocess.run(
