@@ -25,8 +25,8 @@ use rcgen::{
 };
 use serde_json::json;
 
-/// Time limit for the start of an API server. The start takes 4 s on an idle machine with two cores, and tests run on busy ones.
-const START_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a test waits for anything. It only ends a test that hangs. Chosen: the same as in the lab.
+pub const PATIENCE: Duration = Duration::from_mins(10);
 
 /// A running etcd and API server. When this process ends, for any reason, a shell notices the end of its standard input. Then it
 /// kills both and deletes their folder.
@@ -221,10 +221,10 @@ impl ApiServer {
             let ready = tokio::time::timeout(Duration::from_secs(5), asked).await;
             match ready.context("no answer").and_then(|answer| answer) {
                 Ok(_) => return Ok(()),
-                Err(error) if begun.elapsed() > START_TIMEOUT => {
+                Err(error) if begun.elapsed() > PATIENCE => {
                     let log = fs::read_to_string(self.folder.join("apiserver.log")).unwrap_or_default();
                     let end: Vec<&str> = log.lines().rev().take(20).collect();
-                    bail!("the API server is not ready after {START_TIMEOUT:?}: {error:#}\n{}", end.join("\n"));
+                    bail!("the API server is not ready after {PATIENCE:?}: {error:#}\n{}", end.join("\n"));
                 }
                 Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
             }

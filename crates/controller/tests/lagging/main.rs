@@ -13,7 +13,7 @@ use clap::Parser;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use ironlb_api::names::annotation;
 use ironlb_api::{Eip, crds};
-use ironlb_apiserver::ApiServer;
+use ironlb_apiserver::{ApiServer, PATIENCE};
 use ironlb_k8s::crds::{CrdError, apply_crds};
 use k8s_openapi::api::core::v1::{Namespace, Service};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -31,9 +31,6 @@ use relay::Relay;
 /// How late the controller receives a change. Chosen: many times longer than a write, so the controller decides a dozen times on old
 /// data.
 const LAG: Duration = Duration::from_secs(1);
-
-/// The longest time for anything on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The number of requests in flight at the same time.
 const AT_ONCE: usize = 16;
@@ -96,8 +93,7 @@ async fn no_address_is_given_twice_on_a_lagging_watch() -> Result<()> {
     let controller = tokio::spawn(ironlb_controller::run(Arguments::parse_from(line).controller, shutdown.clone()));
     let mut history = ServiceHistory::open(services.clone()).await?;
 
-    let refused = service("refused")?;
-    services.create(&PostParams::default(), &refused).await?;
+    create_one(&services, "refused").await?;
     // Some exist before the controller leads. It receives the others late.
     let name = |number| format!("{LASTING}{number:05}");
     create(&services, (0..EARLY).map(name)).await?;
@@ -129,10 +125,13 @@ async fn create_and_delete(services: &Api<Service>, count: usize) -> Result<()> 
     stream::iter((0..count).map(anyhow::Ok))
         .try_for_each_concurrent(AT_ONCE * 8, |number| async move {
             let name = format!("passing-{number:05}");
-            services.create(&PostParams::default(), &service(&name)?).await?;
+            create_one(services, &name).await?;
             tokio::time::sleep(LAG + LAG / 8 * u32::try_from(number % 4)?).await;
-            services.delete(&name, &DeleteParams::default()).await?;
-            Ok(())
+            match services.delete(&name, &DeleteParams::default()).await {
+                // The client repeats a request after a timeout (504), but the first request may have succeeded.
+                Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
+                deleted => deleted.map(drop).context(name),
+            }
         })
         .await
 }
@@ -224,10 +223,16 @@ fn service(name: &str) -> Result<Service> {
 
 async fn create(services: &Api<Service>, names: impl Iterator<Item = String>) -> Result<()> {
     stream::iter(names.map(anyhow::Ok))
-        .try_for_each_concurrent(AT_ONCE, |name| async move {
-            services.create(&PostParams::default(), &service(&name)?).await.map(drop).context(name)
-        })
+        .try_for_each_concurrent(AT_ONCE, |name| async move { create_one(services, &name).await })
         .await
+}
+
+async fn create_one(services: &Api<Service>, name: &str) -> Result<()> {
+    match services.create(&PostParams::default(), &service(name)?).await {
+        // The client repeats a request after a timeout (504), but the first request may have succeeded.
+        Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
+        created => created.map(drop).with_context(|| name.to_owned()),
+    }
 }
 
 fn address(service: &Service) -> Option<String> {

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use ironlb_apiserver::ApiServer;
+use ironlb_apiserver::{ApiServer, PATIENCE};
 use ironlb_k8s::crds::{CrdError, apply_crds};
 use ironlb_k8s::{Clients, Source, Stores};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -24,9 +24,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::{Mutex, MutexGuard, OnceCell};
-
-/// How long a test waits for anything. It only ends a test that hangs.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A server, with the clients of the crate under test.
 struct Server(ApiServer);
