@@ -29,15 +29,18 @@ MESSAGE = re.compile(r"^---- (.+?) ----\n(.+?)\n\n", re.MULTILINE | re.DOTALL)
 SITES = ["leaders", "nodes", "routers", "matrix", "two_nodes", "site"]
 SLOTS = 4
 
+# The programs that start only an API server. With a low priority on a busy machine, that server ends requests with a timeout.
+API_SERVERS = ["lagging", "real"]
+
 
 def cargo_test(*arguments, **options):
     return subprocess.run(["cargo", "test", "--locked", *arguments], stdout=subprocess.PIPE, text=True, check=False, **options)
 
 
-def run(program, folder, is_site):
+def run(program, folder, name):
     begun = time.monotonic()
     # Property tests use all processors. The sites come first, because they take longest.
-    command = [program] if is_site else ["nice", program]
+    command = [program] if name in SITES + API_SERVERS else ["nice", program]
     # Four sites run more than 50 Go programs. With one running thread each, a site needs 7 % less CPU time (measured on 2 cores).
     environment = {"GOMAXPROCS": "1", **os.environ, "CARGO_MANIFEST_DIR": folder, "CARGO": "cargo"}
     # A file, not a pipe: a process that a test leaves behind would keep a pipe open.
@@ -76,7 +79,7 @@ def main():
         for artifact in artifacts:
             folder, name = Path(artifact["manifest_path"]).parent, artifact["target"]["name"]
             pool = sites if name in SITES else others
-            runs[pool.submit(run, artifact["executable"], str(folder), name in SITES)] = f"{folder.name} {name}"
+            runs[pool.submit(run, artifact["executable"], str(folder), name)] = f"{folder.name} {name}"
         if not wanted:
             runs[others.submit(run_doc_tests)] = "doc tests"
         for future in as_completed(runs):
