@@ -14,7 +14,7 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use ironlb_api::names::annotation;
 use ironlb_api::{Eip, crds};
 use ironlb_apiserver::{ApiServer, PATIENCE};
-use ironlb_k8s::crds::{CrdError, apply_crds};
+use ironlb_k8s::crds::apply_crds;
 use k8s_openapi::api::core::v1::{Namespace, Service};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, PostParams, WatchEvent, WatchParams};
@@ -139,12 +139,7 @@ async fn create_and_delete(services: &Api<Service>, count: usize) -> Result<()> 
 /// CRDs, namespaces, the Eip, an Eip that cannot be read, and the policy.
 async fn prepare(client: &Client, numbers: &Numbers) -> Result<()> {
     unreadable_eip(client).await?;
-    // A busy server may need longer than the time limit of the product.
-    let mut tries = 1;
-    while let Err(error) = apply_crds(client, |_| {}).await {
-        ensure!(tries < 10 && matches!(error, CrdError::Timeout { .. }), "in try {tries}: {error:#}");
-        tries += 1;
-    }
+    apply_crds(client, |_| {}).await?;
     let namespaces: Api<Namespace> = Api::all(client.clone());
     for name in ["ironlb-system", NAMESPACE] {
         let namespace = serde_json::from_value(json!({"metadata": {"name": name}}))?;

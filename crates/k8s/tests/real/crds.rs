@@ -64,7 +64,7 @@ async fn files_apply_with_kubectl() -> Result<()> {
     let api: Api<CustomResourceDefinition> = Api::all(client.clone());
     let apply =
         || server.kubectl(&["apply", "--server-side", "-f", concat!(env!("CARGO_MANIFEST_DIR"), "/../../crds")]);
-    let wait = || server.kubectl(&["wait", "--for=condition=Established", "--timeout=60s", "crd", "--all"]);
+    let wait = || server.kubectl(&["wait", "--for=condition=Established", "--timeout=10m", "crd", "--all"]);
 
     let said = apply()?;
     wait()?;

@@ -13,9 +13,9 @@ mod writes;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use ironlb_apiserver::{ApiServer, PATIENCE};
-use ironlb_k8s::crds::{CrdError, apply_crds};
+use ironlb_k8s::crds::apply_crds;
 use ironlb_k8s::{Clients, Source, Stores};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Api;
@@ -56,15 +56,8 @@ impl Server {
     }
 }
 
-/// Applies the CRDs for tests of other things. Tries again if a busy server needs longer than the time limit of the product.
 async fn with_crds(client: &kube::Client) -> Result<()> {
-    for _ in 0..10 {
-        match apply_crds(client, |_| {}).await {
-            Err(CrdError::Timeout { .. }) => {}
-            applied => return applied.map(drop).context("applying the CRDs"),
-        }
-    }
-    bail!("the API server did not accept the CRDs in ten tries")
+    apply_crds(client, |_| {}).await.map(drop).context("applying the CRDs")
 }
 
 /// The server that most tests share, with the CRDs.
