@@ -1,7 +1,7 @@
 //! Which speakers are alive, and which of them owns a vip in Layer 2. The speakers agree by hellos on each LAN, without the API server.
 //!
-//! - [`Speaker`] is the state machine of a speaker: everything between what it sees (snapshot, interfaces, hellos, time) and what it does (answers,
-//!   hellos, BGP plan, report). The program and the simulation run the same code.
+//! - [`Speaker`] is the state machine of a speaker. The inputs are the snapshot, interfaces, hellos and the time. The outputs are answers,
+//!   hellos, the BGP plan and the report. The program and the simulation run the same code.
 //! - [`Lan`] is the protocol on one LAN. [`Hello`] is its message.
 //! - Crate `announce` decides which node should own a vip. This crate decides when the node may answer.
 //!

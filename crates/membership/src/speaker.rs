@@ -19,8 +19,8 @@ use crate::{Cause, Claims, Notice};
 /// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user notices the delay.
 const MERGE: Duration = Duration::from_millis(5);
 
-/// The pause after a decision, for each vip and each node. Chosen: on a busy node, a decision on 4,000 vips takes 40 ms, and this thread runs
-/// before other programs. So it uses a tenth of a core at most. A takeover does not wait.
+/// Each vip and each node adds this time to the pause after a decision. A takeover does not wait. Chosen: on a busy node, a decision on 4,000
+/// vips takes 40 ms. This thread has a high priority, so the pause limits the thread to a tenth of a core.
 const PAUSE_FOR_EACH: Duration = Duration::from_micros(100);
 
 /// The next decision after a node has claimed new vips. It balances the load with these claims. Chosen: long, because a decision on 10,000

@@ -62,7 +62,7 @@ pub(crate) fn pause(speakers: usize) -> Duration {
     })
 }
 
-/// The state machine needs a call at least this often. It then sees when its process did not run. Chosen: a quarter of the interval.
+/// The longest planned time between two calls. A longer gap shows that the process did not run. Chosen: a quarter of the interval.
 pub(crate) const TICK: Duration = Duration::from_millis(25);
 
 /// A longer time than this between two calls counts as this time, because the process did not run for the rest.

@@ -1,4 +1,4 @@
-//! The loop of the speaker: it gives the state machine of crate `membership` what it sees, and does what the machine returns.
+//! The loop of the speaker: passes inputs to the state machine of crate `membership`, and applies the outputs.
 //!
 //! `reconcile/node_lock.rs` takes and gives the lock of the node. `reconcile/reporting.rs` writes the Speaker object and the statuses of BGP
 //! objects.

@@ -23,7 +23,7 @@ pub(crate) enum Bug {
     None,
     /// Answers frames after `valid_until`.
     NoFence,
-    /// Answers for half a second after the state machine wanted to stop.
+    /// Stops its answers half a second too late.
     StopsLate,
     /// Does not ask the kernel of a silent node.
     IgnoresKernels,
@@ -325,7 +325,7 @@ impl Cluster {
         }
     }
 
-    /// Calls the state machine for each moment in which the process did not run.
+    /// Handles each timeout that was due while the process did not run.
     fn tick_through(&mut self, pid: Pid, now: Timestamp) {
         while let Some(at) = self.processes[pid].machine.poll_timeout().filter(|at| *at < now) {
             self.processes[pid].machine.handle_timeout(at);

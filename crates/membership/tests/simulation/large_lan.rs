@@ -8,8 +8,8 @@ use ironlb_model::NodeName;
 use crate::cluster::{Bug, Cluster, Fault};
 use crate::{USUAL, WIRE, config, has_one_owner_each, only_its_vips_moved, owner, site};
 
-/// Hellos are rare on a large LAN. Still, two nodes do not answer for long: at the start, in a takeover, after a pause of a virtual machine
-/// or in a drain.
+/// Hellos are rare on a large LAN. Two nodes still answer for the same vip for at most 50 ms. The test covers the start, a takeover, a pause
+/// of a virtual machine and a drain.
 #[test]
 fn a_large_lan_has_few_hellos_and_fails_over() {
     let sizes: &[u32] = if config().cases > USUAL { &[200, 1000] } else { &[90] };

@@ -28,7 +28,7 @@ pub(crate) enum Fault {
     Delete(u32),
     /// All Eips and Services are deleted.
     DeleteAll,
-    /// All Speaker objects show the LAN. The speakers get the objects trimmed, as from their watch.
+    /// All Speaker objects show the LAN. The speakers get only the fields that `SpeakerReport::trimmed` keeps.
     ReportLan,
 }
 
