@@ -2,6 +2,8 @@
 //!
 //! The Ethernet address is the broadcast address, as in an ARP request. So each switch forwards the frame as it forwards ARP requests. A host
 //! that is no speaker ignores the frame, because no program has the port.
+//!
+//! Only a host on the LAN can make such a frame. A pod or a host behind a router cannot, because its packets are forwarded.
 
 use std::net::Ipv4Addr;
 
@@ -12,9 +14,11 @@ use pnet_packet::ip::IpNextHeaderProtocols;
 use pnet_packet::ipv4::{self, Ipv4, Ipv4Packet, MutableIpv4Packet};
 use pnet_packet::udp::{self, MutableUdpPacket, Udp, UdpPacket};
 
-/// The port of sender and receiver (RFC 4727 section 6, for experiments). Only a privileged process can send from a port below 1024 with an
-/// ordinary socket.
+/// The port of sender and receiver (RFC 4727 section 6, for experiments).
 pub const PORT: u16 = 1021;
+
+/// The time to live. Each router and each node that forwards a packet lowers it, so a forwarded packet never has 255 (RFC 5082).
+pub const TTL: u8 = 255;
 
 const ETHERNET: usize = 14;
 const IPV4: usize = 20;
@@ -30,6 +34,7 @@ pub fn frame(source: MacAddr, address: Ipv4Addr, payload: &[u8]) -> Option<Vec<u
     if bytes.len() > MAX_FRAME {
         return None;
     }
+    // No router forwards a packet to this address (RFC 1812 section 5.3.5.1).
     let to_all = Ipv4Addr::BROADCAST;
     let (ethernet, packet) = bytes.split_at_mut_checked(ETHERNET)?;
     MutableEthernetPacket::new(ethernet)?.populate(&Ethernet {
@@ -58,8 +63,7 @@ pub fn frame(source: MacAddr, address: Ipv4Addr, payload: &[u8]) -> Option<Vec<u
         identification: 0,
         flags: ipv4::Ipv4Flags::DontFragment,
         fragment_offset: 0,
-        // No router forwards the packet.
-        ttl: 1,
+        ttl: TTL,
         next_level_protocol: IpNextHeaderProtocols::Udp,
         checksum: 0,
         source: address,
@@ -71,7 +75,7 @@ pub fn frame(source: MacAddr, address: Ipv4Addr, payload: &[u8]) -> Option<Vec<u
     Some(bytes)
 }
 
-/// The sender's Ethernet address and the payload. `None` if this is another frame, or a damaged one.
+/// The sender's Ethernet address and the payload. `None` if this is another frame, a damaged one, or not a broadcast from this LAN.
 #[must_use]
 pub fn parse(frame: &[u8]) -> Option<(MacAddr, &[u8])> {
     let ethernet = EthernetPacket::new(frame)?;
@@ -88,10 +92,13 @@ pub fn parse(frame: &[u8]) -> Option<(MacAddr, &[u8])> {
     let datagram = packet.get(..length)?.get(header..)?;
     let udp = UdpPacket::new(datagram).filter(|_| is_udp && is_whole && header >= IPV4)?;
     let is_ours = (udp.get_source(), udp.get_destination()) == (PORT, PORT) && source.is_unicast();
+    let is_from_lan = MacAddr(ethernet.get_destination().into()) == MacAddr::BROADCAST
+        && ip.get_destination().is_broadcast()
+        && ip.get_ttl() == TTL;
     let checksum = udp::ipv4_checksum(&udp, &ip.get_source(), &ip.get_destination());
     let is_intact = usize::from(udp.get_length()) == datagram.len() && [0, checksum].contains(&udp.get_checksum());
     let payload = datagram.get(UDP..)?;
-    (is_ours && is_intact && udp.payload().len() == payload.len()).then_some((source, payload))
+    (is_ours && is_from_lan && is_intact && udp.payload().len() == payload.len()).then_some((source, payload))
 }
 
 #[cfg(test)]
@@ -116,6 +123,25 @@ mod tests {
         }
         assert_eq!(frame(SENDER, Ipv4Addr::UNSPECIFIED, &[0; 1473]), None);
         assert!(frame(SENDER, Ipv4Addr::UNSPECIFIED, &[0; 1472]).is_some());
+    }
+
+    #[test]
+    fn only_a_broadcast_that_no_host_has_forwarded_has_a_payload() {
+        let mut good = frame(SENDER, Ipv4Addr::new(192, 0, 2, 1), b"hello").unwrap();
+        // No UDP checksum, so that the destination can change.
+        good[40..42].fill(0);
+        assert!(parse(&good).is_some());
+        for (what, place, bytes) in [
+            ("to one Ethernet address", 0, &[2, 0, 0, 0, 0, 2][..]),
+            ("forwarded once", 22, &[254]),
+            ("forwarded with the last hop", 22, &[1]),
+            ("to one host", 30, &[192, 0, 2, 2]),
+            ("to the broadcast address of the subnet", 30, &[192, 0, 2, 255]),
+        ] {
+            let mut bad = good.clone();
+            bad[place..place + bytes.len()].copy_from_slice(bytes);
+            assert_eq!(parse(&bad), None, "{what}");
+        }
     }
 
     proptest! {

@@ -69,9 +69,12 @@ impl Protocol {
                 SockFilter::new(JUMP, 0, 0, 1),
                 SockFilter::new(RETURN, 0, 0, 0),
             ],
+            // A forwarded packet has the Ethernet address of a node or a router. It must not count as a flood of that host.
             Self::Hello => vec![
                 SockFilter::new(LOAD_BYTE, 0, 0, PACKET_TYPE),
-                SockFilter::new(JUMP_IF_EQUAL, 8, 0, outgoing),
+                SockFilter::new(JUMP_IF_EQUAL, 0, 10, libc::PACKET_BROADCAST.into()),
+                SockFilter::new(LOAD_BYTE, 0, 0, 22), // time to live
+                SockFilter::new(JUMP_IF_EQUAL, 0, 8, datagram::TTL.into()),
                 SockFilter::new(LOAD_BYTE, 0, 0, 23), // protocol
                 SockFilter::new(JUMP_IF_EQUAL, 0, 6, 17),
                 SockFilter::new(LOAD_HALF, 0, 0, 20), // fragment offset

@@ -64,6 +64,28 @@ fn kernel_drops_a_flood_of_hellos_and_no_other_hello() {
     });
 }
 
+/// A node forwards the datagrams of its pods with its own Ethernet address.
+#[test]
+fn flood_of_forwarded_datagrams_does_not_hide_the_hellos_of_a_node() {
+    in_namespace("flood::flood_of_forwarded_datagrams_does_not_hide_the_hellos_of_a_node", |site| {
+        let (layer2, _observations) = site.start();
+        let station = site.station();
+        let mut lans = Lans::new(layer2.interfaces());
+        let mut forwarded = [hello(STATION, b"of a pod"), hello(STATION, b"of a pod")];
+        forwarded[0][..6].copy_from_slice(&NIC_MAC.0);
+        forwarded[1][22] -= 1;
+        site.runtime.block_on(async {
+            lans.send(&NIC.into(), b"own").expect("the interface is up");
+            for _ in 0..50 {
+                (0..BURST).for_each(|_| forwarded.iter().for_each(|frame| station.send_bytes(frame)));
+                station.send_bytes(&hello(STATION, b"of the node"));
+                let heard = tokio::time::timeout(site::TIMEOUT, lans.heard()).await.expect("the hello of the node");
+                assert!(matches!(&heard, Heard::Hello { payload, .. } if payload == b"of the node"), "{heard:?}");
+            }
+        });
+    });
+}
+
 /// The thread has precedence over ordinary threads if it has the permission. A flood of frames must not use the whole machine.
 #[test]
 fn flood_uses_only_a_part_of_a_core_and_stops_no_other_answer() {
