@@ -11,7 +11,7 @@ use libfuzzer_sys::fuzz_target;
 fuzz_target!(|data: &[u8]| {
     let _ = datagram::parse(data);
     let mut now = Timestamp::from_millis(1);
-    let mut lan = Lan::new(Config { node: "n1".into(), incarnation: 1, timing: Timing::default() }, 0, now);
+    let mut lan = Lan::new(Config { node: "n1".into(), incarnation: 1, boot_time: Duration::ZERO, timing: Timing::default() }, 0, now);
     lan.set_link(now, Link { is_up: true, ..Link::default() });
     lan.adopt(now, &[([192, 0, 2, 7].into(), Default::default())].into(), true);
     for payload in data.chunks(120) {

@@ -21,6 +21,13 @@ pub fn wall_time() -> WallTime {
     WallTime(jiff::Timestamp::now().as_second())
 }
 
+/// The time from 1970 to the moment at which [`now`] was zero.
+#[must_use]
+pub fn boot_time() -> Duration {
+    let wall = clock_gettime(ClockId::CLOCK_REALTIME).map_or(Duration::ZERO, Duration::from);
+    wall.saturating_sub(now().since(Timestamp::ZERO))
+}
+
 /// The CPU time that the calling thread has used.
 #[must_use]
 pub fn thread_cpu_time() -> Duration {

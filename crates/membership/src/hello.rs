@@ -43,7 +43,7 @@ pub struct Hello {
     pub interface: u32,
     /// A random number for each start of a speaker.
     pub incarnation: u64,
-    /// Grows with each hello of this incarnation and interface.
+    /// Grows with each hello of this interface, also from one speaker of the node to the next.
     pub sequence: u64,
     /// What the sender can do.
     pub state: State,

@@ -27,6 +27,8 @@ pub struct Config {
     pub node: NodeName,
     /// A random number for each start of a speaker.
     pub incarnation: u64,
+    /// The time from 1970 to the start of the node's clock. With it, sequence numbers also grow over a reboot.
+    pub boot_time: Duration,
     /// How often hellos are sent.
     pub timing: Timing,
 }
@@ -124,6 +126,9 @@ impl Lan {
     #[must_use]
     pub fn new(config: Config, expected: usize, now: Timestamp) -> Self {
         let start = START.max(config.timing.for_speakers(expected + 1).listen());
+        // An earlier `Lan` may have sent hellos from this interface, and these must have lower numbers. No `Lan` sends a hello each
+        // nanosecond, so the current time is high enough.
+        let sequence = (now + config.boot_time).as_nanos();
         Self {
             config,
             now,
@@ -144,9 +149,7 @@ impl Lan {
             yielded: BTreeMap::new(),
             contested: BTreeMap::new(),
             epochs: Epochs::default(),
-            // An earlier `Lan` may have sent hellos from this interface, and these must have lower numbers. No `Lan` sends a hello each
-            // nanosecond, so the current time is high enough.
-            sequence: now.as_nanos(),
+            sequence,
             sent: None,
             sent_before: None,
             next_hello: now,
@@ -247,7 +250,7 @@ impl Lan {
     pub fn hear(&mut self, now: Timestamp, source: MacAddr, hello: &Hello) {
         self.pass(now);
         self.hear_any();
-        let (heard, notice) = self.members.hear(source, hello);
+        let (heard, notice) = self.members.hear(source, hello, self.timing());
         if self.members.has_missed_hellos() {
             self.listen_again(Notice::MissedHellos);
         }
@@ -555,7 +558,7 @@ impl Lan {
 
     fn send(&mut self, state: State) {
         let timing = self.timing();
-        self.sequence += 1;
+        self.sequence = self.sequence.wrapping_add(1);
         self.sent_before = self.sent.replace(Sent { at: self.now, valid_until: self.now + timing.fence(), state });
         // Between 3/4 of the interval and all of it, so that the hellos of the speakers do not come together.
         let random = SplitMix64::new(self.config.incarnation ^ self.sequence).next_u64();

@@ -1,6 +1,5 @@
 //! Another speaker on the LAN: whether it is alive.
 
-use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -13,17 +12,15 @@ use crate::timing::{
     SPEAKER_RESTARTS, Timing,
 };
 
-/// Hellos of this number of earlier speakers on the node are ignored. Chosen: a hello cannot be late for longer than four restarts.
-const EARLIER: usize = 4;
-
 /// Another speaker on the LAN. Times are the time that this process ran since its start.
 #[derive(Debug, Clone)]
 pub(crate) struct Member {
     /// The Ethernet address of its last hello.
     pub(crate) source: MacAddr,
     incarnation: u64,
-    earlier: VecDeque<u64>,
     sequence: u64,
+    /// Hellos with a lower sequence number are ignored until this time.
+    sequence_until: Duration,
     timing: Timing,
     addresses: Vec<IpAddr>,
     hears: bool,
@@ -56,7 +53,7 @@ struct Questions {
 /// What a hello changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Heard {
-    /// The hello is of an earlier speaker, or another hello overtook it.
+    /// The hello is older than the last one.
     Nothing,
     /// The speaker is alive. Its claims are the same.
     Alive,
@@ -70,8 +67,8 @@ impl Member {
         Self {
             source: MacAddr([0; 6]),
             incarnation,
-            earlier: VecDeque::new(),
             sequence: 0,
+            sequence_until: Duration::ZERO,
             timing: Timing::default(),
             addresses: Vec::new(),
             hears: true,
@@ -85,20 +82,14 @@ impl Member {
         }
     }
 
-    /// Takes a hello. `has_room`: new claims are stored.
-    pub(crate) fn hear(&mut self, hello: &Hello, awake: Duration, has_room: bool) -> Heard {
-        if self.earlier.contains(&hello.incarnation) {
+    /// Takes a hello. `own`: the timing of this speaker. `has_room`: new claims are stored.
+    pub(crate) fn hear(&mut self, hello: &Hello, own: Timing, awake: Duration, has_room: bool) -> Heard {
+        if hello.sequence == self.sequence || hello.sequence < self.sequence && awake < self.sequence_until {
             return Heard::Nothing;
         }
-        let is_new = self.incarnation != hello.incarnation;
-        if is_new {
-            self.earlier.push_back(std::mem::replace(&mut self.incarnation, hello.incarnation));
-            self.earlier.drain(..self.earlier.len().saturating_sub(EARLIER));
-        } else if hello.sequence <= self.sequence {
-            return Heard::Nothing;
-        }
-        self.sequence = hello.sequence;
-        self.timing = Timing { interval: hello.interval, multiplier: hello.multiplier };
+        let is_new = std::mem::replace(&mut self.incarnation, hello.incarnation) != hello.incarnation;
+        (self.sequence, self.sequence_until) = (hello.sequence, awake + own.sequence_lifetime());
+        self.timing = Timing { interval: hello.interval, multiplier: hello.multiplier }.within_limits(own);
         self.addresses = hello.ipv4.map(IpAddr::from).into_iter().chain(hello.ipv6.map(IpAddr::from)).collect();
         let before = (self.is_gone, self.hears);
         match hello.state {
@@ -253,27 +244,26 @@ mod tests {
     }
 
     #[test]
-    fn old_hellos_change_nothing() {
+    fn an_old_hello_counts_only_after_a_second_without_a_newer_one() {
         let mut member = Member::new(1);
-        for (incarnation, sequence, state, want) in [
-            (1, 5, State::Ready, Heard::Change),
-            (1, 6, State::Ready, Heard::Alive),
-            (1, 5, State::Leaving, Heard::Nothing),
-            (1, 7, State::Deaf, Heard::Change),
+        for (millis, incarnation, sequence, state, want) in [
+            (0, 1, 5, State::Ready, Heard::Change),
+            (0, 1, 6, State::Ready, Heard::Alive),
+            (0, 1, 5, State::Leaving, Heard::Nothing),
+            (0, 1, 7, State::Deaf, Heard::Change),
             // The next speaker of the node. Its first hello says nothing about its claims.
-            (2, 1, State::Starting, Heard::Alive),
-            (1, 8, State::Ready, Heard::Nothing),
-            (2, 2, State::Ready, Heard::Change),
-            (2, 3, State::Leaving, Heard::Change),
-            (1, 9, State::Ready, Heard::Nothing),
+            (0, 2, 101, State::Starting, Heard::Alive),
+            (900, 1, 8, State::Ready, Heard::Nothing),
+            (900, 2, 102, State::Ready, Heard::Change),
+            (1800, 2, 103, State::Leaving, Heard::Change),
+            (1800, 1, 9, State::Ready, Heard::Nothing),
+            // The clock of the node was set back.
+            (2799, 3, 1, State::Ready, Heard::Nothing),
+            (2800, 3, 2, State::Ready, Heard::Change),
         ] {
-            assert_eq!(
-                member.hear(&hello(incarnation, sequence, state), at(0), true),
-                want,
-                "{incarnation} {sequence}"
-            );
+            let heard = member.hear(&hello(incarnation, sequence, state), Timing::default(), at(millis), true);
+            assert_eq!(heard, want, "{incarnation} {sequence}");
         }
-        assert!(member.is_gone());
     }
 
     #[test]
@@ -284,7 +274,7 @@ mod tests {
             ..hello(1, sequence.into(), State::Ready)
         };
         let ends = (1..100).find(|second| {
-            member.hear(&incomplete(*second), at(u64::from(*second) * 1000), true);
+            member.hear(&incomplete(*second), Timing::default(), at(u64::from(*second) * 1000), true);
             !member.is_incomplete(at(u64::from(*second) * 1000))
         });
         assert_eq!(ends, Some(61), "a minute after the first hello");
@@ -293,7 +283,7 @@ mod tests {
     /// When a silent node is found dead. `host` is when another host is heard, `kernel` when the node's kernel answers.
     fn gone_at(host: Option<u64>, kernel: Option<u64>) -> Option<u64> {
         let mut member = Member::new(1);
-        member.hear(&hello(1, 1, State::Ready), at(0), true);
+        member.hear(&hello(1, 1, State::Ready), Timing::default(), at(0), true);
         let mut heard = at(0);
         (0..5000).find(|now| {
             if host.is_some_and(|host| *now >= host) || Some(*now) == kernel {
@@ -318,7 +308,7 @@ mod tests {
     #[test]
     fn a_lan_without_other_hosts_gets_few_questions() {
         let mut member = Member::new(1);
-        member.hear(&hello(1, 1, State::Ready), at(0), true);
+        member.hear(&hello(1, 1, State::Ready), Timing::default(), at(0), true);
         let questions = (0..10_000).filter(|now| member.ask(at(*now), at(0)).is_some()).count();
         assert!((30..=42).contains(&questions), "{questions} in ten seconds");
     }

@@ -8,7 +8,8 @@ use ironlb_model::{MacAddr, NodeName};
 
 use crate::hello::{Hello, State};
 use crate::member::{Heard, Member};
-use crate::timing::{DEAF, LONGEST_TICK};
+use crate::table::{MAX_CLAIMS, ReceivedTable};
+use crate::timing::{DEAF, LONGEST_TICK, Timing};
 use crate::{Cause, Claim, Notice};
 
 /// More speakers than this on a LAN are ignored. Chosen: twice the number of nodes that ironlb is built for.
@@ -16,9 +17,6 @@ const MAX_MEMBERS: usize = 2_000;
 
 /// More interfaces of a node on one LAN are ignored, so that a host with the Ethernet address of a node cannot fill the memory.
 const MAX_INTERFACES: usize = 4;
-
-/// No further claims are stored. Chosen: five times the number of vips that ironlb is built for.
-const MAX_CLAIMS: usize = 50_000;
 
 /// Gaps in the hellos of this number of nodes in a row show a fault of this node. Chosen: lost frames do not cause so many gaps, and a large
 /// LAN has ten hellos in 10 ms.
@@ -69,19 +67,24 @@ impl Members {
         self.awake < self.start
     }
 
-    /// Takes a hello. Returns what changed, and a notice if the speaker came or left.
-    pub(crate) fn hear(&mut self, source: MacAddr, hello: &Hello) -> (Heard, Option<Notice>) {
+    /// Takes a hello. `own`: the timing of this speaker. Returns what changed, and a notice if the speaker came or left.
+    pub(crate) fn hear(&mut self, source: MacAddr, hello: &Hello, own: Timing) -> (Heard, Option<Notice>) {
         let key = (hello.node.clone(), hello.interface);
         let is_new = !self.all.contains_key(&key);
-        if is_new && self.all.len() >= MAX_MEMBERS {
-            return (Heard::Nothing, None);
-        }
-        if is_new && self.of(&hello.node).count() >= MAX_INTERFACES {
-            // An interface that is created again has another index.
-            self.all.retain(|(node, _), member| *node != hello.node || !member.is_gone());
-            if self.of(&hello.node).count() >= MAX_INTERFACES {
+        let is_full =
+            |members: &Self| members.all.len() >= MAX_MEMBERS || members.of(&hello.node).count() >= MAX_INTERFACES;
+        // Dead speakers make room for living ones. An interface that is created again has another index.
+        if is_new && is_full(self) {
+            let is_lan_full = self.all.len() >= MAX_MEMBERS;
+            self.all.retain(|(node, _), member| !member.is_gone() || !is_lan_full && *node != hello.node);
+            self.count_again();
+            if is_full(self) {
                 return (Heard::Nothing, None);
             }
+        }
+        if self.claims >= MAX_CLAIMS {
+            self.all.values_mut().filter(|dead| dead.is_gone()).for_each(|dead| dead.table = ReceivedTable::default());
+            self.count_again();
         }
         let member = self.all.entry(key).or_insert_with(|| Member::new(hello.incarnation));
         member.source = source;
@@ -92,7 +95,7 @@ impl Members {
         }
         let was_gone = member.is_gone();
         let others = self.claims.saturating_sub(member.table.len());
-        let heard = member.hear(hello, self.awake, others < MAX_CLAIMS);
+        let heard = member.hear(hello, own, self.awake, others < MAX_CLAIMS);
         self.claims = others + member.table.len();
         self.next_search = self.next_search.min(member.questions_begin());
         let node = || hello.node.clone();
@@ -154,8 +157,10 @@ impl Members {
         self.count
     }
 
-    /// Each living interface of a node counts. A node without a living interface counts once, unless its speaker has left.
+    /// Counts the claims and the speakers. Each living interface of a node counts. A node without a living interface counts once, unless its
+    /// speaker has left.
     fn count_again(&mut self) {
+        self.claims = self.all.values().map(|member| member.table.len()).sum();
         let members: Vec<_> = self.all.iter().filter(|(_, member)| !member.has_left()).collect();
         let nodes = members.chunk_by(|((one, _), _), ((other, _), _)| one == other);
         self.count = nodes.map(|node| node.iter().filter(|(_, member)| !member.is_gone()).count().max(1)).sum();
@@ -185,7 +190,6 @@ impl Members {
     pub(crate) fn retain(&mut self, is_kept: impl Fn(&NodeName, MacAddr) -> bool) -> bool {
         let before = self.all.len();
         self.all.retain(|(node, _), member| is_kept(node, member.source));
-        self.claims = self.all.values().map(|member| member.table.len()).sum();
         self.count_again();
         self.all.len() != before
     }
@@ -275,7 +279,7 @@ mod tests {
     #[test]
     fn a_host_with_the_address_of_a_node_cannot_fill_the_memory() {
         let mut members = Members::default();
-        let hear = |members: &mut Members, hello| _ = members.hear(MacAddr([2; 6]), &hello);
+        let hear = |members: &mut Members, hello| _ = members.hear(MacAddr([2; 6]), &hello, Timing::default());
         for interface in 0..10 {
             hear(&mut members, hello("n0", interface, Part { count: 1, ..Part::default() }));
         }
@@ -291,5 +295,18 @@ mod tests {
             (0..300).for_each(|index| hear(&mut members, hello(node, 1, part(index, 300))));
         }
         assert_eq!(members.claims, 60_000, "the tables of two nodes");
+        // The limit must not last longer than these speakers.
+        for _ in 0..20 {
+            members.pass(LONGEST_TICK);
+            members.hear_any();
+            members.find_gone(&BTreeSet::new());
+        }
+        hear(&mut members, hello("n6", 1, part(0, 1)));
+        assert_eq!(members.valid_claims().count(), 100);
+        for generation in 2..1000 {
+            let part = Part { generation, index: 0, count: 2, ..part(u16::try_from(generation).unwrap(), 0) };
+            hear(&mut members, Hello { sequence: generation.into(), ..hello("n6", 1, part) });
+        }
+        assert_eq!(members.claims, MAX_CLAIMS, "a table that is never complete");
     }
 }

@@ -10,6 +10,9 @@ use crate::{Claim, Epoch};
 /// More parts than this are ignored. Chosen: 17,000 IPv6 vips of one node.
 const MAX_PARTS: u16 = 300;
 
+/// No further claims of other nodes are stored. Chosen: five times the number of vips that ironlb is built for.
+pub(crate) const MAX_CLAIMS: usize = 50_000;
+
 /// The claims of this node.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OwnTable {
@@ -96,46 +99,49 @@ impl OwnTable {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReceivedTable {
     pub(crate) claims: BTreeMap<IpAddr, Claim>,
-    /// The generation of which all parts have arrived.
-    complete: Option<u32>,
-    incoming: u32,
+    was_complete: bool,
+    /// The generation and the number of parts in the last hello.
+    latest: (u32, u16),
+    /// The parts of that generation. Each repeated part is compared with them, so a false part lasts only until the true one arrives.
     parts: BTreeMap<u16, Vec<(IpAddr, Claim)>>,
 }
 
 impl ReceivedTable {
     /// Adds a part. Returns true if claims have changed. A change of a large table has many parts, and most of them are known.
     pub(crate) fn receive(&mut self, part: &Part) -> bool {
-        if self.complete == Some(part.generation) || part.count > MAX_PARTS {
+        if part.count > MAX_PARTS {
             return false;
         }
-        if self.incoming != part.generation {
-            (self.incoming, self.parts) = (part.generation, BTreeMap::new());
+        if self.latest != (part.generation, part.count) {
+            (self.latest, self.parts) = ((part.generation, part.count), BTreeMap::new());
         }
-        if self.parts.insert(part.index, part.claims.clone()).is_some() {
+        if self.parts.get(&part.index) == Some(&part.claims) {
             return false;
         }
+        self.parts.insert(part.index, part.claims.clone());
         if self.parts.len() < usize::from(part.count) {
             let is_known = part.claims.iter().all(|(vip, claim)| self.claims.get(vip) == Some(claim));
-            self.claims.extend(part.claims.iter().copied());
-            return !is_known;
+            let is_stored = !is_known && self.claims.len() < MAX_CLAIMS;
+            self.claims.extend(part.claims.iter().copied().filter(|_| is_stored));
+            return is_stored;
         }
-        let claims = std::mem::take(&mut self.parts).into_values().flatten().collect();
-        self.complete = Some(part.generation);
+        self.was_complete = true;
+        let claims = self.parts.values().flatten().copied().collect();
         std::mem::replace(&mut self.claims, claims) != self.claims
     }
 
     pub(crate) fn is_complete(&self) -> bool {
-        self.was_complete() && self.parts.is_empty()
+        self.was_complete && self.parts.len() == usize::from(self.latest.1)
     }
 
     /// True if all parts of some generation have arrived.
     pub(crate) fn was_complete(&self) -> bool {
-        self.complete.is_some()
+        self.was_complete
     }
 
-    /// The number of stored claims, those of incomplete tables included.
+    /// The number of stored claims.
     pub(crate) fn len(&self) -> usize {
-        self.claims.len() + self.parts.values().map(Vec::len).sum::<usize>()
+        self.claims.len().max(self.parts.values().map(Vec::len).sum())
     }
 }
 
@@ -149,8 +155,10 @@ const MAX_EPOCHS: usize = 20_000;
 impl Epochs {
     pub(crate) fn note(&mut self, vip: IpAddr, epoch: Epoch) {
         if self.0.len() < MAX_EPOCHS || self.0.contains_key(&vip) {
-            let highest = self.0.entry(vip).or_default();
-            *highest = epoch.max(*highest);
+            let highest = self.0.entry(vip).or_insert(epoch);
+            if epoch.is_after(*highest) {
+                *highest = epoch;
+            }
         }
     }
 

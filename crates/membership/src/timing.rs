@@ -1,5 +1,6 @@
 //! The numbers of the protocol.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// How often hellos are sent, and when a speaker counts as silent.
@@ -19,6 +20,30 @@ impl Default for Timing {
 }
 
 impl Timing {
+    /// The valid settings of the interval, in milliseconds.
+    pub const INTERVALS: RangeInclusive<u16> = 50..=500;
+
+    /// The valid settings of the multiplier.
+    pub const MULTIPLIERS: RangeInclusive<u8> = 3..=50;
+
+    /// The timing of a hello, within the limits of valid settings. `own` is the timing of this speaker on this LAN.
+    ///
+    /// The silence is at most 25 s. It is longer only if the own setting needs that on a large LAN.
+    pub(crate) fn within_limits(self, own: Self) -> Self {
+        let millis = |millis: &u16| Duration::from_millis((*millis).into());
+        let (fewest, most) = (*Self::MULTIPLIERS.start(), *Self::MULTIPLIERS.end());
+        let longest = own.silence().max(millis(Self::INTERVALS.end()) * most.into());
+        let multiplier = self.multiplier.clamp(fewest, most);
+        let interval = self.interval.max(millis(Self::INTERVALS.start())).min(longest / multiplier.into());
+        Self { interval, multiplier }
+    }
+
+    /// After this time without a newer hello of a speaker, a hello with a lower sequence number counts again. So neither a clock that was set
+    /// back nor a false number hides a speaker. Chosen: longer than a hello can be late, and shorter than [`SPEAKER_RESTARTS`] on a small LAN.
+    pub(crate) fn sequence_lifetime(self) -> Duration {
+        (self.interval * 3).max(Duration::from_secs(1))
+    }
+
     /// After this time without a hello, the speaker is silent.
     pub(crate) fn silence(self) -> Duration {
         self.interval * u32::from(self.multiplier)
@@ -132,6 +157,22 @@ mod tests {
             assert!(timing.interval + LONGEST_TICK < timing.fence());
         }
         assert!(Timing::default().silence() + u32::from(QUESTIONS) * BETWEEN_QUESTIONS < SPEAKER_RESTARTS);
+    }
+
+    #[test]
+    fn a_hello_cannot_choose_a_timeout_that_no_setting_gives() {
+        let timing = |millis, multiplier| Timing { interval: Duration::from_millis(millis), multiplier };
+        let (usual, slowest) = (Timing::default(), timing(500, 50).for_speakers(1000));
+        for (sent, own, silence) in [
+            (timing(65_535, 255), usual, 25_000),
+            (timing(1, 1), usual, 150),
+            (timing(500, 50), usual, 25_000),
+            (usual.for_speakers(1000), usual, 3_600),
+            (slowest, slowest, 60_000),
+            (timing(65_535, 255), slowest, 60_000),
+        ] {
+            assert_eq!(sent.within_limits(own).silence().as_millis(), silence, "{sent:?}");
+        }
     }
 
     #[test]

@@ -1,7 +1,9 @@
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use ironlb_announce::ExcludeLabel;
 use ironlb_k8s::ClusterArgs;
+use ironlb_membership::Timing;
 use ironlb_telemetry::TelemetryArgs;
 
 /// What the node label `node.kubernetes.io/exclude-from-external-load-balancers` does.
@@ -37,11 +39,11 @@ pub struct Args {
     pub node_name: String,
 
     /// The time between two hellos to the other speakers on a LAN, in milliseconds. All speakers need the same value.
-    #[arg(long, default_value_t = 100, value_name = "MILLISECONDS", value_parser = clap::value_parser!(u16).range(50..=500))]
+    #[arg(long, default_value_t = 100, value_name = "MILLISECONDS", value_parser = clap::value_parser!(u16).range(widened(Timing::INTERVALS)))]
     pub hello_interval: u16,
 
     /// The number of missing hellos after which other nodes can take the vips of a node. All speakers need the same value.
-    #[arg(long, default_value_t = 3, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(3..=50))]
+    #[arg(long, default_value_t = 3, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(widened(Timing::MULTIPLIERS)))]
     pub hello_multiplier: u8,
 
     /// The highest number of vips that this speaker announces in a second on each interface, in Layer 2. A switch that limits ARP may need a
@@ -65,4 +67,9 @@ pub struct Args {
     /// Logs, metrics, probes.
     #[command(flatten)]
     pub telemetry: TelemetryArgs,
+}
+
+fn widened(range: RangeInclusive<impl Into<i64>>) -> RangeInclusive<i64> {
+    let (first, last) = range.into_inner();
+    first.into()..=last.into()
 }

@@ -132,7 +132,12 @@ struct Loop {
 pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
     let now = clock::now();
     let follows_another = context.state.as_ref().is_some_and(StateDirectory::was_here_before);
-    let config = Config { node: context.node.clone(), incarnation: context.seed, timing: context.timing };
+    let config = Config {
+        node: context.node.clone(),
+        incarnation: context.seed,
+        boot_time: clock::boot_time(),
+        timing: context.timing,
+    };
     let interfaces = context.layer2.interfaces();
     let mut speaker = Loop {
         machine: Speaker::new(config, context.exclude_label, follows_another, now),

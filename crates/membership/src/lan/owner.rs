@@ -55,7 +55,7 @@ impl Lan {
     }
 
     /// Gives up a vip if another node keeps a worse claim for too long. That node does not hear this one, and one of the two must yield.
-    /// While parts of the other node's table are missing, its old claims count. Then this node does not yield.
+    /// While parts of the other node's table are missing or its hellos have ended, its old claims count. Then this node does not yield.
     pub(super) fn yield_after_wait(&mut self) {
         if self.contested.is_empty() {
             return;
@@ -63,7 +63,8 @@ impl Lan {
         let limit = self.timing().silence();
         let incomplete = self.members.incomplete();
         let is_late = |(vip, since): &(&IpAddr, &Duration)| {
-            let is_known = self.others.get(*vip).is_none_or(|(_, node)| !incomplete.contains(node));
+            let is_known =
+                self.others.get(*vip).is_none_or(|(_, node)| self.members.is_heard(node) && !incomplete.contains(node));
             is_known && self.members.awake().saturating_sub(**since) >= limit
         };
         let lost: Vec<IpAddr> = self.contested.iter().filter(is_late).map(|(vip, _)| *vip).collect();

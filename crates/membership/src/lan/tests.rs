@@ -5,7 +5,11 @@ fn at(millis: u64) -> Timestamp {
 }
 
 fn lan(now: Timestamp) -> Lan {
-    let mut lan = Lan::new(Config { node: "n1".into(), incarnation: 1, timing: Timing::default() }, 0, now);
+    let mut lan = Lan::new(
+        Config { node: "n1".into(), incarnation: 1, boot_time: Duration::ZERO, timing: Timing::default() },
+        0,
+        now,
+    );
     lan.set_link(now, Link { is_up: true, ..Link::default() });
     lan
 }
@@ -17,7 +21,11 @@ fn sent(lan: &mut Lan) -> Vec<u64> {
 
 /// Another speaker that owns these vips.
 fn owner_of(vips: impl IntoIterator<Item = IpAddr>) -> Lan {
-    let mut other = Lan::new(Config { node: "n2".into(), incarnation: 2, timing: Timing::default() }, 0, at(1000));
+    let mut other = Lan::new(
+        Config { node: "n2".into(), incarnation: 2, boot_time: Duration::ZERO, timing: Timing::default() },
+        0,
+        at(1000),
+    );
     other.set_link(at(1000), Link { is_up: true, ..Link::default() });
     other.adopt(at(1000), &vips.into_iter().map(|vip| (vip, Epoch(2))).collect(), true);
     other

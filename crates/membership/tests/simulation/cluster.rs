@@ -101,6 +101,8 @@ pub(crate) struct Cluster {
     pub(crate) watcher: Watcher,
     /// When each hello was sent.
     pub(crate) hellos: Vec<Timestamp>,
+    /// While this is set, each hello is added.
+    pub(crate) recorded: Option<Vec<Vec<u8>>>,
     /// The nodes that have said in a hello that they leave.
     pub(crate) left: BTreeSet<u32>,
     pub(crate) log: Vec<String>,
@@ -152,6 +154,7 @@ impl Cluster {
             watched_until: Timestamp::from_millis(1_000_000),
             watcher: Watcher::default(),
             hellos: Vec::new(),
+            recorded: None,
             left: BTreeSet::new(),
             log: Vec::new(),
         };
@@ -396,6 +399,7 @@ impl Cluster {
 
     fn broadcast(&mut self, from: u32, payload: &[u8]) {
         self.hellos.push(self.now);
+        self.recorded.iter_mut().for_each(|recorded| recorded.push(payload.to_vec()));
         self.left.extend((Hello::parse(payload).unwrap().state == State::Leaving).then_some(from));
         if self.network.lacks_hellos {
             return;
@@ -471,6 +475,22 @@ impl Cluster {
             .collect()
     }
 
+    /// A host sends a hello that has the Ethernet address of its node. Only the nodes for which `reaches` is true receive it.
+    pub(crate) fn host_sends(&mut self, payload: &[u8], reaches: impl Fn(u32) -> bool) {
+        let from = Hello::parse(payload).map_or(0, |hello| hello.node.as_str()[1..].parse().unwrap());
+        for pid in 0..self.processes.len() {
+            if reaches(self.processes[pid].node) {
+                self.after(1, Event::Hello(pid, from, payload.to_vec()));
+            }
+        }
+    }
+
+    /// The nodes that each running speaker hears.
+    pub(crate) fn members(&self) -> BTreeMap<NodeName, BTreeSet<NodeName>> {
+        let running = self.processes.iter().filter(|process| process.is_running);
+        running.map(|process| (site::node_name(process.node), process.machine.members())).collect()
+    }
+
     /// A client asks all nodes for a vip, by ARP.
     pub(crate) fn client_asks(&mut self) {
         for pid in 0..self.processes.len() {
@@ -481,7 +501,12 @@ impl Cluster {
     fn start(&mut self, node: u32) {
         let pid = self.processes.len();
         let now = self.local(node);
-        let config = Config { node: site::node_name(node), incarnation: 1000 + pid as u64, timing: Timing::default() };
+        let config = Config {
+            node: site::node_name(node),
+            incarnation: 1000 + pid as u64,
+            boot_time: Duration::ZERO,
+            timing: Timing::default(),
+        };
         self.processes.push(Process {
             node,
             machine: Speaker::new(config, ExcludeLabel::Prefer, false, now),

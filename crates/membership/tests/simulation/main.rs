@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed step is a failed test")]
 
 mod cluster;
+mod hostile;
 mod large_lan;
 mod network;
 mod random;
@@ -107,18 +108,21 @@ fn only_its_vips_moved(cluster: &Cluster, before: &Owners, node: u32) -> Verdict
 
 /// A node loses its power. It takes nothing back when it returns.
 fn power_cut(seed: u64, bug: Bug) -> Verdict {
-    let mut cluster = started(seed, bug);
-    let (node, before) = (owner(&mut cluster), cluster.owners());
+    power_cut_in(&mut started(seed, bug))
+}
+
+fn power_cut_in(cluster: &mut Cluster) -> Verdict {
+    let (node, before) = (owner(cluster), cluster.owners());
     cluster.fault_after(0, Fault::Power(node, false));
     cluster.run(3000);
-    judge(&mut cluster, TAKEOVER, WIRE)?;
-    only_its_vips_moved(&cluster, &before, node)?;
+    judge(cluster, TAKEOVER, WIRE)?;
+    only_its_vips_moved(cluster, &before, node)?;
     let after = cluster.owners();
-    measure(&mut cluster);
+    measure(cluster);
     cluster.fault_after(0, Fault::Power(node, true));
     cluster.run(5000);
-    judge(&mut cluster, 0.0, 0.0)?;
-    nothing_moved(&cluster, &after)
+    judge(cluster, 0.0, 0.0)?;
+    nothing_moved(cluster, &after)
 }
 
 /// The same while one of a hundred frames is lost.
@@ -460,7 +464,10 @@ fn config() -> ProptestConfig {
 
 type Scenario = fn(u64, Bug) -> Verdict;
 
-const SCENARIOS: [(&str, Scenario); 21] = [
+const SCENARIOS: [(&str, Scenario); 24] = [
+    ("replay beside running speakers", hostile::replay_beside_running_speakers),
+    ("replay of a speaker that has ended", hostile::replay_of_a_speaker_that_has_ended),
+    ("false hellos", hostile::false_hellos),
     ("answers dropped", answers_dropped),
     ("hellos end", hellos_end),
     ("without hellos", without_hellos),

@@ -11,6 +11,10 @@ impl Random {
         low + self.0.next_u64() % (high - low + 1)
     }
 
+    pub(crate) fn one_of<T: Clone>(&mut self, all: &[T]) -> T {
+        all[usize::try_from(self.between(1, all.len() as u64) - 1).unwrap()].clone()
+    }
+
     /// Yes once in `n`.
     pub(crate) fn one_in(&mut self, n: u64) -> bool {
         self.0.next_u64().is_multiple_of(n)

@@ -42,7 +42,8 @@ impl Lan {
     fn with_label(nodes: u32, timing: Timing, snapshot: &Snapshot, label: ExcludeLabel) -> Self {
         let now = Timestamp::from_millis(1_000_000);
         let speaker = |n| {
-            let config = Config { node: node_name(n), incarnation: 1 + u64::from(n), timing };
+            let config =
+                Config { node: node_name(n), incarnation: 1 + u64::from(n), boot_time: Duration::ZERO, timing };
             let mut speaker = Speaker::new(config, label, false, now);
             speaker.adopt(now, &Claims::new(), false);
             speaker.handle_input(now, Input::Interfaces(Arc::new(interfaces(n))));
@@ -143,7 +144,11 @@ fn a_node_that_comes_back_takes_no_vip_that_had_no_endpoint_meanwhile() {
     lan.show(&site);
     lan.run(Duration::from_secs(3), |_| {});
     let epoch = |speaker: &Speaker| speaker.claims()[&eth0()].get(&vip(0)).copied();
-    assert!(epoch(&lan.speakers[1]) > epoch(&before), "{:?}", lan.speakers[1].claims());
+    assert!(
+        epoch(&lan.speakers[1]).map(|new| new.0) > epoch(&before).map(|old| old.0),
+        "{:?}",
+        lan.speakers[1].claims()
+    );
     assert!(epoch(&lan.speakers[1]).unwrap().0 > 4);
 }
 
@@ -246,7 +251,8 @@ fn a_hello_of_a_host_that_is_no_node_changes_nothing() {
         lan.run(Duration::from_secs(10), |_| {});
         assert_eq!(lan.answering(vip(0)), [0].into());
         // The other speaker says that it is node 1, and has a better claim.
-        let config = Config { node: node_name(1), incarnation: 9, timing: Timing::default() };
+        let config =
+            Config { node: node_name(1), incarnation: 9, boot_time: Duration::ZERO, timing: Timing::default() };
         let mut other = Speaker::new(config, ExcludeLabel::Prefer, false, lan.now);
         other.handle_input(lan.now, Input::Interfaces(Arc::new(interfaces(1))));
         other.adopt(lan.now, &Claims::from([(eth0(), [(vip(0), Epoch(99))].into())]), true);
