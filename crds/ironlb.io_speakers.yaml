@@ -45,6 +45,10 @@ spec:
       name: router-id
       priority: 1
       type: string
+    - jsonPath: .status.keyId
+      name: key
+      priority: 1
+      type: string
     - jsonPath: .status.observedTime
       name: observed
       priority: 1
@@ -345,6 +349,12 @@ spec:
                   - name
                   type: object
                 type: array
+              keyId:
+                description: >-
+                  The ID of the newest key with which this speaker authenticates its hellos. The
+                  ID is not secret.
+                maxLength: 16
+                type: string
               kubeProxyAnswers:
                 description: >-
                   True if kube-proxy on the node answers. Other nodes are preferred as owners of

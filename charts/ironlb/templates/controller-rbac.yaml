@@ -75,6 +75,11 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
+  # The key that authenticates hellos. The controller creates the Secret by a server-side apply, which RBAC can limit to a name.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [ironlb-hello-key]
+    verbs: [get, create, patch]
   # The policy file of the BgpConf. The controller reports its errors.
   - apiGroups: [""]
     resources: [configmaps]

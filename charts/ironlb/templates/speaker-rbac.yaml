@@ -51,6 +51,11 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get]
+  # The key that authenticates hellos. The controller creates the Secret.
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [ironlb-hello-key]
+    verbs: [get]
   {{- with .Values.speaker.passwordSecrets }}
   # The BGP passwords. A rule without resourceNames would grant every Secret of this namespace.
   - apiGroups: [""]

@@ -47,6 +47,7 @@ const COLUMNS: &[Column] = &[
     column("Speaker", "drain", "string", ".status.drain"),
     wide("Speaker", "advertised", "integer", ".status.bgp.advertisedCount"),
     wide("Speaker", "router-id", "string", ".status.bgp.routerId"),
+    wide("Speaker", "key", "string", ".status.keyId"),
     wide("Speaker", "observed", "date", ".status.observedTime"),
     column("Speaker", "age", "date", CREATED),
 ];

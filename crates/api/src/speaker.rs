@@ -58,6 +58,10 @@ pub struct SpeakerStatus {
     /// How many they are.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members_count: Option<i64>,
+    /// The ID of the newest key with which this speaker authenticates its hellos. The ID is not secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
+    pub key_id: Option<String>,
     /// What it answers for in Layer 2.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub layer2: Option<SpeakerLayer2>,

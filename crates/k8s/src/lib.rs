@@ -18,6 +18,7 @@ mod counters;
 pub mod crds;
 pub mod election;
 pub mod events;
+pub mod hello_key;
 pub mod kind;
 mod leadership;
 pub mod once;

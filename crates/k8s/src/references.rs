@@ -25,7 +25,7 @@ use crate::signal::Signal;
 
 /// The pause between two reads. Chosen: a new password is used after this time, and a hundred speakers with two objects each send only
 /// twenty requests a second.
-const INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
 
 /// The pause after a failed read.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

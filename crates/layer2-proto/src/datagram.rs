@@ -75,9 +75,9 @@ pub fn frame(source: MacAddr, address: Ipv4Addr, payload: &[u8]) -> Option<Vec<u
     Some(bytes)
 }
 
-/// The sender's Ethernet address and the payload. `None` if this is another frame, a damaged one, or not a broadcast from this LAN.
+/// The payload. `None` if this is another frame, a damaged one, or not a broadcast from this LAN.
 #[must_use]
-pub fn parse(frame: &[u8]) -> Option<(MacAddr, &[u8])> {
+pub fn parse(frame: &[u8]) -> Option<&[u8]> {
     let ethernet = EthernetPacket::new(frame)?;
     let source = MacAddr(ethernet.get_source().into());
     let packet = frame.get(ETHERNET..)?;
@@ -98,7 +98,7 @@ pub fn parse(frame: &[u8]) -> Option<(MacAddr, &[u8])> {
     let checksum = udp::ipv4_checksum(&udp, &ip.get_source(), &ip.get_destination());
     let is_intact = usize::from(udp.get_length()) == datagram.len() && [0, checksum].contains(&udp.get_checksum());
     let payload = datagram.get(UDP..)?;
-    (is_ours && is_from_lan && is_intact && udp.payload().len() == payload.len()).then_some((source, payload))
+    (is_ours && is_from_lan && is_intact && udp.payload().len() == payload.len()).then_some(payload)
 }
 
 #[cfg(test)]
@@ -112,9 +112,9 @@ mod tests {
     #[test]
     fn a_damaged_or_foreign_frame_has_no_payload() {
         let good = frame(SENDER, Ipv4Addr::new(192, 0, 2, 1), b"hello").unwrap();
-        assert_eq!(parse(&good), Some((SENDER, &b"hello"[..])));
+        assert_eq!(parse(&good), Some(&b"hello"[..]));
         let padded = [good.as_slice(), &[0; 9]].concat();
-        assert_eq!(parse(&padded), Some((SENDER, &b"hello"[..])));
+        assert_eq!(parse(&padded), Some(&b"hello"[..]));
         // Ethernet type, version, fragment, protocol, both ports, length, payload.
         for place in [12, 14, 20, 23, 34, 36, 39, 42] {
             let mut bad = good.clone();

@@ -264,7 +264,7 @@ impl Driver {
 
     fn filter(&self, link: &Link) {
         for socket in link.sockets.values() {
-            if let Err(error) = socket.set_filter(None, self.floods.flooders()) {
+            if let Err(error) = socket.set_filter(self.floods.flooders()) {
                 warn!(iface = %self.interface, %error, "cannot change the filter of a packet socket");
             }
         }

@@ -100,21 +100,10 @@ const JUMP_IF_ANY_BIT: u16 = 0x45;
 const JUMP_IF_EQUAL: u16 = 0x15;
 const RETURN: u16 = 0x06;
 
-/// A program has at most 4,096 instructions (`BPF_MAXINSNS`). With more senders than this, the kernel does not check them.
-const MAX_SENDERS: usize = 1_900;
-
 /// A classic BPF program. The kernel runs it on each frame of the Ethernet type before the frame is queued.
-///
-/// The program compares only the last four bytes of the Ethernet addresses in `senders`, because its size is limited.
-pub(crate) fn program(
-    protocol: Protocol,
-    senders: Option<&BTreeSet<MacAddr>>,
-    flooders: &BTreeSet<MacAddr>,
-) -> Vec<SockFilter> {
+pub(crate) fn program(protocol: Protocol, flooders: &BTreeSet<MacAddr>) -> Vec<SockFilter> {
     // SKF_AD_OFF (-0x1000) + SKF_AD_RANDOM (56).
     const RANDOM: u32 = 0xffff_f038;
-    let accept = || SockFilter::new(RETURN, 0, 0, u32::MAX);
-    let drop = || SockFilter::new(RETURN, 0, 0, 0);
     let mut program = protocol.filter();
     for &MacAddr([a, b, c, d, e, f]) in flooders {
         program.extend([
@@ -124,18 +113,9 @@ pub(crate) fn program(
             SockFilter::new(JUMP_IF_EQUAL, 0, 3, u32::from_be_bytes([0, 0, a, b])),
             SockFilter::new(LOAD_WORD, 0, 0, RANDOM),
             SockFilter::new(JUMP_IF_ANY_BIT, 0, 1, Floods::SAMPLE - 1),
-            drop(),
+            SockFilter::new(RETURN, 0, 0, 0),
         ]);
     }
-    match senders.filter(|senders| senders.len() <= MAX_SENDERS) {
-        Some(senders) => {
-            program.push(SockFilter::new(LOAD_WORD, 0, 0, 8));
-            for &MacAddr([_, _, c, d, e, f]) in senders {
-                program.extend([SockFilter::new(JUMP_IF_EQUAL, 0, 1, u32::from_be_bytes([c, d, e, f])), accept()]);
-            }
-            program.push(drop());
-        }
-        None => program.push(accept()),
-    }
+    program.push(SockFilter::new(RETURN, 0, 0, u32::MAX));
     program
 }

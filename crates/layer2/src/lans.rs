@@ -43,7 +43,7 @@ const FLOOD_OF_OTHERS: u32 = 3_000;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Heard {
     /// A message of another speaker, or of a host that pretends to be one.
-    Hello { interface: InterfaceName, source: MacAddr, payload: Vec<u8> },
+    Hello { interface: InterfaceName, payload: Vec<u8> },
     /// A host sent ARP or Neighbour Discovery from this address.
     Host { interface: InterfaceName, address: IpAddr, source: MacAddr },
 }
@@ -66,8 +66,6 @@ pub struct Lans {
     sockets: BTreeMap<InterfaceName, Sockets>,
     /// The interface of the last frame. The next frame is read from the interfaces after it first, so that a busy LAN does not hide another.
     last: Option<InterfaceName>,
-    /// The Ethernet addresses of all speakers, if they are known.
-    senders: Option<BTreeSet<MacAddr>>,
     batch: u32,
     batch_ends: Timestamp,
     /// The CPU time of this thread at the start of the batch.
@@ -82,19 +80,10 @@ impl Lans {
             interfaces,
             sockets: BTreeMap::new(),
             last: None,
-            senders: None,
             batch: 0,
             batch_ends: Timestamp::ZERO,
             used_before: Duration::ZERO,
             pause: None,
-        }
-    }
-
-    /// Hears only speakers with these Ethernet addresses from now on, or all if the addresses are not known.
-    pub fn hear_only(&mut self, senders: Option<BTreeSet<MacAddr>>) {
-        if self.senders != senders {
-            self.senders = senders;
-            self.sockets.values_mut().for_each(|sockets| sockets.hellos.hear_only(self.senders.clone()));
         }
     }
 
@@ -150,8 +139,7 @@ impl Lans {
 
     fn open(&mut self, interface: &InterfaceName, index: u32) -> io::Result<&mut Sockets> {
         if self.sockets.get(interface).is_none_or(|sockets| sockets.index != index) {
-            let mut hellos = Listener::open(index, Protocol::Hello)?;
-            hellos.hear_only(self.senders.clone());
+            let hellos = Listener::open(index, Protocol::Hello)?;
             self.sockets.insert(
                 interface.clone(),
                 Sockets { index, hellos, hosts: BTreeMap::new(), hosts_until: Timestamp::ZERO },
@@ -192,8 +180,7 @@ impl Lans {
                     sockets.hosts.clear();
                 }
                 let mut heard = sockets.hellos.read(context, &mut self.batch, |frame| {
-                    let (source, payload) = datagram::parse(frame)?;
-                    Some(Heard::Hello { interface: interface.clone(), source, payload: payload.to_vec() })
+                    Some(Heard::Hello { interface: interface.clone(), payload: datagram::parse(frame)?.to_vec() })
                 });
                 for socket in sockets.hosts.values_mut() {
                     heard = heard.or_else(|| {
@@ -219,36 +206,21 @@ impl Lans {
     }
 }
 
-/// A socket, and the hosts whose frames the kernel passes to it.
+/// A socket, and the hosts that flood it.
 #[derive(Debug)]
 struct Listener {
     socket: AsyncFd<PacketSocket>,
-    /// `None` for all hosts.
-    senders: Option<BTreeSet<MacAddr>>,
     floods: Floods,
 }
 
 impl Listener {
     fn open(index: u32, protocol: Protocol) -> io::Result<Self> {
         let floods = Floods::new(if protocol == Protocol::Hello { FLOOD_OF_HELLOS } else { FLOOD_OF_OTHERS });
-        Ok(Self { socket: PacketSocket::open_for_task(index, protocol)?, senders: None, floods })
+        Ok(Self { socket: PacketSocket::open_for_task(index, protocol)?, floods })
     }
 
     fn send(&self, frame: &[u8]) -> io::Result<()> {
         self.socket.get_ref().send(frame)
-    }
-
-    fn hear_only(&mut self, senders: Option<BTreeSet<MacAddr>>) {
-        self.senders = senders;
-        self.filter();
-    }
-
-    fn filter(&self) {
-        let set = |senders| self.socket.get_ref().set_filter(senders, self.floods.flooders());
-        // The list of senders may be too long for the kernel. The speaker checks each sender as well.
-        if let Err(error) = set(self.senders.as_ref()).or_else(|_| set(None)) {
-            warn!(%error, "cannot change the filter of a packet socket");
-        }
     }
 
     /// Reads until a frame has a meaning. `None` if no frame is waiting, and the socket then wakes the task. Also `None` if the batch is full.
@@ -256,7 +228,9 @@ impl Listener {
         // The speaker calls this function before each of its hellos, so the end of a flood needs no timer.
         if self.floods.poll_change(now()) {
             debug!(hosts = ?self.floods.flooders(), "the list of flooding hosts has changed");
-            self.filter();
+            if let Err(error) = self.socket.get_ref().set_filter(self.floods.flooders()) {
+                warn!(%error, "cannot change the filter of a packet socket");
+            }
         }
         let mut buffer = [0; FRAME_BUFFER];
         while *batch < BATCH

@@ -47,7 +47,7 @@ impl PacketSocket {
         let socket = Self::unbound()?;
         socket.set_nonblocking(true)?;
         socket.set_recv_buffer_size(RECEIVE_BUFFER)?;
-        socket.attach_filter(&filter::program(protocol, None, &BTreeSet::new()))?;
+        socket.attach_filter(&filter::program(protocol, &BTreeSet::new()))?;
         let index = i32::try_from(index).map_err(io::Error::other)?;
         let mut storage = SockAddrStorage::zeroed();
         // SAFETY: sockaddr_ll is one of the platform's sockaddr types, and smaller than the storage.
@@ -69,12 +69,12 @@ impl PacketSocket {
         Ok(unsafe { AsyncFd::register_with_interest(socket, Interest::READABLE) }?)
     }
 
-    /// Receives only the frames of `senders`, or of all hosts if there is no list. Receives only a sample of the frames of `flooders`.
+    /// Receives only a sample of the frames of `flooders`.
     ///
     /// # Errors
     /// The filter is larger than `net.core.optmem_max` allows. The old filter stays.
-    pub fn set_filter(&self, senders: Option<&BTreeSet<MacAddr>>, flooders: &BTreeSet<MacAddr>) -> io::Result<()> {
-        self.socket.attach_filter(&filter::program(self.protocol, senders, flooders))
+    pub fn set_filter(&self, flooders: &BTreeSet<MacAddr>) -> io::Result<()> {
+        self.socket.attach_filter(&filter::program(self.protocol, flooders))
     }
 
     /// Checks that this process may open packet sockets.

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use ironlb_model::NodeName;
 
+use crate::keys::TRAILER;
 use crate::{Claim, Epoch};
 
 /// The first bytes of every hello. The last one is the format. It changes only if older speakers must ignore the hello.
-const MAGIC: [u8; 4] = *b"ilb\x01";
+const MAGIC: [u8; 4] = *b"ilb\x02";
 
-/// The longest hello. An IPv6 packet may have 1,280 bytes on every LAN (RFC 8200 section 5). The rest is for headers.
+/// The longest hello with its MACs. An IPv6 packet may have 1,280 bytes on every LAN (RFC 8200 section 5). The rest is for headers.
 const MAX_LENGTH: usize = 1_200;
 
 const READY: u8 = 1;
@@ -79,14 +80,14 @@ pub(crate) fn length(vip: IpAddr) -> usize {
 
 /// The bytes for claims in a hello of this node.
 pub(crate) fn room(node: &NodeName) -> usize {
-    MAX_LENGTH.saturating_sub(HEADER + node.as_str().len())
+    MAX_LENGTH.saturating_sub(HEADER + node.as_str().len() + TRAILER)
 }
 
 /// The bytes of a hello without the name of the node and the claims.
 const HEADER: usize = 4 + 1 + 1 + 2 + 4 + 8 + 8 + 4 + 2 + 2 + 4 + 16 + 1 + 2;
 
 impl Hello {
-    /// The bytes to send.
+    /// The bytes to pass to [`Keys::sign`](crate::Keys::sign).
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let flags = match self.state {
@@ -226,7 +227,7 @@ mod tests {
     #[test]
     fn bytes_are_as_documented() {
         let claim = Claim { epoch: Epoch(5), is_offered: true };
-        let mut expected = b"ilb\x01".to_vec();
+        let mut expected = b"ilb\x02".to_vec();
         expected.extend([0b101, 3, 0, 100]);
         expected.extend([0, 0, 0, 2]);
         expected.extend([0, 0, 0, 0, 0, 0, 0, 7]);

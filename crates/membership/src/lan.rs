@@ -115,6 +115,8 @@ pub struct Lan {
     next_hello: Timestamp,
     /// This node does not answer and does not claim before this time.
     listens_until: Timestamp,
+    /// When hellos begin to arrive, one speaker is heard before the others. So this node claims nothing before this time.
+    hears_all_at: Timestamp,
     /// Set by [`Lan::leave`]. At this time, this node withdraws the vips that it still owns.
     leaves_at: Option<Timestamp>,
     is_needed: bool,
@@ -154,6 +156,7 @@ impl Lan {
             sent_before: None,
             next_hello: now,
             listens_until: now,
+            hears_all_at: now,
             leaves_at: None,
             is_needed: true,
             outputs: VecDeque::new(),
@@ -202,9 +205,10 @@ impl Lan {
         self.epochs.retain(|vip| exists(vip) || self.others.contains_key(&vip));
     }
 
-    /// Notes whether other speakers should be on this LAN, as their Speaker objects say.
-    pub fn expect_others(&mut self, are_expected: bool) {
-        self.members.are_expected = are_expected;
+    /// Notes which other speakers should be on this LAN, as their Speaker objects say, and whether this node has the key of each.
+    pub fn expect(&mut self, others: BTreeMap<NodeName, bool>) {
+        self.members.lack_key = others.iter().any(|(node, has_key)| !has_key && !self.members.is_alive(node));
+        self.members.expected = others.into_keys().collect();
     }
 
     /// Notes how many Speaker objects of other nodes show this LAN.
@@ -217,17 +221,18 @@ impl Lan {
         self.between_questions = BETWEEN_QUESTIONS * u32::try_from(lans).unwrap_or(u32::MAX);
     }
 
-    /// True if no other speaker has sent a hello for some time.
-    #[must_use]
-    pub fn is_silent(&self) -> bool {
-        self.members.are_silent()
-    }
-
-    /// True if the LAN seems to drop hellos: Speaker objects show other speakers on it, and no hello arrives. The kernel of a silent node
-    /// answers, or this node has heard no speaker yet. Then the answers to ARP requests show which vips have an owner.
+    /// True if a speaker on this LAN cannot be heard, because [the LAN drops hellos](Lan::drops_hellos) or a key is missing. Then the answers
+    /// to ARP requests show which vips have an owner.
     #[must_use]
     pub fn lacks_hellos(&self) -> bool {
         self.members.lack_hellos()
+    }
+
+    /// True if the LAN seems to drop hellos: Speaker objects show other speakers on it, and no hello arrives. The kernel of a silent node
+    /// answers, or this node has heard no speaker yet.
+    #[must_use]
+    pub fn drops_hellos(&self) -> bool {
+        self.lacks_hellos() && !self.members.lack_key
     }
 
     /// Goes on with the claims of a speaker that ran before on this node. If it did not hand over in this moment, this node listens first.
@@ -246,11 +251,11 @@ impl Lan {
         self.settle();
     }
 
-    /// Takes a hello from this Ethernet address. The caller has checked that the address belongs to the node that the hello names.
-    pub fn hear(&mut self, now: Timestamp, source: MacAddr, hello: &Hello) {
+    /// Takes a hello. The caller has checked its MAC.
+    pub fn hear(&mut self, now: Timestamp, hello: &Hello) {
         self.pass(now);
         self.hear_any();
-        let (heard, notice) = self.members.hear(source, hello, self.timing());
+        let (heard, notice) = self.members.hear(hello, self.timing());
         if self.members.has_missed_hellos() {
             self.listen_again(Notice::MissedHellos);
         }
@@ -295,7 +300,7 @@ impl Lan {
     /// Another node announces a vip of this node. The claims in their hellos decide which node keeps the vip. Without hellos, a hash decides.
     pub fn hear_claim(&mut self, now: Timestamp, vip: IpAddr, node: &NodeName) {
         self.pass(now);
-        if self.lacks_hellos() && self.own.get(vip).is_some() {
+        if self.lacks_hellos() && !self.members.is_heard(node) && self.own.get(vip).is_some() {
             if compare_preference(vip, node, &self.config.node).is_gt() {
                 let (to, epoch) = (node.clone(), Epoch::default());
                 self.outputs.push_back(Output::Notice(Notice::Yielded { vip, to, epoch }));
@@ -399,11 +404,9 @@ impl Lan {
         self.members.ready()
     }
 
-    /// Forgets the speakers for which `is_kept` is false, and the epochs of their claims.
-    pub fn retain(&mut self, is_kept: impl Fn(&NodeName, MacAddr) -> bool) {
+    /// Forgets the speakers for which `is_kept` is false.
+    pub fn retain(&mut self, is_kept: impl Fn(&NodeName) -> bool) {
         if self.members.retain(is_kept) {
-            self.epochs = Epochs::default();
-            self.members.claims().chain(self.own.claims()).for_each(|(vip, claim)| self.epochs.note(vip, claim.epoch));
             self.compare_claims();
             self.outputs.push_back(Output::Changed);
         }

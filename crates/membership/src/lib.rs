@@ -2,12 +2,13 @@
 //!
 //! - [`Speaker`] is the state machine of a speaker. The inputs are the snapshot, interfaces, hellos and the time. The outputs are answers,
 //!   hellos, the BGP plan and the report. The program and the simulation run the same code.
-//! - [`Lan`] is the protocol on one LAN. [`Hello`] is its message.
+//! - [`Lan`] is the protocol on one LAN. [`Hello`] is its message, and [`Keys`] authenticates it.
 //! - Crate `announce` decides which node should own a vip. This crate decides when the node may answer.
 //!
 //! Invariants:
 //! - a node answers only for a short time after its own last hello, which is less than other nodes wait before they take its vips;
 //! - of several claims on a vip, exactly one wins ([`wins`]), and a speaker that hears a better claim stops at once;
+//! - a hello counts only with a valid MAC, and no hello has an effect for longer than 30 s;
 //! - a process that did not run finds no other node dead;
 //! - the kernel of a silent node is asked before another node takes its vips;
 //! - a new vip is probed before its first answer, and not claimed if another host uses it;
@@ -25,6 +26,7 @@ use ironlb_model::InterfaceName;
 
 mod claims;
 mod hello;
+mod keys;
 mod lan;
 mod member;
 mod members;
@@ -41,6 +43,7 @@ pub type Claims = BTreeMap<InterfaceName, BTreeMap<IpAddr, Epoch>>;
 
 pub use claims::{Claim, Epoch, wins};
 pub use hello::{Hello, Part, State};
+pub use keys::Keys;
 pub use lan::{Config, Lan, Link};
 pub use notice::{Cause, Notice};
 pub use speaker::{Facts, Input, Output, Speaker};

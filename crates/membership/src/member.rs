@@ -3,8 +3,6 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::MacAddr;
-
 use crate::hello::{Hello, State};
 use crate::table::ReceivedTable;
 use crate::timing::{
@@ -15,8 +13,6 @@ use crate::timing::{
 /// Another speaker on the LAN. Times are the time that this process ran since its start.
 #[derive(Debug, Clone)]
 pub(crate) struct Member {
-    /// The Ethernet address of its last hello.
-    pub(crate) source: MacAddr,
     incarnation: u64,
     sequence: u64,
     /// Hellos with a lower sequence number are ignored until this time.
@@ -65,7 +61,6 @@ impl Member {
     /// A speaker that was never heard. It has no claims.
     pub(crate) fn new(incarnation: u64) -> Self {
         Self {
-            source: MacAddr([0; 6]),
             incarnation,
             sequence: 0,
             sequence_until: Duration::ZERO,

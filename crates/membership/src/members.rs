@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{MacAddr, NodeName};
+use ironlb_model::NodeName;
 
 use crate::hello::{Hello, State};
 use crate::member::{Heard, Member};
@@ -15,7 +15,7 @@ use crate::{Cause, Claim, Notice};
 /// More speakers than this on a LAN are ignored. Chosen: twice the number of nodes that ironlb is built for.
 const MAX_MEMBERS: usize = 2_000;
 
-/// More interfaces of a node on one LAN are ignored, so that a host with the Ethernet address of a node cannot fill the memory.
+/// More interfaces of a node on one LAN are ignored, so that a host with the key cannot fill the memory.
 const MAX_INTERFACES: usize = 4;
 
 /// Gaps in the hellos of this number of nodes in a row show a fault of this node. Chosen: lost frames do not cause so many gaps, and a large
@@ -40,8 +40,10 @@ pub(crate) struct Members {
     host_heard_at: Duration,
     /// The senders of the last hellos, if each of these hellos came after a gap.
     after_gap: BTreeSet<NodeName>,
-    /// True if other speakers should be on this LAN.
-    pub(crate) are_expected: bool,
+    /// The other nodes whose speakers should be on this LAN.
+    pub(crate) expected: BTreeSet<NodeName>,
+    /// True if a speaker on this LAN has no key in common with this one.
+    pub(crate) lack_key: bool,
 }
 
 impl Members {
@@ -68,7 +70,7 @@ impl Members {
     }
 
     /// Takes a hello. `own`: the timing of this speaker. Returns what changed, and a notice if the speaker came or left.
-    pub(crate) fn hear(&mut self, source: MacAddr, hello: &Hello, own: Timing) -> (Heard, Option<Notice>) {
+    pub(crate) fn hear(&mut self, hello: &Hello, own: Timing) -> (Heard, Option<Notice>) {
         let key = (hello.node.clone(), hello.interface);
         let is_new = !self.all.contains_key(&key);
         let is_full =
@@ -87,7 +89,6 @@ impl Members {
             self.count_again();
         }
         let member = self.all.entry(key).or_insert_with(|| Member::new(hello.incarnation));
-        member.source = source;
         if member.is_after_gap(hello) {
             self.after_gap.insert(hello.node.clone());
         } else {
@@ -141,14 +142,16 @@ impl Members {
     }
 
     /// True if no other speaker has sent a hello for some time.
-    pub(crate) fn are_silent(&self) -> bool {
+    fn are_silent(&self) -> bool {
         self.all.values().all(|member| member.is_silent(self.awake))
     }
 
     /// See [`Lan::lacks_hellos`](crate::Lan::lacks_hellos).
     pub(crate) fn lack_hellos(&self) -> bool {
-        let has_kernel = || self.all.is_empty() || self.all.values().any(Member::has_kernel);
-        self.are_expected && !self.is_starting() && self.are_silent() && has_kernel()
+        // Of each node only the interface that was heard last counts. Another one may not exist any more.
+        let members = || self.expected.iter().filter_map(|node| self.of(node).min_by_key(|one| one.silent(self.awake)));
+        let has_kernel = || members().next().is_none() || members().any(Member::has_kernel);
+        !self.is_starting() && (self.lack_key || !self.expected.is_empty() && self.are_silent() && has_kernel())
     }
 
     /// The number of other speakers that may send hellos. A dead node counts until its Node object is deleted: all nodes behind a partition
@@ -176,6 +179,11 @@ impl Members {
         self.all.iter().filter(|(_, member)| member.is_ready()).map(|((node, _), _)| node)
     }
 
+    /// True if the speaker of `node` was heard, and is not dead.
+    pub(crate) fn is_alive(&self, node: &NodeName) -> bool {
+        self.of(node).any(|member| !member.is_gone())
+    }
+
     /// True if hellos of `node` arrive now.
     pub(crate) fn is_heard(&self, node: &NodeName) -> bool {
         self.of(node).any(|member| !member.is_silent(self.awake))
@@ -187,9 +195,9 @@ impl Members {
     }
 
     /// Forgets the speakers for which `is_kept` is false. Returns true if there were any.
-    pub(crate) fn retain(&mut self, is_kept: impl Fn(&NodeName, MacAddr) -> bool) -> bool {
+    pub(crate) fn retain(&mut self, is_kept: impl Fn(&NodeName) -> bool) -> bool {
         let before = self.all.len();
-        self.all.retain(|(node, _), member| is_kept(node, member.source));
+        self.all.retain(|(node, _), _| is_kept(node));
         self.count_again();
         self.all.len() != before
     }
@@ -218,11 +226,6 @@ impl Members {
         (questions, gone)
     }
 
-    /// All claims that are known, also those of dead nodes.
-    pub(crate) fn claims(&self) -> impl Iterator<Item = (IpAddr, Claim)> {
-        self.all.values().flat_map(|member| &member.table.claims).map(|(vip, claim)| (*vip, *claim))
-    }
-
     /// The claims by which nodes own vips.
     pub(crate) fn valid_claims(&self) -> impl Iterator<Item = (&NodeName, IpAddr, Claim)> {
         let ready = self.all.iter().filter(|(_, member)| member.is_ready());
@@ -238,7 +241,7 @@ impl Members {
 
     /// Why `node` does not own this vip any more. `is_offered`: the node did not withdraw the vip.
     pub(crate) fn cause(&self, node: NodeName, vip: IpAddr, is_offered: bool) -> Cause {
-        if self.of(&node).any(|member| !member.is_gone()) {
+        if self.is_alive(&node) {
             let offers = |member: &Member| !member.is_ready() || member.table.claims.contains_key(&vip);
             if is_offered || self.of(&node).any(offers) { Cause::HandedOver(node) } else { Cause::Withdrawn(node) }
         } else if self.of(&node).any(Member::has_left) {
@@ -277,9 +280,9 @@ mod tests {
     }
 
     #[test]
-    fn a_host_with_the_address_of_a_node_cannot_fill_the_memory() {
+    fn a_host_with_the_key_cannot_fill_the_memory() {
         let mut members = Members::default();
-        let hear = |members: &mut Members, hello| _ = members.hear(MacAddr([2; 6]), &hello, Timing::default());
+        let hear = |members: &mut Members, hello| _ = members.hear(&hello, Timing::default());
         for interface in 0..10 {
             hear(&mut members, hello("n0", interface, Part { count: 1, ..Part::default() }));
         }

@@ -8,13 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::{Announcements, Established, ExcludeLabel, Memory, ProxyQuestion, Reason, Step, step};
-use ironlb_model::{InterfaceName, Interfaces, MacAddr, NodeName, Prefix, Snapshot, SpeakerReport, Timestamp};
+use ironlb_model::{
+    HelloKey, InterfaceName, Interfaces, MacAddr, NodeName, Prefix, Snapshot, SpeakerReport, Timestamp,
+};
 
-use self::view::has_address;
 use crate::hello::Hello;
 use crate::lan::{self, Config, Lan, Link};
 use crate::timing::{LAST_HELLO_WITHIN, LEAVE_WITHIN, SESSIONS_WITHIN};
-use crate::{Cause, Claims, Notice};
+use crate::{Cause, Claims, Keys, Notice};
 
 /// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user notices the delay.
 const MERGE: Duration = Duration::from_millis(5);
@@ -54,12 +55,13 @@ pub enum Input<'a> {
     Interfaces(Arc<Interfaces>),
     /// Other facts about this node.
     Facts(Facts),
+    /// The keys of the cluster, the newest first: those that the last speaker of this node used, then those of the Secret. An empty list
+    /// changes nothing.
+    Keys(&'a [HelloKey]),
     /// A hello arrived.
     Hello {
         /// The interface.
         interface: &'a InterfaceName,
-        /// The Ethernet address of the sender.
-        source: MacAddr,
         /// The message.
         payload: &'a [u8],
     },
@@ -148,6 +150,7 @@ pub struct Speaker {
     /// Since when an interface is down. A short loss of the carrier changes no owner.
     down_since: BTreeMap<InterfaceName, Timestamp>,
     facts: Facts,
+    keys: Keys,
     memory: Memory,
     turn: Turn,
     /// True if each BGP session of the last decision is established.
@@ -181,6 +184,7 @@ impl Speaker {
             interfaces: Arc::default(),
             down_since: BTreeMap::new(),
             facts: Facts::default(),
+            keys: Keys::default(),
             memory: Memory { follows_another, ..Memory::default() },
             turn: Turn::Preparing,
             are_sessions_up: false,
@@ -224,15 +228,10 @@ impl Speaker {
             }
             Input::Snapshot(snapshot) if self.turn == Turn::Waiting => self.early_snapshot = Some(snapshot),
             Input::Snapshot(snapshot) => {
-                // Before the first snapshot, every host was heard.
-                let is_first = self.snapshot.is_none();
-                for lan in self.lans.values_mut() {
-                    lan.retain(|node, source| {
-                        snapshot.nodes.contains_key(node) && (!is_first || has_address(&snapshot, node, source))
-                    });
-                }
+                self.lans.values_mut().for_each(|lan| lan.retain(|node| snapshot.nodes.contains_key(node)));
                 self.announce_again(&snapshot);
                 self.snapshot = Some(snapshot);
+                self.choose_keys();
                 self.must_decide();
             }
             Input::Interfaces(interfaces) => {
@@ -250,11 +249,16 @@ impl Speaker {
                     self.must_decide();
                 }
             }
-            Input::Hello { interface, source, payload } => {
-                if let Some(hello) = Hello::parse(payload).filter(|hello| self.is_of_member(&hello.node, source))
+            Input::Keys(keys) => {
+                self.keys.offer(keys);
+                self.choose_keys();
+            }
+            Input::Hello { interface, payload } => {
+                let hello = self.keys.verify(payload).and_then(Hello::parse);
+                if let Some(hello) = hello.filter(|hello| self.is_other_node(&hello.node))
                     && let Some(lan) = self.lans.get_mut(interface)
                 {
-                    lan.hear(self.now, source, &hello);
+                    lan.hear(self.now, &hello);
                 }
             }
             Input::Unsent(interface) => {
@@ -349,16 +353,22 @@ impl Speaker {
         self.lans.iter().map(|(name, lan)| (name.clone(), lan.claims())).collect()
     }
 
+    /// The keys in use, the newest first. The next speaker of this node needs them if it cannot read the Secret.
+    #[must_use]
+    pub fn keys(&self) -> Vec<HelloKey> {
+        self.keys.used()
+    }
+
     /// For each interface: the other nodes whose speakers this node hears.
     #[must_use]
     pub fn heard(&self) -> BTreeMap<InterfaceName, BTreeSet<NodeName>> {
         self.lans.iter().map(|(name, lan)| (name.clone(), lan.heard().cloned().collect())).collect()
     }
 
-    /// The interfaces whose LANs seem to drop hellos, see [`Lan::lacks_hellos`].
+    /// The interfaces whose LANs seem to drop hellos, see [`Lan::drops_hellos`].
     #[must_use]
     pub fn without_hellos(&self) -> BTreeSet<InterfaceName> {
-        self.lans.iter().filter(|(_, lan)| lan.lacks_hellos()).map(|(name, _)| name.clone()).collect()
+        self.lans.iter().filter(|(_, lan)| lan.drops_hellos()).map(|(name, _)| name.clone()).collect()
     }
 
     /// The other nodes whose speakers are ready on a LAN of this node.
@@ -473,11 +483,12 @@ impl Speaker {
         self.decide_at = None;
         let Some(snapshot) = self.snapshot.clone() else { return };
         self.used.retain(|_, (_, until)| *until > self.now);
-        self.expect_others(&snapshot);
         let view = self.view(&snapshot);
-        let step = step(&snapshot, &view, &mut self.memory, self.now);
+        let mut step = step(&snapshot, &view, &mut self.memory, self.now);
+        step.announcements.report.key_id = self.keys.newest_id().map(str::to_owned);
         step.announcements.interfaces.iter().for_each(|interface| self.add_lan(interface, &snapshot));
         self.count_reported(&snapshot);
+        self.expect_others(&snapshot);
         let mut elected: BTreeMap<&InterfaceName, BTreeMap<IpAddr, _>> = BTreeMap::new();
         for (vip, (interface, candidacy)) in &step.announcements.candidacies {
             elected.entry(interface).or_default().insert(*vip, *candidacy);
@@ -514,7 +525,7 @@ impl Speaker {
         let mut outputs = VecDeque::new();
         let mut has_changed = false;
         for (interface, lan) in &mut self.lans {
-            has_changed |= take_outputs(interface, lan, &mut outputs);
+            has_changed |= take_outputs(interface, lan, &self.keys, &mut outputs);
         }
         has_changed |= self.lans.extract_if(.., |_, lan| lan.is_unused()).count() > 0;
         for output in &outputs {
@@ -568,11 +579,11 @@ fn is_takeover(outputs: &VecDeque<Output>) -> bool {
 }
 
 /// Moves the outputs of a LAN to `outputs`. Returns true if one of them was [`lan::Output::Changed`].
-fn take_outputs(interface: &InterfaceName, lan: &mut Lan, outputs: &mut VecDeque<Output>) -> bool {
+fn take_outputs(interface: &InterfaceName, lan: &mut Lan, keys: &Keys, outputs: &mut VecDeque<Output>) -> bool {
     let mut has_changed = false;
     while let Some(output) = lan.poll_output() {
         outputs.push_back(match output {
-            lan::Output::Hello(hello) => Output::Hello(interface.clone(), hello.encode()),
+            lan::Output::Hello(hello) => Output::Hello(interface.clone(), keys.sign(&hello.encode())),
             lan::Output::Ask(addresses) => Output::Ask(interface.clone(), addresses),
             lan::Output::Announce(vips) => Output::Announce(interface.clone(), vips),
             lan::Output::Notice(notice) => Output::Notice(interface.clone(), notice),

@@ -191,6 +191,28 @@ mod tests {
     }
 
     #[test]
+    fn a_false_part_lasts_only_until_the_true_one_arrives() {
+        let part =
+            |generation, count, n| Part { generation, index: 0, count, claims: vec![(vip(n), Claim::default())] };
+        for false_part in [part(1, 1, 9), part(2, 1, 9), part(1, 2, 9), part(2, 2, 9)] {
+            let mut received = ReceivedTable::default();
+            for part in [&part(1, 1, 1), &false_part, &part(1, 1, 1)] {
+                assert!(received.receive(part), "{false_part:?}");
+            }
+            assert_eq!((received.is_complete(), vips(&received)), (true, [vip(1)].into()), "{false_part:?}");
+        }
+    }
+
+    #[test]
+    fn a_takeover_wins_over_any_last_claim() {
+        let mut epochs = Epochs::default();
+        for last in [u32::MAX - 1, u32::MAX, 0, 1 << 30].map(Epoch) {
+            epochs.note(vip(1), last);
+            assert!(epochs.next(vip(1)).is_after(last) && !last.is_after(epochs.next(vip(1))), "{last:?}");
+        }
+    }
+
+    #[test]
     fn a_long_table_arrives_in_parts_and_the_latest_change_first() {
         let (mut own, mut received) = (OwnTable::default(), ReceivedTable::default());
         // Three claims fit into a hello.

@@ -22,6 +22,7 @@ mod eip;
 mod endpoints;
 mod event;
 mod hash;
+mod hello_key;
 mod issue;
 mod labels;
 mod mac;
@@ -48,6 +49,7 @@ pub use eip::{Announcement, ConflictDetection, Eip, EipStatus, InterfaceChoice, 
 pub use endpoints::{Endpoint, Endpoints, PodKey};
 pub use event::{Event, EventType};
 pub use hash::{SplitMix64, fnv, seeded_fnv};
+pub use hello_key::HelloKey;
 pub use issue::{Issue, IssueReason, ObjectRef};
 pub use labels::Labels;
 pub use mac::MacAddr;

@@ -138,6 +138,8 @@ pub struct SpeakerReport {
     pub taken: BTreeMap<IpAddr, Taken>,
     /// The other nodes whose speakers this one hears, for each interface with a LAN.
     pub hears: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
+    /// The ID of the speaker's newest [`HelloKey`](crate::HelloKey). `None` if the speaker has no key.
+    pub key_id: Option<String>,
     /// The report about BGP.
     pub bgp: BgpReport,
     /// The vips that the node does not announce, with the reason. The list has a limit.
@@ -150,10 +152,10 @@ impl SpeakerReport {
     /// What other speakers read of a report. Then changes of the other fields cause no decision on their nodes.
     #[must_use]
     pub fn trimmed(self) -> Self {
-        let Self { node, ready, macs, interfaces, kube_proxy, withheld, .. } = self;
+        let Self { node, ready, macs, interfaces, kube_proxy, key_id, withheld, .. } = self;
         let bgp = BgpReport { established: self.bgp.established, ..BgpReport::default() };
         let hears = self.hears.into_keys().map(|interface| (interface, BTreeSet::new())).collect();
-        Self { node, ready, macs, interfaces, kube_proxy, hears, withheld, bgp, ..Self::default() }
+        Self { node, ready, macs, interfaces, kube_proxy, hears, key_id, withheld, bgp, ..Self::default() }
     }
 
     /// The number of vips that the node owns and that are missing in `owned`.

@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use ironlb_announce::{Announcements, ExcludeLabel, Step};
 use ironlb_host::{CpuShare, clock};
-use ironlb_k8s::{Outcome, Stores, Writer};
+use ironlb_k8s::{Outcome, Stores, Writer, hello_key};
 use ironlb_layer2::{Heard, Lans, Layer2, Observation};
 use ironlb_membership::{Cause, Claims, Config, Facts, Input, Notice, Output, Speaker, Timing};
-use ironlb_model::{InterfaceName, Interfaces, MacAddr, NodeName, Settings, Snapshot, Timestamp, WallTime};
+use ironlb_model::{HelloKey, InterfaceName, Interfaces, MacAddr, NodeName, Settings, Snapshot, Timestamp, WallTime};
 use ironlb_telemetry::{Gate, fields};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
@@ -61,6 +61,7 @@ pub(crate) struct Context {
     pub(crate) settings: Settings,
     pub(crate) exclude_label: ExcludeLabel,
     pub(crate) stores: Arc<Stores>,
+    pub(crate) hello_keys: watch::Receiver<hello_key::Reading>,
     pub(crate) writer: Writer,
     pub(crate) layer2: Arc<Layer2>,
     pub(crate) observations: mpsc::Receiver<Observation>,
@@ -85,6 +86,7 @@ enum TaskResult {
     Taken(Option<(NodeLock, Option<HandOver>)>),
     KeptSnapshot(std::io::Result<()>),
     KeptClaims(std::io::Result<()>),
+    KeptHelloKeys(std::io::Result<()>),
 }
 
 struct Loop {
@@ -117,6 +119,9 @@ struct Loop {
     unapplied: Option<(BTreeMap<InterfaceName, BTreeSet<IpAddr>>, Timestamp)>,
     kept_claims: Claims,
     is_keeping_claims: bool,
+    kept_hello_keys: Vec<HelloKey>,
+    is_keeping_hello_keys: bool,
+    started: WallTime,
     /// The pod is being deleted.
     is_ending: bool,
     has_left: bool,
@@ -163,6 +168,9 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
         unapplied: None,
         kept_claims: Claims::new(),
         is_keeping_claims: false,
+        kept_hello_keys: Vec::new(),
+        is_keeping_hello_keys: false,
+        started: clock::wall_time(),
         is_ending: false,
         has_left: false,
         has_left_bgp: false,
@@ -230,6 +238,11 @@ impl Loop {
                     self.asker = Some(request);
                     self.machine.handle_input(clock::now(), Input::LockAsked);
                 }
+                Ok(()) = self.context.hello_keys.changed() => {
+                    let keys = self.context.hello_keys.borrow_and_update().clone().unwrap_or_default();
+                    self.machine.handle_input(clock::now(), Input::Keys(&keys));
+                    self.look_soon();
+                }
                 () = self.context.bgp.changed() => self.look_soon(),
                 () = self.context.kube_proxy.changed() => self.look_soon(),
                 heard = self.lans.heard() => self.hear(heard),
@@ -272,11 +285,9 @@ impl Loop {
             proxy_serves: self.context.kube_proxy.serves(),
             kube_proxy: self.context.kube_proxy.works(),
         };
-        let are_known = snapshot.nodes.keys().all(|node| snapshot.speakers.contains_key(node));
-        let senders = || snapshot.speakers.values().flat_map(|report| &report.macs).copied().collect();
-        self.lans.hear_only(are_known.then(senders));
         self.machine.handle_input(now, Input::Facts(facts));
         self.machine.handle_input(now, Input::Snapshot(Arc::clone(&snapshot)));
+        self.keep_hello_keys();
         if is_fresh {
             self.keep(&snapshot, now);
         }
@@ -357,8 +368,8 @@ impl Loop {
     fn hear(&mut self, heard: Heard) {
         let now = clock::now();
         match heard {
-            Heard::Hello { interface, source, payload } => {
-                self.machine.handle_input(now, Input::Hello { interface: &interface, source, payload: &payload });
+            Heard::Hello { interface, payload } => {
+                self.machine.handle_input(now, Input::Hello { interface: &interface, payload: &payload });
             }
             Heard::Host { interface, address, source } => {
                 self.machine.handle_input(now, Input::Host { interface: &interface, address, source });
@@ -385,6 +396,16 @@ impl Loop {
                     debug!({ fields::ERROR } = %error, "cannot keep the claims for a restart");
                 }
                 self.keep_claims();
+            }
+            TaskResult::KeptHelloKeys(outcome) => {
+                self.is_keeping_hello_keys = false;
+                match outcome {
+                    Ok(()) => self.keep_hello_keys(),
+                    Err(error) => {
+                        warn!({ fields::ERROR } = %error, "cannot keep the key for a restart; trying again after the next change");
+                        self.kept_hello_keys.clear();
+                    }
+                }
             }
         }
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use ironlb_host::incarnation;
-use ironlb_k8s::{Clients, Scope, Stores, Writer};
+use ironlb_k8s::{Clients, Scope, Stores, Writer, hello_key};
 use ironlb_layer2::{Config, Layer2, Rate};
 use ironlb_membership::Timing;
 use ironlb_model::NodeName;
@@ -94,6 +94,7 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
         settings: cluster.settings(),
         exclude_label: exclude_label.into(),
         stores,
+        hello_keys: hello_key::follow(clients.ordinary.clone(), &cluster.namespace, &mut tasks),
         writer: Writer::new(clients.ordinary.clone()),
         layer2,
         observations,

@@ -8,12 +8,13 @@
 //! | `boot` | the boot on which a speaker ran last |
 //! | `snapshot` | the last snapshot (`kept_snapshot.rs`) |
 //! | `claims` | the vips that the active speaker owns in Layer 2 (`claims.rs`) |
+//! | `keys` | the keys with which the active speaker authenticates its hellos |
 //! | `speaking` | locked by the active speaker (`node_lock.rs`) |
 //! | `hand-over.sock` | the active speaker's socket for requests to hand over |
 //!
 //! A new file is written under another name and then renamed, so a reader sees the old or the new file, never a part. Files are not
-//! synced to disk, because they are only valid until the next boot. Only their owner can read them, because a BgpPeer may hold a
-//! password.
+//! synced to disk, because they are only valid until the next boot. Only their owner can read them, because they hold keys and
+//! passwords.
 
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -29,6 +30,7 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 const BOOT: &str = "boot";
 pub(crate) const SNAPSHOT: &str = "snapshot";
 pub(crate) const CLAIMS: &str = "claims";
+pub(crate) const KEYS: &str = "keys";
 pub(crate) const SPEAKING: &str = "speaking";
 pub(crate) const HAND_OVER_SOCKET: &str = "hand-over.sock";
 /// Files that are only valid on the boot on which they were written.

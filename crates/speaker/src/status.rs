@@ -3,6 +3,7 @@ use std::net::IpAddr;
 
 use ironlb_announce::Drain;
 use ironlb_api::{OwnedVip, SpeakerInterface, SpeakerLayer2, SpeakerStatus, VipConflict, WithheldVip};
+use ironlb_k8s::hello_key::NoKey;
 use ironlb_model::{InterfaceName, MacAddr, NodeName, ServiceId, SpeakerReport, WallTime};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -27,6 +28,8 @@ pub(crate) struct SpeakerFacts {
     pub(crate) kernel_answers: Option<(KernelAnswers, WallTime)>,
     /// The interfaces on which no hello of the other speakers arrives, and since when.
     pub(crate) missing_hellos: BTreeMap<InterfaceName, WallTime>,
+    /// Set if this speaker never had a key, with the time of its start.
+    pub(crate) missing_key: Option<(NoKey, WallTime)>,
     pub(crate) drain: Option<Drain>,
     pub(crate) bgp: Option<BgpFacts>,
     /// Set if the speaker uses or used a kept snapshot.
@@ -48,6 +51,7 @@ impl SpeakerFacts {
             staleness.map(stale),
             self.kernel_answers.as_ref().map(answered_by_kernel),
             lack_of_hellos(&self.missing_hellos),
+            self.missing_key.as_ref().map(lack_of_key),
         ];
         let conditions: Vec<Condition> = conditions.into_iter().flatten().collect();
         SpeakerStatus {
@@ -59,6 +63,7 @@ impl SpeakerFacts {
             gateways: Some(report.gateways.iter().map(IpAddr::to_string).collect()),
             members: Some(members.iter().map(NodeName::to_string).collect()),
             members_count: Some(count(members.len())),
+            key_id: report.key_id.clone(),
             layer2: Some(SpeakerLayer2 {
                 owned_count: Some(i64::try_from(report.owned_count).unwrap_or(i64::MAX)),
                 owned: Some(report.owned.iter().map(owned_vip).collect()),
@@ -130,6 +135,24 @@ fn lack_of_hellos(missing: &BTreeMap<InterfaceName, WallTime>) -> Option<Conditi
         observed_generation: None,
         last_transition_time: ironlb_k8s::time::api_time(*since),
     })
+}
+
+fn lack_of_key((cause, since): &(NoKey, WallTime)) -> Condition {
+    let reason = match cause {
+        NoKey::Missing => "SecretMissing",
+        NoKey::Invalid => "SecretInvalid",
+        NoKey::Unreadable(_) => "SecretUnreadable",
+    };
+    Condition {
+        type_: "MissingKey".to_owned(),
+        status: "True".to_owned(),
+        reason: reason.to_owned(),
+        message: format!(
+            "the key for hellos is missing, so this speaker hears no other one, and a takeover in Layer 2 needs some seconds: {cause}"
+        ),
+        observed_generation: None,
+        last_transition_time: ironlb_k8s::time::api_time(*since),
+    }
 }
 
 fn interfaces(report: &SpeakerReport, macs: &BTreeMap<InterfaceName, MacAddr>) -> Vec<SpeakerInterface> {

@@ -103,6 +103,7 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
         owned_count,
         taken,
         hears,
+        key_id: status.key_id.clone(),
         bgp: bgp(status),
         withheld,
         conflicts,

@@ -75,6 +75,15 @@ pub async fn wait_until_ready(cluster: &TestCluster) -> Result<()> {
     .await
 }
 
+/// Waits until the speaker of this node hears all others. Works without the API server.
+pub async fn wait_until_all_are_heard(cluster: &TestCluster, node: &Node) -> Result<()> {
+    let all = f64::from(u32::try_from(cluster.site.nodes().len())?);
+    wait_for(PATIENCE, &format!("the speaker of {} to hear all others", node.name()), || async {
+        Ok((speaker_metrics(node).await?.sum("ironlb_speaker_membership_members", &[]) >= all).then_some(()))
+    })
+    .await
+}
+
 /// The pods of a component of ironlb, by name.
 pub async fn pods(cluster: &TestCluster, component: &str) -> Result<BTreeMap<String, Pod>> {
     let api: Api<Pod> = Api::namespaced(cluster.site.client(), NAMESPACE);

@@ -21,6 +21,7 @@ pub mod explain;
 pub mod faults;
 pub mod first_address;
 pub mod from_openelb;
+pub mod hello_key;
 pub mod hellos_dropped;
 pub mod helm_uninstall;
 pub mod helm_upgrade;
@@ -121,6 +122,7 @@ pub fn leaders() -> SitePlan {
     scenarios.extend([
         helm_upgrade::SCENARIO,
         first_address::SCENARIO,
+        hello_key::SCENARIO,
         restart_without_api_server::SCENARIO,
         power_cut::WITHOUT_API_SERVER,
     ]);

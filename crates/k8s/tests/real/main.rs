@@ -4,6 +4,7 @@
 mod chart;
 mod crds;
 mod expiry;
+mod hello_key;
 mod leadership;
 mod other_load_balancers;
 mod references;

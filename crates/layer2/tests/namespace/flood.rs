@@ -50,7 +50,6 @@ fn kernel_drops_a_flood_of_hellos_and_no_other_hello() {
         let (layer2, _observations) = site.start();
         let station = site.station();
         let mut lans = Lans::new(layer2.interfaces());
-        lans.hear_only(Some([FLOODER, STATION].into()));
         site.runtime.block_on(async { lans.send(&NIC.into(), b"own").expect("the interface is up") });
         eventually("the kernel drops the flood", || {
             (0..BURST).for_each(|_| station.send_bytes(&hello(FLOODER, b"flood")));
@@ -59,7 +58,7 @@ fn kernel_drops_a_flood_of_hellos_and_no_other_hello() {
                 site.runtime.block_on(async { tokio::time::timeout(site::TIMEOUT, lans.heard()).await })
             });
             let heard = heard.map(|heard| heard.expect("the other hello"));
-            heard.take_while(|heard| matches!(heard, Heard::Hello { source: FLOODER, .. })).count() == 0
+            heard.take_while(|heard| matches!(heard, Heard::Hello { payload, .. } if payload == b"flood")).count() == 0
         });
     });
 }

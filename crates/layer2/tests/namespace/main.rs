@@ -502,19 +502,15 @@ fn speakers_and_answers_of_other_hosts_are_heard() {
             let frame = datagram::frame(STATION, Ipv4Addr::UNSPECIFIED, payload).expect("a short payload");
             station.send_bytes(&frame);
         };
-        let hello = |payload: &[u8]| Heard::Hello { interface: nic(), source: STATION, payload: payload.to_vec() };
+        let hello = |payload: &[u8]| Heard::Hello { interface: nic(), payload: payload.to_vec() };
         let mut lans = Lans::new(layer2.interfaces());
         site.runtime.block_on(async {
-            let many = (0..1500_u16).map(u16::to_be_bytes).map(|[a, b]| MacAddr([2, 9, 9, 9, a, b]));
-            lans.hear_only(Some(many.chain([STATION]).collect()));
             // The first message opens the socket. This host does not hear itself.
             lans.send(&nic(), b"own").expect("the interface is up");
             say(b"one");
             assert_eq!(lans.heard().await, hello(b"one"));
 
-            lans.hear_only(Some([NIC_MAC].into()));
             lans.ask(&nic(), &VIPS.into());
-            say(b"of a host outside the cluster");
             for vip in VIPS {
                 station.send(&Packet::probe(NIC_MAC, vip).answer(STATION));
                 assert_eq!(lans.heard().await, Heard::Host { interface: nic(), address: vip, source: STATION });

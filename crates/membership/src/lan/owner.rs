@@ -98,12 +98,15 @@ impl Lan {
 
     pub(super) fn claim(&mut self) {
         let lacks_hellos = self.lacks_hellos();
-        if !lacks_hellos {
+        if lacks_hellos {
+            self.hears_all_at = self.now + self.timing().listen();
+        } else {
             self.watched = Watched::default();
         }
         let may_claim = self.leaves_at.is_none()
             && !self.is_starting()
             && self.now >= self.listens_until
+            && (lacks_hellos || self.now >= self.hears_all_at)
             && !self.members.is_deaf();
         if self.free.is_empty() || !may_claim || !self.members.incomplete().is_empty() {
             return;

@@ -36,7 +36,7 @@ fn pass_hellos(now: Timestamp, from: &mut Lan, to: &mut Lan) {
     from.handle_timeout(now);
     while let Some(output) = from.poll_output() {
         if let Output::Hello(hello) = output {
-            to.hear(now, MacAddr([2; 6]), &hello);
+            to.hear(now, &hello);
         }
     }
 }
@@ -62,7 +62,7 @@ fn only_gaps_in_the_hellos_of_ten_nodes_stop_the_answers() {
         for node in (0..nodes).cycle().take(40) {
             hello.node = format!("other-{node}").into();
             hello.sequence += if node == 0 { 1 + missing } else { 0 };
-            lan.hear(at(1000), MacAddr([2; 6]), &hello);
+            lan.hear(at(1000), &hello);
         }
         assert_eq!(lan.valid_until().is_some(), answers, "{nodes} nodes, {missing} missing hellos");
     }
@@ -172,7 +172,7 @@ fn further_candidates_wait_longer_only_while_the_owner_answers() {
             while let Some(output) = owner.poll_output() {
                 if let Output::Hello(mut hello) = output {
                     hello.state = if millis >= 2500 { state } else { State::Ready };
-                    lan.hear(now, MacAddr([2; 6]), &hello);
+                    lan.hear(now, &hello);
                 }
             }
             lan.handle_timeout(now);

@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ironlb_announce::LocalView;
-use ironlb_model::{
-    Interface, InterfaceName, MacAddr, NodeName, Prefix, ReportedInterface, Snapshot, SpeakerReport, is_subnet,
-};
+use ironlb_model::{Interface, InterfaceName, NodeName, Prefix, ReportedInterface, Snapshot, SpeakerReport, is_subnet};
 
 use super::{Facts, Speaker};
 use crate::lan::Lan;
@@ -65,16 +63,15 @@ impl Speaker {
         alive
     }
 
-    /// Sets for each LAN whether other speakers should be there.
+    /// Sets for each LAN which other speakers should be there.
     pub(super) fn expect_others(&mut self, snapshot: &Snapshot) {
-        // This is slow in a large cluster.
-        if !self.lans.values().any(Lan::is_silent) {
-            return;
-        }
         let is_ready =
-            |report: &SpeakerReport| report.ready && snapshot.nodes.get(&report.node).is_some_and(|node| node.ready);
-        let expected: Vec<bool> = self.lans.keys().map(|name| self.others_on(name, snapshot).any(is_ready)).collect();
-        self.lans.values_mut().zip(expected).for_each(|(lan, are_expected)| lan.expect_others(are_expected));
+            |report: &&SpeakerReport| report.ready && snapshot.nodes.get(&report.node).is_some_and(|node| node.ready);
+        let has_key = |report: &SpeakerReport| report.key_id.as_ref().is_some_and(|id| self.keys.has(id));
+        let on =
+            |name| self.others_on(name, snapshot).filter(is_ready).map(|other| (other.node.clone(), has_key(other)));
+        let expected: Vec<_> = self.lans.keys().map(|name| on(name).collect()).collect();
+        self.lans.values_mut().zip(expected).for_each(|(lan, others)| lan.expect(others));
     }
 
     /// Sets for each LAN how many other speakers send hellos there, as their Speaker objects say.
@@ -100,11 +97,22 @@ impl Speaker {
         reports.filter(move |report| report.node != self.config.node && is_on(report, &own))
     }
 
-    /// True if a hello from this address may be of this node.
-    pub(super) fn is_of_member(&self, node: &NodeName, source: MacAddr) -> bool {
-        let is_known =
-            |snapshot: &Arc<Snapshot>| snapshot.nodes.contains_key(node) && has_address(snapshot, node, source);
-        *node != self.config.node && self.snapshot.as_ref().is_none_or(is_known)
+    /// Uses the newest key, and each earlier key that a Speaker object shows: that node may have no API server. Without a snapshot, all
+    /// keys stay.
+    pub(super) fn choose_keys(&mut self) {
+        let before = self.keys.clone();
+        let is_needed = |id: &str| match &self.snapshot {
+            Some(snapshot) => snapshot.speakers.values().any(|report| report.key_id.as_deref() == Some(id)),
+            None => before.newest_id().is_none() || before.has(id),
+        };
+        if self.keys.choose(is_needed) {
+            self.must_decide();
+        }
+    }
+
+    /// True if hellos of this node count. A node that was removed from the cluster still has the key, but must not keep its vips.
+    pub(super) fn is_other_node(&self, node: &NodeName) -> bool {
+        *node != self.config.node && self.snapshot.as_ref().is_none_or(|snapshot| snapshot.nodes.contains_key(node))
     }
 }
 
@@ -119,9 +127,4 @@ fn is_on(report: &SpeakerReport, own: &BTreeSet<Prefix>) -> bool {
 
 fn has_subnet(interface: &ReportedInterface, own: &BTreeSet<Prefix>) -> bool {
     interface.prefixes.iter().any(|prefix| own.contains(&prefix.trunc()))
-}
-
-/// True if the node has this Ethernet address. The addresses of a node without a Speaker object are not known yet, so any is right.
-pub(super) fn has_address(snapshot: &Snapshot, node: &NodeName, address: MacAddr) -> bool {
-    snapshot.speakers.get(node).is_none_or(|report| report.macs.contains(&address))
 }

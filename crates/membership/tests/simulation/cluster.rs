@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::{ExcludeLabel, Reason};
-use ironlb_membership::{Claims, Config, Facts, Hello, Input, Output, Speaker, State, Timing};
-use ironlb_model::{InterfaceName, MacAddr, NodeName, Snapshot, SplitMix64, Timestamp};
+use ironlb_membership::{Claims, Config, Facts, Hello, Input, Keys, Output, Speaker, State, Timing};
+use ironlb_model::{HelloKey, InterfaceName, MacAddr, NodeName, Snapshot, SplitMix64, Timestamp};
 
 pub(crate) use self::faults::Fault;
 use crate::network::{GATEWAY, Network};
@@ -39,6 +39,8 @@ pub(crate) enum Bug {
     IgnoresHellos,
     /// Answers for new vips at once.
     NeverProbes,
+    /// Uses only the newest key.
+    ForgetsEarlierKeys,
 }
 
 type Pid = usize;
@@ -46,7 +48,8 @@ type Pid = usize;
 #[derive(Debug, Clone)]
 enum Event {
     Timer(Pid),
-    Hello(Pid, u32, Vec<u8>),
+    Hello(Pid, Vec<u8>),
+    Keys(Pid, Vec<HelloKey>),
     Host(Pid, IpAddr, MacAddr),
     /// A speaker announces a vip.
     Announcement(Pid, IpAddr),
@@ -92,6 +95,11 @@ pub(crate) struct Cluster {
     off: BTreeSet<u32>,
     /// What a killed speaker leaves in its state directory.
     kept: BTreeMap<u32, Claims>,
+    kept_keys: BTreeMap<u32, Vec<HelloKey>>,
+    /// The keys in the Secret.
+    secret: Vec<HelloKey>,
+    /// The nodes without the API server, and their last snapshots.
+    offline: BTreeMap<u32, Arc<Snapshot>>,
     pub(crate) vips: Vec<IpAddr>,
     /// The vips that a host outside the cluster uses.
     pub(crate) used: BTreeSet<IpAddr>,
@@ -124,11 +132,27 @@ fn gateway() -> IpAddr {
     site::ip("10.254.0.1")
 }
 
+pub(crate) fn key(number: u8) -> HelloKey {
+    [number; 32].into()
+}
+
+/// The hello with the MAC of the first key of each cluster.
+pub(crate) fn signed(hello: &Hello) -> Vec<u8> {
+    Keys::new(&[key(1)]).sign(&hello.encode())
+}
+
+/// All Speaker objects show the first key.
+pub(crate) fn with_first_key(mut site: Snapshot) -> Snapshot {
+    let id = Keys::new(&[key(1)]).newest_id().map(str::to_owned);
+    site.speakers.values_mut().for_each(|report| Arc::make_mut(report).key_id.clone_from(&id));
+    site
+}
+
 /// The same hello with all claims offered.
 fn offering(payload: &[u8]) -> Vec<u8> {
     let mut hello = Hello::parse(payload).unwrap();
     hello.part.claims.iter_mut().for_each(|(_, claim)| claim.is_offered = true);
-    hello.encode()
+    signed(&hello)
 }
 
 impl Cluster {
@@ -143,11 +167,14 @@ impl Cluster {
             queue: BTreeMap::new(),
             sequence: 0,
             processes: Vec::new(),
-            site: site::site(nodes, vips),
+            site: with_first_key(site::site(nodes, vips)),
             nodes,
             paused: BTreeMap::new(),
             off: BTreeSet::new(),
             kept: BTreeMap::new(),
+            kept_keys: BTreeMap::new(),
+            secret: vec![key(1)],
+            offline: BTreeMap::new(),
             vips: (0..vips).map(site::vip).collect(),
             used: BTreeSet::new(),
             watch_every: Duration::ZERO,
@@ -275,6 +302,7 @@ impl Cluster {
             Event::Claimed(pid, ..)
             | Event::Announcement(pid, _)
             | Event::Interfaces(pid, _)
+            | Event::Keys(pid, _)
             | Event::Silence(pid, _) => Some(*pid),
             Event::Fault(_) => None,
         };
@@ -304,10 +332,11 @@ impl Cluster {
                     self.drain(pid);
                 }
             }
-            Event::Hello(pid, from, payload) => {
+            Event::Keys(pid, keys) => self.input(pid, Input::Keys(&keys)),
+            Event::Hello(pid, payload) => {
                 let payload = if self.bug == Bug::TakesWhatItLikes { offering(&payload) } else { payload };
                 if self.bug != Bug::IgnoresHellos {
-                    self.input(pid, Input::Hello { interface: &eth0(), source: mac(from), payload: &payload });
+                    self.input(pid, Input::Hello { interface: &eth0(), payload: &payload });
                 }
             }
             Event::Host(pid, address, source) => {
@@ -317,7 +346,12 @@ impl Cluster {
             Event::Claimed(pid, vip, source) => {
                 self.input(pid, Input::Claimed { interface: &eth0(), vip, source });
             }
-            Event::Snapshot(pid, snapshot) => self.input(pid, Input::Snapshot(snapshot)),
+            Event::Snapshot(pid, mut snapshot) => {
+                if self.bug == Bug::ForgetsEarlierKeys {
+                    Arc::make_mut(&mut snapshot).speakers.clear();
+                }
+                self.input(pid, Input::Snapshot(snapshot));
+            }
             Event::Interfaces(pid, is_up) => {
                 let mut interfaces = site::interfaces(self.processes[pid].node);
                 interfaces.by_name.get_mut(&eth0()).unwrap().up = is_up;
@@ -376,6 +410,7 @@ impl Cluster {
                     let withheld = step.announcements.report.withheld.iter();
                     let wrong = withheld.filter(|withheld| Reason::is_wrong_answer(&withheld.reason));
                     self.processes[pid].reports = wrong.map(|withheld| withheld.vip).collect();
+                    self.report_key(pid, step.announcements.report.key_id);
                 }
                 Output::TakeLock => self.take_lock(pid),
                 Output::Used(..) | Output::LeaveBgp { .. } => {}
@@ -408,7 +443,7 @@ impl Cluster {
             let to = self.processes[pid].node;
             if self.processes[pid].is_running && self.network.passes(from, to) && !self.is_lost() {
                 let late = self.up_to(1) + self.up_to(self.schedule);
-                self.at(self.now + late, Event::Hello(pid, from, payload.to_vec()));
+                self.at(self.now + late, Event::Hello(pid, payload.to_vec()));
             }
         }
     }
@@ -475,12 +510,11 @@ impl Cluster {
             .collect()
     }
 
-    /// A host sends a hello that has the Ethernet address of its node. Only the nodes for which `reaches` is true receive it.
+    /// A host sends a hello. Only the nodes for which `reaches` is true receive it.
     pub(crate) fn host_sends(&mut self, payload: &[u8], reaches: impl Fn(u32) -> bool) {
-        let from = Hello::parse(payload).map_or(0, |hello| hello.node.as_str()[1..].parse().unwrap());
         for pid in 0..self.processes.len() {
             if reaches(self.processes[pid].node) {
-                self.after(1, Event::Hello(pid, from, payload.to_vec()));
+                self.after(1, Event::Hello(pid, payload.to_vec()));
             }
         }
     }
@@ -522,7 +556,32 @@ impl Cluster {
         });
         self.input(pid, Input::Interfaces(Arc::new(site::interfaces(node))));
         self.input(pid, Input::Facts(Facts { gateways: [gateway()].into(), ..Facts::default() }));
-        self.input(pid, Input::Snapshot(Arc::new(self.site.clone())));
+        let kept = self.kept_keys.get(&node).cloned().unwrap_or_default();
+        self.input(pid, Input::Keys(&kept));
+        if !self.offline.contains_key(&node) {
+            self.input(pid, Input::Keys(&self.secret.clone()));
+        }
+        self.input(pid, Input::Snapshot(self.snapshot_of(node)));
+    }
+
+    fn snapshot_of(&self, node: u32) -> Arc<Snapshot> {
+        self.offline.get(&node).cloned().unwrap_or_else(|| Arc::new(self.site.clone()))
+    }
+
+    /// Keeps the keys of a speaker on its node, and writes the ID of the newest one into its Speaker object.
+    fn report_key(&mut self, pid: Pid, id: Option<String>) {
+        let node = self.processes[pid].node;
+        self.kept_keys.insert(node, self.processes[pid].machine.keys());
+        let Some(report) = self.site.speakers.get_mut(&site::node_name(node)) else { return };
+        if report.key_id != id && !self.offline.contains_key(&node) {
+            Arc::make_mut(report).key_id = id;
+            self.publish(300);
+        }
+    }
+
+    /// The keys that the running speakers use.
+    pub(crate) fn keys(&self) -> Vec<Vec<HelloKey>> {
+        self.processes.iter().filter(|process| process.is_running).map(|process| process.machine.keys()).collect()
     }
 
     /// Takes the lock from an older speaker of the node, and goes on with the claims of the last one.
@@ -538,7 +597,7 @@ impl Cluster {
         let claims = if self.bug == Bug::AdoptsNothing { Claims::new() } else { kept };
         let now = self.local(node);
         self.processes[pid].machine.adopt(now, &claims, older.is_some());
-        self.input(pid, Input::Snapshot(Arc::new(self.site.clone())));
+        self.input(pid, Input::Snapshot(self.snapshot_of(node)));
     }
 
     fn end(&mut self, pid: Pid, is_handed_over: bool) {

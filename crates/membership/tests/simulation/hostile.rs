@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use ironlb_membership::{Claim, Epoch, Hello, State};
 
-use crate::cluster::{Bug, Cluster, Fault};
+use crate::cluster::{Bug, Cluster, Fault, signed};
 use crate::random::Random;
-use crate::{Verdict, fail, judge, measure, nothing_moved, owner, power_cut_in, site, started};
+use crate::{UNEVEN_TAKEOVER, Verdict, fail, judge, measure, nothing_moved, owner, power_cut_in, site, started};
 
 /// The hellos of the next milliseconds.
 fn record(cluster: &mut Cluster, millis: u64) -> Vec<Vec<u8>> {
@@ -16,7 +16,7 @@ fn record(cluster: &mut Cluster, millis: u64) -> Vec<Vec<u8>> {
     cluster.recorded.take().unwrap()
 }
 
-fn hear_each_other(cluster: &Cluster) -> Verdict {
+pub(crate) fn hear_each_other(cluster: &Cluster) -> Verdict {
     let members = cluster.members();
     let hears_others = |node| members[node].iter().eq(members.keys().filter(|other| *other != node));
     if members.keys().all(hears_others) { Ok(()) } else { fail(cluster, &format!("the speakers hear {members:?}")) }
@@ -74,7 +74,7 @@ pub(crate) fn false_hellos(seed: u64, bug: Bug) -> Verdict {
             falsify(&mut hello, &cluster.vips, &mut cluster.random);
             let misses = u32::try_from(cluster.random.between(0, 10)).unwrap();
             cluster.log.push(format!("{} all but n{misses} get {hello:?}", cluster.millis()));
-            cluster.host_sends(&hello.encode(), |node| node != misses);
+            cluster.host_sends(&signed(&hello), |node| node != misses);
         }
     }
     cluster.run(30_000 - 1000);
@@ -83,15 +83,16 @@ pub(crate) fn false_hellos(seed: u64, bug: Bug) -> Verdict {
     judge(&mut cluster, 0.0, 0.0)?;
     hear_each_other(&cluster)?;
     measure(&mut cluster);
-    power_cut_in(&mut cluster)
+    power_cut_in(&mut cluster, UNEVEN_TAKEOVER)
 }
 
 /// Gives some fields a false value. A value near the true one can do more harm than an extreme one.
 fn falsify(hello: &mut Hello, vips: &[IpAddr], random: &mut Random) {
     hello.sequence = hello.sequence.saturating_add(random.one_of(&[1, 1, 1_000, u64::MAX]));
-    for _ in 0..random.between(1, 6) {
+    for field in 0..9 {
         let part = &mut hello.part;
-        match random.between(0, 9) {
+        match field {
+            _ if random.one_in(2) => {}
             0 => hello.node = site::node_name(random.one_of(&[0, 1, 2, 99])),
             1 => hello.interface = random.one_of(&[0, 7, 8, 9, u32::MAX]),
             2 => hello.incarnation = random.one_of(&[0, 1000, u64::MAX]),

@@ -6,6 +6,7 @@
 
 mod cluster;
 mod hostile;
+mod keys;
 mod large_lan;
 mod network;
 mod random;
@@ -28,6 +29,9 @@ type Verdict = Result<(), String>;
 
 /// The takeover after a power cut: silence, the questions to the kernel, the decision, and late processes.
 const TAKEOVER: f64 = 420.0;
+
+/// The same if one node has most vips. Then the nodes may spread them in different ways, and a vip waits for its second candidate.
+const UNEVEN_TAKEOVER: f64 = TAKEOVER + 150.0;
 
 /// The takeover if the kernel of the node answers. If the speaker of the node goes on just before, it listens first.
 const SPEAKER_SILENT: f64 = 2650.0;
@@ -108,14 +112,14 @@ fn only_its_vips_moved(cluster: &Cluster, before: &Owners, node: u32) -> Verdict
 
 /// A node loses its power. It takes nothing back when it returns.
 fn power_cut(seed: u64, bug: Bug) -> Verdict {
-    power_cut_in(&mut started(seed, bug))
+    power_cut_in(&mut started(seed, bug), TAKEOVER)
 }
 
-fn power_cut_in(cluster: &mut Cluster) -> Verdict {
+fn power_cut_in(cluster: &mut Cluster, takeover: f64) -> Verdict {
     let (node, before) = (owner(cluster), cluster.owners());
     cluster.fault_after(0, Fault::Power(node, false));
     cluster.run(3000);
-    judge(cluster, TAKEOVER, WIRE)?;
+    judge(cluster, takeover, WIRE)?;
     only_its_vips_moved(cluster, &before, node)?;
     let after = cluster.owners();
     measure(cluster);
@@ -458,13 +462,18 @@ const USUAL: u32 = 256;
 /// proptest reads PROPTEST_CASES, which `make soak` sets, and then tries new seeds. `make test` tries the same seeds each time, so that a commit
 /// passes everywhere or nowhere. Chosen: 32 cases take less than a minute on a busy machine.
 fn config() -> ProptestConfig {
-    let asked = ProptestConfig::default();
+    // A smaller seed is no simpler case.
+    let asked = ProptestConfig { max_shrink_iters: 0, ..ProptestConfig::default() };
     if asked.cases == USUAL { ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..asked } } else { asked }
 }
 
 type Scenario = fn(u64, Bug) -> Verdict;
 
-const SCENARIOS: [(&str, Scenario); 24] = [
+const SCENARIOS: [(&str, Scenario); 28] = [
+    ("key replaced", keys::replaced),
+    ("Secret deleted", keys::deleted),
+    ("one speaker without a key", keys::one_speaker_without),
+    ("all speakers without a key", keys::all_speakers_without),
     ("replay beside running speakers", hostile::replay_beside_running_speakers),
     ("replay of a speaker that has ended", hostile::replay_of_a_speaker_that_has_ended),
     ("false hellos", hostile::false_hellos),
@@ -506,7 +515,8 @@ proptest! {
 
 #[test]
 fn every_fault_in_the_speakers_is_found() {
-    let faults: [(Bug, Scenario); 9] = [
+    let faults: [(Bug, Scenario); 10] = [
+        (Bug::ForgetsEarlierKeys, keys::replaced),
         (Bug::NeverProbes, new_vips),
         (Bug::NoFence, stopped),
         (Bug::StopsLate, partition),

@@ -9,6 +9,7 @@ use ironlb_announce::ExcludeLabel;
 use ironlb_membership::{Claims, Config, Epoch, Facts, Hello, Input, Output, Speaker, Timing};
 use ironlb_model::{InterfaceName, MacAddr, Snapshot, Timestamp, TrafficPolicy, WithheldVip};
 
+use crate::cluster::{key, with_first_key};
 use crate::site::{edit_node, edit_service, interfaces, node_name, put_endpoints, site, vip};
 
 /// A host that is no node.
@@ -30,10 +31,6 @@ fn eth0() -> InterfaceName {
     "eth0".into()
 }
 
-fn mac(n: usize) -> MacAddr {
-    interfaces(u32::try_from(n).unwrap()).by_name[&eth0()].mac.unwrap()
-}
-
 impl Lan {
     fn new(nodes: u32, timing: Timing, snapshot: &Snapshot) -> Self {
         Self::with_label(nodes, timing, snapshot, ExcludeLabel::Prefer)
@@ -45,6 +42,7 @@ impl Lan {
             let config =
                 Config { node: node_name(n), incarnation: 1 + u64::from(n), boot_time: Duration::ZERO, timing };
             let mut speaker = Speaker::new(config, label, false, now);
+            speaker.handle_input(now, Input::Keys(&[key(1)]));
             speaker.adopt(now, &Claims::new(), false);
             speaker.handle_input(now, Input::Interfaces(Arc::new(interfaces(n))));
             speaker
@@ -56,7 +54,7 @@ impl Lan {
     }
 
     fn show(&mut self, snapshot: &Snapshot) {
-        let snapshot = Arc::new(snapshot.clone());
+        let snapshot = Arc::new(with_first_key(snapshot.clone()));
         self.speakers.iter_mut().for_each(|s| s.handle_input(self.now, Input::Snapshot(Arc::clone(&snapshot))));
     }
 
@@ -74,7 +72,7 @@ impl Lan {
                         }
                         Output::Hello(_, payload) => {
                             for (_, other) in self.speakers.iter_mut().enumerate().filter(|(other, _)| *other != n) {
-                                let hello = Input::Hello { interface: &eth0(), source: mac(n), payload: &payload };
+                                let hello = Input::Hello { interface: &eth0(), payload: &payload };
                                 other.handle_input(self.now, hello);
                             }
                         }
@@ -244,29 +242,35 @@ fn a_vip_without_an_answer_is_announced_again_after_each_report() {
 }
 
 #[test]
-fn a_hello_of_a_host_that_is_no_node_changes_nothing() {
+fn only_a_hello_of_a_node_with_the_key_counts() {
     let site = site(2, 1);
-    for (source, keeps) in [(OTHER_HOST, true), (mac(1), false)] {
+    for (what, node, keys, keeps) in [
+        ("a node of another cluster with the same name", 1, &[key(2)][..], true),
+        ("a host without a key", 1, &[], true),
+        ("a node that was removed", 2, &[key(1)], true),
+        ("a node", 1, &[key(1)], false),
+    ] {
         let mut lan = Lan::new(1, Timing::default(), &site);
         lan.run(Duration::from_secs(10), |_| {});
         assert_eq!(lan.answering(vip(0)), [0].into());
-        // The other speaker says that it is node 1, and has a better claim.
+        // The other speaker has a better claim.
         let config =
-            Config { node: node_name(1), incarnation: 9, boot_time: Duration::ZERO, timing: Timing::default() };
+            Config { node: node_name(node), incarnation: 9, boot_time: Duration::ZERO, timing: Timing::default() };
         let mut other = Speaker::new(config, ExcludeLabel::Prefer, false, lan.now);
         other.handle_input(lan.now, Input::Interfaces(Arc::new(interfaces(1))));
+        other.handle_input(lan.now, Input::Keys(keys));
         other.adopt(lan.now, &Claims::from([(eth0(), [(vip(0), Epoch(99))].into())]), true);
         for _ in 0..10 {
             lan.run(Duration::from_millis(50), |_| {});
             other.handle_timeout(lan.now);
             while let Some(output) = other.poll_output() {
                 if let Output::Hello(_, payload) = output {
-                    let hello = Input::Hello { interface: &eth0(), source, payload: &payload };
+                    let hello = Input::Hello { interface: &eth0(), payload: &payload };
                     lan.speakers[0].handle_input(lan.now, hello);
                 }
             }
         }
-        assert_eq!(!lan.answering(vip(0)).is_empty(), keeps, "hellos from {source}");
+        assert_eq!(!lan.answering(vip(0)).is_empty(), keeps, "{what}");
     }
 }
 

@@ -4,18 +4,21 @@
 use std::sync::Arc;
 
 use ironlb_host::clock;
-use ironlb_model::{Snapshot, Timestamp};
+use ironlb_membership::Input;
+use ironlb_model::{HelloKey, Snapshot, Timestamp};
 
 use super::{Loop, TaskResult};
 use crate::bgp::Leave;
 use crate::claims::HandOver;
 use crate::node_lock::{NodeLock, Request};
-use crate::state_directory::CLAIMS;
+use crate::state_directory::{CLAIMS, KEYS};
 
 impl Loop {
     /// Takes the lock at once if no other speaker has it: the last one was killed, or there was none since the boot.
     pub(super) fn begin(&mut self) {
         self.see_interfaces();
+        let kept = self.context.state.as_ref().and_then(|state| state.read(KEYS).ok()?);
+        self.machine.handle_input(clock::now(), Input::Keys(&HelloKey::parse_all(&kept.unwrap_or_default())));
         self.lock = self.context.state.as_ref().and_then(NodeLock::take_free);
         if self.lock.is_some() {
             self.adopt(None);
@@ -70,6 +73,17 @@ impl Loop {
         if let Some(write) = self.fallback.keep(snapshot, &password, now) {
             self.tasks.spawn_blocking_on(move || TaskResult::KeptSnapshot(write()), &self.context.background);
         }
+    }
+
+    /// Keeps the keys for the next speaker of this node, if that one cannot read the Secret.
+    pub(super) fn keep_hello_keys(&mut self) {
+        let keys = self.machine.keys();
+        let is_due = self.machine.is_only_one() && !self.is_keeping_hello_keys && keys != self.kept_hello_keys;
+        let Some(state) = self.context.state.clone().filter(|_| is_due) else { return };
+        let text = HelloKey::text_of(&keys);
+        (self.kept_hello_keys, self.is_keeping_hello_keys) = (keys, true);
+        let write = move || state.write(KEYS, |file| std::io::Write::write_all(file, text.as_bytes()));
+        self.tasks.spawn_blocking_on(move || TaskResult::KeptHelloKeys(write()), &self.context.background);
     }
 
     /// Keeps the claims for the next speaker of this node, if this one is killed.

@@ -113,6 +113,7 @@ impl Loop {
             Some((*vip, (spec.service.clone(), self.answered.get(vip)?.clone())))
         });
         report.hears = self.machine.heard();
+        let no_key = self.context.hello_keys.borrow().clone().err().filter(|_| report.key_id.is_none());
         SpeakerFacts {
             macs: macs.collect(),
             members: self.machine.members().into_iter().chain([own]).collect(),
@@ -120,6 +121,7 @@ impl Loop {
             conflicts: self.conflicts.counted(),
             kernel_answers: self.kernel_answers.clone(),
             missing_hellos: self.missing_hellos.reported(clock::now()),
+            missing_key: no_key.map(|cause| (cause, self.started)),
             drain,
             bgp: announcements.bgp.as_ref().map(|plan| self.context.bgp.facts(plan)),
             staleness: self.fallback.staleness(),

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use ironlb_bench::row;
-use ironlb_host::clock::now;
+use ironlb_host::clock::{boot_time, now};
 use ironlb_lab::arp::{self, ArpQuery};
 use ironlb_lab::netns::{NIC, Netns};
 use ironlb_layer2::raw::{PacketSocket, Protocol};
 use ironlb_layer2_proto::datagram;
 use ironlb_layer2_proto::packet::Packet;
-use ironlb_membership::{Claim, Epoch, Hello, Part, State};
-use ironlb_model::MacAddr;
+use ironlb_membership::{Claim, Epoch, Hello, Keys, Part, State};
+use ironlb_model::{HelloKey, MacAddr};
 use serde_json::Value;
 
 use crate::site::{NODES, Site};
@@ -49,6 +49,9 @@ pub(crate) async fn floods(site: &mut Site, vips: &[IpAddr]) -> Result<bool> {
         let hosts = (0..hosts).map(u16::to_be_bytes).map(|[high, low]| MacAddr([2, 0, 0, 0xf1, high, low]));
         hosts.map(|host| Packet::probe(host, vip).frame_to(MacAddr::BROADCAST).as_bytes().to_vec()).collect()
     };
+    let text = "-o=go-template={{.data.keys | base64decode}}";
+    let text = site.server.kubectl(&["get", "secret", "ironlb-hello-key", "--namespace=ironlb-system", text])?;
+    let keys = Keys::new(&HelloKey::parse_all(text.as_bytes()));
     let joined = ["notice=\"Joined\""];
     let before = site.sum("ironlb_speaker_membership_notices_total", &joined).await?;
     let mut passed = true;
@@ -56,7 +59,7 @@ pub(crate) async fn floods(site: &mut Site, vips: &[IpAddr]) -> Result<bool> {
         ("ARP requests", Protocol::Arp, requests(vip.into(), 1), ANSWERS),
         ("ARP requests of 10,000 hosts", Protocol::Arp, requests(vip.into(), 10_000), ANSWERS_WITHOUT_FILTER),
         ("Neighbour Solicitations", Protocol::Ndp, requests(vip6, 1), ANSWERS),
-        ("hellos of a node", Protocol::Hello, hellos(node.name(), mac)?, ANSWERS),
+        ("hellos of a node", Protocol::Hello, hellos(node.name(), mac, &keys)?, ANSWERS),
     ] {
         passed &= flood(site, vip, what, (index, protocol), &frames, limit)?;
     }
@@ -68,7 +71,7 @@ pub(crate) async fn floods(site: &mut Site, vips: &[IpAddr]) -> Result<bool> {
 }
 
 /// Hellos that each change the claims of the node. The speaker has to compare them all.
-fn hellos(node: &str, mac: MacAddr) -> Result<Vec<Vec<u8>>> {
+fn hellos(node: &str, mac: MacAddr, keys: &Keys) -> Result<Vec<Vec<u8>>> {
     let hello = |number: u32| {
         let claim = Claim { epoch: Epoch(1), is_offered: false };
         let [.., high, low] = number.to_be_bytes();
@@ -76,9 +79,9 @@ fn hellos(node: &str, mac: MacAddr) -> Result<Vec<Vec<u8>>> {
         let hello = Hello {
             node: node.into(),
             interface: 2,
-            // Higher than the number of any process so far, so the hellos are not old.
             incarnation: u64::from(number),
-            sequence: now().as_nanos() + u64::from(number),
+            // Higher than the number of any process so far, so the hellos are not old.
+            sequence: (now() + boot_time()).as_nanos() + u64::from(number),
             state: State::Ready,
             interval: Duration::from_millis(100),
             multiplier: 3,
@@ -86,7 +89,7 @@ fn hellos(node: &str, mac: MacAddr) -> Result<Vec<Vec<u8>>> {
             ipv6: None,
             part: Part { generation: number, index: 0, count: 1, claims },
         };
-        datagram::frame(mac, Ipv4Addr::UNSPECIFIED, &hello.encode()).context("a short payload")
+        datagram::frame(mac, Ipv4Addr::UNSPECIFIED, &keys.sign(&hello.encode())).context("a short payload")
     };
     (0..50_000).map(hello).collect()
 }

@@ -11,7 +11,7 @@ use crate::{handover, owner, release};
 /// The next speaker has only what the last one kept on the node.
 pub const SCENARIO: Scenario = Scenario {
     name: "restart-without-api-server",
-    shows: "a speaker that restarts without the API server answers again for its vips, and no vip moves when the API server is back",
+    shows: "a speaker that restarts without the API server hears the others and answers again for its vips, and no vip moves when the API server is back",
     first_address: 196,
     run: |ns| Box::pin(run(ns)),
 };
@@ -56,6 +56,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     release::kill_speaker(node).await?;
     // If the API server is back within 5 s, the speaker never uses the kept snapshot.
     kept_snapshot_is_used(node).await?;
+    // Only the key that was kept on the node makes this possible.
+    release::wait_until_all_are_heard(cluster, node).await?;
     // On a busy machine the speaker needs more than 2 s for its restart. Then another node takes the vip.
     let answered = owner::first_answer(cluster, vip).await;
     let mut capture = cluster.capture(&ns.record("lan"))?;

@@ -51,7 +51,8 @@ const CONTROLLER: [Right; 10] = [
     ("cilium.io", "ciliumloadbalancerippools", "list", ""),
 ];
 
-const CONTROLLER_IN_ITS_NAMESPACE: [Right; 3] = [
+const CONTROLLER_IN_ITS_NAMESPACE: [Right; 4] = [
+    ("", "secrets", "get create patch", "ironlb-hello-key"),
     ("coordination.k8s.io", "leases", "get watch update", "ironlb-controller"),
     ("coordination.k8s.io", "leases", "create", ""),
     ("", "configmaps", "get", ""),
@@ -66,7 +67,8 @@ const SPEAKER: [Right; 6] = [
     ("ironlb.io", "speakers/status", "patch", ""),
 ];
 
-const SPEAKER_IN_ITS_NAMESPACE: [Right; 2] = [("", "configmaps", "get", ""), ("", "secrets", "get", "ironlb-bgp")];
+const SPEAKER_IN_ITS_NAMESPACE: [Right; 2] =
+    [("", "configmaps", "get", ""), ("", "secrets", "get", "ironlb-bgp ironlb-hello-key")];
 
 /// The most important rights, also checked with kubectl: component, namespace, verb, resource, and the expected answer.
 const QUESTIONS: [(&str, &str, &str, &str, bool); 10] = [

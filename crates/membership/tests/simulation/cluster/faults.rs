@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ironlb_membership::Input;
-use ironlb_model::{DrainCause, ServiceId, SpeakerReport, Timestamp};
+use ironlb_model::{DrainCause, HelloKey, ServiceId, SpeakerReport, Timestamp};
 
 use super::{Bug, Cluster, Event, Pid, eth0};
 use crate::site;
@@ -30,6 +30,10 @@ pub(crate) enum Fault {
     DeleteAll,
     /// All Speaker objects show the LAN. The speakers get only the fields that `SpeakerReport::trimmed` keeps.
     ReportLan,
+    /// The Secret has these keys. Without a key, it is deleted. Each speaker reads it within 15 s.
+    Secret(Vec<HelloKey>),
+    /// A node has the API server, or not.
+    ApiServer(u32, bool),
 }
 
 impl Cluster {
@@ -50,11 +54,18 @@ impl Cluster {
     }
 
     /// Passes the objects to all speakers. Watches of the API server are not equally fast: up to `latest` milliseconds.
-    fn publish(&mut self, latest: u64) {
+    pub(super) fn publish(&mut self, latest: u64) {
         let site = Arc::new(self.site.clone());
+        self.send_to_all(latest, |pid| Event::Snapshot(pid, Arc::clone(&site)));
+    }
+
+    /// Passes an answer of the API server to each speaker that can reach it.
+    fn send_to_all(&mut self, latest: u64, event: impl Fn(Pid) -> Event) {
         for pid in 0..self.processes.len() {
             let late = self.up_to(latest);
-            self.at(self.now + late, Event::Snapshot(pid, Arc::clone(&site)));
+            if !self.offline.contains_key(&self.processes[pid].node) {
+                self.at(self.now + late, event(pid));
+            }
         }
     }
 
@@ -99,6 +110,7 @@ impl Cluster {
                 } else {
                     self.off.insert(node);
                     self.kept.remove(&node);
+                    self.kept_keys.remove(&node);
                     self.each_of(node, |cluster, pid| cluster.processes[pid].is_running = false);
                 }
             }
@@ -134,6 +146,16 @@ impl Cluster {
                     *report = Arc::new(SpeakerReport { hears, ..SpeakerReport::clone(report) }.trimmed());
                 }
                 self.publish(10);
+            }
+            Fault::Secret(keys) => {
+                self.send_to_all(15_000, |pid| Event::Keys(pid, keys.clone()));
+                self.secret = keys;
+            }
+            Fault::ApiServer(node, false) => _ = self.offline.insert(node, self.snapshot_of(node)),
+            Fault::ApiServer(node, true) => {
+                self.offline.remove(&node);
+                self.publish(300);
+                self.fault(Fault::Secret(self.secret.clone()));
             }
             Fault::DeleteAll => {
                 self.site.eips.clear();

@@ -1,0 +1,127 @@
+//! The Secret with the keys that authenticate hellos. A controller creates it, and speakers read it.
+//!
+//! The Secret is immutable, so only one of two controllers can create it. An administrator replaces the key by deleting the Secret.
+
+use std::time::Duration;
+
+use ironlb_host::Backoff;
+use ironlb_host::backoff::spread;
+use ironlb_model::HelloKey;
+use k8s_openapi::api::core::v1::Secret;
+use kube::api::{GetParams, Patch, PatchParams};
+use kube::{Api, Client};
+use serde_json::json;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
+
+use crate::client::{REQUEST_TIMEOUT, WatchError};
+use crate::references::INTERVAL;
+use crate::write::CONTROLLER_MANAGER;
+
+/// The name of the Secret, in the namespace of ironlb.
+pub const SECRET: &str = "ironlb-hello-key";
+
+/// The entry of the Secret: one key in each line, the newest first.
+pub const ENTRY: &str = "keys";
+
+/// The first and the longest pause after a failure. Chosen: in a new cluster, speakers and controllers start together.
+const RETRY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(4));
+
+/// The keys of the Secret, or why there are none.
+pub type Reading = Result<Vec<HelloKey>, NoKey>;
+
+/// Why the Secret gives no key. Each message says what the administrator can do.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NoKey {
+    #[error("Secret {SECRET} does not exist; see that a controller of ironlb runs, because it creates the Secret")]
+    Missing,
+    #[error("Secret {SECRET} has no valid key; delete the Secret, and the controller creates a new one")]
+    Invalid,
+    #[error("Secret {SECRET} cannot be read ({0}); see that the API server answers and that the chart's Roles exist")]
+    Unreadable(String),
+}
+
+/// Reads the Secret periodically. The task in `tasks` never ends.
+pub fn follow(client: Client, namespace: &str, tasks: &mut JoinSet<&'static str>) -> watch::Receiver<Reading> {
+    let secrets = Api::namespaced(client, namespace);
+    let (sender, receiver) = watch::channel(Err(NoKey::Unreadable("no answer yet".to_owned())));
+    tasks.spawn(async move {
+        let mut backoff = Backoff::new(RETRY.0, RETRY.1);
+        loop {
+            let reading = read(&secrets).await;
+            let is_read = reading.is_ok();
+            if *sender.borrow() != reading {
+                if let Err(error) = &reading {
+                    warn!(%error, "cannot read the key for hellos; using the last one if there is one");
+                }
+                let _before = sender.send_replace(reading);
+            }
+            pause(is_read, &mut backoff).await;
+        }
+    });
+    receiver
+}
+
+/// Creates the Secret whenever it is missing. The task in `tasks` never ends.
+///
+/// A new Secret also has the keys of the deleted one. So a node that starts now can hear a node that has no API server.
+pub fn provide(client: Client, namespace: &str, tasks: &mut JoinSet<&'static str>) {
+    let secrets = Api::namespaced(client, namespace);
+    tasks.spawn(async move {
+        let mut backoff = Backoff::new(RETRY.0, RETRY.1);
+        let (mut known, mut last_error) = (Vec::new(), None);
+        loop {
+            let outcome = match read(&secrets).await {
+                Err(NoKey::Missing) => create(&secrets, &known).await,
+                reading => reading.map_err(|error| error.to_string()),
+            };
+            let error = outcome.map(|keys| known = keys).err();
+            if let Some(error) = error.as_ref().filter(|_| error != last_error) {
+                warn!(error, "cannot provide the key for hellos; trying again");
+            }
+            last_error = error;
+            pause(last_error.is_none(), &mut backoff).await;
+        }
+    });
+}
+
+async fn pause(has_succeeded: bool, backoff: &mut Backoff) {
+    if has_succeeded {
+        backoff.succeeded();
+    }
+    sleep(if has_succeeded { spread(INTERVAL) } else { backoff.failed() }).await;
+}
+
+async fn read(secrets: &Api<Secret>) -> Reading {
+    // The API server may answer from its cache.
+    let secret = match timeout(REQUEST_TIMEOUT, secrets.get_with(SECRET, &GetParams::any())).await {
+        Ok(Ok(secret)) => secret,
+        Ok(Err(kube::Error::Api(status))) if status.code == 404 => return Err(NoKey::Missing),
+        Ok(Err(error)) => return Err(NoKey::Unreadable(WatchError::from(error).to_string())),
+        Err(_) => return Err(NoKey::Unreadable(WatchError::Timeout(REQUEST_TIMEOUT).to_string())),
+    };
+    let text = secret.data.as_ref().and_then(|data| data.get(ENTRY));
+    text.map(|text| HelloKey::parse_all(&text.0)).filter(|keys| !keys.is_empty()).ok_or(NoKey::Invalid)
+}
+
+/// Creates the Secret with a new key before the `earlier` ones. RBAC can limit a server-side apply to one name, but not a `create`.
+async fn create(secrets: &Api<Secret>, earlier: &[HelloKey]) -> Result<Vec<HelloKey>, String> {
+    let mut random = [0; 32];
+    getrandom::fill(&mut random).map_err(|error| format!("no random numbers: {error}"))?;
+    let keys: Vec<HelloKey> = [random.into()].into_iter().chain(earlier.iter().cloned()).take(HelloKey::MAX).collect();
+    let secret = Patch::Apply(json!({
+        "apiVersion": "v1", "kind": "Secret", "immutable": true,
+        "metadata": {"name": SECRET, "labels": {"app.kubernetes.io/name": "ironlb"}},
+        "data": {ENTRY: k8s_openapi::ByteString(HelloKey::text_of(&keys).into_bytes())},
+    }));
+    let applied =
+        timeout(REQUEST_TIMEOUT, secrets.patch(SECRET, &PatchParams::apply(CONTROLLER_MANAGER), &secret)).await;
+    let applied = applied.map_err(|_| WatchError::Timeout(REQUEST_TIMEOUT).to_string());
+    applied
+        .and_then(|answer| answer.map_err(|error| crate::client::with_causes(&error)))
+        .map_err(|error| format!("Secret {SECRET} cannot be created: {error}"))?;
+    info!(secret = SECRET, "created a new key for hellos");
+    Ok(keys)
+}
