@@ -59,7 +59,7 @@ fi
 
 # The schema must refuse values that are misspelt or out of range.
 for wrong in controler.replicas=1 'speaker.passwordSecrets={A/b}' serviceSelection=some speaker.helloMultiplier=2 image.pullPolicy=Sometimes \
-    loadBalancerClass=Not/a/class controller.metricsAddress=7472 logFormat=xml; do
+    loadBalancerClass=Not/a/class controller.metricsAddress=7487 logFormat=xml; do
     if render --set "$wrong" >/dev/null 2>&1; then
         echo "the schema accepts $wrong" >&2
         exit 1

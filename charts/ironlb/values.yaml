@@ -35,7 +35,7 @@ controller:
   # One replica is the leader and works. The others wait.
   replicas: 2
   # Address and port of /metrics for Prometheus. Empty: no metrics.
-  metricsAddress: ":7472"
+  metricsAddress: ":7487"
   extraArgs: []
   priorityClassName: system-cluster-critical
   # No limits by default: a controller that is killed for memory allocates no addresses.
@@ -62,8 +62,8 @@ speaker:
   # announces. `ignore`: the label has no effect.
   # kubeadm labels every control-plane node.
   excludeLabel: prefer
-  # As for the controller. The speaker uses the node's network, so this is a port of the node.
-  metricsAddress: ":7472"
+  # As for the controller. The speaker uses the node's network, so this is a port of the node. Every host can read it.
+  metricsAddress: ":7487"
   # A folder on the node. A speaker that restarts while the API server is down reads its last data there, and at an upgrade the old
   # speaker hands over to the new one. Use a folder that is empty after a reboot. If this value is empty, neither is possible.
   stateDirectory: /run/ironlb

@@ -118,7 +118,7 @@ mod tests {
     #[test]
     fn arguments_of_the_chart_are_valid() {
         for line in [
-            "ironlb controller --load-balancer-class=ironlb.io/ironlb --service-selection=annotated --log-format=json --log-level=info --metrics-address=:7472",
+            "ironlb controller --load-balancer-class=ironlb.io/ironlb --service-selection=annotated --log-format=json --log-level=info --metrics-address=:7487",
             "ironlb speaker --node-name=n1 --load-balancer-class=ironlb.io/ironlb --service-selection=all --hello-interval=200 --metrics-address=",
             "ironlb crds apply",
             "ironlb probe ready",

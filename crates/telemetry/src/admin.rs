@@ -1,10 +1,12 @@
 //! The admin server: `/healthz`, `/readyz` and `/metrics`. The probes use a unix socket, Prometheus uses a TCP port.
 
-use std::future::IntoFuture;
+use std::collections::VecDeque;
+use std::future::{IntoFuture, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use axum::Router;
@@ -12,6 +14,9 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
+use hyper::server::conn::http1;
+use hyper_util::rt::TokioIo;
+use hyper_util::service::TowerToHyperService;
 use tokio::net::{TcpListener, UnixListener};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -20,6 +25,16 @@ use crate::{Metrics, Readiness, fields};
 
 /// Time limit for open answers after shutdown has begun. Chosen: a scrape of 10,000 series takes about 10 ms.
 const FINISH: Duration = Duration::from_secs(2);
+
+/// The TCP port holds at most this many connections. Chosen: more than a site has scrapers, and few of the 1,024 files that a process may
+/// open by default.
+pub const MAX_CONNECTIONS: usize = 32;
+
+/// A connection to the TCP port ends after this time. It is the default `scrape_timeout` of Prometheus.
+const CONNECTION_TIME: Duration = Duration::from_secs(10);
+
+/// The longest head of a request on the TCP port, in bytes. Chosen: a scrape with a bearer token has 2 KiB.
+const MAX_HEAD: usize = 16 * 1024;
 
 /// Time between two attempts to bind a port that is in use. Chosen, because during an upgrade two speakers share a node for
 /// seconds.
@@ -86,9 +101,9 @@ impl AdminServer {
     /// Serves until `shutdown` is cancelled. Open answers then have 2 s to finish.
     pub async fn serve(self, router: Router, shutdown: CancellationToken) {
         match self.listener {
-            Listener::Tcp(listener) => run(listener, router, shutdown).await,
+            Listener::Tcp(listener) => serve_tcp(listener, router, shutdown).await,
             Listener::Unix(listener, file) => {
-                run(listener, router, shutdown).await;
+                serve_unix(listener, router, shutdown).await;
                 drop(file);
             }
         }
@@ -100,11 +115,44 @@ fn is_socket(path: &Path) -> bool {
     std::fs::symlink_metadata(path).is_ok_and(|found| found.file_type().is_socket())
 }
 
-async fn run<L>(listener: L, router: Router, shutdown: CancellationToken)
-where
-    L: axum::serve::Listener,
-    L::Addr: std::fmt::Debug,
-{
+/// Serves a port to which every host may connect. Each connection gets one answer.
+///
+/// All connections run in the caller's task. So they use at most one thread of the runtime, and the probes have another.
+async fn serve_tcp(mut listener: TcpListener, router: Router, shutdown: CancellationToken) {
+    let mut http = http1::Builder::new();
+    http.keep_alive(false).max_buf_size(MAX_HEAD);
+    let mut open = VecDeque::new();
+    loop {
+        let (stream, _) = tokio::select! {
+            biased;
+            () = shutdown.cancelled() => break,
+            () = all_ended(&mut open), if !open.is_empty() => continue,
+            // axum waits and tries again after an error.
+            accepted = axum::serve::Listener::accept(&mut listener) => accepted,
+        };
+        // If the new connection had to wait instead, idle connections would keep Prometheus out.
+        if open.len() == MAX_CONNECTIONS {
+            open.pop_front();
+        }
+        let connection = http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router.clone()));
+        open.push_back(Box::pin(tokio::time::timeout(CONNECTION_TIME, connection)));
+        // The runtime now looks for the request, before further connections can replace this one.
+        tokio::task::yield_now().await;
+    }
+    drop(listener);
+    let _ = tokio::time::timeout(FINISH, all_ended(&mut open)).await;
+}
+
+/// Runs the connections, and removes each one that ends. Its error concerns only the client. Cancel-safe.
+async fn all_ended<F: Future + Unpin>(open: &mut VecDeque<F>) {
+    poll_fn(|context| {
+        open.retain_mut(|connection| std::pin::Pin::new(connection).poll(context).is_pending());
+        if open.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+}
+
+async fn serve_unix(listener: UnixListener, router: Router, shutdown: CancellationToken) {
     let overdue = shutdown.clone();
     let serving = axum::serve(listener, router).with_graceful_shutdown(shutdown.cancelled_owned()).into_future();
     tokio::select! {

@@ -15,7 +15,8 @@ use crate::{
 #[derive(Debug, Clone, clap::Args)]
 pub struct TelemetryArgs {
     /// TCP address of /metrics, /healthz and /readyz: ADDRESS:PORT or :PORT. Empty: no TCP port.
-    #[arg(long, default_value = ":7472", value_name = "ADDRESS")]
+    // The speaker uses the node's ports. `docs/design/chart.md` lists the ports of other programs that this default avoids.
+    #[arg(long, default_value = ":7487", value_name = "ADDRESS")]
     pub metrics_address: OptionalAddress,
 
     /// Unix socket for `ironlb probe`.
@@ -78,7 +79,7 @@ impl std::str::FromStr for OptionalAddress {
         if text.is_empty() {
             return Ok(Self(None));
         }
-        // Go programs such as OpenELB write ":7472" for all addresses of the machine.
+        // Go programs such as OpenELB write ":7487" for all addresses of the machine.
         let full = if text.starts_with(':') { format!("[::]{text}") } else { text.to_owned() };
         full.parse().map(|address| Self(Some(address))).map_err(|_| format!("want ADDRESS:PORT or :PORT, not {text:?}"))
     }
@@ -91,8 +92,8 @@ mod tests {
     #[test]
     fn an_address_may_be_empty_or_lack_its_host() {
         assert_eq!("".parse(), Ok(OptionalAddress(None)));
-        assert_eq!(":7472".parse(), Ok(OptionalAddress("[::]:7472".parse().ok())));
+        assert_eq!(":7487".parse(), Ok(OptionalAddress("[::]:7487".parse().ok())));
         assert_eq!("127.0.0.1:80".parse(), Ok(OptionalAddress("127.0.0.1:80".parse().ok())));
-        assert!("7472".parse::<OptionalAddress>().is_err());
+        assert!("7487".parse::<OptionalAddress>().is_err());
     }
 }

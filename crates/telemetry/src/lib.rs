@@ -16,6 +16,7 @@
 //! Invariants:
 //! - a gate is closed until its owner opens it, and closed again when its owner ends;
 //! - a metric's labels never hold a Service's name or an error's text;
+//! - the TCP port holds a limited number of connections, each for a limited time;
 //! - nothing here ends the process.
 //!
 //! Start reading at [`AdminServer`].
@@ -29,7 +30,7 @@ mod probe;
 mod process;
 mod readiness;
 
-pub use admin::{AdminServer, BindError, RETRY, admin_router, serve_when_free};
+pub use admin::{AdminServer, BindError, MAX_CONNECTIONS, RETRY, admin_router, serve_when_free};
 pub use args::{OptionalAddress, TelemetryArgs};
 pub use log::{LogError, LogFormat, start_logging};
 pub use metrics::Metrics;

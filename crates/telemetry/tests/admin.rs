@@ -10,7 +10,8 @@ use std::time::Duration;
 use axum::Router;
 use axum::routing::get;
 use ironlb_telemetry::{
-    AdminServer, BindError, Endpoint, Metrics, ProbeError, Readiness, admin_router, probe, serve_when_free,
+    AdminServer, BindError, Endpoint, MAX_CONNECTIONS, Metrics, ProbeError, Readiness, admin_router, probe,
+    serve_when_free,
 };
 use tokio::sync::Notify;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -119,6 +120,50 @@ async fn prometheus_scrapes_over_tcp() {
     shutdown.cancel();
     serving.await.unwrap();
     assert!(TcpStream::connect(address).is_err());
+}
+
+/// True if the server closes this connection within 5 s, which is less than the time limit of a connection.
+async fn is_closed(mut stream: TcpStream) -> bool {
+    stream.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
+    let read = spawn_blocking(move || stream.read_to_end(&mut Vec::new())).await.unwrap();
+    read.map_or_else(|error| error.kind() == std::io::ErrorKind::ConnectionReset, |_| true)
+}
+
+#[tokio::test]
+async fn idle_connections_are_limited_and_keep_out_neither_probes_nor_scrapes() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, readiness) = (folder.path().join("admin.sock"), Readiness::new());
+    let _probes = start(AdminServer::bind_unix(&path).unwrap(), &readiness);
+    let server = AdminServer::bind_tcp(([127, 0, 0, 1], 0).into()).await.unwrap();
+    let address = server.local_addr().unwrap();
+    let _metrics = start(server, &readiness);
+    let connect = move || (0..3 * MAX_CONNECTIONS).map(|_| TcpStream::connect(address).unwrap()).collect();
+    let mut idle: Vec<TcpStream> = spawn_blocking(connect).await.unwrap();
+    asked(&path, Endpoint::Live).await.unwrap();
+    assert!(fetched(address, "/metrics").await.starts_with("HTTP/1.1 200 "));
+    for stream in idle.drain(..2 * MAX_CONNECTIONS) {
+        assert!(is_closed(stream).await, "the server holds more than {MAX_CONNECTIONS} connections");
+    }
+}
+
+#[tokio::test]
+async fn no_connection_to_the_metrics_port_stays_open() {
+    let server = AdminServer::bind_tcp(([127, 0, 0, 1], 0).into()).await.unwrap();
+    let address = server.local_addr().unwrap();
+    let _serving = start(server, &Readiness::new());
+    let streams = ["", "GET /metrics HTTP/1.1\r\nHo", "GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n"].map(|sent| {
+        let mut stream = TcpStream::connect(address).unwrap();
+        stream.write_all(sent.as_bytes()).unwrap();
+        (sent, stream)
+    });
+    // The server accepts in order, so it has all connections after this answer.
+    fetched(address, "/healthz").await;
+    tokio::time::pause();
+    tokio::time::sleep(Duration::from_secs(11)).await;
+    tokio::time::resume();
+    for (sent, stream) in streams {
+        assert!(is_closed(stream).await, "after {sent:?}");
+    }
 }
 
 #[tokio::test]

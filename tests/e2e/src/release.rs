@@ -21,7 +21,7 @@ pub const RELEASE: &str = "ironlb";
 /// The Lease of the leading controller.
 pub const LEADER: &str = "ironlb-controller";
 /// The port of the metrics.
-const METRICS: u16 = 7472;
+const METRICS: u16 = 7487;
 
 /// The path of a file or folder in the repository.
 #[must_use]

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 /// The most nodes of a measurement. The two hosts after them are clients.
 pub(crate) const NODES: u8 = 10;
 
-const METRICS_PORT: u16 = 7472;
+const METRICS_PORT: u16 = 7487;
 
 /// The number of parallel requests.
 const AT_ONCE: usize = 16;
