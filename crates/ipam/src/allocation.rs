@@ -1,8 +1,9 @@
 //! One planning run: it tries Eips and takes addresses.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{EipIndex, IpFamily, Service, Snapshot};
+use ironlb_model::{EipIndex, IpFamily, Service, ServiceId, Snapshot};
 
 use crate::allocatable::AllocatablePools;
 use crate::keep::{Need, Pass};
@@ -49,6 +50,8 @@ pub(crate) struct Allocation<'a> {
     pub(crate) quotas: Quotas<'a>,
     pub(crate) taken: Taken<'a>,
     pub(crate) cursor: FreeCursor,
+    /// [`Overlay::released`] by the Service that released the addresses, in ascending order.
+    pub(crate) released_by: BTreeMap<&'a ServiceId, Vec<IpAddr>>,
 }
 
 impl<'a> Allocation<'a> {
@@ -126,11 +129,8 @@ impl<'a> Allocation<'a> {
 
     /// The lowest address that a Service of this name released a short time ago, if its Eip still serves the Service.
     pub(crate) fn allocate_released(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
-        let mut own =
-            self.overlay.released.iter().filter(|(address, released)| {
-                IpFamily::of(**address) == need.family && released.by.contains(&service.id)
-            });
-        let (address, _) = own.find(|(address, _)| self.taken.is_free(**address))?;
+        let mut own = self.released_by.get(&service.id)?.iter();
+        let address = own.find(|address| IpFamily::of(**address) == need.family && self.taken.is_free(**address))?;
         let candidates = self.precedence.candidates(service, need.family).ok()?;
         let eip = self.precedence.for_remembered(service, *address, &self.taken)?;
         if !candidates.contains(&eip) {

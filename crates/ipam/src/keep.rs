@@ -343,7 +343,8 @@ fn is_used_by_other_host(service: &Service, address: IpAddr, view: &View<'_>) ->
 fn is_in_named_eip(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
     names(service).filter_map(|name| view.pools.named(name)).any(|index| {
         let eip = view.pools.eip(index);
-        eip.spans(address) || eip.status.used.get(&address).is_some_and(|holders| holders.contains(&service.id))
+        eip.spans(address)
+            || eip.status.used.get(&address).is_some_and(|holders| holders.binary_search(&service.id).is_ok())
     })
 }
 

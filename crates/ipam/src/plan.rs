@@ -1,5 +1,6 @@
 //! Which Service gets which vip from which Eip.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ironlb_model::{FamilyPolicy, IpFamily, Service, ServiceId, ShortVec, Snapshot, WallTime};
@@ -79,8 +80,21 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     let precedence = Precedence::new(snapshot, &pools);
     let quotas = Quotas::new(snapshot, &pools, &taken);
     let cursor = FreeCursor::default();
-    let mut allocation =
-        Allocation { snapshot, overlay, pools: &pools, precedence, reserved: &reserved, quotas, taken, cursor };
+    let mut released_by: BTreeMap<&ServiceId, Vec<_>> = BTreeMap::new();
+    for (address, released) in &overlay.released {
+        released.by.iter().for_each(|id| released_by.entry(id).or_default().push(*address));
+    }
+    let mut allocation = Allocation {
+        snapshot,
+        overlay,
+        pools: &pools,
+        precedence,
+        reserved: &reserved,
+        quotas,
+        taken,
+        cursor,
+        released_by,
+    };
     let passes: [(Pass, bool, Allocate<'_>); 5] = [
         (Pass::Requested, has_requests, Allocation::allocate_requested),
         (Pass::Remembered, has_remembered, Allocation::allocate_remembered),

@@ -6,9 +6,10 @@
 //! nodes have ready endpoints.
 
 use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::{ADDRESS_ASSIGNED, Port, Service, ServiceId, Settings, Sharing, TrafficPolicy};
+use ironlb_model::{ADDRESS_ASSIGNED, Port, Service, ServiceId, Settings, Sharing, TrafficPolicy, WallTime};
 
 use crate::allocatable::AllocatablePools;
 use crate::reason::{ASSIGNED, OtherService, Reason, SHARED, SHARED_BY_OLDER_RULE};
@@ -30,10 +31,79 @@ impl Clash {
         if let Some(port) = a.ports.intersection(&b.ports).next() {
             return Some(Self::Port(*port));
         }
-        let same_nodes = a.traffic_policy == b.traffic_policy
-            && (a.traffic_policy == TrafficPolicy::Cluster
-                || a.selector == b.selector && a.id.namespace == b.id.namespace);
-        (!same_nodes).then_some(Self::Owner)
+        (!have_same_nodes(a, b)).then_some(Self::Owner)
+    }
+}
+
+/// True if the same nodes can announce an address for both Services.
+fn have_same_nodes(a: &Service, b: &Service) -> bool {
+    a.traffic_policy == b.traffic_policy
+        && (a.traffic_policy == TrafficPolicy::Cluster || a.selector == b.selector && a.id.namespace == b.id.namespace)
+}
+
+/// A Service is compared with each of this many holders of its address. Chosen: few addresses have more.
+const COMPARED: usize = 16;
+
+/// The holders of a shared address with which a Service is compared. A tenant can put thousands of Services on one address, so a plan
+/// cannot compare all pairs.
+///
+/// Of the holders after the first [`COMPARED`], some stand for all: if a Service cannot share with a holder, it cannot share with one of
+/// [`Sharers::compared_with`].
+#[derive(Debug, Default)]
+pub(crate) struct Sharers<'a> {
+    ids: BTreeSet<&'a ServiceId>,
+    first: Vec<&'a Service>,
+    /// For each rule of sharing except that of ports: a later holder that breaks the rule, or differs from the first holder.
+    unlike: [Option<&'a Service>; 4],
+    /// The later holders that use each port. Two are enough, because one may be the Service that asks.
+    ports: BTreeMap<Port, [Option<&'a Service>; 2]>,
+}
+
+impl<'a> Sharers<'a> {
+    pub(crate) fn new(address: IpAddr, mut holders: Vec<&'a Service>, settings: &Settings) -> Self {
+        // Each holder must be compared with the one that came first.
+        if holders.len() > COMPARED {
+            holders.sort_by_cached_key(|holder| order(holder));
+        }
+        let mut sharers = Self::default();
+        for holder in holders {
+            sharers.add(address, holder, settings);
+        }
+        sharers
+    }
+
+    /// Adds a holder. Returns false if the Service is a holder already.
+    pub(crate) fn add(&mut self, address: IpAddr, service: &'a Service, settings: &Settings) -> bool {
+        if !self.ids.insert(&service.id) {
+            return false;
+        }
+        let Some(first) = self.first.first().filter(|_| self.first.len() == COMPARED) else {
+            self.first.push(service);
+            return true;
+        };
+        let differences = [
+            check_ours(service, settings).is_err(),
+            !service.requested.contains(&address),
+            service.id.namespace != first.id.namespace,
+            !have_same_nodes(service, first),
+        ];
+        for (unlike, differs) in self.unlike.iter_mut().zip(differences) {
+            *unlike = unlike.or(differs.then_some(service));
+        }
+        for port in &service.ports {
+            if let Some(free) = self.ports.entry(*port).or_default().iter_mut().find(|user| user.is_none()) {
+                *free = Some(service);
+            }
+        }
+        true
+    }
+
+    /// The other holders with which this Service is compared. Their number has a limit.
+    pub(crate) fn compared_with(&self, service: &Service) -> impl Iterator<Item = &'a Service> {
+        let is_other = |holder: &&'a Service| holder.id != service.id;
+        let same_port =
+            service.ports.iter().filter_map(|port| self.ports.get(port)).flatten().flatten().copied().find(is_other);
+        self.first.iter().chain(self.unlike.iter().flatten()).copied().filter(is_other).chain(same_port)
     }
 }
 
@@ -54,7 +124,7 @@ pub(crate) fn may_join(
     taken: &Taken<'_>,
     settings: &Settings,
 ) -> Result<(), Reason> {
-    for holder in taken.others(address, service) {
+    for holder in taken.compared(address, service) {
         let by = || OtherService::new(holder.id.clone(), service);
         if check_ours(holder, settings).is_err() {
             return Err(Reason::WishTaken { address, by: by(), port: None });
@@ -109,8 +179,8 @@ pub(crate) fn sharing_state(
     if !taken.is_shared(address) {
         return SharingState::First;
     }
+    let eip = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
     let consents = |other: &Service| {
-        let eip = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
         // If the Eip was deleted, the holders keep the address.
         eip.is_none_or(|eip| {
             lets_share(eip.sharing, service, other)
@@ -122,7 +192,7 @@ pub(crate) fn sharing_state(
     let mut tolerated: Option<&Service> = None;
     let mut pending: Option<&Service> = None;
     let mut clash: Option<(&Service, Option<Clash>)> = None;
-    for other in taken.others(address, service) {
+    for other in taken.compared(address, service) {
         if !shows(other, address) {
             // The address was allocated to the other Service, whose status does not show it yet. A Service that joined on purpose must keep
             // its reason until then. With `Assigned` on both, one of them would lose the address later.
@@ -190,8 +260,11 @@ fn shows(service: &Service, address: IpAddr) -> bool {
 
 /// True if `a` comes before `b` on a shared address. The Service with the reason `Assigned` comes first, so that the order never changes.
 fn comes_first(a: &Service, b: &Service) -> bool {
-    let key = |s: &Service| (!has_reason_assigned(s), s.created);
-    key(a).cmp(&key(b)).then_with(|| a.id.cmp(&b.id)) == Ordering::Less
+    order(a) < order(b)
+}
+
+fn order(service: &Service) -> (bool, WallTime, &ServiceId) {
+    (!has_reason_assigned(service), service.created, &service.id)
 }
 
 #[cfg(test)]

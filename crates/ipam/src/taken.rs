@@ -3,20 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::{AddressRange, ConflictDetection, EipIndex, IpFamily, Pool, PoolSize, Service, Snapshot, successor};
+use ironlb_model::{
+    AddressRange, ConflictDetection, EipIndex, IpFamily, Pool, PoolSize, Service, Settings, Snapshot, successor,
+};
 
 use crate::allocatable::AllocatablePools;
 use crate::overlay::Overlay;
+use crate::sharing::Sharers;
 
 /// Every address that is not free, with its holders. A plan builds this value once and adds each address that it allocates.
 ///
 /// An address is taken if the status of any Service shows it, or if the controller wrote it to a Service and the snapshot does not show
 /// that yet.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Taken<'a> {
+    settings: &'a Settings,
     holders: BTreeMap<IpAddr, Holders<'a>>,
     /// The addresses with several holders. They are few, so a search is fast.
-    shared: BTreeSet<IpAddr>,
+    shared: BTreeMap<IpAddr, Sharers<'a>>,
     /// Addresses that ironlb does not allocate for now, although no Service holds them.
     blocked: BTreeSet<IpAddr>,
     /// The blocked addresses that a host outside the cluster uses.
@@ -40,14 +44,18 @@ impl<'a> Taken<'a> {
             let ((address, first), others) = group.split_first()?;
             Some((*address, Holders { first, others: others.iter().map(|(_, other)| *other).collect() }))
         });
-        let shared = shown.windows(2).filter(|pair| pair[0].0 == pair[1].0).map(|pair| pair[0].0).collect();
+        let settings = &snapshot.settings;
+        let shared = shown.chunk_by(|(a, _), (b, _)| a == b).filter_map(|group| {
+            let (address, _) = group.get(1)?;
+            Some((*address, Sharers::new(*address, group.iter().map(|(_, holder)| *holder).collect(), settings)))
+        });
         let is_enforced = |address: &IpAddr| {
             let eip = pools.spanning(*address);
             eip.is_some_and(|eip| pools.eip(eip).conflict_detection == ConflictDetection::Enforce)
         };
         let conflicts: BTreeSet<IpAddr> = overlay.conflicts.keys().copied().filter(is_enforced).collect();
         let blocked = overlay.released.keys().chain(&conflicts).copied().collect();
-        let mut taken = Self { holders: holders.collect(), shared, blocked, conflicts };
+        let mut taken = Self { settings, holders: holders.collect(), shared: shared.collect(), blocked, conflicts };
         for (id, addresses) in &overlay.written {
             // A deleted Service holds no address.
             let Some(service) = snapshot.services.get(id) else { continue };
@@ -73,9 +81,12 @@ impl<'a> Taken<'a> {
         self.holders
             .entry(address)
             .and_modify(|holders| {
-                if holders.first.id != service.id && holders.others.iter().all(|other| other.id != service.id) {
+                if holders.first.id == service.id {
+                    return;
+                }
+                let alone = || Sharers::new(address, vec![holders.first], self.settings);
+                if self.shared.entry(address).or_insert_with(alone).add(address, service, self.settings) {
                     holders.others.push(service);
-                    self.shared.insert(address);
                 }
             })
             .or_insert(Holders { first: service, others: Vec::new() });
@@ -95,9 +106,20 @@ impl<'a> Taken<'a> {
             .filter(move |holder| !std::ptr::eq(*holder, service) && holder.id != service.id)
     }
 
+    /// The other holders that decide whether this Service can share the address. See [`Sharers`].
+    pub(crate) fn compared<'t>(
+        &'t self,
+        address: IpAddr,
+        service: &'t Service,
+    ) -> impl Iterator<Item = &'a Service> + 't {
+        let sharers = self.shared.get(&address);
+        let alone = self.others(address, service).take(usize::from(sharers.is_none()));
+        sharers.into_iter().flat_map(move |sharers| sharers.compared_with(service)).chain(alone)
+    }
+
     /// False if at most one Service holds the address.
     pub(crate) fn is_shared(&self, address: IpAddr) -> bool {
-        self.shared.contains(&address)
+        self.shared.contains_key(&address)
     }
 
     pub(crate) fn is_free(&self, address: IpAddr) -> bool {

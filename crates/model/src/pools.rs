@@ -99,8 +99,9 @@ impl<'a> Pools<'a> {
     /// announcement of an address in use does not change when a user adds the address to another Eip.
     #[must_use]
     pub fn eip_of(&self, address: IpAddr, holder: &ServiceId) -> Option<EipIndex> {
-        let lists =
-            |i: &EipIndex| self.eip(*i).status.used.get(&address).is_some_and(|holders| holders.contains(holder));
+        let lists = |i: &EipIndex| {
+            self.eip(*i).status.used.get(&address).is_some_and(|holders| holders.binary_search(holder).is_ok())
+        };
         if let Some(first) = self.spanning(address) {
             if self.overlaps.is_empty() || lists(&first) {
                 return Some(first);
@@ -109,7 +110,10 @@ impl<'a> Pools<'a> {
             return others.filter(|i| self.eip(*i).spans(address)).find(lists).or(Some(first));
         }
         let listing = || self.all().filter_map(|(i, eip)| Some((i, eip.status.used.get(&address)?)));
-        listing().find(|(_, holders)| holders.contains(holder)).or_else(|| listing().next()).map(|(i, _)| i)
+        listing()
+            .find(|(_, holders)| holders.binary_search(holder).is_ok())
+            .or_else(|| listing().next())
+            .map(|(i, _)| i)
     }
 }
 

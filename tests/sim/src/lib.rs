@@ -171,7 +171,9 @@ impl EipWith for Eip {
         self.with(|e| {
             for (address, holders) in entries {
                 let holders = holders.split(';').map(|id| ServiceId::parse(id).expect("namespace/name"));
-                e.status.used.insert(ip(address), holders.collect());
+                let mut holders: Box<[ServiceId]> = holders.collect();
+                holders.sort_unstable();
+                e.status.used.insert(ip(address), holders);
             }
         })
     }

@@ -2,6 +2,8 @@
 
 use ironlb_model::{ConditionStatus, OptIn, Port, Service, ServiceId, Sharing, TrafficPolicy, Transport};
 
+use super::{AllocatablePools, COMPARED, Taken};
+use crate::Overlay;
 use crate::testing::*;
 
 #[test]
@@ -135,5 +137,62 @@ fn service_with_a_foreign_status_loses_the_address_to_its_holder() {
     for holders in [[given("n/g"), written().ports(&[443])], [service("n/g").holds(&["10.0.0.1"]), written()]] {
         let plan = planned(&snapshot(std::slice::from_ref(&pool), &holders));
         assert_eq!((vips(&plan, "n/g"), vips(&plan, "n/w")), (ips(&["10.0.0.1"]), ips(&["10.0.0.1"])));
+    }
+}
+
+/// Services that share 10.0.0.1, each with its own port. The one with the highest number came first.
+fn crowd(count: u16) -> Vec<Service> {
+    let holder = |n: u16| {
+        let holder = service(&format!("n/s{n:04}")).holds(&["10.0.0.1"]).requested(&["10.0.0.1"]).ports(&[n]);
+        with_reason(holder, if n == count { "Assigned" } else { "Shared" }, 1)
+    };
+    (1..=count).map(holder).collect()
+}
+
+#[test]
+fn service_is_compared_with_few_holders_however_many_share_its_address() {
+    let holders = crowd(2000);
+    let snapshot = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &holders);
+    let taken = Taken::new(&snapshot, &Overlay::default(), &AllocatablePools::new(&snapshot));
+    assert!(holders.iter().all(|holder| taken.compared(ip("10.0.0.1"), holder).count() <= COMPARED));
+    // No holder loses the address, and all agree on the first one.
+    let first = ServiceId::new("n", "s2000");
+    for entry in planned(&snapshot).services {
+        let [vip] = entry.verdict.vips.as_slice() else { panic!("{entry:?}") };
+        assert_eq!(vip.shared_with.as_ref(), Some(&first).filter(|first| **first != entry.service.id));
+        assert_eq!((vip.address, entry.verdict.notes.len()), (ip("10.0.0.1"), 0));
+    }
+}
+
+#[test]
+fn each_of_many_holders_can_refuse_a_new_service() {
+    type Change = fn(&mut Service);
+    let rows: [(Change, &str); 6] = [
+        (|_| {}, ""),
+        (|s| s.ports.extend([Port { transport: Transport::Tcp, number: 443 }]), "WishTaken"),
+        (|s| s.opt_in = OptIn::Other, "WishTaken"),
+        (|s| s.requested.clear(), "SharingNotRequested"),
+        (|s| s.id.namespace = "m".into(), "SharingForbidden"),
+        (|s| s.traffic_policy = TrafficPolicy::Local, "SharingWouldMoveOwner"),
+    ];
+    let pool = eip("a", "10.0.0.1-10.0.0.9").with(|e| e.sharing = Sharing::Namespace);
+    for (change, want) in rows {
+        for changed in 0..40 {
+            let mut services: Vec<Service> = crowd(40).into_iter().zip(0..).map(|(s, at)| s.created(at)).collect();
+            change(&mut services[changed]);
+            services.push(service("n/new").requested(&["10.0.0.1"]).ports(&[443]));
+            let plan = planned(&snapshot(std::slice::from_ref(&pool), &services));
+            assert_eq!(reasons(&plan, "n/new").join(","), want, "holder {changed}");
+        }
+    }
+}
+
+#[test]
+fn two_of_many_holders_with_one_port_keep_the_address_and_are_reported() {
+    let mut holders = crowd(100);
+    holders[80].ports = holders[70].ports.clone();
+    let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &holders));
+    for id in ["n/s0071", "n/s0081"] {
+        assert_eq!((vips(&plan, id), reasons(&plan, id)), (ips(&["10.0.0.1"]), vec!["SharedClash"]), "{id}");
     }
 }
