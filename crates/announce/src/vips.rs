@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    ADDRESS_ASSIGNED, Announcement, ConflictDetection, Eip, Endpoints, NodeName, Pools, Service, Snapshot, is_subnet,
+    ADDRESS_ASSIGNED, Announcement, ConflictDetection, Eip, Endpoints, NodeName, Pools, Port, Service, Snapshot,
+    is_subnet,
 };
 
 use crate::reason::Remark;
@@ -93,13 +94,12 @@ fn by_ports(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<Reason>) {
     holders.sort_by(|(a, _), (b, _)| a.compare_allocation_time(b));
     holders.dedup_by_key(|(service, _)| &service.id);
     let (mut served, mut clashes): (Vec<Served<'_>>, Vec<Reason>) = Default::default();
+    let mut users: BTreeMap<Port, &Service> = BTreeMap::new();
     for (service, endpoints) in holders {
-        let clash =
-            served.iter().find_map(|(older, _)| Some((older, older.ports.intersection(&service.ports).next()?)));
-        if let Some((older, port)) = clash {
-            let (service, older) = (service.id.clone(), older.id.clone());
-            clashes.push(Reason::PortClash { service, older, port: *port });
+        if let Some((port, older)) = service.ports.iter().find_map(|port| Some((*port, users.get(port)?))) {
+            clashes.push(Reason::PortClash { service: service.id.clone(), older: older.id.clone(), port });
         } else {
+            users.extend(service.ports.iter().map(|port| (*port, service)));
             served.push((service, endpoints));
         }
     }
@@ -132,5 +132,21 @@ mod tests {
             edit_eip(&mut site, |eip| eip.conflict_detection = detection);
             assert_eq!(vips(&site, &Memory::default())[0].is_new, is_new, "{detection:?}");
         }
+    }
+
+    /// A comparison of all pairs would need 2,000 million steps.
+    #[test]
+    fn only_the_service_with_a_used_port_is_left_out_of_many() {
+        let template = Service::clone(site(1, 1).services.values().next().unwrap());
+        let with_port = |created: u16, number: u16| Service {
+            id: ironlb_model::ServiceId::new("default", &format!("s{created}")),
+            created: ironlb_model::WallTime(created.into()),
+            ports: [Port { transport: ironlb_model::Transport::Tcp, number }].into(),
+            ..template.clone()
+        };
+        let services: Vec<Service> = (1..65_000).map(|n| with_port(n, n)).chain([with_port(65_000, 7)]).collect();
+        let (served, clashes) = by_ports(services.iter().map(|service| (service, None)).collect());
+        let [Reason::PortClash { service, older, .. }] = clashes.as_slice() else { panic!("{clashes:?}") };
+        assert_eq!((served.len(), service, older), (64_999, &services[64_999].id, &services[6].id));
     }
 }

@@ -15,6 +15,11 @@ use crate::{EipName, IpFamily, Labels, ResourceVersion, ServiceId, WallTime};
 /// A decision on 10,000 Services spends most of its time waiting for memory.
 pub type ShortVec<T> = smallvec::SmallVec<[T; 1]>;
 
+/// Speakers read this many ports of a Service. They compare ports in the thread that sends hellos, and a Service may have 20,000. If two
+/// Services have only a later port in common, their vip is announced for both, and the controller reports the port. Chosen: 10,000 such
+/// Services cost a decision less time than a hello interval.
+const SPEAKER_PORTS: usize = 64;
+
 /// The annotation `lb.kubesphere.io/v1alpha1`, which selects the load balancer of a Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub enum OptIn {
@@ -236,6 +241,9 @@ impl Service {
         (self.wanted_eip, self.requested_eip, self.requested_unreadable) = (None, None, None);
         (self.requested, self.cluster_addresses, self.families) = (Vec::new(), Vec::new(), ShortVec::new());
         (self.selector, self.labels) = (Labels::default(), Labels::default());
+        if let Some(first_unread) = self.ports.iter().nth(SPEAKER_PORTS).copied() {
+            self.ports.split_off(&first_unread);
+        }
         self.conditions.retain(|condition| condition.kind == ADDRESS_ASSIGNED);
         self.conditions.shrink_to_fit();
         self.remembered.shrink_to_fit();

@@ -14,6 +14,13 @@ use crate::faults::Faults;
 use crate::quote::quoted;
 use crate::{metadata, requested};
 
+/// ironlb reads this many bytes of a request. Each decision reads the request again, and an annotation may have 256 KiB. Chosen: the
+/// names of four Eips fit.
+const MAX_REQUEST: usize = 1024;
+
+/// ironlb reads this many addresses of annotation `ironlb.io/unannounced`: the newest. Chosen: twice as many as conflicts can cause.
+const MAX_UNANNOUNCED: usize = 16;
+
 #[must_use]
 pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
     let meta = &object.metadata;
@@ -28,7 +35,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
             Ok(requested) => (Some(source), requested, None),
             Err(message) => {
                 faults.invalid(&field, format!("the requested address cannot be read: {message}"));
-                (Some(source), Vec::new(), Some(text.to_owned()))
+                (Some(source), Vec::new(), Some(cut(text, MAX_REQUEST).to_owned()))
             }
         },
     };
@@ -44,6 +51,11 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
             None
         }
     };
+    let wanted_eip = metadata::annotation(meta, annotation::WANTED_EIP).map(str::trim);
+    if wanted_eip.is_some_and(|text| text.len() > MAX_REQUEST) {
+        let field = metadata::annotation_path(annotation::WANTED_EIP);
+        faults.invalid(&field, format!("only the first {MAX_REQUEST} bytes are read: name fewer Eips"));
+    }
 
     let status = object.status.as_ref();
     let read = Service {
@@ -58,7 +70,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
             Some(annotation::OPT_IN_VALUE) => OptIn::Ours,
             Some(_) => OptIn::Other,
         },
-        wanted_eip: eip_name(metadata::annotation(meta, annotation::WANTED_EIP)),
+        wanted_eip: eip_name(wanted_eip.map(|text| cut(text, MAX_REQUEST))),
         wanted_protocol,
         overruled_request: overruled_request(spec, request_source, &requested),
         requested,
@@ -73,10 +85,10 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
             .flatten()
             .filter_map(|text| parse_stored(text))
             .collect(),
-        requested_eip: metadata::annotation(meta, annotation::REQUESTED_EIP).map(|text| text.trim().into()),
-        unannounced: metadata::annotation(meta, annotation::UNANNOUNCED)
-            .map(|text| text.split(',').filter_map(|part| part.trim().parse().ok()).collect())
-            .unwrap_or_default(),
+        // The record has a request for each family, with `;` between them.
+        requested_eip: metadata::annotation(meta, annotation::REQUESTED_EIP)
+            .map(|text| cut(text.trim(), 2 * MAX_REQUEST + 1).into()),
+        unannounced: metadata::annotation(meta, annotation::UNANNOUNCED).map(unannounced).unwrap_or_default(),
         families: spec.ip_families.iter().flatten().filter_map(|family| family_of(family)).collect(),
         family_policy: match spec.ip_family_policy.as_deref() {
             Some("PreferDualStack") => FamilyPolicy::PreferDualStack,
@@ -140,6 +152,17 @@ fn overruled_request(spec: &core::ServiceSpec, source: Option<RequestSource>, re
     let text = spec.load_balancer_ip.as_deref().filter(|_| source == Some(RequestSource::Annotation))?;
     let other = requested::parse(text).ok()?.first().copied()?;
     (!requested.contains(&other)).then_some(other)
+}
+
+fn cut(text: &str, bytes: usize) -> &str {
+    text.get(..text.floor_char_boundary(bytes)).unwrap_or_default()
+}
+
+fn unannounced(text: &str) -> Vec<IpAddr> {
+    let newest_first = text.rsplit(',').filter_map(|part| part.trim().parse().ok());
+    let mut addresses: Vec<IpAddr> = newest_first.take(MAX_UNANNOUNCED).collect();
+    addresses.reverse();
+    addresses
 }
 
 fn eip_name(text: Option<&str>) -> Option<EipName> {

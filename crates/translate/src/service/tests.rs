@@ -211,3 +211,24 @@ fn the_other_writer_of_the_status_is_found_by_its_fields() {
         assert_eq!(read.status_writer.as_deref(), want, "{entries:?}");
     }
 }
+
+#[test]
+fn long_annotations_and_lists_do_not_reach_the_decisions() {
+    let addresses: Vec<String> = (0..5000).map(|n| format!("10.0.{}.{}", n / 256, n % 256)).collect();
+    let (addresses, names) = (addresses.join(","), "\u{e9},".repeat(20_000));
+    let ports: Vec<_> = (1..=5000).map(|port| json!({"port": port})).collect();
+    let object = json!({
+        "metadata": {"name": "s", "namespace": "n", "annotations": {
+            annotation::WANTED_EIP: names, annotation::REQUESTED_EIP: names, annotation::WANTED_ADDRESS: addresses,
+            annotation::ADDRESSES: addresses, annotation::UNANNOUNCED: addresses}},
+        "spec": {"type": "LoadBalancer", "ports": ports},
+        "status": {"loadBalancer": {"ingress": [{"ip": "10.0.19.135"}]}},
+    });
+    let (read, issues) = service(&serde_json::from_value(object).unwrap());
+    assert!(issues.iter().any(|issue| issue.field.contains(annotation::WANTED_EIP)), "{issues:?}");
+    assert_eq!(read.unannounced.last().copied(), read.addresses().next(), "the newest address stays");
+    assert_eq!(read.ports.len(), 5000, "the controller compares all ports");
+    let size = |service: &Service| format!("{service:?}{issues:?}").len();
+    assert!(size(&Service { ports: [].into(), ..read.clone() }) < 8000);
+    assert!(size(&read.trimmed().unwrap()) < 8000);
+}
