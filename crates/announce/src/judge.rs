@@ -219,11 +219,13 @@ fn with_endpoints<'a>(
         let nodes = match service.traffic_policy {
             TrafficPolicy::Cluster => Cow::Borrowed(&candidates.all),
             TrafficPolicy::Local => {
-                let mut nodes = candidates.none();
-                endpoints
-                    .usable_nodes(family)
-                    .filter_map(|node| candidates.index_of(node))
-                    .for_each(|n| nodes.insert(n));
+                let (mut nodes, mut named) = (candidates.none(), endpoints.usable_nodes(family));
+                let size = candidates.nodes.len();
+                named.by_ref().take(size).filter_map(|node| candidates.index_of(node)).for_each(|n| nodes.insert(n));
+                // An EndpointSlice may name any number of nodes that do not exist.
+                if named.next().is_some() {
+                    nodes = NodeSet::filtered(size, |n| endpoints.usable_on(candidates.nodes[n].name, family));
+                }
                 Cow::Owned(nodes)
             }
         };

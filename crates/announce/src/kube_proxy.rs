@@ -67,8 +67,7 @@ pub(crate) fn ask(
 fn address_to_ask(node: &Node, (service, endpoints): Served<'_>, vip: IpAddr) -> Option<SocketAddr> {
     let port = service.health_check_node_port.filter(|_| service.traffic_policy == TrafficPolicy::Local)?;
     let family = IpFamily::of(vip);
-    let mut ready = endpoints?.usable(family).filter(|endpoint| endpoint.ready);
-    ready.find(|endpoint| endpoint.node.as_ref() == Some(&node.name))?;
+    endpoints.filter(|all| all.any_ready(family) && all.usable_on(&node.name, family))?;
     let address = node.addresses.iter().find(|address| IpFamily::of(**address) == family)?;
     Some(SocketAddr::new(*address, port))
 }

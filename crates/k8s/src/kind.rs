@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ironlb_api as api;
 use ironlb_model as model;
@@ -20,8 +20,8 @@ pub trait Kind: Clone + Debug + Send + Sync + 'static {
     /// Identifies an object.
     type Key: Ord + Clone + Debug + Send + Sync;
     type Value: PartialEq + Clone + Debug + Send + Sync;
-    /// Derived data that the store keeps beside the objects.
-    type View: Default + Send;
+    /// Derived data that the store keeps beside the objects. It has its own locks.
+    type View: Default + Send + Sync;
     /// The plural of the kind, for logs and metrics.
     const NAME: &'static str;
 
@@ -40,15 +40,11 @@ pub trait Kind: Clone + Debug + Send + Sync + 'static {
         Some(value)
     }
 
-    /// Updates the view after the value of `key` changed from `before` to `after`. `objects` holds the new state.
-    fn index(
-        _view: &mut Self::View,
-        _objects: &BTreeMap<Self::Key, Arc<Self::Value>>,
-        _key: &Self::Key,
-        _before: Option<&Self::Value>,
-        _after: Option<&Self::Value>,
-    ) {
-    }
+    /// Updates the view after the value of `key` changed from `before` to `after`.
+    fn index(_view: &Self::View, _key: &Self::Key, _before: Option<&Self::Value>, _after: Option<&Arc<Self::Value>>) {}
+
+    /// Replaces the view by that of a complete list.
+    fn index_all(_view: &Self::View, _objects: &BTreeMap<Self::Key, Arc<Self::Value>>) {}
 }
 
 #[derive(Debug, Clone)]
@@ -141,11 +137,32 @@ pub struct EndpointSlices;
 /// Namespace and name of an EndpointSlice.
 pub type SliceKey = (NamespaceName, String);
 
+/// The slices of one Service. Most Services have one, and the smallest map needs half a KiB.
+type Slices = model::ShortVec<(SliceKey, Arc<translate::Slice>)>;
+
 /// The endpoints of each Service, merged from all its slices.
-#[derive(Debug, Default, Clone)]
+///
+/// A tenant decides how long a merge takes. The thread that sends hellos reads `merged`, so no merge holds that lock.
+#[derive(Debug, Default)]
 pub struct EndpointsByService {
-    slices: BTreeSet<(ServiceId, SliceKey)>,
-    pub(crate) merged: BTreeMap<ServiceId, Arc<model::Endpoints>>,
+    /// Only the watch takes this lock.
+    slices: Mutex<BTreeMap<ServiceId, Slices>>,
+    merged: Mutex<BTreeMap<ServiceId, Arc<model::Endpoints>>>,
+}
+
+impl EndpointsByService {
+    pub(crate) fn merged(&self) -> BTreeMap<ServiceId, Arc<model::Endpoints>> {
+        locked(&self.merged).clone()
+    }
+}
+
+/// No caller panics while it holds a lock. So the contents are complete even if the lock is poisoned.
+pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn merge(slices: &Slices) -> Arc<model::Endpoints> {
+    Arc::new(translate::merge(slices.iter().map(|(_, slice)| slice.endpoints.as_slice())))
 }
 
 impl Kind for EndpointSlices {
@@ -169,29 +186,38 @@ impl Kind for EndpointSlices {
     }
 
     fn index(
-        view: &mut EndpointsByService,
-        objects: &BTreeMap<SliceKey, Arc<translate::Slice>>,
+        view: &EndpointsByService,
         key: &SliceKey,
         before: Option<&translate::Slice>,
-        after: Option<&translate::Slice>,
+        after: Option<&Arc<translate::Slice>>,
     ) {
-        if let Some(before) = before {
-            view.slices.remove(&(before.service.clone(), key.clone()));
+        let mut all = locked(&view.slices);
+        if let Some(slices) = before.and_then(|before| all.get_mut(&before.service)) {
+            slices.retain(|(other, _)| other != key);
         }
         if let Some(after) = after {
-            view.slices.insert((after.service.clone(), key.clone()));
+            all.entry(after.service.clone()).or_default().push((key.clone(), Arc::clone(after)));
         }
-        let services: BTreeSet<&ServiceId> = before.into_iter().chain(after).map(|slice| &slice.service).collect();
-        for service in services {
-            let first = (service.clone(), (NamespaceName::default(), String::new()));
-            let of_service = view.slices.range(first..).take_while(|(of, _)| of == service);
-            let slices = of_service.filter_map(|(_, key)| objects.get(key)).map(|slice| slice.endpoints.as_slice());
-            let slices: Vec<_> = slices.collect();
-            if slices.is_empty() {
-                view.merged.remove(service);
-            } else {
-                view.merged.insert(service.clone(), Arc::new(translate::merge(slices)));
-            }
+        let changed = before.into_iter().chain(after.map(Arc::as_ref));
+        for service in changed.map(|slice| &slice.service).collect::<BTreeSet<_>>() {
+            // The old endpoints are dropped after the lock.
+            let _old = match all.get(service).filter(|slices| !slices.is_empty()).map(merge) {
+                Some(endpoints) => locked(&view.merged).insert(service.clone(), endpoints),
+                None => {
+                    all.remove(service);
+                    locked(&view.merged).remove(service)
+                }
+            };
         }
+    }
+
+    fn index_all(view: &EndpointsByService, objects: &BTreeMap<SliceKey, Arc<translate::Slice>>) {
+        let mut all: BTreeMap<ServiceId, Slices> = BTreeMap::new();
+        for (key, slice) in objects {
+            all.entry(slice.service.clone()).or_default().push((key.clone(), Arc::clone(slice)));
+        }
+        let merged = all.iter().map(|(service, slices)| (service.clone(), merge(slices))).collect();
+        *locked(&view.slices) = all;
+        let _old = std::mem::replace(&mut *locked(&view.merged), merged);
     }
 }

@@ -129,7 +129,7 @@ pub async fn read_cluster(client: &Client, settings: &Settings, endpoints_of: En
         nodes: objects(nodes, Part::Nodes, &mut missing, &mut issues),
         speakers: objects(speakers, Part::Speakers, &mut missing, &mut issues),
         endpoints: note(endpoints, Part::Endpoints, &mut missing)
-            .map(|store| store.view(|view| view.merged.clone()))
+            .map(|store| store.view().merged())
             .unwrap_or_default(),
         openelb: note(openelb, Part::OpenElb, &mut missing).unwrap_or_default(),
         other_load_balancers: note(others, Part::OtherLoadBalancers, &mut missing).unwrap_or_default(),

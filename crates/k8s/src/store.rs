@@ -1,14 +1,14 @@
 //! Stores the objects of one watch as values of ironlb.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ironlb_model::{Issue, ResourceVersion};
 use tokio::time::Instant;
 
 use crate::counters::WatchCounters;
-use crate::kind::{Kind, Reading};
+use crate::kind::{Kind, Reading, locked};
 use crate::signal::Signal;
 
 /// The objects of one kind, translated.
@@ -17,6 +17,7 @@ use crate::signal::Signal;
 /// the watch is broken or a list is not complete.
 pub struct Store<K: Kind> {
     contents: Mutex<Contents<K>>,
+    view: K::View,
     /// True if the values are trimmed ([`Kind::trimmed`]).
     is_trimmed: bool,
     signal: Signal,
@@ -25,7 +26,6 @@ pub struct Store<K: Kind> {
 
 struct Contents<K: Kind> {
     objects: BTreeMap<K::Key, Arc<K::Value>>,
-    view: K::View,
     issues: BTreeMap<K::Key, Vec<Issue>>,
     /// The uids of the objects that cannot be read.
     unreadable: BTreeMap<K::Key, String>,
@@ -70,7 +70,6 @@ impl<K: Kind> Store<K> {
     pub(crate) fn new(signal: Signal) -> Self {
         let contents = Contents {
             objects: BTreeMap::new(),
-            view: K::View::default(),
             issues: BTreeMap::new(),
             unreadable: BTreeMap::new(),
             version: ResourceVersion(0),
@@ -78,7 +77,13 @@ impl<K: Kind> Store<K> {
             watched_since: None,
             trouble: None,
         };
-        Self { contents: Mutex::new(contents), is_trimmed: false, signal, counters: WatchCounters::default() }
+        Self {
+            contents: Mutex::new(contents),
+            view: K::View::default(),
+            is_trimmed: false,
+            signal,
+            counters: WatchCounters::default(),
+        }
     }
 
     /// Trims all later values if `is_trimmed`.
@@ -99,9 +104,9 @@ impl<K: Kind> Store<K> {
         reading
     }
 
-    /// No caller waits or panics while it holds the lock. So the contents are complete even if the lock is poisoned.
+    /// `act` must be short, because the thread that sends hellos takes the same lock.
     fn with<R>(&self, act: impl FnOnce(&mut Contents<K>) -> R) -> R {
-        act(&mut self.contents.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut locked(&self.contents))
     }
 
     #[must_use]
@@ -132,9 +137,9 @@ impl<K: Kind> Store<K> {
         self.with(|c| c.objects.clone())
     }
 
-    /// Reads the derived data of this kind: for EndpointSlices, the endpoints of each Service.
-    pub(crate) fn view<R>(&self, read: impl FnOnce(&K::View) -> R) -> R {
-        self.with(|c| read(&c.view))
+    /// The derived data of this kind: for EndpointSlices, the endpoints of each Service.
+    pub(crate) fn view(&self) -> &K::View {
+        &self.view
     }
 
     #[must_use]
@@ -175,13 +180,10 @@ impl<K: Kind> Store<K> {
     /// Replaces everything by a complete list, in one step. Unchanged values keep their allocation.
     pub(crate) fn replace(&self, listing: Listing<K>, version: ResourceVersion) {
         let Listing { objects, issues, unreadable } = listing;
+        K::index_all(&self.view, &objects);
         let changed = self.with(|c| {
-            let mut view = K::View::default();
-            for (key, value) in &objects {
-                K::index(&mut view, &objects, key, None, Some(value));
-            }
             let changed = !c.has_listed || c.objects != objects || c.issues != issues;
-            (c.objects, c.view, c.issues) = (objects, view, issues);
+            (c.objects, c.issues) = (objects, issues);
             c.unreadable = unreadable;
             (c.version, c.has_listed, c.watched_since) = (version, true, None);
             changed
@@ -193,19 +195,23 @@ impl<K: Kind> Store<K> {
     }
 
     pub(crate) fn apply(&self, reading: Reading<K>, version: ResourceVersion) {
-        let changed = self.with(|c| {
+        let Reading { key, value, issues, uid } = self.trim(reading);
+        // A store has one writer, so the value stays the same between two locks.
+        let before = self.get(&key);
+        let is_new = before.as_deref() != value.as_ref();
+        let value = if is_new { value.map(Arc::new) } else { before.clone() };
+        if is_new {
+            K::index(&self.view, &key, before.as_deref(), value.as_ref());
+        }
+        let has_new_issues = self.with(|c| {
             c.version = c.version.max(version);
-            c.put(self.trim(reading))
+            c.put(key, value, issues, uid)
         });
-        self.count_event(changed);
+        self.count_event(is_new || has_new_issues);
     }
 
     pub(crate) fn delete(&self, key: K::Key, version: ResourceVersion) {
-        let changed = self.with(|c| {
-            c.version = c.version.max(version);
-            c.put(Reading { key, value: None, issues: Vec::new(), uid: String::new() })
-        });
-        self.count_event(changed);
+        self.apply(Reading { key, value: None, issues: Vec::new(), uid: String::new() }, version);
     }
 
     /// Records that a watch is open. Returns the earlier error, if there was one.
@@ -243,26 +249,19 @@ impl<K: Kind> Store<K> {
 }
 
 impl<K: Kind> Contents<K> {
-    /// Inserts, replaces or removes one object. Returns true if anything that ironlb uses has changed.
-    fn put(&mut self, reading: Reading<K>) -> bool {
-        let Reading { key, value, issues, uid } = reading;
+    /// Inserts, replaces or removes one object. Returns true if its issues have changed.
+    fn put(&mut self, key: K::Key, value: Option<Arc<K::Value>>, issues: Vec<Issue>, uid: String) -> bool {
         self.unreadable.remove(&key);
         if value.is_none() && !issues.is_empty() {
             self.unreadable.insert(key.clone(), uid);
         }
-        let before = self.objects.get(&key).cloned();
-        let changed = before.as_deref() != value.as_ref();
-        if changed {
-            match value {
-                Some(value) => self.objects.insert(key.clone(), Arc::new(value)),
-                None => self.objects.remove(&key),
-            };
-            let after = self.objects.get(&key).cloned();
-            K::index(&mut self.view, &self.objects, &key, before.as_deref(), after.as_deref());
-        }
+        match value {
+            Some(value) => self.objects.insert(key.clone(), value),
+            None => self.objects.remove(&key),
+        };
         let issues_before =
             if issues.is_empty() { self.issues.remove(&key) } else { self.issues.insert(key.clone(), issues) };
-        changed || issues_before.as_ref() != self.issues.get(&key)
+        issues_before.as_ref() != self.issues.get(&key)
     }
 }
 

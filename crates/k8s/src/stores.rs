@@ -219,7 +219,7 @@ impl Stores {
         }
         let found = self.openelb.as_ref().and_then(|detection| detection.found()).unwrap_or_default();
         let (nodes, services) = (self.nodes.objects(), self.services.objects());
-        let mut endpoints = self.endpoints.view(|view| view.merged.clone());
+        let mut endpoints = self.endpoints.view().merged();
         // Speakers keep only Services with an address. The endpoints of others change often and matter to no decision.
         endpoints.retain(|service, _| services.contains_key(service));
         Some(Snapshot {

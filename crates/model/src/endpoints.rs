@@ -5,7 +5,11 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::hash::fnv;
-use crate::{IpFamily, NodeName};
+use crate::{IpFamily, NodeName, ShortVec};
+
+/// The weight of a route counts at most this many endpoints of a Service on one node. Chosen: a node has 110 pods by default, each with an
+/// endpoint in two families.
+const MAX_ON_NODE: usize = 1024;
 
 /// Identifies a pod. Several EndpointSlices may list the same pod.
 ///
@@ -40,37 +44,81 @@ pub struct Endpoint {
 }
 
 /// Every endpoint of one Service, from all its EndpointSlices.
+///
+/// A tenant decides the number of endpoints, and a speaker decides in the thread that sends hellos. So no question of a decision reads all
+/// endpoints.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Endpoints {
     /// Sorted, without duplicates.
-    pub endpoints: Vec<Endpoint>,
+    endpoints: Vec<Endpoint>,
+    /// The families with a ready endpoint.
+    ready: ShortVec<IpFamily>,
+    /// For each family and node, the index of one usable endpoint. Sorted by family, then node.
+    usable: ShortVec<usize>,
 }
 
 impl Endpoints {
-    /// The endpoints that can accept a connection to a vip of this family. If no endpoint of the Service is ready, these are the
-    /// terminating endpoints that still serve.
-    pub fn usable(&self, family: IpFamily) -> impl Iterator<Item = &Endpoint> {
-        let of_family = move |endpoint: &&Endpoint| endpoint.family == family;
-        let any_ready = self.endpoints.iter().filter(of_family).any(|e| e.ready);
-        self.endpoints.iter().filter(of_family).filter(move |e| e.ready || (!any_ready && e.serving && e.terminating))
+    /// Takes the endpoints in any order, also with duplicates.
+    #[must_use]
+    pub fn new(mut endpoints: Vec<Endpoint>) -> Self {
+        // The stable sort is fast on sorted slices that follow each other.
+        endpoints.sort();
+        endpoints.dedup();
+        let has_ready = |family: &IpFamily| endpoints.iter().any(|e| e.ready && e.family == *family);
+        let ready = IpFamily::ALL.into_iter().filter(has_ready).collect();
+        let mut all = Self { endpoints, ready, usable: ShortVec::new() };
+        let mut usable: Vec<usize> = (0..all.endpoints.len()).filter(|n| all.is_usable(&all.endpoints[*n])).collect();
+        usable.sort_by_key(|n| all.endpoints[*n].family);
+        usable.dedup_by_key(|n| (all.endpoints[*n].family, &all.endpoints[*n].node));
+        all.usable = ShortVec::from_slice(&usable);
+        all
+    }
+
+    /// Every endpoint, sorted by node.
+    #[must_use]
+    pub fn all(&self) -> &[Endpoint] {
+        &self.endpoints
+    }
+
+    /// True if the endpoint can accept a connection. If no endpoint of its family is ready, terminating endpoints that still serve can.
+    fn is_usable(&self, endpoint: &Endpoint) -> bool {
+        endpoint.ready || (!self.ready.contains(&endpoint.family) && endpoint.serving && endpoint.terminating)
+    }
+
+    /// The part of `usable` for this family.
+    fn of_family(&self, family: IpFamily) -> &[usize] {
+        let begin = self.usable.partition_point(|n| self.endpoints[*n].family < family);
+        &self.usable[begin..self.usable.partition_point(|n| self.endpoints[*n].family <= family)]
     }
 
     /// True if an endpoint can accept a connection to a vip of this family.
     #[must_use]
     pub fn any_usable(&self, family: IpFamily) -> bool {
-        self.usable(family).next().is_some()
+        !self.of_family(family).is_empty()
     }
 
-    /// The nodes that can accept a connection to a vip of this family if `externalTrafficPolicy` is `Local`. A node appears once
-    /// for each of its endpoints.
+    /// True if an endpoint of this family is ready. Then only ready endpoints are usable.
+    #[must_use]
+    pub fn any_ready(&self, family: IpFamily) -> bool {
+        self.ready.contains(&family)
+    }
+
+    /// The nodes that can accept a connection to a vip of this family if `externalTrafficPolicy` is `Local`. Each appears once.
     pub fn usable_nodes(&self, family: IpFamily) -> impl Iterator<Item = &NodeName> {
-        self.usable(family).filter_map(|e| e.node.as_ref())
+        self.of_family(family).iter().filter_map(|n| self.endpoints[*n].node.as_ref())
     }
 
     /// True if this node can accept a connection to a vip of this family if `externalTrafficPolicy` is `Local`.
     #[must_use]
     pub fn usable_on(&self, node: &NodeName, family: IpFamily) -> bool {
-        self.usable_nodes(family).any(|usable| usable == node)
+        self.of_family(family).binary_search_by(|n| self.endpoints[*n].node.as_ref().cmp(&Some(node))).is_ok()
+    }
+
+    /// The pods on this node that can accept a connection to a vip of this family.
+    pub fn usable_pods(&self, node: &NodeName, family: IpFamily) -> impl Iterator<Item = PodKey> {
+        let begin = self.endpoints.partition_point(|e| e.node.as_ref() < Some(node));
+        let on_node = self.endpoints[begin..].iter().take_while(move |e| e.node.as_ref() == Some(node));
+        on_node.take(MAX_ON_NODE).filter(move |e| e.family == family && self.is_usable(e)).map(|e| e.pod)
     }
 
     /// Number of pods, and number of ready pods.
@@ -80,5 +128,33 @@ impl Endpoints {
             self.endpoints.iter().filter(counts).map(|endpoint| endpoint.pod).collect::<BTreeSet<_>>().len()
         };
         (pods(|_| true), pods(|endpoint| endpoint.ready))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_node_appears_once_however_many_endpoints_it_has() {
+        let endpoint = |n: u32| Endpoint {
+            node: Some(format!("n{}", n % 3).into()),
+            pod: PodKey::of(&n.to_string()),
+            family: if n.is_multiple_of(2) { IpFamily::V4 } else { IpFamily::V6 },
+            // Only IPv4 has ready endpoints, and n0 has none of them.
+            ready: n.is_multiple_of(2) && !n.is_multiple_of(3),
+            serving: true,
+            terminating: true,
+        };
+        let endpoints = Endpoints::new((0..600).map(endpoint).collect());
+        let nodes = |family| endpoints.usable_nodes(family).map(NodeName::as_str).collect::<Vec<_>>();
+        assert_eq!((nodes(IpFamily::V4), nodes(IpFamily::V6)), (vec!["n1", "n2"], vec!["n0", "n1", "n2"]));
+        let on = |node: &str, family| {
+            (endpoints.usable_on(&node.into(), family), endpoints.usable_pods(&node.into(), family).count())
+        };
+        assert_eq!(
+            [on("n0", IpFamily::V4), on("n0", IpFamily::V6), on("n1", IpFamily::V4)],
+            [(false, 0), (true, 100), (true, 100)]
+        );
     }
 }

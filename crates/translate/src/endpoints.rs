@@ -48,10 +48,7 @@ fn endpoint(given: &discovery::Endpoint, family: IpFamily) -> Endpoint {
 /// Merges the slices of one Service, in any order. Kubernetes may list an endpoint in two slices for a moment.
 #[must_use]
 pub fn merge<'a>(slices: impl IntoIterator<Item = &'a [Endpoint]>) -> Endpoints {
-    let mut endpoints: Vec<Endpoint> = slices.into_iter().flatten().cloned().collect();
-    endpoints.sort_unstable();
-    endpoints.dedup();
-    Endpoints { endpoints }
+    Endpoints::new(slices.into_iter().flatten().cloned().collect())
 }
 
 #[cfg(test)]
@@ -117,7 +114,7 @@ mod tests {
         six["addressType"] = json!("IPv6");
         let six = slice(six).unwrap();
         let merged = merge([&four.endpoints[..], &again.endpoints[..], &six.endpoints[..]]);
-        assert_eq!([IpFamily::V4, IpFamily::V6].map(|family| merged.usable(family).count()), [2, 1]);
+        assert_eq!([IpFamily::V4, IpFamily::V6].map(|family| merged.usable_pods(&"n1".into(), family).count()), [2, 1]);
         assert_eq!(merged.count_pods(), (2, 2));
     }
 

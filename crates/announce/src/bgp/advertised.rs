@@ -222,7 +222,7 @@ fn better(candidates: &Candidates<'_>) -> NodeSet {
 /// The number of pods on this node that can take a connection to the vip. Services that share the vip may share pods.
 fn weight(view: &LocalView, vip: &Vip<'_>) -> u32 {
     let endpoints = vip.served.iter().filter_map(|(_, endpoints)| *endpoints);
-    let usable = endpoints.flat_map(|endpoints| endpoints.usable(IpFamily::of(vip.address)));
-    let pods: BTreeSet<PodKey> = usable.filter(|e| e.node.as_ref() == Some(&view.node)).map(|e| e.pod).collect();
+    let pods: BTreeSet<PodKey> =
+        endpoints.flat_map(|all| all.usable_pods(&view.node, IpFamily::of(vip.address))).collect();
     pods.len().try_into().unwrap_or(u32::MAX)
 }

@@ -240,8 +240,8 @@ fn local_needs_an_endpoint(site: &Site, decide: Decide) -> Result<(), String> {
             let may = site.snapshot.services.values().filter(|s| s.addresses().any(|a| a == *vip)).any(|s| {
                 let endpoints = site.snapshot.endpoints.get(&s.id);
                 endpoints.is_some_and(|e| match s.traffic_policy {
-                    TrafficPolicy::Local => e.endpoints.iter().any(|e| e.ready && e.node.as_ref() == Some(&view.node)),
-                    TrafficPolicy::Cluster => e.endpoints.iter().any(|e| e.ready),
+                    TrafficPolicy::Local => e.all().iter().any(|e| e.ready && e.node.as_ref() == Some(&view.node)),
+                    TrafficPolicy::Cluster => e.all().iter().any(|e| e.ready),
                 })
             });
             if !may {

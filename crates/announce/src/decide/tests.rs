@@ -99,7 +99,9 @@ fn each_reason_for_no_announcement_is_reported() {
         ("NoLocalEndpoint", |s| {
             edit_service(s, "s0", |x| x.traffic_policy = TrafficPolicy::Local);
             s.endpoints.values_mut().for_each(|e| {
-                Arc::make_mut(e).endpoints.iter_mut().for_each(|e| e.node = Some("elsewhere".into()));
+                let mut moved = e.all().to_vec();
+                moved.iter_mut().for_each(|e| e.node = Some("elsewhere".into()));
+                *e = Arc::new(Endpoints::new(moved));
             });
         }),
     ];
@@ -276,7 +278,7 @@ fn local_policy_takes_only_nodes_with_a_usable_endpoint() {
 
     let endpoint = |n, ready, terminating| Endpoint { ready, terminating, ..endpoint(0, n) };
     let mut put = |endpoints: Vec<Endpoint>| {
-        site.endpoints.insert(ServiceId::new("default", "s0"), Arc::new(Endpoints { endpoints }));
+        site.endpoints.insert(ServiceId::new("default", "s0"), Arc::new(Endpoints::new(endpoints)));
         owners(&site, vip(0), &views(4))
     };
     assert_eq!(put(vec![endpoint(1, false, true), endpoint(2, true, false)]), [node_name(2)]);
@@ -295,7 +297,7 @@ fn an_endpoint_counts_for_vips_of_its_own_family() {
             site.eips.insert("six".into(), Arc::new(Eip { interface: off_subnet, ..eip("six", "2001:db8::/64") }));
             put_service(&mut site, Service { traffic_policy: policy, ..service("s0", &vips) });
             let endpoints = vec![Endpoint { family, ..endpoint(0, 0) }];
-            site.endpoints.insert(ServiceId::new("default", "s0"), Arc::new(Endpoints { endpoints }));
+            site.endpoints.insert(ServiceId::new("default", "s0"), Arc::new(Endpoints::new(endpoints)));
             let found = decide(&site, &view(0, 1), &Memory::default(), NOW);
             assert_eq!(vips.map(|vip| found.layer2.contains_key(&vip)), announced, "{policy:?} {family}");
             let reasons: Vec<&str> = found.withheld.values().map(Reason::category).collect();

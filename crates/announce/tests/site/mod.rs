@@ -182,7 +182,7 @@ pub(crate) fn endpoint(pod: usize, node: u32) -> Endpoint {
 pub(crate) fn endpoints(nodes: &[u32]) -> Endpoints {
     let mut endpoints: Vec<Endpoint> = nodes.iter().enumerate().map(|(pod, node)| endpoint(pod, *node)).collect();
     endpoints.sort_unstable();
-    Endpoints { endpoints }
+    Endpoints::new(endpoints)
 }
 
 /// A site with `nodes` nodes and `services` Services. Each Service has its own vip and three endpoints.

@@ -146,11 +146,11 @@ fn endpoints_of_a_service_follow_its_slices() {
     let key = |name: &str| ("d".into(), name.to_owned());
     let store: Store<EndpointSlices> = Store::new(Signal::default());
     let shown = || -> Vec<String> {
-        let merged = store.view(|view| view.merged.clone());
+        let merged = store.view().merged();
         merged
             .iter()
             .map(|(id, e)| {
-                let nodes: Vec<&str> = e.endpoints.iter().filter_map(|e| Some(e.node.as_ref()?.as_str())).collect();
+                let nodes: Vec<&str> = e.all().iter().filter_map(|e| Some(e.node.as_ref()?.as_str())).collect();
                 format!("{id}={}", nodes.join("+"))
             })
             .collect()
@@ -169,6 +169,45 @@ fn endpoints_of_a_service_follow_its_slices() {
     assert_eq!(shown(), ["d/db=n2"]);
     store.reset(vec![], ResourceVersion(6));
     assert_eq!(shown(), [""; 0]);
+}
+
+/// A kind whose index reads the store, as the thread that sends hellos may do at any time.
+#[derive(Debug, Clone)]
+struct Reads;
+
+impl Kind for Reads {
+    type Object = <Nodes as Kind>::Object;
+    type Key = u8;
+    type Value = u8;
+    type View = std::sync::OnceLock<Box<dyn Fn() + Send + Sync>>;
+    const NAME: &'static str = "reads";
+
+    fn key(_: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta) -> u8 {
+        0
+    }
+
+    fn read(_: Self::Object) -> Reading<Self> {
+        Reading { key: 0, value: Some(0), issues: Vec::new(), uid: String::new() }
+    }
+
+    fn index(view: &Self::View, _: &u8, _: Option<&u8>, _: Option<&Arc<u8>>) {
+        view.get().unwrap()();
+    }
+
+    fn index_all(view: &Self::View, _: &BTreeMap<u8, Arc<u8>>) {
+        view.get().unwrap()();
+    }
+}
+
+#[test]
+fn readers_do_not_wait_for_the_index() {
+    let store: Arc<Store<Reads>> = Arc::new(Store::new(Signal::default()));
+    let (same, (sender, were_free)) = (Arc::downgrade(&store), std::sync::mpsc::channel());
+    let read = move || sender.send(same.upgrade().unwrap().contents.try_lock().is_ok()).unwrap();
+    assert!(store.view().set(Box::new(read)).is_ok());
+    store.reset(vec![reading(json!({}))], ResourceVersion(1));
+    store.delete(0, ResourceVersion(2));
+    assert_eq!(were_free.try_iter().collect::<Vec<_>>(), [true, true]);
 }
 
 mod properties {
@@ -246,18 +285,15 @@ mod properties {
             for (service, of_slice) in reference.values().flatten() {
                 nodes.entry(ServiceId::new("d", &format!("s{service}"))).or_default().extend(of_slice);
             }
-            let shown: BTreeMap<ServiceId, Vec<u8>> = store
-                .view(|view| view.merged.clone())
-                .iter()
-                .map(|(id, endpoints)| (id.clone(), numbers(endpoints)))
-                .collect();
+            let shown: BTreeMap<ServiceId, Vec<u8>> =
+                store.view().merged().iter().map(|(id, endpoints)| (id.clone(), numbers(endpoints))).collect();
             nodes.values_mut().for_each(|numbers| numbers.sort_unstable());
             shown == nodes
         })
     }
 
     fn numbers(endpoints: &Endpoints) -> Vec<u8> {
-        let names = endpoints.endpoints.iter().filter_map(|endpoint| endpoint.node.as_ref());
+        let names = endpoints.all().iter().filter_map(|endpoint| endpoint.node.as_ref());
         names.filter_map(|name| name.as_str().strip_prefix('n')?.parse().ok()).collect()
     }
 
@@ -281,14 +317,8 @@ mod properties {
             Reading { key, value, issues, uid }
         }
 
-        fn index(
-            view: &mut EndpointsByService,
-            objects: &BTreeMap<SliceKey, Arc<Slice>>,
-            key: &SliceKey,
-            _before: Option<&Slice>,
-            after: Option<&Slice>,
-        ) {
-            EndpointSlices::index(view, objects, key, None, after);
+        fn index(view: &EndpointsByService, key: &SliceKey, _before: Option<&Slice>, after: Option<&Arc<Slice>>) {
+            EndpointSlices::index(view, key, None, after);
         }
     }
 

@@ -63,7 +63,7 @@ async fn snapshot_follows_the_cluster() -> Result<()> {
         create(&slices, object).await?;
     }
     eventually("both slices", || {
-        stores.snapshot(&settings).is_some_and(|s| s.endpoints.get(&id).is_some_and(|e| e.endpoints.len() == 2))
+        stores.snapshot(&settings).is_some_and(|s| s.endpoints.get(&id).is_some_and(|e| e.all().len() == 2))
     })
     .await?;
     assert_eq!(stores.endpoints.objects().len(), 2);

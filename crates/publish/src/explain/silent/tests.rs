@@ -93,7 +93,7 @@ fn local_service_is_advertised_only_by_nodes_with_endpoints() {
         serving: true,
         terminating: false,
     };
-    site.endpoints.insert(local.id.clone(), Endpoints { endpoints: vec![on_n1] }.into());
+    site.endpoints.insert(local.id.clone(), Endpoints::new(vec![on_n1]).into());
     site.services.insert(local.id.clone(), local.into());
     assert_eq!(silent_nodes(&site), ["n2 NoLocalEndpoint"]);
 }
