@@ -18,6 +18,7 @@ mod act;
 mod api_metrics;
 mod args;
 mod metrics;
+mod pace;
 mod reconcile;
 mod run;
 

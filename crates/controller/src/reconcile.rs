@@ -2,7 +2,7 @@
 //!
 //! 1. Wait for a change, for the outcome of a write, or until a round is due.
 //! 2. Take a snapshot of the stores. This needs no API call.
-//! 3. Decide: [`ironlb_publish::step`].
+//! 3. Decide: [`ironlb_publish::step`]. `pace.rs` limits how often.
 //! 4. Start the writes, a limited number at the same time. Each write checks first that this replica still leads.
 //! 5. List the Services again if the decision needs it.
 
@@ -22,6 +22,7 @@ use tracing::{debug, info, warn};
 
 use crate::act::{act, unreadable_event};
 use crate::metrics::ControllerMetrics;
+use crate::pace::DecisionPace;
 
 /// The number of writes in flight at the same time. Measured (`make bench`): an API server with two cores carries out about 1,000 writes
 /// in a second, with 8 in flight and also with 64. A larger API server can use more. With few writes in flight, one slow answer delays
@@ -67,6 +68,7 @@ struct Leader {
     context: Context,
     term: Term,
     memory: Memory,
+    pace: DecisionPace,
     waiting: VecDeque<Planned>,
     writes: JoinSet<Ended>,
     lists: JoinSet<(Timestamp, bool)>,
@@ -95,6 +97,7 @@ pub(crate) async fn lead(context: Context, term: Term, ended: CancellationToken)
         context,
         term,
         memory,
+        pace: DecisionPace::new(clock::now()),
         waiting: VecDeque::new(),
         writes: JoinSet::new(),
         lists: JoinSet::new(),
@@ -192,7 +195,15 @@ impl Leader {
         if !self.waiting.is_empty() {
             return None;
         }
+        if self.pace.not_before() > now {
+            return Some(self.pace.not_before());
+        }
+        let used = clock::thread_cpu_time();
         let due = self.decide(now);
+        // The next decision is due at once if this one could not return all writes. The API server sets the pace of such decisions.
+        if due.is_none_or(|at| at > now) {
+            self.pace.decided(clock::thread_cpu_time().saturating_sub(used), clock::now());
+        }
         self.start_writes();
         due
     }

@@ -1,6 +1,8 @@
 //! 10,000 Services with a real etcd and API server. Measures the time until each Service has its address, compared with a simple
 //! loop that writes as many statuses. Also measures the cost of an idle controller, and whether new and deleted Services change
 //! others.
+//!
+//! Before that, it measures the CPU time for a steady stream of new Services. With the argument `stream`, it measures only this.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -26,6 +28,11 @@ const CHURN: usize = 1_000;
 const REFERENCE: usize = 2_000;
 /// Numbers of parallel requests. The simple loop uses the fastest.
 const TRIED: [usize; 4] = [8, 16, 32, 64];
+
+/// The stream: this number of Services, one after each pause. It takes 100 s.
+const STREAM: (usize, Duration) = (2_000, Duration::from_millis(50));
+/// The controller's CPU time for the stream. MetalLB needs 22 s.
+const STREAM_LIMIT: Duration = Duration::from_secs(7);
 
 /// Limits: ratio to the simple loop, MiB, percent of one core.
 const RATIO_LIMIT: f64 = 1.5;
@@ -59,26 +66,19 @@ async fn main() -> ExitCode {
 async fn run() -> Result<bool> {
     let binary =
         PathBuf::from(std::env::var_os("IRONLB_BINARY").context("IRONLB_BINARY, the program that is measured")?);
+    let mut passed = stream(&binary).await?;
+    if std::env::args().any(|argument| argument == "stream") {
+        return Ok(passed);
+    }
     println!("{SERVICES} Services, names of 63 characters, one Eip, a real API server on this machine");
-    let server = ApiServer::start(&[]).await?;
-    let client = server.client().await?;
-    let applied = Command::new(&binary).args(["crds", "apply", "--kubeconfig"]).arg(server.admin()).output()?;
-    ensure!(applied.status.success(), "crds apply: {}", String::from_utf8_lossy(&applied.stderr));
-    let namespaces: Api<Namespace> = Api::all(client.clone());
-    let namespace = serde_json::from_value(json!({"metadata": {"name": "ironlb-system"}}))?;
-    namespaces.create(&PostParams::default(), &namespace).await?;
-
+    let (server, client) = server_with_eip(&binary).await?;
     let reference = reference(&client).await?;
 
     let eips: Api<Eip> = Api::all(client.clone());
-    let eip = json!({"apiVersion": "network.kubesphere.io/v1alpha2", "kind": "Eip", "metadata": {"name": EIP},
-                     "spec": {"address": "10.0.0.0/16", "protocol": "layer2", "interface": "eth0"}});
-    eips.create(&PostParams::default(), &serde_json::from_value(eip)?).await?;
     let group = ServiceGroup::settle(client.clone(), "team", EIP).await?;
     group.create(0..SERVICES).await?;
     let eip_writes = EipWrites::follow(eips.clone()).await?;
 
-    let mut passed = true;
     let controller = start(&binary, &server, "first")?;
     passed &= fill(&controller, &group, reference).await?;
     passed &= used(&eips, &eip_writes).await?;
@@ -90,6 +90,46 @@ async fn run() -> Result<bool> {
     passed &= eip_writes.row();
     passed &= start_again(&binary, &server).await?;
     Ok(passed)
+}
+
+async fn server_with_eip(binary: &Path) -> Result<(ApiServer, Client)> {
+    let server = ApiServer::start(&[]).await?;
+    let client = server.client().await?;
+    let applied = Command::new(binary).args(["crds", "apply", "--kubeconfig"]).arg(server.admin()).output()?;
+    ensure!(applied.status.success(), "crds apply: {}", String::from_utf8_lossy(&applied.stderr));
+    let namespaces: Api<Namespace> = Api::all(client.clone());
+    let namespace = serde_json::from_value(json!({"metadata": {"name": "ironlb-system"}}))?;
+    namespaces.create(&PostParams::default(), &namespace).await?;
+    let eip = json!({"apiVersion": "network.kubesphere.io/v1alpha2", "kind": "Eip", "metadata": {"name": EIP},
+                     "spec": {"address": "10.0.0.0/16", "protocol": "layer2", "interface": "eth0"}});
+    Api::<Eip>::all(client.clone()).create(&PostParams::default(), &serde_json::from_value(eip)?).await?;
+    Ok((server, client))
+}
+
+/// Measures the controller's CPU time while Services are created one by one.
+async fn stream(binary: &Path) -> Result<bool> {
+    let (count, pause) = STREAM;
+    let (server, client) = server_with_eip(binary).await?;
+    let group = ServiceGroup::settle(client, "stream", EIP).await?;
+    let controller = start(binary, &server, "stream")?;
+    let begun = until(&controller, |m| m.sum("ironlb_controller_decision_seconds_count", &[]) > 0).await?;
+    let before = controller.processor_time()?;
+    let mut ticks = tokio::time::interval(pause);
+    for number in 0..count {
+        ticks.tick().await;
+        group.create([number]).await?;
+    }
+    let written = until(&controller, |m| services_written(m) >= count as u64).await?;
+    let used = controller.processor_time()? - before;
+    let decisions = controller.metrics().await?.sum("ironlb_controller_decision_seconds_count", &[]);
+    println!("  a stream of {count} Services: last status after {:.1?}, {decisions} decisions", written - begun);
+    controller.stop()?;
+    Ok(row(
+        "2,000 Services created over 100 s: CPU time of the controller",
+        &format!("{used:.1?}"),
+        "7 s",
+        used <= STREAM_LIMIT,
+    ))
 }
 
 fn start(binary: &Path, server: &ApiServer, name: &str) -> Result<Process> {
