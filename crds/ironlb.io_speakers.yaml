@@ -73,6 +73,7 @@ spec:
                     description: The first 1000 of them.
                     items:
                       type: string
+                    maxItems: 1000
                     type: array
                   advertisedCount:
                     description: How many vips it advertises in an established session.
@@ -105,6 +106,7 @@ spec:
                       required:
                       - address
                       type: object
+                    maxItems: 64
                     type: array
                   loopingAggregates:
                     description: |-
@@ -112,6 +114,7 @@ spec:
                       router, which sends them round again: the node needs a discard route for each.
                     items:
                       type: string
+                    maxItems: 100
                     type: array
                   message:
                     description: Why it has no sessions at all.
@@ -180,6 +183,7 @@ spec:
                             required:
                             - family
                             type: object
+                          maxItems: 2
                           type: array
                         flaps:
                           description: How many times it went down after it had been established.
@@ -231,6 +235,7 @@ spec:
                       required:
                       - peer
                       type: object
+                    maxItems: 1000
                     type: array
                 type: object
               conditions:
@@ -280,6 +285,7 @@ spec:
                   - status
                   - type
                   type: object
+                maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
@@ -302,6 +308,7 @@ spec:
                   required:
                   - vip
                   type: object
+                maxItems: 100
                 type: array
               drain:
                 description: Why it hands its vips over, while it does.
@@ -310,6 +317,7 @@ spec:
                 description: The node's default gateways. No Service gets one of their addresses.
                 items:
                   type: string
+                maxItems: 32
                 type: array
               incarnation:
                 description: Names this life of the process; a restarted speaker has another.
@@ -323,6 +331,7 @@ spec:
                       description: Its alternative names (`ip link property`).
                       items:
                         type: string
+                      maxItems: 8
                       type: array
                     hears:
                       description: >-
@@ -330,6 +339,7 @@ spec:
                         answered here.
                       items:
                         type: string
+                      maxItems: 1000
                       type: array
                     mac:
                       description: Its Ethernet address, `02:00:00:00:00:01`.
@@ -341,6 +351,7 @@ spec:
                       description: Its addresses with prefix length, `192.0.2.1/24`.
                       items:
                         type: string
+                      maxItems: 256
                       type: array
                     up:
                       description: It is up and has carrier.
@@ -348,6 +359,7 @@ spec:
                   required:
                   - name
                   type: object
+                maxItems: 256
                 type: array
               keyId:
                 description: >-
@@ -387,6 +399,7 @@ spec:
                       required:
                       - vip
                       type: object
+                    maxItems: 1000
                     type: array
                   ownedCount:
                     description: How many vips it owns.
@@ -397,6 +410,7 @@ spec:
                 description: The nodes whose speakers this one regards as alive, itself included.
                 items:
                   type: string
+                maxItems: 1000
                 type: array
               membersCount:
                 description: How many they are.
@@ -429,6 +443,7 @@ spec:
                   required:
                   - vip
                   type: object
+                maxItems: 100
                 type: array
               withheldCount:
                 description: How many vips it could announce and does not.

@@ -14,6 +14,27 @@ pub const MAX_OWNED: usize = 1000;
 /// The highest number of entries in `withheld`. The count beside the list is exact. Chosen: each entry has a whole sentence.
 pub const MAX_WITHHELD: usize = 100;
 
+/// The highest number of entries in `conflicts`. Chosen, as for the withheld vips: users do not read longer lists.
+pub const MAX_CONFLICTS: usize = 100;
+
+// The limits of the other lists. Chosen: more than a large node has.
+const MAX_NODES: usize = 1000;
+const MAX_INTERFACES: usize = 256;
+const MAX_PREFIXES: usize = 256;
+const MAX_ALTERNATIVE_NAMES: usize = 8;
+const MAX_GATEWAYS: usize = 32;
+const MAX_LISTENERS: usize = 64;
+const MAX_SESSIONS: usize = 1000;
+const MAX_FAMILIES: usize = 2;
+const MAX_LOOPING: usize = 100;
+const MAX_CONDITIONS: usize = 16;
+
+/// The largest status in JSON, in bytes. etcd takes 1.5 MiB for an object by default.
+const MAX_BYTES: usize = 1024 * 1024;
+
+/// An interface keeps this many prefixes in a status that is too large. The most interfaces with the longest names then need 700 KiB.
+const KEPT_PREFIXES: usize = 32;
+
 /// Nothing: a Speaker has a status only, there is nothing to want of it.
 #[derive(CustomResource, Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[kube(
@@ -45,15 +66,18 @@ pub struct SpeakerStatus {
     pub ready: Option<bool>,
     /// The node's network interfaces.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_INTERFACES))]
     pub interfaces: Option<Vec<SpeakerInterface>>,
     /// The node's default gateways. No Service gets one of their addresses.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_GATEWAYS))]
     pub gateways: Option<Vec<String>>,
     /// True if kube-proxy on the node answers. Other nodes are preferred as owners of vips in Layer 2 if it does not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kube_proxy_answers: Option<bool>,
     /// The nodes whose speakers this one regards as alive, itself included.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_NODES))]
     pub members: Option<Vec<String>>,
     /// How many they are.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -73,9 +97,11 @@ pub struct SpeakerStatus {
     pub withheld_count: Option<i64>,
     /// The first 100 of them, with the reason.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_WITHHELD))]
     pub withheld: Option<Vec<WithheldVip>>,
     /// Vips that another host was seen to use.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_CONFLICTS))]
     pub conflicts: Option<Vec<VipConflict>>,
     /// Why it hands its vips over, while it does.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -86,7 +112,59 @@ pub struct SpeakerStatus {
     /// Conditions.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
+    #[schemars(extend("maxItems" = MAX_CONDITIONS))]
     pub conditions: Option<Vec<Condition>>,
+}
+
+impl SpeakerStatus {
+    /// Cuts the lists, so that the API server accepts the status: to the limits of the schema, and further if the object is too large.
+    #[must_use]
+    pub fn within_limits(mut self) -> Self {
+        // Other nodes decide by the interfaces on which vips can be answered, and by their subnets. So these are cut last.
+        if let Some(interfaces) = self.interfaces.as_mut().filter(|all| all.len() > MAX_INTERFACES) {
+            interfaces.sort_by_key(|interface| interface.hears.is_none());
+        }
+        let mut longest = MAX_OWNED;
+        loop {
+            self.cut_lists(longest);
+            if longest == 0 || serde_json::to_vec(&self).is_ok_and(|text| text.len() <= MAX_BYTES) {
+                return self;
+            }
+            longest /= 2;
+        }
+    }
+
+    /// Cuts each list to its limit, and those that can be large to `longest`.
+    fn cut_lists(&mut self, longest: usize) {
+        fn cut<T>(list: &mut Option<Vec<T>>, limit: usize) {
+            list.iter_mut().for_each(|list| list.truncate(limit));
+        }
+        cut(&mut self.interfaces, MAX_INTERFACES);
+        for interface in self.interfaces.iter_mut().flatten() {
+            let limit = longest.clamp(KEPT_PREFIXES, MAX_PREFIXES);
+            if let Some(prefixes) = interface.prefixes.as_mut().filter(|all| all.len() > limit) {
+                prefixes.sort_by_key(|prefix| prefix.ends_with(if prefix.contains(':') { "/128" } else { "/32" }));
+                prefixes.truncate(limit);
+            }
+            cut(&mut interface.alternative_names, MAX_ALTERNATIVE_NAMES);
+            cut(&mut interface.hears, MAX_NODES.min(longest));
+        }
+        cut(&mut self.gateways, MAX_GATEWAYS);
+        cut(&mut self.members, MAX_NODES.min(longest));
+        cut(&mut self.withheld, MAX_WITHHELD.min(longest));
+        cut(&mut self.conflicts, MAX_CONFLICTS);
+        cut(&mut self.conditions, MAX_CONDITIONS);
+        if let Some(layer2) = &mut self.layer2 {
+            cut(&mut layer2.owned, MAX_OWNED.min(longest));
+        }
+        if let Some(bgp) = &mut self.bgp {
+            cut(&mut bgp.listeners, MAX_LISTENERS);
+            cut(&mut bgp.advertised, MAX_OWNED.min(longest));
+            cut(&mut bgp.looping_aggregates, MAX_LOOPING);
+            cut(&mut bgp.sessions, MAX_SESSIONS.min(longest));
+            bgp.sessions.iter_mut().flatten().for_each(|session| cut(&mut session.families, MAX_FAMILIES));
+        }
+    }
 }
 
 /// A network interface of the node.
@@ -97,6 +175,7 @@ pub struct SpeakerInterface {
     pub name: String,
     /// Its alternative names (`ip link property`).
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_ALTERNATIVE_NAMES))]
     pub alternative_names: Option<Vec<String>>,
     /// Its Ethernet address, `02:00:00:00:00:01`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -106,9 +185,11 @@ pub struct SpeakerInterface {
     pub up: Option<bool>,
     /// Its addresses with prefix length, `192.0.2.1/24`.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_PREFIXES))]
     pub prefixes: Option<Vec<String>>,
     /// The other nodes whose speakers this one hears here. Absent if no vip can be answered here.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_NODES))]
     pub hears: Option<Vec<String>>,
 }
 
@@ -121,6 +202,7 @@ pub struct SpeakerLayer2 {
     pub owned_count: Option<i64>,
     /// The first 1000 of them.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_OWNED))]
     pub owned: Option<Vec<OwnedVip>>,
 }
 
@@ -159,22 +241,26 @@ pub struct SpeakerBgp {
     pub message: Option<String>,
     /// Where routers can connect to.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_LISTENERS))]
     pub listeners: Option<Vec<SpeakerListener>>,
     /// How many vips it advertises in an established session.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advertised_count: Option<i64>,
     /// The first 1000 of them.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_OWNED))]
     pub advertised: Option<Vec<String>>,
     /// The first 100 of the aggregates it advertises although its node would send packets for their unused addresses back to a
     /// router, which sends them round again: the node needs a discard route for each.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_LOOPING))]
     pub looping_aggregates: Option<Vec<String>>,
     /// How many of its sessions are established, of how many: `2/2`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub established: Option<String>,
     /// Its sessions.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_SESSIONS))]
     pub sessions: Option<Vec<SpeakerSession>>,
 }
 
@@ -224,6 +310,7 @@ pub struct SpeakerSession {
     pub flaps: Option<i64>,
     /// The families spoken, while it is established.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_FAMILIES))]
     pub families: Option<Vec<SpeakerSessionFamily>>,
     /// The router keeps the routes while this speaker restarts.
     #[serde(skip_serializing_if = "Option::is_none")]

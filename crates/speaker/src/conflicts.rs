@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use ironlb_api::speaker::MAX_CONFLICTS;
 use ironlb_model::{CONFLICT_COUNTS, MacAddr, Timestamp, WallTime};
-
-use crate::status::MAX_CONFLICTS;
 
 #[derive(Debug, Default)]
 pub(crate) struct HeardConflicts {

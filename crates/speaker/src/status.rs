@@ -11,9 +11,6 @@ use crate::bgp::{BgpFacts, ClockPair};
 use crate::fallback::Staleness;
 use crate::kernel_answers::KernelAnswers;
 
-/// The highest number of reported conflicts. Chosen, as for the withheld vips: users do not read longer lists.
-pub(crate) const MAX_CONFLICTS: usize = 100;
-
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SpeakerFacts {
     pub(crate) report: SpeakerReport,
@@ -71,7 +68,7 @@ impl SpeakerFacts {
             bgp: bgp.as_ref().map(|bgp| bgp.speaker(&report.bgp, ClockPair::read())),
             withheld_count: Some(count(report.withheld.len())),
             withheld: Some(report.withheld.iter().map(withheld).collect()),
-            conflicts: Some(conflicts.iter().take(MAX_CONFLICTS).map(conflict).collect()),
+            conflicts: Some(conflicts.iter().map(conflict).collect()),
             drain: drain.map(|drain| drain.to_string()),
             observed_time: Some(ironlb_k8s::time::api_time(now)),
             conditions: Some(conditions).filter(|conditions| !conditions.is_empty()),

@@ -152,3 +152,52 @@ fn the_limits_of_an_address_are_those_of_its_schema() {
     let rule = schema["x-kubernetes-validations"][0]["rule"].as_str().expect("a rule");
     assert!(rule.contains(&format!("split(',', {})", crate::rules::MAX_ADDRESS_PARTS)), "{rule}");
 }
+
+#[test]
+fn every_list_of_a_speaker_has_a_limit_that_its_writer_keeps() {
+    /// A value in which the list at `long` has one entry too many, and each other list has one entry.
+    fn sample(schema: &Value, path: &str, long: &str) -> Value {
+        match schema["type"].as_str() {
+            Some("object") => {
+                let fields = schema["properties"].as_object().into_iter().flatten();
+                fields.map(|(name, field)| (name.clone(), sample(field, &format!("{path}.{name}"), long))).collect()
+            }
+            Some("array") => {
+                let limit = schema["maxItems"].as_u64().unwrap_or_else(|| panic!("{path} has no limit"));
+                let entry = sample(&schema["items"], &format!("{path}[]"), long);
+                (0..if path == long { limit + 1 } else { 1 }).map(|_| entry.clone()).collect()
+            }
+            Some("integer") => json!(1),
+            Some("boolean") => json!(true),
+            _ => json!("2026-01-01T00:00:00Z"),
+        }
+    }
+    let all: Vec<_> = schemas().into_iter().filter(|(kind, ..)| kind.starts_with("Speaker/")).collect();
+    let (.., root) = all.iter().find(|(_, path, _)| path == ".status").expect("a status");
+    for (_, path, list) in all.iter().filter(|(.., schema)| schema["type"] == "array") {
+        let status: crate::SpeakerStatus = serde_json::from_value(sample(root, ".status", path)).expect("a status");
+        let written = json!({"status": status.within_limits()});
+        let entries = written.pointer(&path.replace("[]", ".0").replace('.', "/")).and_then(Value::as_array);
+        assert_eq!(json!(entries.expect("a list").len()), list["maxItems"], "{path}");
+    }
+}
+
+#[test]
+fn status_of_a_huge_node_fits_into_etcd_and_keeps_the_subnet_of_its_lan() {
+    let names = |count: usize, length: usize| Some(vec!["n".repeat(length); count]);
+    let interface = |n: usize| {
+        let hosts = std::iter::repeat_n("2001:db8:aaaa:bbbb:cccc:dddd:eeee:ffff/128".to_owned(), 300);
+        crate::SpeakerInterface {
+            name: format!("vlan{n}"),
+            alternative_names: names(10, 127),
+            prefixes: Some(hosts.chain(["192.0.2.1/24".to_owned()]).collect()),
+            hears: names(1000, 253).filter(|_| n >= 290),
+            ..Default::default()
+        }
+    };
+    let interfaces = Some((0..300).map(interface).collect());
+    let status = crate::SpeakerStatus { interfaces, members: names(5000, 253), ..Default::default() }.within_limits();
+    assert!(serde_json::to_vec(&status).expect("JSON").len() <= 1024 * 1024);
+    let last = status.interfaces.iter().flatten().find(|interface| interface.name == "vlan299").expect("it has a LAN");
+    assert!(last.prefixes.iter().flatten().any(|prefix| prefix == "192.0.2.1/24"));
+}

@@ -51,7 +51,7 @@ impl Loop {
         let (writer, node) = (self.context.writer.clone(), self.context.node.clone());
         let status = facts.status(env!("CARGO_PKG_VERSION"), clock::wall_time());
         let write = async move {
-            let outcome = writer.apply_speaker(&node, &status).await;
+            let outcome = writer.apply_speaker(&node, &status.within_limits()).await;
             TaskResult::Reported(Box::new(facts), outcome)
         };
         self.tasks.spawn_on(write, &self.context.background);
