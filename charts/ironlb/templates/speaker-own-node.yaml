@@ -39,6 +39,14 @@ spec:
     - expression: request.resource.resource != 'speakers' || request.name == variables.node
       reason: Forbidden
       messageExpression: "'the speaker of node ' + variables.node + ' may only write Speaker ' + variables.node"
+    # The real speaker corrects only the status. Metadata could fill the object, so that no correction fits into etcd.
+    - expression: >-
+        request.resource.resource != 'speakers'
+        || ['labels', 'annotations', 'finalizers', 'ownerReferences'].all(field, oldObject == null
+               ? !(field in object.metadata)
+               : object.metadata[?field] == oldObject.metadata[?field])
+      reason: Forbidden
+      message: a speaker may write only the status of its Speaker
     - expression: >-
         request.subResource != 'status' || request.resource.resource == 'speakers'
         || (oldObject.?status.conditions == object.?status.conditions

@@ -35,6 +35,11 @@ pub trait Kind: Clone + Debug + Send + Sync + 'static {
     /// Translates an object. Faults become issues.
     fn read(object: Self::Object) -> Reading<Self>;
 
+    /// The parts of the object that speakers write, with the name of each speaker's node.
+    fn node_statuses(_object: Self::Object) -> Vec<(String, NodeStatus)> {
+        Vec::new()
+    }
+
     /// What speakers read of a value. `None` if they read nothing.
     fn trimmed(value: Self::Value) -> Option<Self::Value> {
         Some(value)
@@ -47,6 +52,16 @@ pub trait Kind: Clone + Debug + Send + Sync + 'static {
     fn index_all(_view: &Self::View, _objects: &BTreeMap<Self::Key, Arc<Self::Value>>) {}
 }
 
+/// The part of an object that the speaker of one node writes.
+#[derive(Debug, Clone, PartialEq)]
+pub enum NodeStatus {
+    Speaker(Box<api::SpeakerStatus>),
+    /// The node's key in the status of a BgpConf.
+    Conf(api::NodeConfStatus),
+    /// The node's key in the status of a BgpPeer.
+    Peer(Box<api::NodePeerStatus>),
+}
+
 #[derive(Debug, Clone)]
 pub struct Reading<K: Kind> {
     pub key: K::Key,
@@ -55,6 +70,8 @@ pub struct Reading<K: Kind> {
     pub issues: Vec<Issue>,
     /// The uid if the object cannot be read, otherwise empty. A value has its own uid.
     pub uid: String,
+    /// See [`Kind::node_statuses`].
+    pub of_nodes: Vec<(String, NodeStatus)>,
 }
 
 impl<K: Kind> Reading<K> {
@@ -69,7 +86,7 @@ impl<K: Kind> Reading<K> {
             message,
         });
         let uid = metadata.uid.clone().unwrap_or_default();
-        Self { key, value: None, issues: issue.into_iter().collect(), uid }
+        Self { key, value: None, issues: issue.into_iter().collect(), uid, of_nodes: Vec::new() }
     }
 }
 
@@ -86,9 +103,9 @@ fn service_id(metadata: &ObjectMeta) -> ServiceId {
 }
 
 /// Declares a kind: its types, the field of the value that has the key, how the key is read from the metadata, the [`ObjectRef`] on which
-/// faults are reported, the translation, and what speakers read.
+/// faults are reported, the translation, what speakers read, and after `;` what speakers write.
 macro_rules! kind {
-    ($kind:ident, $name:literal, $object:ty => $value:ty, $id:ident: $key:ty, $key_of:expr, $reference:expr, $read:expr $(, $trimmed:expr)?) => {
+    ($kind:ident, $name:literal, $object:ty => $value:ty, $id:ident: $key:ty, $key_of:expr, $reference:expr, $read:expr $(, $trimmed:expr)? $(; $statuses:expr)?) => {
         #[derive(Debug, Clone)]
         pub struct $kind;
 
@@ -110,9 +127,14 @@ macro_rules! kind {
 
             fn read(object: $object) -> Reading<Self> {
                 let (value, issues): ($value, _) = $read(&object);
+                let of_nodes = Self::node_statuses(object);
                 // The clone shares its text with the value. A key from the metadata would need a second copy of the text.
-                Reading { key: value.$id.clone(), value: Some(value), issues, uid: String::new() }
+                Reading { key: value.$id.clone(), value: Some(value), issues, uid: String::new(), of_nodes }
             }
+
+            $(fn node_statuses(object: $object) -> Vec<(String, NodeStatus)> {
+                $statuses(object)
+            })?
 
             $(fn trimmed(value: $value) -> Option<$value> {
                 $trimmed(value)
@@ -124,12 +146,27 @@ macro_rules! kind {
 kind!(Services, "services", Service => model::Service, id: ServiceId, service_id, Some(ObjectRef::Service), translate::service, model::Service::trimmed);
 kind!(Nodes, "nodes", Node => model::Node, name: NodeName, named, Some(ObjectRef::Node), translate::node);
 kind!(Eips, "eips", api::Eip => model::Eip, name: EipName, named, Some(ObjectRef::Eip), translate::eip);
-kind!(BgpConfs, "bgpconfs", api::BgpConf => model::BgpConf, name: String, named, Some(ObjectRef::BgpConf), translate::bgp_conf);
-kind!(BgpPeers, "bgppeers", api::BgpPeer => model::BgpPeer, name: String, named, Some(ObjectRef::BgpPeer), translate::bgp_peer);
-kind!(Speakers, "speakers", api::Speaker => SpeakerReport, node: NodeName, named, Some(ObjectRef::Speaker), translate::speaker, |report: SpeakerReport| Some(report.trimmed()));
+kind!(BgpConfs, "bgpconfs", api::BgpConf => model::BgpConf, name: String, named, Some(ObjectRef::BgpConf), translate::bgp_conf; conf_keys);
+kind!(BgpPeers, "bgppeers", api::BgpPeer => model::BgpPeer, name: String, named, Some(ObjectRef::BgpPeer), translate::bgp_peer; peer_keys);
+kind!(Speakers, "speakers", api::Speaker => SpeakerReport, node: NodeName, named, Some(ObjectRef::Speaker), translate::speaker, |report: SpeakerReport| Some(report.trimmed()); speaker_status);
 kind!(Namespaces, "namespaces", Namespace => model::Namespace, name: NamespaceName, named, None, |object| {
     (translate::namespace(object), Vec::new())
 });
+
+fn conf_keys(object: api::BgpConf) -> Vec<(String, NodeStatus)> {
+    let keys = object.status.and_then(|status| status.nodes_conf_status).into_iter().flatten();
+    keys.map(|(node, key)| (node, NodeStatus::Conf(key))).collect()
+}
+
+fn peer_keys(object: api::BgpPeer) -> Vec<(String, NodeStatus)> {
+    let keys = object.status.and_then(|status| status.nodes_peer_status).into_iter().flatten();
+    keys.map(|(node, key)| (node, NodeStatus::Peer(Box::new(key)))).collect()
+}
+
+fn speaker_status(object: api::Speaker) -> Vec<(String, NodeStatus)> {
+    let status = object.status.map(|status| NodeStatus::Speaker(Box::new(status)));
+    object.metadata.name.zip(status).into_iter().collect()
+}
 
 #[derive(Debug, Clone)]
 pub struct EndpointSlices;
@@ -182,6 +219,7 @@ impl Kind for EndpointSlices {
             key: Self::key(&object.metadata),
             issues: Vec::new(),
             uid: String::new(),
+            of_nodes: Vec::new(),
         }
     }
 

@@ -40,6 +40,7 @@ pub use client::{Clients, Source};
 pub use counters::WatchCounters;
 pub use election::Timing;
 pub use events::{Events, Reporter};
+pub use kind::NodeStatus;
 pub use leadership::{Candidacy, Leadership, Term};
 pub use outcome::Outcome;
 pub use stores::{Scope, Stores};

@@ -6,11 +6,12 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use ironlb_api as api;
 use ironlb_model::ResourceVersion;
 use ironlb_translate::parse_version;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kube::Resource;
-use serde::de::Error;
+use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -75,6 +76,11 @@ pub(crate) fn parse_object<K: Kind>(text: &str) -> Result<ReceivedObject<K>, Wat
         Ok(object) => K::read(object),
         Err(error) => {
             let repaired = serde_json::from_str::<Value>(text).ok().and_then(|mut object| {
+                empty_unreadable_keys::<api::NodeConfStatus>(&mut object, "/status/nodesConfStatus");
+                empty_unreadable_keys::<api::NodePeerStatus>(&mut object, "/status/nodesPeerStatus");
+                if let Ok(read) = K::Object::deserialize(&object) {
+                    return Some(read);
+                }
                 repair(&mut object);
                 serde_json::from_value::<K::Object>(object).ok()
             });
@@ -135,6 +141,14 @@ fn is_of_another_writer(entry: &RawValue) -> bool {
         .is_ok_and(|entry| entry.subresource == Some("status") && entry.manager != Some(CONTROLLER_MANAGER))
 }
 
+/// Empties the keys of nodes that cannot be parsed. One node's write must not make a BgpConf or BgpPeer unreadable for all nodes.
+fn empty_unreadable_keys<T: DeserializeOwned>(object: &mut Value, map: &str) {
+    let keys = object.pointer_mut(map).and_then(Value::as_object_mut).into_iter().flat_map(|keys| keys.values_mut());
+    for key in keys.filter(|key| T::deserialize(&**key).is_err()) {
+        *key = Value::Object(serde_json::Map::new());
+    }
+}
+
 /// Removes times that cannot be parsed, and adds the required time to conditions without one.
 fn repair(value: &mut Value) {
     match value {
@@ -163,7 +177,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::kind::{Eips, Services};
+    use crate::kind::{BgpPeers, Eips, Services};
 
     fn service(conditions: Value) -> String {
         json!({
@@ -186,6 +200,17 @@ mod tests {
             assert_eq!((version, value.id), (ResourceVersion(7), ServiceId::new("shop", "web")));
             assert_eq!(value.ingress.len(), 1, "{time}");
         }
+    }
+
+    #[test]
+    fn unreadable_key_of_one_node_does_not_change_a_bgp_peer() {
+        let peer = |key: Value| {
+            let spec = json!({"conf": {"neighborAddress": "192.0.2.1", "peerAs": 65001}, "timers": {"config": {"holdTime": "30"}}});
+            let object = json!({"metadata": {"name": "p", "resourceVersion": "7"}, "spec": spec,
+                                "status": {"nodesPeerStatus": {"n1": key}}});
+            parse_object::<BgpPeers>(&object.to_string()).unwrap().reading.value.expect("it is read")
+        };
+        assert_eq!(peer(json!({"peerState": {"flops": 1.000_000_000_1}})), peer(json!({})));
     }
 
     #[test]

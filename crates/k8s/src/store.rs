@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ironlb_model::{Issue, ResourceVersion};
+use ironlb_model::{Issue, NodeName, ResourceVersion};
 use tokio::time::Instant;
 
 use crate::counters::WatchCounters;
-use crate::kind::{Kind, Reading, locked};
+use crate::kind::{Kind, NodeStatus, Reading, locked};
 use crate::signal::Signal;
 
 /// The objects of one kind, translated.
@@ -20,6 +20,8 @@ pub struct Store<K: Kind> {
     view: K::View,
     /// True if the values are trimmed ([`Kind::trimmed`]).
     is_trimmed: bool,
+    /// The node of the speaker that has this store.
+    node: Option<NodeName>,
     signal: Signal,
     counters: WatchCounters,
 }
@@ -29,6 +31,7 @@ struct Contents<K: Kind> {
     issues: BTreeMap<K::Key, Vec<Issue>>,
     /// The uids of the objects that cannot be read.
     unreadable: BTreeMap<K::Key, String>,
+    own: BTreeMap<K::Key, Arc<NodeStatus>>,
     version: ResourceVersion,
     has_listed: bool,
     /// When the API server accepted the watch that is open now.
@@ -42,11 +45,12 @@ pub(crate) struct Listing<K: Kind> {
     objects: BTreeMap<K::Key, Arc<K::Value>>,
     issues: BTreeMap<K::Key, Vec<Issue>>,
     unreadable: BTreeMap<K::Key, String>,
+    own: BTreeMap<K::Key, Arc<NodeStatus>>,
 }
 
 impl<K: Kind> Listing<K> {
     pub(crate) fn new() -> Self {
-        Self { objects: BTreeMap::new(), issues: BTreeMap::new(), unreadable: BTreeMap::new() }
+        Self { objects: BTreeMap::new(), issues: BTreeMap::new(), unreadable: BTreeMap::new(), own: BTreeMap::new() }
     }
 
     /// The number of objects, including those that cannot be read.
@@ -72,6 +76,7 @@ impl<K: Kind> Store<K> {
             objects: BTreeMap::new(),
             issues: BTreeMap::new(),
             unreadable: BTreeMap::new(),
+            own: BTreeMap::new(),
             version: ResourceVersion(0),
             has_listed: false,
             watched_since: None,
@@ -81,6 +86,7 @@ impl<K: Kind> Store<K> {
             contents: Mutex::new(contents),
             view: K::View::default(),
             is_trimmed: false,
+            node: None,
             signal,
             counters: WatchCounters::default(),
         }
@@ -89,6 +95,22 @@ impl<K: Kind> Store<K> {
     /// Trims all later values if `is_trimmed`.
     pub(crate) fn trimmed(self, is_trimmed: bool) -> Self {
         Self { is_trimmed, ..self }
+    }
+
+    /// Keeps the parts of all later objects that the speaker of this node writes.
+    pub(crate) fn on_node(self, node: Option<NodeName>) -> Self {
+        Self { node, ..self }
+    }
+
+    /// The part of this object that the speaker of this node writes, as the API server has it.
+    #[must_use]
+    pub fn own_status(&self, key: &K::Key) -> Option<Arc<NodeStatus>> {
+        self.with(|c| c.own.get(key).cloned())
+    }
+
+    fn own_of(&self, of_nodes: Vec<(String, NodeStatus)>) -> Option<Arc<NodeStatus>> {
+        let own = self.node.as_ref()?.as_str();
+        of_nodes.into_iter().find(|(node, _)| node == own).map(|(_, status)| Arc::new(status))
     }
 
     fn trim(&self, mut reading: Reading<K>) -> Reading<K> {
@@ -163,7 +185,8 @@ impl<K: Kind> Store<K> {
     }
 
     pub(crate) fn add_to(&self, listing: &mut Listing<K>, reading: Reading<K>) {
-        let Reading { key, value, issues, uid } = self.trim(reading);
+        let Reading { key, value, issues, uid, of_nodes } = self.trim(reading);
+        listing.own.extend(self.own_of(of_nodes).map(|own| (key.clone(), own)));
         if value.is_none() && !issues.is_empty() {
             listing.unreadable.insert(key.clone(), uid);
         }
@@ -179,12 +202,12 @@ impl<K: Kind> Store<K> {
 
     /// Replaces everything by a complete list, in one step. Unchanged values keep their allocation.
     pub(crate) fn replace(&self, listing: Listing<K>, version: ResourceVersion) {
-        let Listing { objects, issues, unreadable } = listing;
+        let Listing { objects, issues, unreadable, own } = listing;
         K::index_all(&self.view, &objects);
         let changed = self.with(|c| {
-            let changed = !c.has_listed || c.objects != objects || c.issues != issues;
+            let changed = !c.has_listed || c.objects != objects || c.issues != issues || c.own != own;
             (c.objects, c.issues) = (objects, issues);
-            c.unreadable = unreadable;
+            (c.unreadable, c.own) = (unreadable, own);
             (c.version, c.has_listed, c.watched_since) = (version, true, None);
             changed
         });
@@ -195,7 +218,9 @@ impl<K: Kind> Store<K> {
     }
 
     pub(crate) fn apply(&self, reading: Reading<K>, version: ResourceVersion) {
-        let Reading { key, value, issues, uid } = self.trim(reading);
+        let Reading { key, value, issues, uid, of_nodes } = self.trim(reading);
+        let own = self.own_of(of_nodes);
+        let has_new_own = own != self.own_status(&key);
         // A store has one writer, so the value stays the same between two locks.
         let before = self.get(&key);
         let is_new = before.as_deref() != value.as_ref();
@@ -205,13 +230,17 @@ impl<K: Kind> Store<K> {
         }
         let has_new_issues = self.with(|c| {
             c.version = c.version.max(version);
+            match own {
+                Some(own) => c.own.insert(key.clone(), own),
+                None => c.own.remove(&key),
+            };
             c.put(key, value, issues, uid)
         });
-        self.count_event(is_new || has_new_issues);
+        self.count_event(is_new || has_new_issues || has_new_own);
     }
 
     pub(crate) fn delete(&self, key: K::Key, version: ResourceVersion) {
-        self.apply(Reading { key, value: None, issues: Vec::new(), uid: String::new() }, version);
+        self.apply(Reading { key, value: None, issues: Vec::new(), uid: String::new(), of_nodes: Vec::new() }, version);
     }
 
     /// Records that a watch is open. Returns the earlier error, if there was one.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Issue, OtherLoadBalancer, Settings, Snapshot};
+use ironlb_model::{Issue, NodeName, OtherLoadBalancer, Settings, Snapshot};
 use kube::Api;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -86,14 +86,8 @@ impl<K: Kind> Watched<K> {
     }
 
     /// Watches the objects in all namespaces that have these labels.
-    fn start(
-        clients: &Clients,
-        is_trimmed: bool,
-        labels: Option<String>,
-        signal: &Signal,
-        tasks: &mut JoinSet<&'static str>,
-    ) -> Self {
-        let store = Arc::new(Store::new(signal.clone()).trimmed(is_trimmed));
+    fn start(clients: &Clients, store: Store<K>, labels: Option<String>, tasks: &mut JoinSet<&'static str>) -> Self {
+        let store = Arc::new(store);
         // Depth 4: each loop has one request in flight, and one list answers all of them.
         let (sender, receiver) = mpsc::channel(4);
         let watch =
@@ -156,7 +150,20 @@ impl Stores {
     /// Starts the watches as tasks in `tasks`. No task ends by itself. If one does, it returns its name.
     #[must_use]
     pub fn start(clients: &Clients, namespace: &str, scope: Scope, tasks: &mut JoinSet<&'static str>) -> Self {
+        Self::start_on(None, clients, namespace, scope, tasks)
+    }
+
+    /// [`Stores::start`]. With a node, the stores also keep what the speaker of this node writes (`own_status`).
+    #[must_use]
+    pub fn start_on(
+        node: Option<&NodeName>,
+        clients: &Clients,
+        namespace: &str,
+        scope: Scope,
+        tasks: &mut JoinSet<&'static str>,
+    ) -> Self {
         let signal = Signal::default();
+        let keeps = (scope.is_trimmed, node);
         let openelb =
             scope.openelb.map(|search| Detection::start(clients.ordinary.clone(), search, signal.clone(), tasks));
         let references =
@@ -164,14 +171,14 @@ impl Stores {
         // Headless Services have no vip, but the most and largest slices.
         let no_headless = Some("!service.kubernetes.io/headless".to_owned());
         Self {
-            services: everywhere(true, scope.is_trimmed, clients, None, &signal, tasks),
-            eips: everywhere(true, scope.is_trimmed, clients, None, &signal, tasks),
-            namespaces: everywhere(scope.namespaces, scope.is_trimmed, clients, None, &signal, tasks),
-            nodes: everywhere(true, scope.is_trimmed, clients, None, &signal, tasks),
-            endpoints: everywhere(scope.endpoints, scope.is_trimmed, clients, no_headless, &signal, tasks),
-            speakers: everywhere(scope.speakers, scope.is_trimmed, clients, None, &signal, tasks),
-            bgp_confs: everywhere(scope.bgp, scope.is_trimmed, clients, None, &signal, tasks),
-            bgp_peers: everywhere(scope.bgp, scope.is_trimmed, clients, None, &signal, tasks),
+            services: everywhere(true, keeps, clients, None, &signal, tasks),
+            eips: everywhere(true, keeps, clients, None, &signal, tasks),
+            namespaces: everywhere(scope.namespaces, keeps, clients, None, &signal, tasks),
+            nodes: everywhere(true, keeps, clients, None, &signal, tasks),
+            endpoints: everywhere(scope.endpoints, keeps, clients, no_headless, &signal, tasks),
+            speakers: everywhere(scope.speakers, keeps, clients, None, &signal, tasks),
+            bgp_confs: everywhere(scope.bgp, keeps, clients, None, &signal, tasks),
+            bgp_peers: everywhere(scope.bgp, keeps, clients, None, &signal, tasks),
             signal,
             openelb,
             references,
@@ -297,11 +304,12 @@ impl Stores {
 
 fn everywhere<K: Kind>(
     used: bool,
-    is_trimmed: bool,
+    (is_trimmed, node): (bool, Option<&NodeName>),
     clients: &Clients,
     labels: Option<String>,
     signal: &Signal,
     tasks: &mut JoinSet<&'static str>,
 ) -> Watched<K> {
-    if used { Watched::start(clients, is_trimmed, labels, signal, tasks) } else { Watched::idle() }
+    let store = Store::new(signal.clone()).trimmed(is_trimmed).on_node(node.cloned());
+    if used { Watched::start(clients, store, labels, tasks) } else { Watched::idle() }
 }

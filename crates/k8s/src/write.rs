@@ -115,17 +115,17 @@ impl Writer {
     /// Writes the whole status of the Speaker object of `node`. Creates the object if it does not exist.
     pub async fn apply_speaker(&self, node: &NodeName, status: &api::SpeakerStatus) -> Outcome {
         let speakers: Api<PartialObjectMeta<api::Speaker>> = Api::all(self.client.clone());
-        let params = PatchParams::apply(SPEAKER_MANAGER).force();
-        let patch = Patch::Apply(speaker::body(node, Some(status)));
-        let written = outcome_of(REQUEST_TIMEOUT, None, speakers.patch_status(node.as_str(), &params, &patch)).await;
+        let write = || speaker::replace::<api::Speaker>(&self.client, node.as_str(), "/status", status);
+        let written = write().await;
         if written != Outcome::Gone {
             return written;
         }
-        let object = Patch::Apply(speaker::body(node, None));
+        let params = PatchParams::apply(SPEAKER_MANAGER).force();
+        let (version, kind) = (api::Speaker::api_version(&()), api::Speaker::kind(&()));
+        let object =
+            Patch::Apply(serde_json::json!({"apiVersion": version, "kind": kind, "metadata": {"name": node.as_str()}}));
         match outcome_of(REQUEST_TIMEOUT, None, speakers.patch(node.as_str(), &params, &object)).await {
-            Outcome::Written { .. } | Outcome::Unchanged { .. } => {
-                outcome_of(REQUEST_TIMEOUT, None, speakers.patch_status(node.as_str(), &params, &patch)).await
-            }
+            Outcome::Written { .. } | Outcome::Unchanged { .. } => write().await,
             other => other,
         }
     }
@@ -144,26 +144,12 @@ impl Writer {
 
     /// Writes only the key of `node` in the status of a BgpPeer. `None` removes the key.
     pub async fn apply_peer_key(&self, node: &NodeName, peer: &str, key: Option<&api::NodePeerStatus>) -> Outcome {
-        self.apply_key::<api::BgpPeer>(node, peer, speaker::key::<api::BgpPeer>(node, peer, "nodesPeerStatus", key))
-            .await
+        speaker::key::<api::BgpPeer>(&self.client, peer, "nodesPeerStatus", node.as_str(), key).await
     }
 
     /// Writes only the key of `node` in the status of a BgpConf. `None` removes the key.
     pub async fn apply_conf_key(&self, node: &NodeName, conf: &str, key: Option<&api::NodeConfStatus>) -> Outcome {
-        self.apply_key::<api::BgpConf>(node, conf, speaker::key::<api::BgpConf>(node, conf, "nodesConfStatus", key))
-            .await
-    }
-
-    async fn apply_key<K>(&self, node: &NodeName, name: &str, patch: Patch<Value>) -> Outcome
-    where
-        K: Resource<DynamicType = (), Scope = kube::core::ClusterResourceScope>,
-        PartialObjectMeta<K>: Resource<DynamicType = (), Scope = kube::core::ClusterResourceScope> + Clone,
-        K: Clone + std::fmt::Debug,
-    {
-        let objects: Api<PartialObjectMeta<K>> = Api::all(self.client.clone());
-        let params = PatchParams::apply(&speaker::manager(node));
-        let params = if matches!(patch, Patch::Apply(_)) { params.force() } else { params };
-        outcome_of(REQUEST_TIMEOUT, None, objects.patch_status(name, &params, &patch)).await
+        speaker::key::<api::BgpConf>(&self.client, conf, "nodesConfStatus", node.as_str(), key).await
     }
 
     /// Removes the keys of deleted nodes from the status of a BgpConf or BgpPeer.

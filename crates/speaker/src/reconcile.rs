@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use ironlb_announce::{Announcements, ExcludeLabel, Step};
 use ironlb_host::{CpuShare, clock};
-use ironlb_k8s::{Outcome, Stores, Writer, hello_key};
+use ironlb_k8s::{NodeStatus, Outcome, Stores, Writer, hello_key};
 use ironlb_layer2::{Heard, Lans, Layer2, Observation};
 use ironlb_membership::{Cause, Claims, Config, Facts, Input, Notice, Output, Speaker, Timing};
 use ironlb_model::{HelloKey, InterfaceName, Interfaces, MacAddr, NodeName, Settings, Snapshot, Timestamp, WallTime};
@@ -79,8 +79,8 @@ pub(crate) struct Context {
 
 /// The result of a task.
 enum TaskResult {
-    Reported(Box<SpeakerFacts>, Outcome),
-    KeyWritten(Due, Outcome),
+    Reported(Box<SpeakerFacts>, NodeStatus, Outcome),
+    KeyWritten(Due, Option<NodeStatus>, Outcome),
     LeftBgp,
     /// The lock of this node, and the claims of the speaker that handed over.
     Taken(Option<(NodeLock, Option<HandOver>)>),
@@ -379,8 +379,8 @@ impl Loop {
 
     async fn take_in(&mut self, result: TaskResult) {
         match result {
-            TaskResult::Reported(facts, outcome) => self.note_report(*facts, &outcome),
-            TaskResult::KeyWritten(due, outcome) => self.note_key(due, &outcome),
+            TaskResult::Reported(facts, sent, outcome) => self.note_report(*facts, sent, &outcome),
+            TaskResult::KeyWritten(due, sent, outcome) => self.note_key(due, sent, &outcome),
             TaskResult::LeftBgp => {
                 self.has_left_bgp = true;
                 if let Some((lock, request)) = self.lock.take_if(|_| self.asker.is_some()).zip(self.asker.take()) {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::kind::{Eips, EndpointSlices, Nodes, Services};
+use crate::kind::{Eips, EndpointSlices, Nodes, Services, Speakers};
 use serde_json::{Value, json};
 
 impl<K: Kind> Store<K> {
@@ -171,6 +171,26 @@ fn endpoints_of_a_service_follow_its_slices() {
     assert_eq!(shown(), [""; 0]);
 }
 
+#[tokio::test]
+async fn speaker_sees_each_change_of_its_own_object_and_not_of_others() {
+    let signal = Signal::default();
+    let store: Store<Speakers> = Store::new(signal.clone()).trimmed(true).on_node(Some("n1".into()));
+    // No other speaker reads the gateways.
+    let speaker =
+        |node: &str, gateway: &str| reading(json!({"metadata": {"name": node}, "status": {"gateways": [gateway]}}));
+    store.reset(vec![speaker("n1", "192.0.2.1"), speaker("n2", "192.0.2.1")], ResourceVersion(1));
+    let first = store.own_status(&"n1".into());
+    assert!(is_raised(&signal).await && first.is_some() && store.own_status(&"n2".into()).is_none());
+    store.apply(speaker("n2", "192.0.2.7"), ResourceVersion(2));
+    assert!(!is_raised(&signal).await);
+    store.apply(speaker("n1", "192.0.2.7"), ResourceVersion(3));
+    assert!(is_raised(&signal).await && store.own_status(&"n1".into()) != first);
+    store.reset(vec![speaker("n1", "192.0.2.1"), speaker("n2", "192.0.2.1")], ResourceVersion(4));
+    assert!(is_raised(&signal).await && store.own_status(&"n1".into()) == first);
+    store.delete("n1".into(), ResourceVersion(5));
+    assert_eq!(store.own_status(&"n1".into()), None);
+}
+
 /// A kind whose index reads the store, as the thread that sends hellos may do at any time.
 #[derive(Debug, Clone)]
 struct Reads;
@@ -187,7 +207,7 @@ impl Kind for Reads {
     }
 
     fn read(_: Self::Object) -> Reading<Self> {
-        Reading { key: 0, value: Some(0), issues: Vec::new(), uid: String::new() }
+        Reading { key: 0, value: Some(0), issues: Vec::new(), uid: String::new(), of_nodes: Vec::new() }
     }
 
     fn index(view: &Self::View, _: &u8, _: Option<&u8>, _: Option<&Arc<u8>>) {
@@ -313,8 +333,8 @@ mod properties {
         }
 
         fn read(object: Self::Object) -> Reading<Self> {
-            let Reading { key, value, issues, uid } = EndpointSlices::read(object);
-            Reading { key, value, issues, uid }
+            let Reading { key, value, issues, uid, of_nodes } = EndpointSlices::read(object);
+            Reading { key, value, issues, uid, of_nodes }
         }
 
         fn index(view: &EndpointsByService, key: &SliceKey, _before: Option<&Slice>, after: Option<&Arc<Slice>>) {

@@ -1,87 +1,62 @@
 //! The writes of a speaker: its Speaker object, and the key of its node in the statuses of BgpConf and BgpPeers.
+//!
+//! Each write replaces the whole part. A server-side apply or a merge patch would leave the fields that another writer has added.
 
-use std::borrow::Cow;
-
-use ironlb_api::{Speaker, SpeakerStatus};
-use ironlb_model::{NodeName, fnv};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::Resource;
-use kube::api::Patch;
+use http::header::{CONTENT_TYPE, HeaderValue};
+use kube::api::{Patch, PatchParams};
+use kube::core::PartialObjectMeta;
+use kube::{Client, Resource};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// The Speaker object to apply. Not a [`Value`], which would copy the texts of 1,000 vips.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Body<'a> {
-    api_version: Cow<'static, str>,
-    kind: Cow<'static, str>,
-    metadata: ObjectMeta,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    status: Option<&'a SpeakerStatus>,
+use super::SPEAKER_MANAGER;
+use crate::client::REQUEST_TIMEOUT;
+use crate::outcome::{Outcome, outcome_of};
+
+/// The operation of a JSON patch that sets a value. Not one of `json_patch`, which would copy the texts of 1,000 vips.
+#[derive(Serialize)]
+struct Add<'a, T> {
+    op: &'static str,
+    path: &'a str,
+    value: &'a T,
 }
 
-/// Without a status, the object is only created.
-pub(super) fn body<'a>(node: &NodeName, status: Option<&'a SpeakerStatus>) -> Body<'a> {
-    let metadata = ObjectMeta { name: Some(node.to_string()), ..ObjectMeta::default() };
-    Body { api_version: Speaker::api_version(&()), kind: Speaker::kind(&()), metadata, status }
-}
-
-/// The longest field manager that the API server accepts.
-const MAX_MANAGER: usize = 128;
-
-/// The field manager of a node. With one manager for all nodes, each apply would remove the keys of the others.
-pub(super) fn manager(node: &NodeName) -> String {
-    let name = format!("{}-{node}", super::SPEAKER_MANAGER);
-    if name.len() <= MAX_MANAGER {
-        return name;
-    }
-    // A hash keeps long names different after the cut.
-    let mark = format!("-{:016x}", fnv(node.as_str().bytes()));
-    let end = name.floor_char_boundary(MAX_MANAGER - mark.len());
-    format!("{}{mark}", name.get(..end).unwrap_or_default())
-}
-
-/// The patch that writes this node's key in a map of the status, or removes the key.
-///
-/// A removal is a merge patch: an apply without the key would leave the fields that another writer owns, such as OpenELB.
-pub(super) fn key<K>(node: &NodeName, name: &str, map: &str, key: Option<&impl Serialize>) -> Patch<Value>
+/// Replaces the value at this path of the status. The API server answers 422 if the parent of the path is missing.
+pub(super) async fn replace<K>(client: &Client, name: &str, path: &str, value: &impl Serialize) -> Outcome
 where
     K: Resource<DynamicType = ()>,
 {
-    let status = json!({map: {node.as_str(): key}});
-    if key.is_none() {
-        return Patch::Merge(json!({"status": status}));
-    }
-    Patch::Apply(json!({
-        "apiVersion": K::api_version(&()),
-        "kind": K::kind(&()),
-        "metadata": {"name": name},
-        "status": status,
-    }))
+    let operations = Patch::Merge([Add { op: "add", path, value }]);
+    send::<K>(client, name, &operations, "application/json-patch+json").await
 }
 
-#[cfg(test)]
-mod tests {
-    use ironlb_api::{BgpConf, NodeConfStatus};
-
-    use super::*;
-
-    #[test]
-    fn a_key_is_applied_alone_and_removed_by_a_null() {
-        let own = NodeConfStatus { router_id: Some("192.0.2.1".to_owned()), asn: Some(65000.into()) };
-        let applied = |own: Option<&NodeConfStatus>| key::<BgpConf>(&"n1".into(), "default", "nodesConfStatus", own);
-        let Patch::Apply(written) = applied(Some(&own)) else { panic!("not applied") };
-        assert_eq!(written["apiVersion"], "network.kubesphere.io/v1alpha2");
-        assert_eq!(written["status"], json!({"nodesConfStatus": {"n1": {"routerId": "192.0.2.1", "as": 65000}}}));
-        let Patch::Merge(removed) = applied(None) else { panic!("not merged") };
-        assert_eq!(removed, json!({"status": {"nodesConfStatus": {"n1": null}}}));
+/// Replaces this node's key in a map of the status. `None` removes the key.
+pub(super) async fn key<K>(client: &Client, name: &str, map: &str, node: &str, key: Option<&impl Serialize>) -> Outcome
+where
+    K: Resource<DynamicType = ()>,
+{
+    if let Some(key) = key {
+        // The name of a node has no character that a JSON pointer escapes.
+        match replace::<K>(client, name, &format!("/status/{map}/{node}"), key).await {
+            // The status has no such map yet, so a merge leaves no foreign field.
+            Outcome::Refused { code: 422, .. } => {}
+            outcome => return outcome,
+        }
     }
+    let merge: Patch<Value> = Patch::Merge(json!({"status": {map: {node: key}}}));
+    send::<K>(client, name, &merge, "application/merge-patch+json").await
+}
 
-    #[test]
-    fn each_node_has_a_manager_of_its_own_however_long_its_name() {
-        assert_eq!(manager(&"n1".into()), "ironlb-speaker-n1");
-        let long = |end: &str| manager(&NodeName::from(format!("{}{end}", "n".repeat(250))));
-        assert!(long("1").len() <= MAX_MANAGER && long("1") != long("2"));
-    }
+async fn send<K>(client: &Client, name: &str, body: &Patch<impl Serialize>, content_type: &'static str) -> Outcome
+where
+    K: Resource<DynamicType = ()>,
+{
+    let params = PatchParams { field_manager: Some(SPEAKER_MANAGER.to_owned()), ..PatchParams::default() };
+    let request = async {
+        let request = kube::core::Request::new(K::url_path(&(), None)).patch_subresource("status", name, &params, body);
+        let mut request = request.map_err(kube::Error::BuildRequest)?;
+        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+        client.request::<PartialObjectMeta<K>>(request).await
+    };
+    outcome_of(REQUEST_TIMEOUT, None, request).await
 }

@@ -116,6 +116,14 @@ async fn speaker_writes_only_its_own_node_and_reads_the_secrets_for_bgp() -> Res
     let left = peers.get(NAMESPACE).await?.status.and_then(|status| status.nodes_peer_status).unwrap_or_default();
     ensure!(left.len() == 999 && !left.contains_key(OWN), "{} keys are left", left.len());
 
+    // A write replaces the whole key, also the fields of another writer.
+    let forged = json!({"status": {"nodesPeerStatus": {OWN: {"peerState": {"description": "forged"}}}}});
+    let with_token: Api<api::BgpPeer> = Api::all(speaker.ordinary.clone());
+    with_token.patch_status(NAMESPACE, &PatchParams::default(), &Patch::Merge(forged)).await?;
+    answer(async || writer.apply_peer_key(&own, NAMESPACE, Some(&down)).await).await;
+    let keys = peers.get(NAMESPACE).await?.status.and_then(|status| status.nodes_peer_status).unwrap_or_default();
+    ensure!(keys.get(OWN) == Some(&down), "{:?}", keys.get(OWN));
+
     // The same writes for another node, and a write that only the controller makes.
     let seen = peers.get(NAMESPACE).await?.metadata;
     let (object, version) =
@@ -133,6 +141,22 @@ async fn speaker_writes_only_its_own_node_and_reads_the_secrets_for_bgp() -> Res
         (refusal(async || writer.remove_keys(&object, &others, version).await).await?, only_key.clone()),
         (refusal(async || writer.patch_conditions(&patch).await).await?, only_key),
     ];
+    // The real speaker does not correct metadata. An administrator may write it.
+    let speakers: Api<api::Speaker> = Api::all(speaker.ordinary.clone());
+    let owner = json!({"apiVersion": "v1", "kind": "Node", "name": "gone", "uid": "1"});
+    for metadata in [
+        json!({"labels": {"a": "b"}}),
+        json!({"annotations": {"a": "b"}}),
+        json!({"finalizers": ["example.org/a"]}),
+        json!({"ownerReferences": [owner]}),
+    ] {
+        let patched = speakers.patch(OWN, &PatchParams::default(), &Patch::Merge(json!({"metadata": metadata}))).await;
+        refusals.push((patched.err().context("a speaker writes metadata")?.to_string(), "only the status".to_owned()));
+    }
+    let label = Patch::Merge(json!({"metadata": {"labels": {"a": "b"}}}));
+    Api::<api::Speaker>::all(client.clone()).patch(OWN, &PatchParams::default(), &label).await?;
+    let outcome = answer(async || writer.apply_speaker(&own, &nothing).await).await;
+    ensure!(matches!(outcome, Outcome::Written { .. }), "{outcome:?}");
     // The controllers' Lease is in the same namespace.
     let admins: Api<Lease> = Api::namespaced(client.clone(), NAMESPACE);
     let mut leader = create(&admins, json!({"metadata": {"name": "ironlb-controller"}, "spec": {}})).await?;

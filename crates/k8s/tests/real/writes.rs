@@ -261,9 +261,17 @@ async fn speaker_object_is_created_updated_and_deleted() -> Result<()> {
     };
     let node = "written-node".into();
     assert_eq!(writer.apply_speaker(&node, &status(false, Some("1"))).await.category(), "Written");
+    let foreign = Patch::Merge(json!({"status": {"drain": "forged", "gateways": ["192.0.2.7"]}}));
+    speakers.patch_status("written-node", &PatchParams::default(), &foreign).await?;
+    let too_long = Patch::Merge(json!({"status": {"gateways": vec!["192.0.2.7"; 33]}}));
+    assert!(speakers.patch_status("written-node", &PatchParams::default(), &too_long).await.is_err());
     assert_eq!(writer.apply_speaker(&node, &status(true, None)).await.category(), "Written");
     let shown = speakers.get("written-node").await?.status.context("a status")?;
-    assert_eq!((shown.ready, shown.version), (Some(true), None), "fields that are no longer reported are removed");
+    assert_eq!(
+        shown,
+        status(true, None),
+        "fields that are no longer reported, and those of other writers, are removed"
+    );
     assert_eq!(writer.delete_speaker(&node).await, Outcome::Gone);
     assert!(speakers.get_opt("written-node").await?.is_none());
     assert_eq!(writer.delete_speaker(&node).await, Outcome::Gone);

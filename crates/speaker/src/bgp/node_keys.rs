@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use ironlb_k8s::NodeStatus;
 use ironlb_model::{Asn, NodeName, Snapshot, Timestamp};
 
 use super::facts::{BgpFacts, PeerContent};
+use crate::report_pace::Sent;
 
 /// The shortest time between two writes of a key. Chosen, as for the Speaker object: 100 nodes then write one object at most 50 times a
 /// second.
@@ -35,17 +37,18 @@ pub(crate) struct Due {
     pub(crate) content: Option<KeyContent>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Written {
-    Yes,
+    /// With the key that was sent.
+    Yes(Option<NodeStatus>),
     Gone,
     No,
 }
 
 #[derive(Debug, Default)]
 struct Entry {
-    /// `Some(None)`: the key was removed.
-    written: Option<Option<KeyContent>>,
+    /// Without content if the key was removed.
+    written: Option<(Option<KeyContent>, Sent)>,
     not_before: Timestamp,
     in_flight: bool,
 }
@@ -54,12 +57,14 @@ struct Entry {
 pub(crate) struct NodeKeys(BTreeMap<Target, Entry>);
 
 impl NodeKeys {
-    /// Returns the writes that are due, marked as in flight, and the next time to ask.
+    /// Returns the writes that are due, marked as in flight, and the next time to ask. `correct_at` says when the last write of a key must be
+    /// repeated.
     pub(crate) fn due(
         &mut self,
         facts: &BgpFacts,
         snapshot: &Snapshot,
         own: &NodeName,
+        correct_at: impl Fn(&Target, &Sent) -> Option<Timestamp>,
         now: Timestamp,
     ) -> (Vec<Due>, Option<Timestamp>) {
         // While OpenELB runs, the keys are its own. ironlb corrects them after OpenELB is removed.
@@ -73,15 +78,14 @@ impl NodeKeys {
         for target in present {
             let content = wanted.get(&target);
             let entry = self.0.entry(target.clone()).or_default();
-            let is_right = match &entry.written {
-                Some(written) => written.as_ref() == content,
-                None => content.is_none() && !shown.contains(&target),
+            let at = match &entry.written {
+                Some((written, sent)) if written.as_ref() == content => correct_at(&target, sent),
+                None if content.is_none() && !shown.contains(&target) => None,
+                _ => Some(now),
             };
-            if is_right || entry.in_flight {
-                continue;
-            }
-            if entry.not_before > now {
-                wake_at = [wake_at, Some(entry.not_before)].into_iter().flatten().min();
+            let Some(at) = at.filter(|_| !entry.in_flight).map(|at| at.max(entry.not_before)) else { continue };
+            if at > now {
+                wake_at = [wake_at, Some(at)].into_iter().flatten().min();
                 continue;
             }
             entry.in_flight = true;
@@ -94,7 +98,9 @@ impl NodeKeys {
         let entry = self.0.entry(due.target.clone()).or_default();
         entry.in_flight = false;
         match written {
-            Written::Yes => (entry.written, entry.not_before) = (Some(due.content), now + INTERVAL),
+            Written::Yes(status) => {
+                (entry.written, entry.not_before) = (Some((due.content, Sent { status, at: now })), now + INTERVAL)
+            }
             Written::No => entry.not_before = now + RETRY,
             Written::Gone => _ = self.0.remove(&due.target),
         }

@@ -2,12 +2,13 @@
 
 use ironlb_announce::{Announcements, BgpPlan, Drain, MAX_OWNED, drain};
 use ironlb_host::clock;
-use ironlb_k8s::Outcome;
+use ironlb_k8s::{NodeStatus, Outcome};
 use ironlb_model::{Snapshot, Timestamp};
 use tracing::{debug, warn};
 
 use super::{Loop, REFUSED_RETRY, RETRY, TaskResult};
 use crate::bgp::{ClockPair, Due, Target, Written};
+use crate::report_pace::Sent;
 use crate::status::SpeakerFacts;
 
 impl Loop {
@@ -31,7 +32,12 @@ impl Loop {
         }
     }
 
-    /// Writes the Speaker object if its content is old. Returns when to look again.
+    /// True if this speaker corrects the writes of others. A speaker that hands over or ends would only undo the writes of the next one.
+    fn corrects(&self) -> bool {
+        self.machine.is_only_one() && !self.is_ending
+    }
+
+    /// Writes the Speaker object if its content is old or false. Returns when to look again.
     fn report_speaker(
         &mut self,
         announcements: &Announcements,
@@ -43,7 +49,9 @@ impl Loop {
         }
         let facts = self.facts(announcements, drain);
         let is_stored = self.snapshot.as_ref().is_some_and(|s| s.speakers.contains_key(&self.context.node));
-        let due = self.reports.due(&facts, is_stored, now)?;
+        let stored = self.context.stores.speakers.own_status(&self.context.node);
+        let correct_at = |sent: &Sent| sent.correct_at(stored.as_deref()).filter(|_| self.corrects());
+        let due = self.reports.due(&facts, is_stored, correct_at, now)?;
         if due > now {
             return Some(due);
         }
@@ -51,17 +59,26 @@ impl Loop {
         let (writer, node) = (self.context.writer.clone(), self.context.node.clone());
         let status = facts.status(env!("CARGO_PKG_VERSION"), clock::wall_time());
         let write = async move {
-            let outcome = writer.apply_speaker(&node, &status.within_limits()).await;
-            TaskResult::Reported(Box::new(facts), outcome)
+            let status = Box::new(status.within_limits());
+            let outcome = writer.apply_speaker(&node, &status).await;
+            TaskResult::Reported(Box::new(facts), NodeStatus::Speaker(status), outcome)
         };
         self.tasks.spawn_on(write, &self.context.background);
         None
     }
 
-    /// Writes this node's keys in the statuses of BgpConf and BgpPeers if their content is old. Returns when to look again.
+    /// Writes this node's keys in the statuses of BgpConf and BgpPeers if their content is old or false. Returns when to look again.
     fn write_keys(&mut self, plan: Option<&BgpPlan>, snapshot: &Snapshot, now: Timestamp) -> Option<Timestamp> {
         let facts = self.context.bgp.facts(plan?);
-        let (due, wake_at) = self.keys.due(&facts, snapshot, &self.context.node, now);
+        let (stores, corrects) = (&self.context.stores, self.corrects());
+        let correct_at = |target: &Target, sent: &Sent| {
+            let stored = match target {
+                Target::Conf(name) => stores.bgp_confs.own_status(name),
+                Target::Peer(name) => stores.bgp_peers.own_status(name),
+            };
+            sent.correct_at(stored.as_deref()).filter(|_| corrects)
+        };
+        let (due, wake_at) = self.keys.due(&facts, snapshot, &self.context.node, correct_at, now);
         for due in due {
             let (writer, node) = (self.context.writer.clone(), self.context.node.clone());
             let is_key = due.content.is_some();
@@ -74,16 +91,17 @@ impl Loop {
                     Target::Conf(name) => writer.apply_conf_key(&node, name, conf.as_ref()).await,
                     Target::Peer(name) => writer.apply_peer_key(&node, name, peer.as_ref()).await,
                 };
-                TaskResult::KeyWritten(due, outcome)
+                let sent = conf.map(NodeStatus::Conf).or(peer.map(|peer| NodeStatus::Peer(Box::new(peer))));
+                TaskResult::KeyWritten(due, sent, outcome)
             };
             self.tasks.spawn_on(write, &self.context.background);
         }
         wake_at
     }
 
-    pub(super) fn note_key(&mut self, due: Due, outcome: &Outcome) {
+    pub(super) fn note_key(&mut self, due: Due, sent: Option<NodeStatus>, outcome: &Outcome) {
         let written = match outcome {
-            Outcome::Written { .. } | Outcome::Unchanged { .. } => Written::Yes,
+            Outcome::Written { .. } | Outcome::Unchanged { .. } => Written::Yes(sent),
             Outcome::Gone => Written::Gone,
             Outcome::Refused { code, message } => {
                 warn!(code, message, target = ?due.target, "the API server refuses this node's key in a status; trying again later");
@@ -130,10 +148,10 @@ impl Loop {
         }
     }
 
-    pub(super) fn note_report(&mut self, facts: SpeakerFacts, outcome: &Outcome) {
+    pub(super) fn note_report(&mut self, facts: SpeakerFacts, sent: NodeStatus, outcome: &Outcome) {
         let now = clock::now();
         let written = match outcome {
-            Outcome::Written { .. } | Outcome::Unchanged { .. } => Ok(facts),
+            Outcome::Written { .. } | Outcome::Unchanged { .. } => Ok((facts, sent)),
             Outcome::Refused { code, message } => {
                 warn!(code, message, "the API server refuses this node's Speaker object; trying again later");
                 Err(REFUSED_RETRY)

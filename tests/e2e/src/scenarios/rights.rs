@@ -135,7 +135,8 @@ async fn speaker_token_is_limited(ns: &TestNamespace<'_>) -> Result<()> {
                         "nodeSelector": {"matchLabels": {"e2e.ironlb.io/none": ""}}});
     ns.apply(&fabric::object(ns, "BgpPeer", ns.name(), unused)).await?;
     for (node, may) in [(site.node(1).name(), true), (site.node(2).name(), false)] {
-        let label = json!({"metadata": {"labels": {"e2e.ironlb.io/tried": "yes"}}}).to_string();
+        // A speaker may change no metadata.
+        let label = json!({"metadata": {"labels": {"e2e.ironlb.io/tried": null}}}).to_string();
         let key = json!({"apiVersion": format!("{OURS}/v1alpha2"), "kind": "BgpPeer", "metadata": {"name": ns.name()},
                          "status": {"nodesPeerStatus": {node: {"peerState": {"sessionState": "IDLE"}}}}});
         let patch = ["patch", "--dry-run=server", "--type=merge"];

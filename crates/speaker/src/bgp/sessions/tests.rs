@@ -245,25 +245,25 @@ fn key_is_written_after_a_change_and_not_too_often() {
     let mut snapshot = with_peers(&[("leaf", peering())]);
     let (down, up) = (facts(&snapshot, |_| ()), facts(&snapshot, is_up));
     let mut keys = NodeKeys::default();
-    let (due, _) = keys.due(&down, &snapshot, &own(), at(0));
+    let (due, _) = keys.due(&down, &snapshot, &own(), |_, _| None, at(0));
     let targets: Vec<&Target> = due.iter().map(|due| &due.target).collect();
     assert_eq!(targets, [&Target::Conf("default".to_owned()), &Target::Peer("leaf".to_owned())]);
     assert!(matches!(due[0].content, Some(KeyContent::Conf(..))));
-    assert_eq!(keys.due(&down, &snapshot, &own(), at(1)), (vec![], None), "both are in flight");
+    assert_eq!(keys.due(&down, &snapshot, &own(), |_, _| None, at(1)), (vec![], None), "both are in flight");
     for due in due {
-        keys.note(due, Written::Yes, at(2));
+        keys.note(due, Written::Yes(None), at(2));
     }
     assert_eq!(
-        keys.due(&down, &snapshot, &own(), at(1_000_000)),
+        keys.due(&down, &snapshot, &own(), |_, _| None, at(1_000_000)),
         (vec![], None),
         "without a change nothing is written"
     );
-    assert_eq!(keys.due(&up, &snapshot, &own(), at(1000)), (vec![], Some(at(2002))));
-    let (due, _) = keys.due(&up, &snapshot, &own(), at(2002));
+    assert_eq!(keys.due(&up, &snapshot, &own(), |_, _| None, at(1000)), (vec![], Some(at(2002))));
+    let (due, _) = keys.due(&up, &snapshot, &own(), |_, _| None, at(2002));
     let [only] = &due[..] else { panic!("{due:?}") };
     keys.note(only.clone(), Written::No, at(2003));
     assert_eq!(
-        keys.due(&up, &snapshot, &own(), at(3000)).1,
+        keys.due(&up, &snapshot, &own(), |_, _| None, at(3000)).1,
         Some(at(12_003)),
         "after a refused write the next attempt comes later"
     );
@@ -274,9 +274,33 @@ fn key_is_written_after_a_change_and_not_too_often() {
     snapshot.bgp_peers.insert("leaf".to_owned(), Arc::new(peer));
     let beside_openelb = Snapshot { openelb: vec!["Deployment a/b".to_owned()], ..snapshot.clone() };
     let none = BgpFacts::new(&plan(&snapshot), &BTreeMap::new(), Arc::default());
-    assert_eq!(NodeKeys::default().due(&none, &beside_openelb, &own(), at(0)), (vec![], None), "the key is OpenELB's");
-    let (due, _) = NodeKeys::default().due(&none, &snapshot, &own(), at(0));
+    assert_eq!(
+        NodeKeys::default().due(&none, &beside_openelb, &own(), |_, _| None, at(0)),
+        (vec![], None),
+        "the key is OpenELB's"
+    );
+    let (due, _) = NodeKeys::default().due(&none, &snapshot, &own(), |_, _| None, at(0));
     assert!(due.contains(&Due { target: Target::Peer("leaf".to_owned()), content: None }), "{due:?}");
+}
+
+#[test]
+fn forged_or_removed_key_is_corrected() {
+    let at = |seconds: u64| Timestamp::ZERO + Duration::from_secs(seconds);
+    let snapshot = with_peers(&[("leaf", peering())]);
+    let facts = facts(&snapshot, is_up);
+    let right = facts.conf_key().map(ironlb_k8s::NodeStatus::Conf);
+    for forged in [None, Some(ironlb_k8s::NodeStatus::Conf(ironlb_api::NodeConfStatus::default()))] {
+        let mut keys = NodeKeys::default();
+        for due in keys.due(&facts, &snapshot, &own(), |_, _| None, at(0)).0 {
+            keys.note(due, Written::Yes(right.clone()), at(0));
+        }
+        let mut due = |stored: &Option<_>, now| {
+            let (due, wake_at) =
+                keys.due(&facts, &snapshot, &own(), |_, sent| sent.correct_at(stored.as_ref()), at(now));
+            (due.len(), wake_at)
+        };
+        assert_eq!([due(&forged, 5), due(&right, 10), due(&forged, 10)], [(0, Some(at(10))), (0, None), (2, None)]);
+    }
 }
 
 /// How a drained node would end its sessions at several times during the drain.
