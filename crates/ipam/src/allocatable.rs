@@ -1,13 +1,25 @@
 //! Which addresses each Eip can allocate.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use ironlb_model::{AddressRange, Eip, EipIndex, Pool, Pools, Snapshot};
+use ironlb_model::{AddressRange, Eip, EipIndex, IpFamily, NodeName, Pool, Pools, Snapshot};
 
 use crate::in_use::{InUse, User};
+
+/// Addresses that speakers report as used, by node.
+pub(crate) type Reported = BTreeMap<NodeName, Vec<IpAddr>>;
+
+/// The nodes with their addresses. The node with the most addresses comes first, because a false report that empties an Eip has many.
+pub(crate) fn most_first(reported: &Reported) -> Vec<(&NodeName, &Vec<IpAddr>)> {
+    let mut nodes: Vec<_> = reported.iter().collect();
+    nodes.sort_by_key(|(_, addresses)| Reverse(addresses.len()));
+    nodes
+}
 
 /// Every Eip with the addresses that it can allocate.
 #[derive(Debug)]
@@ -15,6 +27,7 @@ pub struct AllocatablePools<'a> {
     pools: Pools<'a>,
     allocatable: Vec<Cow<'a, Pool>>,
     in_use: InUse,
+    reported: BTreeMap<(EipIndex, IpFamily), Reported>,
 }
 
 impl<'a> Deref for AllocatablePools<'a> {
@@ -37,7 +50,23 @@ impl<'a> AllocatablePools<'a> {
             if cuts.is_empty() { Cow::Borrowed(&eip.pool) } else { Cow::Owned(Pool::new(eip.pool.ranges(), &cuts)) }
         };
         let allocatable = pools.all().map(allocatable).collect();
-        Self { pools, allocatable, in_use }
+        let mut reported: BTreeMap<_, Reported> = BTreeMap::new();
+        for (address, node) in in_use.reported() {
+            if let Some(eip) = pools.spanning(address).filter(|eip| pools.eip(*eip).pool.contains(address)) {
+                reported
+                    .entry((eip, IpFamily::of(address)))
+                    .or_default()
+                    .entry(node.clone())
+                    .or_default()
+                    .push(address);
+            }
+        }
+        Self { pools, allocatable, in_use, reported }
+    }
+
+    /// The addresses that this Eip cannot allocate because of the reports of speakers.
+    pub(crate) fn reported(&self, index: EipIndex, family: IpFamily) -> Option<&Reported> {
+        self.reported.get(&(index, family))
     }
 
     /// The addresses that this Eip can allocate: its pool without addresses in use, and without those that belong to other Eips.

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{EipIndex, IpFamily, Service, ServiceId, Snapshot};
+use ironlb_model::{EipIndex, IpFamily, NodeName, Service, ServiceId, Snapshot};
 
-use crate::allocatable::AllocatablePools;
+use crate::allocatable::{AllocatablePools, most_first};
 use crate::keep::{Need, Pass};
 use crate::overlay::{AddressConflict, Overlay};
 use crate::precedence::Precedence;
@@ -15,6 +15,9 @@ use crate::reserved::Reserved;
 use crate::sharing;
 use crate::taken::{FreeCursor, PoolPart, Taken};
 use crate::verdict::Vip;
+
+/// `EipFull` names at most this many nodes for each Eip. Chosen, as in other messages.
+const MAX_REPORTERS: usize = 3;
 
 pub(crate) type AllocationResult = Result<(IpAddr, EipIndex), Reason>;
 
@@ -52,6 +55,8 @@ pub(crate) struct Allocation<'a> {
     pub(crate) cursor: FreeCursor,
     /// [`Overlay::released`] by the Service that released the addresses, in ascending order.
     pub(crate) released_by: BTreeMap<&'a ServiceId, Vec<IpAddr>>,
+    /// For each full Eip: whether a conflict blocks an address, and the nodes whose reports block addresses. Computed once.
+    pub(crate) reporters: BTreeMap<(EipIndex, IpFamily), (bool, Vec<NodeName>)>,
 }
 
 impl<'a> Allocation<'a> {
@@ -170,13 +175,27 @@ impl<'a> Allocation<'a> {
         let avoid_buggy = given.avoid_buggy_ips;
         self.cursor.lowest_free(place, pool, family, avoid_buggy, &self.taken).ok_or_else(|| {
             let (used, total) = self.cursor.used(place, pool, family, avoid_buggy, &self.taken);
+            let (in_conflict, reporters) = self.reporters.entry((eip, family)).or_insert_with(|| {
+                let mut reported = self.pools.reported(eip, family).cloned().unwrap_or_default();
+                let mut in_conflict = false;
+                for address in self.taken.lost_to_conflicts(pool, family) {
+                    let Some(conflict) = self.overlay.conflicts.get(&address) else { continue };
+                    in_conflict = true;
+                    reported.entry(conflict.node.clone()).or_default().push(address);
+                }
+                (
+                    in_conflict,
+                    most_first(&reported).into_iter().take(MAX_REPORTERS).map(|(node, _)| node.clone()).collect(),
+                )
+            });
             Reason::EipFull {
                 eips: vec![given.name.clone()],
                 used,
                 total,
                 reserved: self.pools.pool(eip).size_of(family).saturating_sub(pool.size_of(family)),
                 reuse_delayed: !given.reuse_delay.is_zero(),
-                in_conflict: self.taken.has_conflict(pool, family),
+                in_conflict: *in_conflict,
+                reporters: reporters.clone(),
             }
         })
     }
@@ -193,7 +212,7 @@ impl<'a> Allocation<'a> {
 fn both(before: Reason, next: Reason) -> Reason {
     match (before, next) {
         (
-            Reason::EipFull { mut eips, used, total, reserved, reuse_delayed, in_conflict },
+            Reason::EipFull { mut eips, used, total, reserved, reuse_delayed, in_conflict, mut reporters },
             Reason::EipFull {
                 eips: more,
                 used: also,
@@ -201,9 +220,12 @@ fn both(before: Reason, next: Reason) -> Reason {
                 reserved: further,
                 reuse_delayed: delayed_too,
                 in_conflict: in_conflict_too,
+                reporters: mut other_reporters,
             },
         ) => {
             eips.extend(more);
+            other_reporters.retain(|node| !reporters.contains(node));
+            reporters.extend(other_reporters);
             Reason::EipFull {
                 eips,
                 used: used.saturating_add(also),
@@ -211,6 +233,7 @@ fn both(before: Reason, next: Reason) -> Reason {
                 reserved: reserved.saturating_add(further),
                 reuse_delayed: reuse_delayed || delayed_too,
                 in_conflict: in_conflict || in_conflict_too,
+                reporters,
             }
         }
         (Reason::EipFull { .. }, next @ Reason::QuotaExceeded { .. }) => next,

@@ -3,17 +3,23 @@
 //! A conflict counts for some time after a node last heard the host. The controller measures that time on its own clock, from the moment at
 //! which the report changed, because the time in the report comes from another machine. A new leader counts all reported conflicts as new.
 //! So a conflict may count longer than configured, but never shorter.
+//!
+//! A conflict that a report drops early ends at once. It may come from a false write, which the node's speaker has corrected.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{MacAddr, NodeName, Snapshot, Timestamp, WallTime};
+use ironlb_model::{CONFLICT_COUNTS, MacAddr, NodeName, Snapshot, Timestamp, WallTime};
 
 use crate::overlay::AddressConflict;
 
 /// An address, the host that uses it, and the node that heard the host.
 type Heard = (IpAddr, MacAddr, NodeName);
+
+/// A speaker lists a conflict for [`CONFLICT_COUNTS`]. The controller may see the first report this much later. Chosen: a speaker writes
+/// every 2 s, and tries again after 10 s.
+const REPORT_DELAY: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConflictMemory {
@@ -36,7 +42,8 @@ impl ConflictMemory {
             }
         }
         // A conflict that is still reported but no longer counts is kept, so that it is not taken for a new one.
-        self.heard.retain(|heard, (_, at)| reported.contains_key(heard) || *at + counts > now);
+        let outlasts_report = |at: Timestamp| now.since(at) + REPORT_DELAY >= CONFLICT_COUNTS && at + counts > now;
+        self.heard.retain(|heard, (_, at)| reported.contains_key(heard) || outlasts_report(*at));
         by_address(self.heard.iter().filter(|(_, (_, at))| *at + counts > now).map(|(heard, _)| heard))
     }
 

@@ -27,7 +27,7 @@ pub enum User {
     /// `spec.clusterIPs` or `spec.externalIPs` of this Service has the address.
     Service(ServiceId),
     /// It is the network or broadcast address (IPv4) or the anycast address of the routers (IPv6, RFC 4291 section 2.6.1) of a subnet.
-    SubnetEnd(Prefix),
+    SubnetEnd { subnet: Prefix, node: NodeName },
     /// It is no unicast address, or one that is valid on a single host or link only.
     NoHost,
 }
@@ -42,7 +42,9 @@ impl fmt::Display for User {
             Self::CanReach(eip) => write!(f, "the can_reach address in spec.interface of Eip {eip}"),
             // The Service may belong to another tenant.
             Self::Service(_) => f.write_str("in spec.clusterIPs or spec.externalIPs of another Service"),
-            Self::SubnetEnd(subnet) => write!(f, "the first or last address of subnet {subnet}"),
+            Self::SubnetEnd { subnet, node } => {
+                write!(f, "the first or last address of subnet {subnet} of node {node}")
+            }
             Self::NoHost => f.write_str("an address that no host in the network can have"),
         }
     }
@@ -127,6 +129,14 @@ impl InUse {
         self.pool.contains(address).then(|| self.users.get(&address).unwrap_or(&User::NoHost))
     }
 
+    /// The addresses that are in use only by the report of a speaker, with its node.
+    pub(crate) fn reported(&self) -> impl Iterator<Item = (IpAddr, &NodeName)> {
+        self.users.iter().filter_map(|(address, user)| match user {
+            User::Interface { node, .. } | User::Gateway(node) | User::SubnetEnd { node, .. } => Some((*address, node)),
+            _ => None,
+        })
+    }
+
     pub(crate) fn of(&self, pool: &Pool) -> Pool {
         pool.intersection(&self.pool)
     }
@@ -149,7 +159,7 @@ impl Users<'_> {
 /// Adds what the speakers report: gateways, addresses of interfaces, and both ends of the subnets of the nodes.
 fn add_reported(snapshot: &Snapshot, certain: &mut Users<'_>, uncertain: &mut Users<'_>) {
     // A subnet with the address of a Node object, or with two nodes, is a LAN. Others are bridges for the pods of one node.
-    let mut subnets: BTreeMap<Prefix, (IpAddr, bool)> = BTreeMap::new();
+    let mut subnets: BTreeMap<Prefix, (IpAddr, Option<&NodeName>)> = BTreeMap::new();
     let present = snapshot.speakers.iter().filter_map(|(name, report)| Some((snapshot.nodes.get(name)?, report)));
     for (node, report) in present {
         for gateway in &report.gateways {
@@ -163,12 +173,12 @@ fn add_reported(snapshot: &Snapshot, certain: &mut Users<'_>, uncertain: &mut Us
             }
             for prefix in interface.prefixes.iter().filter(|prefix| is_subnet(prefix)) {
                 let is_of_node = node.all_addresses().any(|address| address == prefix.addr());
-                let (first, is_lan) = subnets.entry(prefix.trunc()).or_insert((prefix.addr(), false));
-                *is_lan |= is_of_node || *first != prefix.addr();
+                let (first, on_lan) = subnets.entry(prefix.trunc()).or_insert((prefix.addr(), None));
+                *on_lan = on_lan.or((is_of_node || *first != prefix.addr()).then_some(&node.name));
             }
         }
     }
-    for subnet in subnets.into_iter().filter(|(_, (_, is_lan))| *is_lan).map(|(subnet, _)| subnet) {
+    for (subnet, node) in subnets.into_iter().filter_map(|(subnet, (_, on_lan))| Some((subnet, on_lan?))) {
         let ends = match subnet {
             // RFC 3021 and RFC 6164: a subnet of two addresses has no others.
             _ if subnet.prefix_len() + 1 >= subnet.max_prefix_len() => [None, None],
@@ -176,7 +186,7 @@ fn add_reported(snapshot: &Snapshot, certain: &mut Users<'_>, uncertain: &mut Us
             Prefix::V6(subnet) => [Some(subnet.network().into()), None],
         };
         for end in ends.into_iter().flatten() {
-            certain.add(end, || User::SubnetEnd(subnet));
+            certain.add(end, || User::SubnetEnd { subnet, node: node.clone() });
         }
     }
 }

@@ -94,6 +94,7 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
         taken,
         cursor,
         released_by,
+        reporters: BTreeMap::new(),
     };
     let passes: [(Pass, bool, Allocate<'_>); 5] = [
         (Pass::Requested, has_requests, Allocation::allocate_requested),

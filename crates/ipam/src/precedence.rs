@@ -8,7 +8,7 @@ use ironlb_model::{
     AddressRange, Announcement, Eip, EipIndex, EipName, IpFamily, NamespaceName, OptIn, Service, Snapshot,
 };
 
-use crate::allocatable::AllocatablePools;
+use crate::allocatable::{AllocatablePools, most_first};
 use crate::in_use::User;
 use crate::reason::Reason;
 use crate::requested::{named_at_allocation, names, names_same_eips};
@@ -259,6 +259,8 @@ impl<'a> Precedence<'a> {
         let overlap = self.pools.overlaps(index).iter().find(|overlap| overlap.range.family() == family);
         let in_use = self.pools.in_use(index);
         let in_use = in_use.ranges().iter().find(|range| range.family() == family).map(AddressRange::first);
+        let reported = self.pools.reported(index, family).and_then(|all| most_first(all).first()?.1.first().copied());
+        let in_use = reported.or(in_use);
         Err(match (overlap, in_use.and_then(|address| Some((address, self.pools.user(address)?)))) {
             (Some(overlap), _) => Reason::EipInOverlap { eip, first: self.name(overlap.owner) },
             (None, Some((address, by))) => Reason::AddressInUse { address, by: by.clone() },

@@ -59,8 +59,16 @@ pub enum Reason {
     ///
     /// `used` and `total` count the addresses without a reservation. An address that must wait for the end of `reuseDelay` counts as used.
     /// `reserved` counts the reserved addresses, held or not. The numbers change only with the Eips: thousands of Services may wait, and
-    /// each Service gets an Event when the message changes.
-    EipFull { eips: Vec<EipName>, used: u128, total: u128, reserved: u128, reuse_delayed: bool, in_conflict: bool },
+    /// each Service gets an Event when the message changes. `reporters` are nodes whose Speakers report addresses of the Eips as used.
+    EipFull {
+        eips: Vec<EipName>,
+        used: u128,
+        total: u128,
+        reserved: u128,
+        reuse_delayed: bool,
+        in_conflict: bool,
+        reporters: Vec<NodeName>,
+    },
     /// The namespace has as many addresses of the Eip as `spec.quota` allows.
     QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64 },
     /// The Eip has no address of this family.
@@ -274,7 +282,7 @@ impl fmt::Display for Reason {
                 f,
                 "every address of Eip {eip} is also in the older Eip {first}; remove the addresses from one of the two"
             ),
-            Self::EipFull { eips, used, total, reserved, reuse_delayed, in_conflict } => {
+            Self::EipFull { eips, used, total, reserved, reuse_delayed, in_conflict, reporters } => {
                 let names: Vec<&str> = eips.iter().map(EipName::as_str).collect();
                 write!(f, "no free address: {used} of {total} in use in Eip {}", names.join(", "))?;
                 if *reuse_delayed {
@@ -285,6 +293,10 @@ impl fmt::Display for Reason {
                 }
                 if *reserved > 0 {
                     write!(f, ", {reserved} more reserved (spec.reservations)")?;
+                }
+                if !reporters.is_empty() {
+                    let nodes: Vec<String> = reporters.iter().map(|node| format!("node {node}")).collect();
+                    write!(f, "; some addresses are not given out because of the report of {} (kubectl get speakers)", nodes.join(", "))?;
                 }
                 f.write_str("; enlarge spec.address, or delete a Service that has one of the addresses")
             }

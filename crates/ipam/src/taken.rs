@@ -131,10 +131,12 @@ impl<'a> Taken<'a> {
         self.conflicts.contains(&address)
     }
 
-    /// True if an address of this pool and family is blocked by a conflict, and no Service holds it.
-    pub(crate) fn has_conflict(&self, pool: &Pool, family: IpFamily) -> bool {
-        let lost = |address: &&IpAddr| IpFamily::of(**address) == family && pool.contains(**address);
-        self.conflicts.iter().filter(lost).any(|address| self.is_free(*address))
+    /// The addresses of this pool and family that are blocked by a conflict, and that no Service holds.
+    pub(crate) fn lost_to_conflicts(&self, pool: &Pool, family: IpFamily) -> impl Iterator<Item = IpAddr> {
+        let is_lost = move |address: &IpAddr| {
+            IpFamily::of(*address) == family && pool.contains(*address) && self.is_free(*address)
+        };
+        self.conflicts.iter().copied().filter(is_lost)
     }
 
     /// Each address in this range with each Service that holds it.

@@ -40,10 +40,22 @@ fn claim_counts_for_a_minute_after_it_was_last_heard() {
     assert_eq!(at(&snapshot, 500), (vec![], None));
     report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 0xee, 31_000_900)]);
     assert_eq!(at(&snapshot, 501), (vec!["10.0.0.1".to_owned()], Some(seconds(561))));
-    // A restarted speaker has not heard the host yet.
+    // The speaker corrects a false write.
     report_conflicts(&mut snapshot, "n1", &[]);
-    assert_eq!(at(&snapshot, 502), (vec!["10.0.0.1".to_owned()], Some(seconds(561))));
-    assert_eq!(at(&snapshot, 561), (vec![], None));
+    assert_eq!(at(&snapshot, 502), (vec![], None));
+}
+
+#[test]
+fn long_quarantine_outlasts_the_report_unless_the_speaker_corrects_it() {
+    for (listed_for, counts_after) in [(10, false), (299, true)] {
+        let mut snapshot = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[]);
+        let (mut conflicts, hour) = (ConflictMemory::default(), Duration::from_secs(3600));
+        report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 0xee, 7)]);
+        conflicts.observe(&snapshot, hour, seconds(0));
+        report_conflicts(&mut snapshot, "n1", &[]);
+        let counts = [listed_for, 3599, 3600].map(|now| !conflicts.observe(&snapshot, hour, seconds(now)).is_empty());
+        assert_eq!(counts, [counts_after, counts_after, false], "listed for {listed_for} s");
+    }
 }
 
 #[test]
@@ -153,6 +165,7 @@ fn message_of_a_full_eip_mentions_the_conflict() {
         said.contains("2 of 2 in use in Eip a or used by a host outside the cluster (condition Conflict)"),
         "{said}"
     );
+    assert!(said.contains("node n1"), "{said}");
     // A conflict about an address that a Service holds is not the reason why the Eip is full.
     let [a, b] = services;
     let said = full(&claimed(&["10.0.0.1"]), &[a, b, service("n/c").holds(&["10.0.0.1"])]);

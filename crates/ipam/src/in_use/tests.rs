@@ -89,6 +89,27 @@ fn no_service_gets_an_address_in_use() {
 }
 
 #[test]
+fn refusal_that_rests_on_a_report_names_the_node() {
+    let holder = service("n/holder").holds(&["192.168.0.9"]);
+    for (addresses, waiting, reason) in [
+        ("192.168.0.5-192.168.0.9", service("n/s"), "EipFull"),
+        ("192.168.0.2,192.168.0.5-192.168.0.8", service("n/s"), "AddressInUse"),
+        ("192.168.0.5-192.168.0.9", service("n/s").requested(&["192.168.0.7"]), "AddressInUse"),
+        ("10.9.0.255-10.9.1.9", service("n/s").requested(&["10.9.0.255"]), "AddressInUse"),
+    ] {
+        let mut snapshot = two_nodes(&[eip("a", addresses).default_eip()], &[holder.clone(), waiting]);
+        add_node(&mut snapshot, "n3", "10.9.0.1", &[("eth0", &["10.9.0.1/24"])]);
+        for (node, gateways) in [("n1", &["192.168.0.5"][..]), ("n3", &["192.168.0.6", "192.168.0.7", "192.168.0.8"])] {
+            Arc::make_mut(snapshot.speakers.get_mut(&node.into()).unwrap()).gateways =
+                ips(gateways).into_iter().collect();
+        }
+        let plan = planned(&snapshot);
+        let refusal = &plan.verdict(&ServiceId::new("n", "s")).unwrap().unmet[0];
+        assert!(refusal.category() == reason && refusal.to_string().contains("node n3"), "{addresses}: {refusal}");
+    }
+}
+
+#[test]
 fn message_names_the_user_of_the_last_address() {
     let snapshot = two_nodes(&[eip("a", "192.168.0.3").default_eip()], &[service("n/s")]);
     let plan = planned(&snapshot);

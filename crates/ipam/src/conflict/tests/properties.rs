@@ -132,11 +132,14 @@ fn correct(conflicts: &mut ConflictMemory, snapshot: &Snapshot, now: Timestamp) 
     conflicts.observe(snapshot, COUNTS, now)
 }
 
-/// Broken: claims that are no longer reported are forgotten at once.
-fn forgetful(conflicts: &mut ConflictMemory, snapshot: &Snapshot, now: Timestamp) -> BTreeMap<IpAddr, AddressConflict> {
-    let mut claims = conflicts.observe(snapshot, COUNTS, now);
-    claims.retain(|address, _| reported(snapshot).keys().any(|(reported, ..)| reported == address));
-    claims
+/// Broken: claims still count after the speaker has corrected its report.
+fn uncorrected(
+    conflicts: &mut ConflictMemory,
+    snapshot: &Snapshot,
+    now: Timestamp,
+) -> BTreeMap<IpAddr, AddressConflict> {
+    let before = by_address(conflicts.heard.iter().filter(|(_, (_, at))| *at + COUNTS > now).map(|(heard, _)| heard));
+    before.into_iter().chain(conflicts.observe(snapshot, COUNTS, now)).collect()
 }
 
 /// Broken: reported claims count for ever.
@@ -150,7 +153,7 @@ fn never_ending(
     claims
 }
 
-/// 4. A claim counts exactly for a minute after its last new time, and the controller wakes at its end.
+/// 4. A claim counts while it is listed, for a minute after its last new time, and the controller wakes at its end.
 fn claim_lasts_a_minute(observe: Observe, steps: &[ReportStep]) -> Result<(), String> {
     let addresses = ["10.0.0.1", "10.0.0.2"];
     let mut snapshot = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[]);
@@ -173,13 +176,10 @@ fn claim_lasts_a_minute(observe: Observe, steps: &[ReportStep]) -> Result<(), St
         report_conflicts(&mut snapshot, "n1", &lines);
         let claims = observe(&mut conflicts, &snapshot, seconds(now));
         for (n, address) in addresses.iter().enumerate() {
+            heard[n] = heard[n].filter(|_| listed[n].is_some());
             let want = heard[n].is_some_and(|at| at + 60 > now);
             if claims.contains_key(&ip(address)) != want {
                 return Err(format!("at {now} {address} is{} claimed", if want { " not" } else { "" }));
-            }
-            // A claim that has ended and is not listed any more is forgotten.
-            if !want && listed[n].is_none() {
-                heard[n] = None;
             }
         }
         let end = heard.iter().flatten().map(|at| at + 60).filter(|end| *end > now).min();
@@ -197,7 +197,7 @@ fn any_steps() -> impl Strategy<Value = Vec<ReportStep>> {
 
 #[test]
 fn time_property_finds_broken_memories() {
-    for (what, broken) in [("forgetful", forgetful as Observe), ("never ending", never_ending)] {
+    for (what, broken) in [("uncorrected", uncorrected as Observe), ("never ending", never_ending)] {
         assert!(finds(500, any_steps(), |steps| claim_lasts_a_minute(broken, &steps).is_err()), "{what}");
     }
 }
