@@ -329,7 +329,8 @@ fn eip_shows_how_many_addresses_it_gives_out() {
     assert_eq!((status.usage, status.pool_size, status.occupied), (1, 1, true));
     let message = |kind: &str| shown.conditions.iter().find(|c| c.kind == kind).unwrap().message.clone();
     assert!(message("Exhausted").starts_with("1 of 1 IPv4 addresses are in use"), "{}", message("Exhausted"));
-    let left_out = "no Service gets 192.168.0.0 (the first or last address of subnet 192.168.0.0/24 of node n1) and 2 more";
+    let left_out =
+        "no Service gets 192.168.0.0 (the first or last address of subnet 192.168.0.0/24 of node n1) and 2 more";
     assert!(message("Ready").ends_with(left_out), "{}", message("Ready"));
 }
 

@@ -1,10 +1,13 @@
 //! Eips that contain addresses of the cluster itself, and a Service with a host name in its status.
 
 use anyhow::{Result, ensure};
+use ironlb_api::Speaker;
+use ironlb_lab::wait_for;
 use k8s_openapi::api::core::v1::Service;
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::{Value, json};
 
+use crate::cluster::PATIENCE;
 use crate::namespace::TestNamespace;
 use crate::row::{self, row};
 use crate::runner::Scenario;
@@ -12,7 +15,7 @@ use crate::runner::Scenario;
 /// An Eip contains a node's address. One Service requests it, and another load balancer writes it into a status.
 pub const SCENARIO: Scenario = Scenario {
     name: "address-in-use",
-    shows: "no Service gets or keeps the address of a node, and a Service that requests it shows the node's name; a Service with a host name in its status still gets an address",
+    shows: "no Service gets or keeps the address of a node, and a Service that requests it shows the node's name; a Service with a host name in its status still gets an address; a speaker corrects a false write that blocks an address",
     first_address: 136,
     run: |ns| Box::pin(run(ns)),
 };
@@ -44,7 +47,22 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let shown = ns.get_service("named").await?.status.and_then(|status| status.load_balancer?.ingress);
     let names: Vec<_> = shown.iter().flatten().filter_map(|entry| entry.hostname.as_deref()).collect();
     ensure!(names == ["web.example.org"], "the host name is gone: {shown:?}");
-    Ok(())
+    false_report_is_corrected(ns).await?;
+    row::apply_and_check(ns, &[from("after", "names").gets("10.210.0.2")]).await
+}
+
+/// Writes a free address into the gateways of a Speaker, and a field that the speaker does not write now.
+async fn false_report_is_corrected(ns: &TestNamespace<'_>) -> Result<()> {
+    let site = &ns.cluster().site;
+    let (speakers, node) = (Api::<Speaker>::all(site.client()), site.node(3).name());
+    let forged = json!({"status": {"gateways": ["10.210.0.2"], "drain": "forged"}});
+    speakers.patch_status(node, &PatchParams::default(), &Patch::Merge(&forged)).await?;
+    wait_for(PATIENCE, "the speaker to correct its Speaker", || async {
+        let status = speakers.get(node).await?.status.unwrap_or_default();
+        let is_blocked = status.gateways.iter().flatten().any(|gateway| gateway == "10.210.0.2");
+        Ok((!is_blocked && status.drain.is_none()).then_some(()))
+    })
+    .await
 }
 
 /// Writes the ingress of a Service, as another load balancer does.
