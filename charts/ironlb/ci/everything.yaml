@@ -2,6 +2,7 @@
 image: {repository: registry.example/mirror/ironlb, tag: 9.9.9, pullPolicy: Always}
 imagePullSecrets: [{name: mirror}]
 serviceSelection: all
+otherLoadBalancerNamespaces: [load-balancers]
 logFormat: text
 controller:
   replicas: 1

@@ -1,6 +1,7 @@
 # All optional parts are switched off.
 image: {repository: localhost/ironlb/ironlb}
 crds: {apply: false}
+otherLoadBalancerNamespaces: []
 aggregateToView: false
 controller: {nodeSelector: {}, tolerations: []}
 speaker: {passwordSecrets: [], stateDirectory: "", nodeSelector: {}, tolerations: []}

@@ -40,6 +40,7 @@ app.kubernetes.io/component: {{ .component }}
 {{- define "ironlb.commonArgs" -}}
 - --load-balancer-class={{ .Values.loadBalancerClass }}
 - --service-selection={{ .Values.serviceSelection }}
+- --other-load-balancer-namespaces={{ join "," .Values.otherLoadBalancerNamespaces }}
 - --log-format={{ .Values.logFormat }}
 - --log-level={{ .Values.logLevel }}
 - --admin-socket=/run/ironlb/admin.sock
@@ -81,8 +82,8 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 
 {{/* Rules for controller and speaker: they look for OpenELB by the names of its objects. */}}
 {{- define "ironlb.openelbRules" -}}
-# To find OpenELB. While OpenELB is in the cluster, ironlb allocates and announces nothing. ironlb looks for these names in
-# every namespace.
+# To find OpenELB. ironlb takes over only after OpenELB is removed. A workload counts only in ironlb's namespace and in those of the
+# value otherLoadBalancerNamespaces.
 - apiGroups: [apps]
   resources: [deployments]
   resourceNames: [openelb-controller, openelb-manager]

@@ -84,6 +84,11 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get]
+  # The record that ironlb has taken over.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [ironlb-take-over]
+    verbs: [patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

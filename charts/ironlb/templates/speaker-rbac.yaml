@@ -47,7 +47,7 @@ metadata:
   labels:
     {{- include "ironlb.labels" $labels | nindent 4 }}
 rules:
-  # The policy file of the BgpConf.
+  # The policy file of the BgpConf, and the record that ironlb has taken over.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 use ironlb_k8s::once::{self, Controller, Missing};
-use ironlb_k8s::{Clients, ClusterArgs, Selection, Source};
+use ironlb_k8s::{Clients, ClusterArgs, Selection, Source, TrustedNamespaces, USUAL_NAMESPACES};
 use ironlb_model::{ServiceSelection, Settings};
 use kube::Client;
 
@@ -39,6 +39,17 @@ pub(crate) struct Running {
     pub(crate) missing: Option<Missing>,
 }
 
+impl Running {
+    /// The namespaces in which the running controller looks for other load balancers, or else the defaults.
+    pub(crate) fn trusted(&self) -> TrustedNamespaces {
+        let controller = self.controller.as_ref();
+        let own = controller.and_then(|c| c.deployment.split_once('/')).map_or(once::DEFAULT_NAMESPACE, |(own, _)| own);
+        let others = controller.and_then(|c| known(&c.arguments)).map(|known| known.other_load_balancer_namespaces);
+        let others = others.unwrap_or_else(|| USUAL_NAMESPACES.map(str::to_owned).into());
+        TrustedNamespaces { own: own.to_owned(), others }
+    }
+}
+
 impl Connection {
     pub(crate) async fn connect(&self) -> anyhow::Result<Clients> {
         let source = Source { kubeconfig: self.kubeconfig.clone(), context: self.context.clone() };
@@ -55,7 +66,9 @@ impl Connection {
             Ok(controller) => (controller, None),
             Err(missing) => (None, Some(missing)),
         };
-        let read = controller.as_ref().map(|controller| (controller, settings_of(&controller.arguments)));
+        let read = controller
+            .as_ref()
+            .map(|controller| (controller, known(&controller.arguments).map(|known| known.settings())));
         let (mut settings, mut source) = match read {
             Some((controller, Some(settings))) => (settings, format!("as Deployment {} runs", controller.deployment)),
             Some((controller, None)) => {
@@ -89,7 +102,7 @@ impl Connection {
 }
 
 /// The settings in a controller's arguments. Other flags are ignored, because the controller may have another version.
-fn settings_of(arguments: &[String]) -> Option<Settings> {
+fn known(arguments: &[String]) -> Option<ClusterArgs> {
     #[derive(Debug, Parser)]
     struct Known {
         #[command(flatten)]
@@ -98,7 +111,7 @@ fn settings_of(arguments: &[String]) -> Option<Settings> {
     let mut known = vec!["controller".to_owned()];
     let mut rest = arguments.iter();
     while let Some(argument) = rest.next() {
-        for flag in ["--load-balancer-class", "--service-selection"] {
+        for flag in ["--load-balancer-class", "--service-selection", "--other-load-balancer-namespaces"] {
             if argument == flag {
                 known.extend([argument.clone(), rest.next()?.clone()]);
             } else if argument.strip_prefix(flag).is_some_and(|value| value.starts_with('=')) {
@@ -106,7 +119,7 @@ fn settings_of(arguments: &[String]) -> Option<Settings> {
             }
         }
     }
-    Some(Known::try_parse_from(known).ok()?.cluster.settings())
+    Some(Known::try_parse_from(known).ok()?.cluster)
 }
 
 #[cfg(test)]
@@ -142,6 +155,16 @@ mod tests {
         let running = connection().over(Ok(Some(controller(&["--service-selection=everything"]))));
         assert_eq!(running.settings, Settings::default());
         assert!(running.source.contains("cannot be read"), "{}", running.source);
+    }
+
+    #[test]
+    fn the_trusted_namespaces_are_those_of_the_running_controller() {
+        let others = |arguments: &[&str]| connection().over(Ok(Some(controller(arguments)))).trusted().others;
+        assert_eq!(others(&["--other-load-balancer-namespaces=a,b"]), ["a", "b"]);
+        assert_eq!(others(&["--other-load-balancer-namespaces="]), [""], "the chart's empty list is not the default");
+        assert_eq!(others(&[]), USUAL_NAMESPACES);
+        let values = include_str!("../../../charts/ironlb/values.yaml");
+        assert!(values.contains(&format!("otherLoadBalancerNamespaces: [{}]", USUAL_NAMESPACES.join(", "))));
     }
 
     #[test]

@@ -76,7 +76,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
     let client = &clients.ordinary;
     let id = service_id(&args, client.default_namespace())?;
     let running = args.connection.settings(client).await;
-    let view = read_cluster(client, &running.settings, EndpointsOf::One(&id)).await;
+    let view = read_cluster(client, &running.settings, &running.trusted(), EndpointsOf::One(&id)).await;
     let missing: Vec<Missing> = view.missing.into_iter().chain(running.missing.clone()).collect();
     let Some(explanation) = explain(&view.snapshot, &id) else {
         bail!("{}", nothing_to_explain(&id, &view.snapshot, &missing, &clients.server));

@@ -9,10 +9,10 @@ use ironlb_announce::{Move, rebalance};
 use ironlb_k8s::Writer;
 use ironlb_k8s::once::{EndpointsOf, read_cluster};
 use ironlb_model::well_known::annotation;
-use ironlb_model::{NodeName, Settings, Snapshot};
+use ironlb_model::{NodeName, Snapshot};
 use kube::Client;
 
-use crate::cluster::Connection;
+use crate::cluster::{Connection, Running};
 use crate::table::Table;
 
 /// The longest wait until the speakers report the new owners. Chosen: they write their reports every 2 s.
@@ -31,8 +31,8 @@ pub(crate) struct Args {
 pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let clients = args.connection.connect().await?;
     let client = &clients.ordinary;
-    let settings = args.connection.settings(client).await.settings;
-    let snapshot = read(client, &settings).await?;
+    let running = args.connection.settings(client).await;
+    let snapshot = read(client, &running).await?;
     let moves = rebalance(&snapshot);
     // An earlier run may have been killed before it removed its annotations.
     let annotated = snapshot.nodes.iter().filter(|(_, node)| !node.takes.is_empty()).map(|(name, _)| name);
@@ -55,7 +55,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     }
     let writer = Writer::new(client.clone());
     let outcome = tokio::select! {
-        outcome = take(&writer, client, &settings, &moves) => outcome,
+        outcome = take(&writer, client, &running, &moves) => outcome,
         _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
     };
     // A node takes the addresses again whenever it returns, as long as it has the annotation.
@@ -78,8 +78,8 @@ fn has_unlisted(snapshot: &Snapshot, node: &NodeName) -> bool {
     snapshot.speakers.get(node).is_some_and(|report| report.unlisted() > 0)
 }
 
-async fn read(client: &Client, settings: &Settings) -> anyhow::Result<Snapshot> {
-    let view = read_cluster(client, settings, EndpointsOf::All).await;
+async fn read(client: &Client, running: &Running) -> anyhow::Result<Snapshot> {
+    let view = read_cluster(client, &running.settings, &running.trusted(), EndpointsOf::All).await;
     match view.missing.first() {
         Some(missing) => bail!("you need the right to {} ({})", missing.part.right(), missing.error),
         None => Ok(view.snapshot),
@@ -95,7 +95,7 @@ fn plan(moves: &[Move]) -> String {
 }
 
 /// Lets the new owners take the addresses, and waits until their speakers report them.
-async fn take(writer: &Writer, client: &Client, settings: &Settings, moves: &[Move]) -> anyhow::Result<()> {
+async fn take(writer: &Writer, client: &Client, running: &Running, moves: &[Move]) -> anyhow::Result<()> {
     let mut taken: BTreeMap<&NodeName, Vec<IpAddr>> = BTreeMap::new();
     for found in moves {
         taken.entry(&found.to).or_default().push(found.vip);
@@ -105,7 +105,7 @@ async fn take(writer: &Writer, client: &Client, settings: &Settings, moves: &[Mo
     }
     let deadline = tokio::time::Instant::now() + MOVED_WITHIN;
     loop {
-        let snapshot = read(client, settings).await?;
+        let snapshot = read(client, running).await?;
         let lists =
             |node: &NodeName, vip: &IpAddr| snapshot.speakers.get(node).is_some_and(|r| r.owned.contains_key(vip));
         let has =

@@ -43,7 +43,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         }
         None => (None, None),
     };
-    let view = read_cluster(client, &running.settings, EndpointsOf::None).await;
+    let view = read_cluster(client, &running.settings, &running.trusted(), EndpointsOf::None).await;
     let missing: Vec<Missing> = view.missing.into_iter().chain(running.missing.clone()).chain(unknown).collect();
     let leads = leads.as_ref();
     match args.output {
@@ -120,7 +120,9 @@ fn others(snapshot: &Snapshot) -> String {
             other.product.limit()
         )
     });
-    lines.collect()
+    let what = snapshot.late_openelb.clone();
+    let openelb = (!what.is_empty()).then(|| format!("  {}\n", ironlb_ipam::Reason::OpenElbAfterTakeOver { what }));
+    openelb.into_iter().chain(lines).collect()
 }
 
 /// The leader by its Lease. The leader may have stopped since, so the text shows the age of the Lease.

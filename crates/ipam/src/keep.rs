@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{ADDRESS_ASSIGNED, Eip, IpFamily, Service, ServiceId, ShortVec, Snapshot};
+use ironlb_model::{ADDRESS_ASSIGNED, Eip, IpFamily, OptIn, Service, ServiceId, ShortVec, Snapshot};
 
 use crate::allocatable::AllocatablePools;
 use crate::overlay::Overlay;
@@ -215,10 +215,7 @@ impl Draft<'_> {
         let remembered = if has_one { None } else { self.remembered(family, view) };
         // While another load balancer also serves the Service, it gets no new address. An address that it held before its status was lost
         // is not new.
-        let outcome = view.snapshot.also_served_by(service).map(|other| {
-            let class = view.snapshot.settings.load_balancer_class.clone();
-            Err(Reason::OtherLoadBalancer { other: other.clone(), class })
-        });
+        let outcome = other_server(service, view.snapshot).map(Err);
         Some(Need { family, requested, remembered, replaces, outcome })
     }
 
@@ -287,6 +284,15 @@ impl Draft<'_> {
             view.listed.get(&self.service.id).filter(|_| self.service.ingress.is_empty()).into_iter().flatten();
         self.service.remembered.iter().chain(listed).copied().find(|a| IpFamily::of(*a) == family && !is_released(a))
     }
+}
+
+/// The refusal for a Service that another load balancer serves, too. OpenELB goes by the annotation and ignores the class.
+fn other_server(service: &Service, snapshot: &Snapshot) -> Option<Reason> {
+    if service.opt_in == OptIn::Ours && !snapshot.late_openelb.is_empty() {
+        return Some(Reason::OpenElbAfterTakeOver { what: snapshot.late_openelb.clone() });
+    }
+    let other = snapshot.also_served_by(service)?.clone();
+    Some(Reason::OtherLoadBalancer { other, class: snapshot.settings.load_balancer_class.clone() })
 }
 
 /// True if ironlb keeps this address of the status. Either ironlb or OpenELB allocated it, or an Eip can allocate it and no other load

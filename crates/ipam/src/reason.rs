@@ -107,6 +107,8 @@ pub enum Reason {
     OtherLoadBalancer { other: OtherLoadBalancer, class: String },
     /// These workloads of OpenELB still run in the cluster.
     OpenElbRunning { what: Vec<String> },
+    /// These objects of OpenELB were found after ironlb had taken over. OpenELB serves the Services with its annotation, too.
+    OpenElbAfterTakeOver { what: Vec<String> },
     /// Another program changes the status back every time. `by` is that program's name in `managedFields`.
     StatusContended { by: Option<String> },
     /// The held address is no longer in any Eip.
@@ -163,6 +165,7 @@ impl Reason {
             Self::HeldByOther { .. } => "HeldByOther",
             Self::OtherLoadBalancer { .. } => "OtherLoadBalancer",
             Self::OpenElbRunning { .. } => "OpenElbRunning",
+            Self::OpenElbAfterTakeOver { .. } => "OpenElbAfterTakeOver",
             Self::StatusContended { .. } => "StatusContended",
             Self::PoolMissing { .. } => "PoolMissing",
             Self::HeldOutsideEip { .. } => "HeldOutsideEip",
@@ -408,6 +411,13 @@ impl fmt::Display for Reason {
                 f,
                 "OpenELB is still in this cluster, so ironlb only observes; remove {} (docs/migration-from-openelb.md says how), and ironlb \
                  takes the addresses over as they are",
+                what.join(", ")
+            ),
+            Self::OpenElbAfterTakeOver { what } => write!(
+                f,
+                "ironlb found OpenELB after it had taken over, so ironlb still announces all addresses, but gives no new one to a Service \
+                 with annotation lb.kubesphere.io/v1alpha1; remove {}, or uninstall ironlb to go back (docs/migration-from-openelb.md says \
+                 how)",
                 what.join(", ")
             ),
             Self::StatusContended { by: Some(by) } => write!(

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use ironlb_model::{ServiceSelection, Settings};
 
 use crate::client::Source;
+use crate::stores::Scope;
+use crate::trusted::USUAL_NAMESPACES;
 
 /// Which cluster ironlb works in, and which Services are ours. All roles need the same values.
 #[derive(Debug, Clone, clap::Args)]
@@ -24,6 +26,10 @@ pub struct ClusterArgs {
     /// Which Services without a class and without the annotation are ours.
     #[arg(long, value_enum, default_value = "annotated")]
     pub service_selection: Selection,
+
+    /// The namespaces in which ironlb looks for OpenELB and other load balancers, besides its own. List none in which tenants create objects.
+    #[arg(long, value_name = "NAMESPACES", value_delimiter = ',', default_values = USUAL_NAMESPACES)]
+    pub other_load_balancer_namespaces: Vec<String>,
 }
 
 /// Which Services without a class and without the annotation are ours.
@@ -39,6 +45,12 @@ impl ClusterArgs {
     #[must_use]
     pub fn source(&self) -> Source {
         Source { kubeconfig: self.kubeconfig.clone(), context: None }
+    }
+
+    /// This scope with the namespaces of the command line.
+    #[must_use]
+    pub fn scope(&self, scope: Scope) -> Scope {
+        Scope { other_namespaces: self.other_load_balancer_namespaces.clone(), ..scope }
     }
 
     /// The part that decisions depend on.

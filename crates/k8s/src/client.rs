@@ -102,6 +102,11 @@ impl From<watcher::Error> for WatchError {
     }
 }
 
+/// The answer to a request, within [`REQUEST_TIMEOUT`].
+pub(crate) async fn answered<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, WatchError> {
+    Ok(tokio::time::timeout(REQUEST_TIMEOUT, request).await.map_err(|_| WatchError::Timeout(REQUEST_TIMEOUT))??)
+}
+
 /// An error and its causes in one line. The errors of hyper have their reason only in the causes.
 pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();

@@ -32,6 +32,7 @@ mod store;
 mod stores;
 mod throttle;
 pub mod time;
+mod trusted;
 mod watch;
 pub mod write;
 
@@ -45,4 +46,5 @@ pub use leadership::{Candidacy, Leadership, Term};
 pub use outcome::Outcome;
 pub use stores::{Scope, Stores};
 pub use throttle::Throttle;
+pub use trusted::{TrustedNamespaces, USUAL_NAMESPACES};
 pub use write::Writer;

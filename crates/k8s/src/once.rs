@@ -11,25 +11,27 @@ use jiff::fmt::rfc2822;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, Service};
-use kube::api::{GetParams, ListParams};
+use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
+use kube::api::GetParams;
 use kube::client::Body;
 use kube::{Api, Client, Resource};
 use tokio::time::timeout;
 
-use crate::client::{REQUEST_TIMEOUT, WatchError};
+use crate::client::{REQUEST_TIMEOUT, WatchError, answered};
 use crate::kind::{Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers};
 use crate::received::ReceivedObject;
 use crate::signal::Signal;
 use crate::store::Store;
 use crate::throttle::Throttle;
+use crate::trusted::{TrustedNamespaces, namespaces_with};
 use crate::watch::Watch;
 use crate::{openelb, other_load_balancers};
 
-/// The name of the Deployment and of the Lease of the controller.
+/// The name of the Deployment, the Lease and the ClusterRoleBinding of the controller.
 const CONTROLLER: &str = "ironlb-controller";
 
 /// The namespace to search if the user may not search all namespaces.
-const DEFAULT_NAMESPACE: &str = "ironlb-system";
+pub const DEFAULT_NAMESPACE: &str = "ironlb-system";
 
 /// The cluster as the user may see it.
 #[derive(Debug)]
@@ -79,7 +81,8 @@ impl Part {
             Self::Endpoints => "list endpointslices.discovery.k8s.io in the Service's namespace",
             Self::OpenElb => {
                 "list deployments.apps, daemonsets.apps, validatingwebhookconfigurations.admissionregistration.k8s.io and \
-                 mutatingwebhookconfigurations.admissionregistration.k8s.io in all namespaces"
+                 mutatingwebhookconfigurations.admissionregistration.k8s.io in all namespaces, and get configmaps \
+                 ironlb-take-over in the namespace ironlb runs in"
             }
             Self::OtherLoadBalancers => "list daemonsets.apps in all namespaces",
             Self::Leader => "get leases.coordination.k8s.io ironlb-controller in the namespace ironlb runs in",
@@ -97,7 +100,12 @@ pub enum EndpointsOf<'a> {
 }
 
 /// Reads the cluster once, and these endpoints. If the user may not list all Services or namespaces, only the requested one is read.
-pub async fn read_cluster(client: &Client, settings: &Settings, endpoints_of: EndpointsOf<'_>) -> ClusterView {
+pub async fn read_cluster(
+    client: &Client,
+    settings: &Settings,
+    trusted: &TrustedNamespaces,
+    endpoints_of: EndpointsOf<'_>,
+) -> ClusterView {
     let endpoints = async {
         match endpoints_of {
             EndpointsOf::One(id) => {
@@ -116,8 +124,8 @@ pub async fn read_cluster(client: &Client, settings: &Settings, endpoints_of: En
         read::<Nodes>(client),
         read::<Speakers>(client),
         endpoints,
-        openelb::find(client, openelb::Search::All),
-        other_load_balancers::find(client),
+        openelb::read(client, trusted),
+        other_load_balancers::find(client, trusted),
     );
     let mut missing = Vec::new();
     let mut issues = Vec::new();
@@ -131,10 +139,11 @@ pub async fn read_cluster(client: &Client, settings: &Settings, endpoints_of: En
         endpoints: note(endpoints, Part::Endpoints, &mut missing)
             .map(|store| store.view().merged())
             .unwrap_or_default(),
-        openelb: note(openelb, Part::OpenElb, &mut missing).unwrap_or_default(),
-        other_load_balancers: note(others, Part::OtherLoadBalancers, &mut missing).unwrap_or_default(),
         ..Snapshot::default()
     };
+    let found = note(openelb, Part::OpenElb, &mut missing).unwrap_or_default();
+    (snapshot.openelb, snapshot.late_openelb) = (found.openelb, found.late_openelb);
+    snapshot.other_load_balancers = note(others, Part::OtherLoadBalancers, &mut missing).unwrap_or_default();
     snapshot.other_load_balancers.extend(OtherLoadBalancer::service_lb(&snapshot.nodes));
     if let EndpointsOf::One(id) = endpoints_of {
         read_requested(client, id, &mut snapshot, &mut issues, &missing).await;
@@ -182,16 +191,11 @@ pub struct Controller {
 /// Finds the Deployment of the controller in all namespaces, or, without the right to do so, in the default namespace. `None` if there is
 /// none.
 pub async fn controller(client: &Client) -> Result<Option<Controller>, Missing> {
-    let params = ListParams::default().fields(&format!("metadata.name={CONTROLLER}"));
-    let everywhere: Api<Deployment> = Api::all(client.clone());
-    let found = match answered(everywhere.list(&params)).await {
-        Ok(listed) => listed.items.into_iter().next(),
-        Err(WatchError::Refused { code: 403, .. }) => {
-            let deployments: Api<Deployment> = Api::namespaced(client.clone(), DEFAULT_NAMESPACE);
-            answered(deployments.get_opt(CONTROLLER)).await.map_err(|error| missing(Part::Controller, &error))?
-        }
-        Err(error) => return Err(missing(Part::Controller, &error)),
+    let found = async {
+        let deployments: Api<Deployment> = Api::namespaced(client.clone(), &controller_namespace(client).await?);
+        answered(deployments.get_opt(CONTROLLER)).await
     };
+    let found = found.await.map_err(|error| missing(Part::Controller, &error))?;
     Ok(found.map(|deployment| {
         let name = |text: &Option<String>| text.clone().unwrap_or_default();
         let wanted = deployment.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1);
@@ -204,6 +208,22 @@ pub async fn controller(client: &Client) -> Result<Option<Controller>, Missing> 
             ready: deployment.status.and_then(|status| status.ready_replicas).unwrap_or_default(),
         }
     }))
+}
+
+/// The namespace of the controller. A tenant can create a Deployment of the same name, so the ClusterRoleBinding decides between several.
+async fn controller_namespace(client: &Client) -> Result<String, WatchError> {
+    let mut namespaces = match namespaces_with::<Deployment>(client, CONTROLLER).await {
+        Err(WatchError::Refused { code: 403, .. }) => Vec::new(),
+        listed => listed?,
+    };
+    if namespaces.len() > 1 {
+        namespaces = match answered(Api::<ClusterRoleBinding>::all(client.clone()).get(CONTROLLER)).await {
+            Ok(binding) => binding.subjects.into_iter().flatten().filter_map(|subject| subject.namespace).collect(),
+            Err(_) if namespaces.iter().any(|namespace| namespace == DEFAULT_NAMESPACE) => Vec::new(),
+            Err(error) => return Err(error),
+        };
+    }
+    Ok(namespaces.into_iter().next().unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned()))
 }
 
 /// The holder of the Lease of the controllers.
@@ -271,10 +291,6 @@ async fn dated_lease(client: &Client, namespace: &str) -> Result<Option<(Lease, 
     }
     let lease = serde_json::from_slice(&body).map_err(|error| unreadable(&error))?;
     Ok(Some((lease, date)))
-}
-
-async fn answered<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, WatchError> {
-    Ok(timeout(REQUEST_TIMEOUT, request).await.map_err(|_| WatchError::Timeout(REQUEST_TIMEOUT))??)
 }
 
 async fn read<K: Kind>(client: &Client) -> Result<Arc<Store<K>>, WatchError> {

@@ -1,5 +1,8 @@
-//! Searches for OpenELB in the cluster. While OpenELB exists, ironlb only observes. Otherwise two controllers would change each Service,
+//! Searches for OpenELB in the cluster. ironlb only observes until OpenELB is removed. Otherwise two controllers would change each Service,
 //! and two speakers would answer for each vip.
+//!
+//! ironlb takes over at the first search that finds no OpenELB, and never observes again. The controller records this in a ConfigMap of
+//! the release, for processes that start later.
 //!
 //! The objects of OpenELB count, even without pods: a person, a GitOps tool or an autoscaler can scale them up at any time.
 //!
@@ -11,39 +14,47 @@ use std::time::Duration;
 use ironlb_api::names::openelb as names;
 use ironlb_host::backoff::spread;
 use ironlb_model::OtherLoadBalancer;
+use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::admissionregistration::v1::{MutatingWebhookConfiguration, ValidatingWebhookConfiguration};
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::ListParams;
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::api::{Patch, PatchParams};
 use kube::{Api, Client, Resource};
-use serde::de::DeserializeOwned;
+use serde_json::json;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 
-use crate::client::{REQUEST_TIMEOUT, WatchError};
+use crate::client::{WatchError, answered};
 use crate::other_load_balancers;
 use crate::signal::Signal;
+use crate::trusted::{TrustedNamespaces, namespaces_with};
 
-/// The pause between two searches. Chosen: OpenELB is rarely installed again, and six small requests in 30 s cost little.
+/// The ConfigMap that records the take-over. The chart creates it, so the record ends with the installation.
+const RECORD: &str = "ironlb-take-over";
+/// The key in [`RECORD`] that exists after the take-over.
+const TAKEN_OVER: &str = "takenOver";
+
+/// The pause between two searches. Chosen: OpenELB is rarely installed again, and a few small requests in 30 s cost little.
 const INTERVAL: Duration = Duration::from_secs(30);
 
-/// The pause after a failed search, and while OpenELB exists. Chosen: after the removal of OpenELB, no node answers for its addresses until
-/// the next search. A speaker sends one request, so a hundred speakers can search at this rate.
+/// The pause after a failed search, and while ironlb observes. Chosen: after the removal of OpenELB, no node answers for its addresses until
+/// the next search. A speaker sends two requests, so a hundred speakers can search at this rate.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Search {
-    /// Finds all objects, because the user must know which ones to remove.
+    /// For the controller: finds all objects, because the user must know which ones to remove. Also records the take-over.
     All,
-    /// Ends at the first object.
+    /// For speakers: ends at the first object. Sends no request after the take-over.
     First,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Found {
-    /// The objects of OpenELB, as `Kind namespace/name`.
+    /// The objects of OpenELB that ironlb waits for, as `Kind namespace/name`.
     pub openelb: Vec<String>,
-    /// Other load balancers. Speakers do not search for them, and the controller only if there is no OpenELB.
+    /// The objects of OpenELB after the take-over. Speakers do not search for them.
+    pub late_openelb: Vec<String>,
+    /// Other load balancers. Speakers do not search for them, and the controller only after the take-over.
     pub others: Vec<OtherLoadBalancer>,
 }
 
@@ -63,6 +74,7 @@ impl Detection {
     /// Starts the search as a task in `tasks`. The task does not end by itself.
     pub(crate) fn start(
         client: Client,
+        trusted: TrustedNamespaces,
         search: Search,
         signal: Signal,
         tasks: &mut JoinSet<&'static str>,
@@ -71,7 +83,7 @@ impl Detection {
         let shared = Arc::clone(&detection);
         tasks.spawn(async move {
             loop {
-                let pause = shared.search(&client, search, &signal).await;
+                let pause = shared.search(&client, &trusted, search, &signal).await;
                 tokio::time::sleep(spread(pause)).await;
             }
         });
@@ -90,8 +102,9 @@ impl Detection {
     }
 
     /// Searches once. Returns the pause until the next search.
-    async fn search(&self, client: &Client, search: Search, signal: &Signal) -> Duration {
-        let result = search_all(client, search).await;
+    async fn search(&self, client: &Client, trusted: &TrustedNamespaces, search: Search, signal: &Signal) -> Duration {
+        let has_taken_over = self.found().is_some_and(|found| found.openelb.is_empty());
+        let result = search_all(client, trusted, search, has_taken_over).await;
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         match result {
             Ok(found) => {
@@ -103,6 +116,11 @@ impl Detection {
                         tracing::warn!(
                             remove,
                             "OpenELB is in this cluster; ironlb only observes until OpenELB is removed"
+                        );
+                    } else if !found.late_openelb.is_empty() {
+                        tracing::warn!(
+                            remove = found.late_openelb.join(", "),
+                            "found OpenELB after ironlb had taken over; ironlb still announces all addresses, so remove one of the two"
                         );
                     } else if state.found.as_ref().is_some_and(|before| !before.openelb.is_empty()) {
                         tracing::info!("OpenELB was removed; ironlb takes over");
@@ -123,53 +141,93 @@ impl Detection {
     }
 }
 
-async fn search_all(client: &Client, search: Search) -> Result<Found, WatchError> {
-    let openelb = find(client, search).await?;
-    let is_asked = search == Search::All && openelb.is_empty();
-    let others = if is_asked { other_load_balancers::find(client).await? } else { Vec::new() };
-    Ok(Found { openelb, others })
+async fn search_all(
+    client: &Client,
+    trusted: &TrustedNamespaces,
+    search: Search,
+    has_taken_over: bool,
+) -> Result<Found, WatchError> {
+    if search == Search::First {
+        let is_over = has_taken_over || is_recorded(client, trusted).await?;
+        let openelb = if is_over { Vec::new() } else { find(client, trusted, search).await? };
+        return Ok(Found { openelb, ..Found::default() });
+    }
+    let (is_recorded, objects) = (is_recorded(client, trusted).await?, find(client, trusted, search).await?);
+    if !has_taken_over && !is_recorded && !objects.is_empty() {
+        return Ok(Found { openelb: objects, ..Found::default() });
+    }
+    if !is_recorded {
+        record(client, trusted).await;
+    }
+    let others = other_load_balancers::find(client, trusted).await?;
+    Ok(Found { openelb: Vec::new(), late_openelb: objects, others })
 }
 
-/// The workloads and webhooks of OpenELB in all namespaces, also workloads without pods.
-pub async fn find(client: &Client, search: Search) -> Result<Vec<String>, WatchError> {
+/// The objects of OpenELB that ironlb waits for, and those after the take-over. Writes nothing.
+pub(crate) async fn read(client: &Client, trusted: &TrustedNamespaces) -> Result<Found, WatchError> {
+    let objects = find(client, trusted, Search::All).await?;
+    Ok(if objects.is_empty() || is_recorded(client, trusted).await? {
+        Found { late_openelb: objects, ..Found::default() }
+    } else {
+        Found { openelb: objects, ..Found::default() }
+    })
+}
+
+/// True if a controller of this installation has recorded the take-over.
+async fn is_recorded(client: &Client, trusted: &TrustedNamespaces) -> Result<bool, WatchError> {
+    let api: Api<ConfigMap> = Api::namespaced(client.clone(), &trusted.own);
+    let record = answered(api.get_opt(RECORD)).await?;
+    Ok(record.and_then(|record| record.data).is_some_and(|data| data.contains_key(TAKEN_OVER)))
+}
+
+/// Records the take-over. Never creates the ConfigMap, because such a ConfigMap would outlive `helm uninstall`.
+async fn record(client: &Client, trusted: &TrustedNamespaces) {
+    let api: Api<ConfigMap> = Api::namespaced(client.clone(), &trusted.own);
+    let patch = Patch::Merge(json!({"data": {TAKEN_OVER: "true"}}));
+    if let Err(error) = answered(api.patch(RECORD, &PatchParams::default(), &patch)).await {
+        tracing::warn!(%error, object = RECORD, "cannot record the take-over in this ConfigMap; ironlb serves and tries again");
+    }
+}
+
+/// The webhook configurations of OpenELB, and its workloads in the trusted namespaces, also workloads without pods.
+///
+/// # Errors
+/// [`WatchError`] if the API server refused a request or did not answer.
+pub async fn find(client: &Client, trusted: &TrustedNamespaces, search: Search) -> Result<Vec<String>, WatchError> {
     let mut found = Vec::new();
     let is_enough = |found: &[String]| search == Search::First && !found.is_empty();
     // Speakers first: they would also answer ARP requests.
     for name in [names::SPEAKER, names::KEEPALIVE_VIP] {
-        found.extend(named::<DaemonSet>(client, name).await?);
+        found.extend(workloads::<DaemonSet>(client, trusted, name).await?);
         if is_enough(&found) {
             return Ok(found);
         }
     }
     for name in [names::CONTROLLER, names::MANAGER] {
-        found.extend(named::<Deployment>(client, name).await?);
+        found.extend(workloads::<Deployment>(client, trusted, name).await?);
         if is_enough(&found) {
             return Ok(found);
         }
     }
-    found.extend(named::<ValidatingWebhookConfiguration>(client, names::ADMISSION).await?);
+    found.extend(webhooks::<ValidatingWebhookConfiguration>(client).await?);
     if !is_enough(&found) {
-        found.extend(named::<MutatingWebhookConfiguration>(client, names::ADMISSION).await?);
+        found.extend(webhooks::<MutatingWebhookConfiguration>(client).await?);
     }
     found.sort_unstable();
     Ok(found)
 }
 
-/// The objects of one kind with this name in all namespaces, as `Kind namespace/name`.
-async fn named<O>(client: &Client, name: &str) -> Result<Vec<String>, WatchError>
+/// The objects of one kind with this name in the trusted namespaces, as `Kind namespace/name`.
+async fn workloads<O>(client: &Client, trusted: &TrustedNamespaces, name: &str) -> Result<Vec<String>, WatchError>
 where
-    O: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug,
+    O: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
 {
-    let params = ListParams::default().fields(&format!("metadata.name={name}"));
-    let listed = timeout(REQUEST_TIMEOUT, Api::<O>::all(client.clone()).list_metadata(&params)).await;
-    let listed = listed.map_err(|_| WatchError::Timeout(REQUEST_TIMEOUT))??;
-    Ok(listed.items.into_iter().map(|object| path(&O::kind(&()), &object.metadata)).collect())
+    let namespaces = trusted.with::<O>(client, name).await?;
+    Ok(namespaces.iter().map(|namespace| format!("{} {namespace}/{name}", O::kind(&()))).collect())
 }
 
-fn path(kind: &str, meta: &ObjectMeta) -> String {
-    let name = meta.name.as_deref().unwrap_or_default();
-    match meta.namespace.as_deref() {
-        Some(namespace) => format!("{kind} {namespace}/{name}"),
-        None => format!("{kind} {name}"),
-    }
+/// The webhook configuration of this kind, as `Kind name`.
+async fn webhooks<O: Resource<DynamicType = ()>>(client: &Client) -> Result<Option<String>, WatchError> {
+    let exists = !namespaces_with::<O>(client, names::ADMISSION).await?.is_empty();
+    Ok(exists.then(|| format!("{} {}", O::kind(&()), names::ADMISSION)))
 }

@@ -7,6 +7,7 @@ use ironlb_model::{OtherLoadBalancer, Product};
 use ironlb_translate::other_load_balancer::{
     self as recognise, CILIUM, CILIUM_CONFIG, CiliumPool, DAEMON_SETS, KUBE_VIP_LEASE,
 };
+use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -15,18 +16,18 @@ use kube::core::object::NotUsed;
 use kube::core::{ApiResource, GroupVersionKind, Object};
 use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
-use tokio::time::timeout;
 
-use crate::client::{REQUEST_TIMEOUT, WatchError};
+use crate::client::{WatchError, answered};
+use crate::trusted::{TrustedNamespaces, by_name};
 
-/// The other load balancers in the cluster, except k3s ServiceLB: the Nodes show that one ([`OtherLoadBalancer::service_lb`]).
+/// The other load balancers in the trusted namespaces, except k3s ServiceLB: the Nodes show that one ([`OtherLoadBalancer::service_lb`]).
 ///
 /// # Errors
 /// [`WatchError`] if the API server did not answer. Without the right to search, the result is empty, and ironlb continues.
-pub async fn find(client: &Client) -> Result<Vec<OtherLoadBalancer>, WatchError> {
+pub async fn find(client: &Client, trusted: &TrustedNamespaces) -> Result<Vec<OtherLoadBalancer>, WatchError> {
     let mut found = Vec::new();
     for name in DAEMON_SETS {
-        let named: Vec<DaemonSet> = named(client, name).await?;
+        let named: Vec<DaemonSet> = named(client, trusted, name).await?;
         found.extend(named.iter().filter_map(recognise::daemon_set));
         for agents in named.iter().filter(|_| name == CILIUM) {
             let (config, pools) = futures::try_join!(cilium_config(client, agents), cilium_pools(client))?;
@@ -35,26 +36,29 @@ pub async fn find(client: &Client) -> Result<Vec<OtherLoadBalancer>, WatchError>
     }
     // The DaemonSet shows more than the Lease.
     if found.iter().all(|other| other.product != Product::KubeVip) {
-        let leases: Vec<Lease> = named(client, KUBE_VIP_LEASE).await?;
+        let leases: Vec<Lease> = named(client, trusted, KUBE_VIP_LEASE).await?;
         found.extend(leases.iter().filter_map(|lease| recognise::kube_vip_lease(lease, wall_time())));
     }
     found.sort_unstable();
     Ok(found)
 }
 
-/// The objects of one kind with this name in all namespaces.
-async fn named<O>(client: &Client, name: &str) -> Result<Vec<O>, WatchError>
+/// The objects of one kind with this name in the trusted namespaces.
+async fn named<O>(client: &Client, trusted: &TrustedNamespaces, name: &str) -> Result<Vec<O>, WatchError>
 where
-    O: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug,
+    O: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + std::fmt::Debug,
 {
-    let params = ListParams::default().fields(&format!("metadata.name={name}"));
-    let api = Api::<O>::all(client.clone());
-    Ok(allowed(api.list(&params)).await?.map(|listed| listed.items).unwrap_or_default())
+    let mut objects = Vec::new();
+    for namespace in allowed(trusted.with::<O>(client, name).await)?.unwrap_or_default() {
+        let api = Api::<O>::namespaced(client.clone(), &namespace);
+        objects.extend(allowed(answered(api.list(&by_name(name))).await)?.into_iter().flatten());
+    }
+    Ok(objects)
 }
 
 async fn cilium_config(client: &Client, agents: &DaemonSet) -> Result<BTreeMap<String, String>, WatchError> {
     let api: Api<ConfigMap> = Api::namespaced(client.clone(), &agents.namespace().unwrap_or_default());
-    Ok(allowed(api.get(CILIUM_CONFIG)).await?.and_then(|config| config.data).unwrap_or_default())
+    Ok(allowed(answered(api.get(CILIUM_CONFIG)).await)?.and_then(|config| config.data).unwrap_or_default())
 }
 
 /// The pools of LB-IPAM of Cilium, in the newest version that the API server serves.
@@ -65,7 +69,7 @@ async fn cilium_pools(client: &Client) -> Result<Vec<CiliumPool>, WatchError> {
             "ciliumloadbalancerippools",
         );
         let api: Api<Object<CiliumPool, NotUsed>> = Api::all_with(client.clone(), &kind);
-        if let Some(listed) = allowed(api.list(&ListParams::default())).await? {
+        if let Some(listed) = allowed(answered(api.list(&ListParams::default())).await)? {
             return Ok(listed.items.into_iter().map(|pool| pool.spec).collect());
         }
     }
@@ -73,9 +77,8 @@ async fn cilium_pools(client: &Client) -> Result<Vec<CiliumPool>, WatchError> {
 }
 
 /// The answer. `None` if the request is forbidden, the kind does not exist, or the answer cannot be parsed.
-async fn allowed<T>(request: impl Future<Output = kube::Result<T>>) -> Result<Option<T>, WatchError> {
-    let answer = timeout(REQUEST_TIMEOUT, request).await.map_err(|_| WatchError::Timeout(REQUEST_TIMEOUT))?;
-    match answer.map_err(WatchError::from) {
+fn allowed<T>(answer: Result<T, WatchError>) -> Result<Option<T>, WatchError> {
+    match answer {
         Ok(answer) => Ok(Some(answer)),
         // The snapshot waits for this search, so an unreadable object must not fail it.
         Err(WatchError::NoSuchKind | WatchError::Refused { code: 403, .. } | WatchError::Unreadable(_)) => Ok(None),

@@ -15,10 +15,11 @@ use crate::openelb::{Detection, Search};
 use crate::references::References;
 use crate::signal::Signal;
 use crate::store::Store;
+use crate::trusted::TrustedNamespaces;
 use crate::watch::{Relist, Watch};
 
 /// Which kinds a process watches. Services, Eips and Nodes are always watched.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scope {
     /// Namespaces, for `namespaceSelector`.
     pub namespaces: bool,
@@ -33,6 +34,8 @@ pub struct Scope {
     pub is_trimmed: bool,
     /// How to search for an OpenELB in this cluster. [`Search::All`] also finds other load balancers.
     pub openelb: Option<Search>,
+    /// The namespaces in which OpenELB and other load balancers count, besides ironlb's own.
+    pub other_namespaces: Vec<String>,
 }
 
 impl Scope {
@@ -46,6 +49,7 @@ impl Scope {
             passwords: false,
             is_trimmed: false,
             openelb: Some(Search::All),
+            other_namespaces: Vec::new(),
         }
     }
 
@@ -59,6 +63,7 @@ impl Scope {
             passwords: true,
             is_trimmed: true,
             openelb: Some(Search::First),
+            other_namespaces: Vec::new(),
         }
     }
 }
@@ -164,8 +169,10 @@ impl Stores {
     ) -> Self {
         let signal = Signal::default();
         let keeps = (scope.is_trimmed, node);
-        let openelb =
-            scope.openelb.map(|search| Detection::start(clients.ordinary.clone(), search, signal.clone(), tasks));
+        let trusted = TrustedNamespaces { own: namespace.to_owned(), others: scope.other_namespaces };
+        let openelb = scope
+            .openelb
+            .map(|search| Detection::start(clients.ordinary.clone(), trusted, search, signal.clone(), tasks));
         let references =
             scope.bgp.then(|| References::start(clients.ordinary.clone(), namespace, signal.clone(), tasks));
         // Headless Services have no vip, but the most and largest slices.
@@ -231,6 +238,7 @@ impl Stores {
         endpoints.retain(|service, _| services.contains_key(service));
         Some(Snapshot {
             openelb: found.openelb,
+            late_openelb: found.late_openelb,
             other_load_balancers: OtherLoadBalancer::service_lb(&nodes).into_iter().chain(found.others).collect(),
             settings: settings.clone(),
             services,

@@ -36,9 +36,11 @@ pub struct Snapshot {
     pub policies: BTreeMap<String, Arc<Policy>>,
     /// Mistakes in the objects, sorted.
     pub issues: Vec<Issue>,
-    /// Parts of OpenELB that still run, such as "Deployment openelb-system/openelb-controller". While there are any, ironlb
-    /// allocates and announces nothing.
+    /// Parts of OpenELB that ironlb waits for, such as "Deployment openelb-system/openelb-controller". While there are any, ironlb
+    /// allocates and announces nothing. Always empty after ironlb has taken over.
     pub openelb: Vec<String>,
+    /// Parts of OpenELB that were found after ironlb had taken over (controller only). They withdraw no address.
+    pub late_openelb: Vec<String>,
     /// Other load balancers in the cluster. Only the controller looks for all of them.
     pub other_load_balancers: Vec<OtherLoadBalancer>,
 }

@@ -126,7 +126,7 @@ pub mod event {
     pub const SET_BALANCER: &str = "SetBalancer";
 }
 
-/// Names of OpenELB's objects. While one of them exists, ironlb allocates and announces nothing. OpenELB's chart adds the release name to
+/// Names of OpenELB's objects. ironlb does not take over while one of them exists. OpenELB's chart adds the release name to
 /// the workloads, but not to the webhook configurations.
 pub mod openelb {
     /// The Deployment of the controller.

@@ -43,8 +43,8 @@ pub struct Memory {
     reuse: Reuse,
     conflicts: ConflictMemory,
     sessions: KnownSessions,
-    /// The workloads of OpenELB that the last Events named, and the Eips with such an Event.
-    reported_openelb: (Vec<String>, BTreeSet<EipName>),
+    /// The reason of the last Events about OpenELB, and the Eips with such an Event.
+    reported_openelb: (Option<Reason>, BTreeSet<EipName>),
 }
 
 impl Memory {
@@ -174,12 +174,15 @@ impl Memory {
     ///
     /// A condition would be a write on an object that OpenELB still manages. Services get no Event, because there may be 10,000 of them.
     pub(crate) fn report_openelb(&mut self, snapshot: &Snapshot) {
-        let (what, eips) = &mut self.reported_openelb;
-        if *what != snapshot.openelb {
-            what.clone_from(&snapshot.openelb);
-            eips.clear();
+        let reason = match (&snapshot.openelb[..], &snapshot.late_openelb[..]) {
+            ([], []) => None,
+            ([], what) => Some(Reason::OpenElbAfterTakeOver { what: what.to_vec() }),
+            (what, _) => Some(Reason::OpenElbRunning { what: what.to_vec() }),
+        };
+        if self.reported_openelb.0 != reason {
+            self.reported_openelb = (reason, BTreeSet::new());
         }
-        let reason = Reason::OpenElbRunning { what: what.clone() };
+        let (Some(reason), eips) = &mut self.reported_openelb else { return };
         for eip in snapshot.eips.values().filter(|eip| !eips.contains(&eip.name)) {
             self.events.push(Event {
                 object: ObjectRef::Eip(eip.name.clone()),
@@ -190,11 +193,6 @@ impl Memory {
             });
         }
         eips.extend(snapshot.eips.keys().cloned());
-    }
-
-    /// Call this while OpenELB does not run. If OpenELB starts again, the Eips get new Events.
-    pub(crate) fn forget_openelb(&mut self) {
-        self.reported_openelb = Default::default();
     }
 
     /// Notes Events about BGP sessions. Returns the removed nodes that objects still mention, and the time of the next check.

@@ -12,7 +12,7 @@ use crate::announcers::{Announcers, BGP, NOT_YET};
 use crate::condition::{ADDRESS_ASSIGNED, ANNOUNCED, changes, condition, joined};
 use crate::event;
 
-/// What a Service should show. ironlb always removes OpenELB's finalizer.
+/// What a Service should show.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ServiceProjection {
     /// `status.loadBalancer.ingress`. Entries of other programs stay where they are.
@@ -83,14 +83,16 @@ pub(crate) fn patch_service(
     service: &Service,
     verdict: &Verdict,
     wanted: &ServiceProjection,
+    removes_finalizers: bool,
 ) -> Option<(ServicePatch, Vec<Event>)> {
+    let remove_finalizer = service.has_openelb_finalizer && removes_finalizers;
     let moves = wanted.ingress != service.ingress;
     let Record { addresses, requested_eip, unannounced } = &wanted.record;
     // The time of this condition is the time at which the addresses were allocated.
     let conditions = changes(&service.conditions, &wanted.conditions, if moves { &[ADDRESS_ASSIGNED] } else { &[] });
     let is_same = (&service.eip_label, &service.remembered, &service.requested_eip, &service.unannounced)
         == (&wanted.label, addresses, requested_eip, unannounced);
-    if is_same && !moves && conditions.is_empty() && !service.has_openelb_finalizer {
+    if is_same && !moves && conditions.is_empty() && !remove_finalizer {
         return None;
     }
     let patch = ServicePatch {
@@ -102,7 +104,7 @@ pub(crate) fn patch_service(
         unannounced: change_list(&service.unannounced, unannounced),
         requested_eip: change(service.requested_eip.as_ref(), requested_eip.as_ref()),
         conditions,
-        remove_finalizer: service.has_openelb_finalizer,
+        remove_finalizer,
     };
     Some((patch, events(service, verdict, wanted)))
 }

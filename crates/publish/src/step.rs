@@ -49,10 +49,8 @@ pub fn step(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) -> Step {
     let only_observes = !snapshot.openelb.is_empty();
     let mut due = DueWrites { snapshot, memory, now, actions: Vec::new(), wake: None, failed: BTreeSet::new() };
     let mut has_more = false;
-    if only_observes {
-        due.memory.report_openelb(snapshot);
-    } else {
-        due.memory.forget_openelb();
+    due.memory.report_openelb(snapshot);
+    if !only_observes {
         has_more = due.services(&plan);
         due.eips(&plan, &overlay);
         due.bgp_objects_and_speakers();
@@ -105,7 +103,9 @@ impl DueWrites<'_> {
                 continue;
             }
             let Some(wanted) = project(service, verdict, &announcers) else { continue };
-            let Some((patch, events)) = patch_service(service, verdict, &wanted) else { continue };
+            let Some((patch, events)) = patch_service(service, verdict, &wanted, self.removes_finalizers()) else {
+                continue;
+            };
             if !self.may_write(&object()) {
                 continue;
             }
@@ -142,10 +142,15 @@ impl DueWrites<'_> {
                     let write = Write { events: projection.events(), ..Write::new(eip.version) };
                     self.add(write, Action::PatchEip(patch));
                 }
-            } else if eip.has_openelb_finalizer && self.may_write(&object) {
+            } else if eip.has_openelb_finalizer && self.removes_finalizers() && self.may_write(&object) {
                 self.add(Write::new(eip.version), Action::RemoveFinalizer { object, version: eip.version });
             }
         }
+    }
+
+    /// True if ironlb removes OpenELB's finalizers. A running OpenELB would set each one again at once.
+    fn removes_finalizers(&self) -> bool {
+        self.snapshot.late_openelb.is_empty()
     }
 
     fn may_write_eip_status(&mut self, projection: &EipProjection<'_>) -> bool {
@@ -185,7 +190,7 @@ impl DueWrites<'_> {
                 due.push((version, Action::PatchObject(ObjectPatch { object, version, generation, conditions })));
             } else if !nodes.is_empty() {
                 due.push((version, Action::RemoveKeys { object, version, nodes }));
-            } else if has_finalizer {
+            } else if has_finalizer && self.removes_finalizers() {
                 due.push((version, Action::RemoveFinalizer { object, version }));
             }
         }

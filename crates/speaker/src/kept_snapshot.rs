@@ -99,6 +99,7 @@ impl KeptSnapshot {
             policies: self.policies.clone(),
             issues: Vec::new(),
             openelb: self.openelb.clone(),
+            late_openelb: Vec::new(),
             other_load_balancers: Vec::new(),
         }
     }

@@ -81,7 +81,13 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
     metrics.add_unprefixed(|registry| registry.register_collector(Box::new(bgp.openelb_metrics(&node))));
 
     let clients = Clients::connect(&cluster.source()).await?;
-    let stores = Arc::new(Stores::start_on(Some(&node), &clients, &cluster.namespace, Scope::speaker(), &mut tasks));
+    let stores = Arc::new(Stores::start_on(
+        Some(&node),
+        &clients,
+        &cluster.namespace,
+        cluster.scope(Scope::speaker()),
+        &mut tasks,
+    ));
     telemetry.serve(&readiness, metrics, &mut tasks, &shutdown)?;
 
     let context = Context {

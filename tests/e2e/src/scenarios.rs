@@ -154,7 +154,7 @@ pub fn routers() -> SitePlan {
 pub fn two_nodes() -> SitePlan {
     SitePlan {
         spec: SiteSpec::new(2).clients(2).proxy_mode(ProxyMode::Iptables),
-        values: &[],
+        values: &["otherLoadBalancerNamespaces={load-balancers,kube-system}"],
         before: Some(from_openelb::SCENARIO),
         together: Vec::new(),
         scenarios: vec![

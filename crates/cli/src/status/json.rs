@@ -18,6 +18,7 @@ pub(super) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Lea
             "ready": controller.ready,
             "lease": leader.map(lease),
             "removeFirst": snapshot.openelb,
+            "openElbAfterTakeOver": snapshot.late_openelb,
         })
     });
     let served = Served::of(snapshot);

@@ -106,6 +106,7 @@ fn with_faults() -> Snapshot {
     with_service(&mut cluster, "silent", &[held, silent]);
     with_service(&mut cluster, "full", &[condition(ADDRESS_ASSIGNED, "False", "EipFull", "no free address")]);
     with_service(&mut cluster, "new", &[]);
+    cluster.late_openelb = vec!["Deployment openelb-system/openelb-controller".to_owned()];
     cluster.other_load_balancers = [
         (Product::MetalLb, "DaemonSet metallb-system/speaker", true),
         (Product::KubeVip, "DaemonSet kube-system/kube-vip-ds", false),

@@ -29,6 +29,7 @@ fn number(reason: &Reason) -> usize {
         Reason::SharingWouldMoveOwner { .. } => 18,
         Reason::HeldByOther { .. } => 19,
         Reason::OpenElbRunning { .. } => 20,
+        Reason::OpenElbAfterTakeOver { .. } => 38,
         Reason::StatusContended { .. } => 21,
         Reason::PoolMissing { .. } => 22,
         Reason::HeldOutsideEip { .. } => 23,
@@ -49,7 +50,7 @@ fn number(reason: &Reason) -> usize {
     }
 }
 
-const COUNT: usize = 38;
+const COUNT: usize = 39;
 
 fn all_reasons() -> Vec<Reason> {
     all_reasons_for(&service("shop/reader"))
@@ -121,6 +122,7 @@ fn all_reasons_for(reader: &Service) -> Vec<Reason> {
             },
             class: "ironlb.io/ironlb".to_owned(),
         },
+        Reason::OpenElbAfterTakeOver { what: vec!["DaemonSet openelb-system/openelb-speaker".to_owned()] },
         Reason::StatusContended { by: None },
         Reason::StatusContended { by: Some("other-lb".to_owned()) },
         Reason::PoolMissing { address },

@@ -8,6 +8,7 @@ mod hello_key;
 mod leadership;
 mod other_load_balancers;
 mod references;
+mod tenants;
 mod watches;
 mod writes;
 

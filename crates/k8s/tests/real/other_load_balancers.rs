@@ -1,6 +1,7 @@
 //! Finds other load balancers with requests to a real API server.
 
 use anyhow::Result;
+use ironlb_k8s::TrustedNamespaces;
 use ironlb_k8s::other_load_balancers::find;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
@@ -13,7 +14,8 @@ use serde_json::{Value, json};
 use crate::{create, shared};
 
 async fn found(client: &kube::Client) -> Result<Vec<(String, bool)>> {
-    Ok(find(client).await?.iter().map(|other| (other.to_string(), other.serves_classless)).collect())
+    let trusted = TrustedNamespaces { own: "default".to_owned(), others: vec!["others".to_owned()] };
+    Ok(find(client, &trusted).await?.iter().map(|other| (other.to_string(), other.serves_classless)).collect())
 }
 
 fn daemon_set(name: &str, labels: &Value) -> Value {

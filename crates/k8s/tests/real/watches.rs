@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use ironlb_k8s::openelb::{Search, find};
-use ironlb_k8s::{Scope, Stores};
+use ironlb_k8s::{Scope, Stores, TrustedNamespaces};
 use ironlb_model::{IssueReason, ServiceId, Settings};
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;
 use k8s_openapi::api::apps::v1::{DaemonSet, Deployment};
@@ -19,7 +19,9 @@ use tokio::task::JoinSet;
 
 use crate::{alone, are_watching, clients, create, eventually, shared, with_crds};
 
-const EVERYTHING: Scope = Scope { namespaces: true, is_trimmed: false, openelb: Some(Search::All), ..Scope::speaker() };
+fn everything() -> Scope {
+    Scope { namespaces: true, is_trimmed: false, openelb: Some(Search::All), ..Scope::speaker() }
+}
 
 fn service(name: &str) -> serde_json::Value {
     json!({"metadata": {"name": name}, "spec": {"type": "LoadBalancer", "ports": [{"port": 80}]}})
@@ -31,7 +33,7 @@ async fn snapshot_follows_the_cluster() -> Result<()> {
     let mut tasks = JoinSet::new();
     let services: Api<Service> = Api::namespaced(clients.ordinary.clone(), "default");
     create(&services, service("watched-before")).await?;
-    let stores = Stores::start(&clients, "default", EVERYTHING, &mut tasks);
+    let stores = Stores::start(&clients, "default", everything(), &mut tasks);
     let settings = Settings::default();
     eventually("a first snapshot", || stores.snapshot(&settings).is_some()).await?;
 
@@ -154,7 +156,7 @@ async fn stores_keep_their_objects_while_the_api_server_is_down() -> Result<()> 
     let services: Api<Service> = Api::namespaced(clients.ordinary.clone(), "default");
     create(&services, service("before")).await?;
     let mut tasks = JoinSet::new();
-    let stores = Stores::start(&clients, "default", EVERYTHING, &mut tasks);
+    let stores = Stores::start(&clients, "default", everything(), &mut tasks);
     let settings = Settings::default();
     eventually("a first snapshot", || stores.snapshot(&settings).is_some() && are_watching(&stores)).await?;
 
@@ -200,7 +202,8 @@ async fn objects_without_read_permission_do_not_count_as_deleted() -> Result<()>
 async fn openelb_is_found_while_it_exists() -> Result<()> {
     let server = shared().await?;
     let client = server.clients().await?.ordinary;
-    assert_eq!(find(&client, Search::All).await?, [""; 0]);
+    let trusted = TrustedNamespaces { own: "default".to_owned(), others: vec!["lb".to_owned()] };
+    assert_eq!(find(&client, &trusted, Search::All).await?, [""; 0]);
     let namespaces: Api<Namespace> = Api::all(client.clone());
     create(&namespaces, json!({"metadata": {"name": "lb"}})).await?;
     let deployments: Api<Deployment> = Api::namespaced(client.clone(), "lb");
@@ -214,12 +217,12 @@ async fn openelb_is_found_while_it_exists() -> Result<()> {
     let webhooks: Api<ValidatingWebhookConfiguration> = Api::all(client.clone());
     create(&webhooks, json!({"metadata": {"name": "openelb-admission"}})).await?;
     let all = ["Deployment lb/openelb-controller", "ValidatingWebhookConfiguration openelb-admission"];
-    assert_eq!(find(&client, Search::All).await?, all);
-    assert_eq!(find(&client, Search::First).await?, all[..1]);
+    assert_eq!(find(&client, &trusted, Search::All).await?, all);
+    assert_eq!(find(&client, &trusted, Search::First).await?, all[..1]);
     // A Deployment with no replicas still counts, because its manager may scale it up again.
     let none = json!({"spec": {"replicas": 0}});
     deployments.patch("openelb-controller", &PatchParams::default(), &Patch::Merge(none)).await?;
-    assert_eq!(find(&client, Search::All).await?, all);
+    assert_eq!(find(&client, &trusted, Search::All).await?, all);
     deployments.delete("openelb-controller", &DeleteParams::default()).await?;
     // The DaemonSet of OpenELB 0.5 stays after its manager is removed, and still answers for the addresses.
     let sets: Api<DaemonSet> = Api::namespaced(client.clone(), "lb");
@@ -229,7 +232,7 @@ async fn openelb_is_found_while_it_exists() -> Result<()> {
     )
     .await?;
     assert_eq!(
-        find(&client, Search::All).await?,
+        find(&client, &trusted, Search::All).await?,
         ["DaemonSet lb/openelb-keepalive-vip", "ValidatingWebhookConfiguration openelb-admission"]
     );
     Ok(())

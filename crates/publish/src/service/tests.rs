@@ -138,7 +138,7 @@ fn patch_of(snapshot: &Snapshot) -> Option<(ServicePatch, Vec<String>)> {
     let plan = planned(snapshot);
     let (one, verdict) = (&plan.services[0].service, &plan.services[0].verdict);
     let wanted = project(one, verdict, &Announcers::new(snapshot))?;
-    let (patch, events) = patch_service(one, verdict, &wanted)?;
+    let (patch, events) = patch_service(one, verdict, &wanted, true)?;
     let events = events.iter().map(|e| format!("{:?} {}: {}", e.kind, e.reason, e.message)).collect();
     Some((patch, events))
 }

@@ -94,6 +94,34 @@ fn writes_are_returned_in_parts_with_the_most_urgent_first() {
 }
 
 #[test]
+fn openelb_after_the_take_over_is_reported_and_takes_no_address() {
+    let by_class = |s: &mut ironlb_model::Service| {
+        (s.opt_in, s.load_balancer_class) = (OptIn::Absent, Some("ironlb.io/ironlb".to_owned()));
+    };
+    let mut snapshot = snapshot(
+        &[eip("a", "10.0.0.1-10.0.0.9").default_eip().with(|e| e.has_openelb_finalizer = true)],
+        &[
+            service("n/annotated"),
+            service("n/by-class").with(by_class),
+            service("n/holder").holds(&["10.0.0.1"]).with(|s| s.has_openelb_finalizer = true),
+        ],
+    );
+    snapshot.late_openelb = vec!["DaemonSet openelb-system/openelb-speaker".to_owned()];
+    let mut memory = memory();
+    let (first, second) = (step(&snapshot, &mut memory, seconds(1)), step(&snapshot, &mut memory, seconds(1)));
+    assert_eq!(vips(&first.plan, "n/holder"), ips(&["10.0.0.1"]));
+    assert_eq!(vips(&first.plan, "n/by-class"), ips(&["10.0.0.2"]));
+    assert_eq!(reasons(&first.plan, "n/annotated"), ["OpenElbAfterTakeOver"]);
+    assert!(!service_patches(&first)["n/holder"].remove_finalizer);
+    let events = first.actions.iter().filter_map(|planned| match &planned.action {
+        Action::Emit(event) => Some((event.reason, event.message.contains("remove DaemonSet openelb-system/"))),
+        _ => None,
+    });
+    assert_eq!(events.collect::<Vec<_>>(), [("OpenElbAfterTakeOver", true)]);
+    assert!(second.actions.is_empty(), "{:?}", second.actions);
+}
+
+#[test]
 fn nothing_is_written_while_openelb_runs() {
     let mut snapshot = snapshot(
         &[eip("a", "10.0.0.1").default_eip().with(|e| e.has_openelb_finalizer = true)],

@@ -24,7 +24,7 @@ use crate::{owner, web};
 /// The cluster has no ironlb at first.
 pub const SCENARIO: Scenario = Scenario {
     name: "take-over",
-    shows: "while OpenELB runs, ironlb changes nothing, answers nothing, and lists the objects to remove; after the commands of the guide, ironlb serves all Services, and no address has changed",
+    shows: "while OpenELB runs, ironlb changes nothing, answers nothing, and lists the objects to remove; after the commands of the guide, ironlb serves all Services, and no address has changed; a tenant's Deployment with OpenELB's name does not count; OpenELB withdraws no address after the take-over, and the way back works",
     first_address: 91,
     run: |ns| Box::pin(run(ns)),
 };
@@ -38,9 +38,13 @@ const KINDS: &str = "eips.network.kubesphere.io,bgpconfs.network.kubesphere.io,b
 /// Layer 2 vips of both versions.
 const VIPS: [u8; 7] = [91, 92, 93, 101, 102, 104, 106];
 
+const EMPTY_OPENELB: [&str; 5] = ["create", "deployment", "openelb-controller", "--image=none", "--replicas=0"];
+
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     create_state(ns).await?;
+    // A tenant's Deployment. It stays until the end.
+    ns.kubectl(&EMPTY_OPENELB).await?;
     let history = ServiceHistory::open(ns).await?;
     let before = versions(ns).await?;
 
@@ -78,8 +82,30 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     taken_over(ns, &history).await?;
     println!("    ironlb serves everything after {:.1?}", removed.elapsed());
     guide.check_after().await?;
+    openelb_returns(&guide).await?;
     objects_can_be_deleted(ns, &history).await?;
     guide.remove_rest().await
+}
+
+/// OpenELB is installed again. Controllers and speakers that start afterwards serve, and those of a new installation wait.
+async fn openelb_returns(guide: &Guide<'_>) -> Result<()> {
+    let (ns, cluster) = (guide.ns, guide.ns.cluster());
+    cluster.site.kubectl(&[["--namespace", OPENELB].as_slice(), &EMPTY_OPENELB].concat()).await?;
+    cluster.site.kubectl(&["--namespace", NAMESPACE, "delete", "pods", "--all"]).await?;
+    release::wait_until_ready(cluster).await?;
+    let fits = |text: &str| text.contains("remove Deployment load-balancers/openelb-controller,");
+    events(ns, "six-layer2", "OpenElbAfterTakeOver", fits).await?;
+    owner::of(cluster, vip(91)).await?;
+
+    let uninstall = guide.page.shell_after("## Going back")?.lines().next().context("no command")?;
+    let words: Vec<&str> = uninstall.split_whitespace().skip(1).collect();
+    cluster.site.helm(&words).await?;
+    owner::no_answer(cluster, vip(91)).await?;
+    let before = versions(ns).await?;
+    release::install(cluster).await?;
+    observes(ns, &before).await?;
+    guide.run("kubectl --namespace openelb-system delete deployment openelb-controller").await?;
+    owner::first_answer(cluster, vip(91)).await.map(drop)
 }
 
 /// Runs the commands of docs/migration-from-openelb.md. Only the namespace is replaced.

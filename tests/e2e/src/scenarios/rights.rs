@@ -51,8 +51,9 @@ const CONTROLLER: [Right; 10] = [
     ("cilium.io", "ciliumloadbalancerippools", "list", ""),
 ];
 
-const CONTROLLER_IN_ITS_NAMESPACE: [Right; 4] = [
+const CONTROLLER_IN_ITS_NAMESPACE: [Right; 5] = [
     ("", "secrets", "get create patch", "ironlb-hello-key"),
+    ("", "configmaps", "patch", "ironlb-take-over"),
     ("coordination.k8s.io", "leases", "get watch update", "ironlb-controller"),
     ("coordination.k8s.io", "leases", "create", ""),
     ("", "configmaps", "get", ""),

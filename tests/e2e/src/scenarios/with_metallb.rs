@@ -16,7 +16,13 @@ pub const SCENARIO: Scenario = Scenario {
     run: |ns| Box::pin(run(ns)),
 };
 
+/// A namespace in which ironlb looks for other load balancers.
+const NAMESPACE: &str = "kube-system";
+
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
+    // A tenant's copy has no class until the end, and never counts.
+    ns.apply(&metallb(ns.name(), &[]).to_string()).await?;
+    let site = &ns.cluster().site;
     ns.eip(4).await?;
     ns.deploy_web(1).await?;
     let served = |name: &str| row(name).eip(ns.name());
@@ -27,8 +33,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let node = owner::of(ns.cluster(), ns.vip(0)).await?;
 
     // The controller checks every 30 s. A waiting Service shows when it has found MetalLB.
-    ns.apply(&metallb(ns, &[]).to_string()).await?;
-    let texts = ["MetalLB (DaemonSet", "spec.loadBalancerClass: ironlb.io/ironlb", "--lb-class"];
+    site.apply(&metallb(NAMESPACE, &[]).to_string()).await?;
+    let texts = ["MetalLB (DaemonSet kube-system/", "spec.loadBalancerClass: ironlb.io/ironlb", "--lb-class"];
     row::check(ns, &[waiting.waits("OtherLoadBalancer", &texts)]).await?;
     let late = served("late").requests(&second);
     let by_class = served("by-class").opt_in("").with("loadBalancerClass", json!("ironlb.io/ironlb"));
@@ -38,18 +44,19 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     owner::stays_with(ns.cluster(), ns.vip(0), node).await?;
 
     // MetalLB has its own class now and serves none of these Services.
-    ns.apply(&metallb(ns, &["--lb-class=example.org/metallb"]).to_string()).await?;
+    site.apply(&metallb(NAMESPACE, &["--lb-class=example.org/metallb"]).to_string()).await?;
     row::check(ns, &[late.gets(&second)]).await?;
     row::apply_and_check(ns, &[served("waiting").requests(&fourth).gets(&fourth)]).await?;
-    row::check(ns, &settled).await
+    row::check(ns, &settled).await?;
+    site.kubectl(&["--namespace", NAMESPACE, "delete", "daemonset", "speaker"]).await.map(drop)
 }
 
 /// The DaemonSet from MetalLB's manifest, for nodes that do not exist.
-fn metallb(ns: &TestNamespace<'_>, arguments: &[&str]) -> Value {
+fn metallb(namespace: &str, arguments: &[&str]) -> Value {
     let labels = json!({"app": "metallb", "component": "speaker"});
     json!({
         "apiVersion": "apps/v1", "kind": "DaemonSet",
-        "metadata": {"name": "speaker", "namespace": ns.name(), "labels": labels},
+        "metadata": {"name": "speaker", "namespace": namespace, "labels": labels},
         "spec": {
             "selector": {"matchLabels": labels},
             "template": {

@@ -1,0 +1,113 @@
+//! Objects of tenants, and OpenELB after the take-over. The tests need a server without OpenELB's webhook configurations.
+
+use anyhow::{Context, Result, anyhow};
+use ironlb_k8s::once::{self, EndpointsOf};
+use ironlb_k8s::{Scope, Stores, TrustedNamespaces};
+use ironlb_model::{Settings, Snapshot};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use crate::{Server, alone, eventually, with_crds};
+
+fn apply(server: &Server, object: &Value) -> Result<()> {
+    let file = server.folder().join("tenants.json");
+    std::fs::write(&file, object.to_string())?;
+    server.kubectl(&["create", "-f", file.to_str().context("a path that is not text")?]).map(drop)
+}
+
+/// A workload without pods that has the label of MetalLB.
+fn workload(kind: &str, namespace: &str, name: &str) -> Value {
+    let labels = json!({"app": "metallb"});
+    let pod = json!({"metadata": {"labels": labels}, "spec": {"containers": [{"name": "c", "image": "i"}]}});
+    json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"namespace": namespace, "name": name, "labels": labels},
+           "spec": {"selector": {"matchLabels": labels}, "template": pod}})
+}
+
+/// The first snapshot of a process that starts now in this namespace, and trusts no other.
+async fn first_snapshot(server: &Server, namespace: &str, scope: Scope) -> Result<Snapshot> {
+    let mut tasks = JoinSet::new();
+    let stores = Stores::start(&server.clients().await?, namespace, scope, &mut tasks);
+    let snapshot = || stores.snapshot(&Settings::default());
+    eventually("a snapshot", || snapshot().is_some()).await.with_context(|| format!("{:?}", stores.awaited()))?;
+    snapshot().context("a snapshot")
+}
+
+/// The snapshots of a new speaker, of the command line, and of a new controller.
+async fn all_snapshots(server: &Server, namespace: &str) -> Result<[Snapshot; 3]> {
+    let trusted = TrustedNamespaces { own: namespace.to_owned(), others: Vec::new() };
+    let client = server.clients().await?.ordinary;
+    let speaker = first_snapshot(server, namespace, Scope::speaker()).await?;
+    let view = once::read_cluster(&client, &Settings::default(), &trusted, EndpointsOf::None).await;
+    assert_eq!(view.missing, []);
+    Ok([speaker, view.snapshot, first_snapshot(server, namespace, Scope::controller()).await?])
+}
+
+#[tokio::test]
+async fn objects_of_a_tenant_are_no_sign_of_a_load_balancer() -> Result<()> {
+    let server = alone().await?;
+    with_crds(&server.clients().await?.ordinary).await?;
+    for namespace in ["a-tenant", "with-tenants"] {
+        server.kubectl(&["create", "namespace", namespace])?;
+    }
+    for (kind, names) in [
+        ("Deployment", &["openelb-controller", "openelb-manager", "ironlb-controller"][..]),
+        ("DaemonSet", &["openelb-speaker", "openelb-keepalive-vip", "speaker", "metallb-speaker", "lbnodeagent"]),
+    ] {
+        names.iter().try_for_each(|name| apply(&server, &workload(kind, "a-tenant", name)))?;
+    }
+    let lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
+                       "metadata": {"namespace": "a-tenant", "name": "plndr-svcs-lock"},
+                       "spec": {"renewTime": "2999-01-01T00:00:00.000000Z"}});
+    apply(&server, &lease)?;
+    // The API server accepts this time, and `ObjectMeta` does not.
+    let entry = json!({"manager": "m", "operation": "Update", "apiVersion": "apps/v1", "time": "9999-12-31T23:59:59Z",
+                       "fieldsType": "FieldsV1", "fieldsV1": {"f:spec": {"f:selector": {}}}});
+    let patch = json!({"metadata": {"managedFields": [entry]}}).to_string();
+    for object in ["daemonset/openelb-speaker", "daemonset/speaker", "deployment/ironlb-controller"] {
+        let flags = ["--type=merge", "--output=json", "--show-managed-fields", "--patch", &patch];
+        let stored = server.kubectl(&[["--namespace=a-tenant", "patch", object].as_slice(), &flags].concat())?;
+        assert!(stored.contains("9999-12-31"), "{stored}");
+    }
+    for snapshot in all_snapshots(&server, "with-tenants").await? {
+        assert_eq!((snapshot.openelb, snapshot.late_openelb, snapshot.other_load_balancers), (vec![], vec![], vec![]));
+    }
+
+    // The tenant's objects do not hide the real ones of the same name.
+    apply(&server, &workload("DaemonSet", "with-tenants", "speaker"))?;
+    let found = first_snapshot(&server, "with-tenants", Scope::controller()).await?.other_load_balancers;
+    assert_eq!(found.iter().map(|other| other.object.as_str()).collect::<Vec<_>>(), ["DaemonSet with-tenants/speaker"]);
+    apply(&server, &workload("Deployment", "with-tenants", "ironlb-controller"))?;
+    server.apply_chart("with-tenants", &["templates/controller-rbac.yaml"])?;
+    let controller = once::controller(&server.clients().await?.ordinary).await.map_err(|e| anyhow!(e.error))?;
+    assert_eq!(controller.context("a controller")?.deployment, "with-tenants/ironlb-controller");
+    Ok(())
+}
+
+#[tokio::test]
+async fn take_over_holds_for_new_processes_and_ends_with_the_installation() -> Result<()> {
+    const NAMESPACE: &str = "take-over";
+    let server = alone().await?;
+    with_crds(&server.clients().await?.ordinary).await?;
+    server.kubectl(&["create", "namespace", NAMESPACE])?;
+    let install = || server.apply_chart(NAMESPACE, &["templates/take-over.yaml"]);
+    let delete = |object| server.kubectl(&["--namespace", NAMESPACE, "delete", object]);
+    let openelb = workload("Deployment", NAMESPACE, "openelb-controller");
+    // For speaker, command line and controller: the number of objects that ironlb waits for, and that it only reports.
+    let found =
+        async || anyhow::Ok(all_snapshots(&server, NAMESPACE).await?.map(|s| (s.openelb.len(), s.late_openelb.len())));
+    apply(&server, &openelb)?;
+    install()?;
+    assert_eq!(found().await?, [(1, 0); 3]);
+    delete("deployment/openelb-controller")?;
+    assert_eq!(found().await?, [(0, 0); 3]);
+
+    apply(&server, &openelb)?;
+    assert_eq!(found().await?, [(0, 0), (0, 1), (0, 1)]);
+    install()?;
+    assert_eq!(found().await?, [(0, 0), (0, 1), (0, 1)], "after an upgrade");
+
+    delete("configmap/ironlb-take-over")?;
+    install()?;
+    assert_eq!(found().await?, [(1, 0); 3], "after the way back and a new installation");
+    Ok(())
+}
