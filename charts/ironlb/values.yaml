@@ -34,6 +34,13 @@ crds:
 # read them. BgpPeers are not included, because they may contain passwords.
 aggregateToView: true
 
+# An admission policy that refuses new entries in spec.externalIPs of Services. Enable it in a cluster with tenants: with such an entry, a
+# tenant can take the traffic for any address (CVE-2020-8554). Entries that exist stay.
+externalIPsPolicy:
+  enabled: false
+  # The namespaces in which new entries are allowed.
+  namespaces: []
+
 controller:
   # One replica is the leader and works. The others wait.
   replicas: 2

@@ -3,6 +3,7 @@ image: {repository: registry.example/mirror/ironlb, tag: 9.9.9, pullPolicy: Alwa
 imagePullSecrets: [{name: mirror}]
 serviceSelection: all
 otherLoadBalancerNamespaces: [load-balancers]
+externalIPsPolicy: {enabled: true, namespaces: [ingress]}
 logFormat: text
 controller:
   replicas: 1

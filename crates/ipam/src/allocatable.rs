@@ -42,7 +42,7 @@ impl<'a> AllocatablePools<'a> {
     #[must_use]
     pub fn new(snapshot: &'a Snapshot) -> Self {
         let pools = Pools::new(snapshot);
-        let in_use = InUse::new(snapshot, |address| pools.spanning(address).is_some());
+        let in_use = InUse::new(snapshot, &pools);
         let allocatable = |(index, eip): (EipIndex, &'a Arc<Eip>)| {
             let used = in_use.of(&eip.pool);
             let overlaps = pools.overlaps(index).iter().map(|overlap| overlap.range);

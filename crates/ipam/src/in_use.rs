@@ -7,9 +7,11 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ironlb_model::{
-    AddressRange, EipName, InterfaceChoice, InterfaceName, Neighbor, NodeName, Pool, Prefix, ServiceId, Snapshot,
-    is_subnet,
+    AddressRange, EipName, InterfaceChoice, InterfaceName, Neighbor, NodeName, Pool, Pools, Prefix, ServiceId,
+    Snapshot, is_subnet,
 };
+
+use crate::external_ips;
 
 /// Who uses an address that no Service can get.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +43,7 @@ impl fmt::Display for User {
             Self::Router(peer) => write!(f, "the address of the router in BgpPeer {peer}"),
             Self::CanReach(eip) => write!(f, "the can_reach address in spec.interface of Eip {eip}"),
             // The Service may belong to another tenant.
-            Self::Service(_) => f.write_str("in spec.clusterIPs or spec.externalIPs of another Service"),
+            Self::Service(_) => f.write_str("in spec.clusterIPs or spec.externalIPs of a Service"),
             Self::SubnetEnd { subnet, node } => {
                 write!(f, "the first or last address of subnet {subnet} of node {node}")
             }
@@ -81,8 +83,9 @@ pub(crate) struct InUse {
 }
 
 impl InUse {
-    /// Reads the snapshot, except the statuses of Services. `is_listed` is true if an Eip lists the address.
-    pub(crate) fn new(snapshot: &Snapshot, is_listed: impl Fn(IpAddr) -> bool) -> Self {
+    /// Reads the snapshot, except the statuses of Services.
+    pub(crate) fn new(snapshot: &Snapshot, pools: &Pools<'_>) -> Self {
+        let is_listed = |address| pools.spanning(address).is_some();
         let mut certain = Users { users: BTreeMap::new(), is_listed: &is_listed };
         // These uses do not count for an address that a Service holds. A load balancer may have bound a vip on an interface, and the
         // address in `can_reach` may be any on the LAN.
@@ -110,6 +113,9 @@ impl InUse {
             for address in &service.cluster_addresses {
                 uncertain.add(*address, || User::Service(service.id.clone()));
             }
+        }
+        for (address, service) in external_ips::blocking(snapshot, pools) {
+            uncertain.add(address, || User::Service(service.id.clone()));
         }
         let (mut users, mut uncertain) = (certain.users, uncertain.users);
         if !uncertain.is_empty() {

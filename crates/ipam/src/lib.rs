@@ -31,6 +31,7 @@
 mod allocatable;
 mod allocation;
 mod conflict;
+mod external_ips;
 mod in_use;
 mod keep;
 mod overlay;

@@ -7,6 +7,7 @@ use ironlb_model::{FamilyPolicy, IpFamily, Service, ServiceId, ShortVec, Snapsho
 
 use crate::allocatable::AllocatablePools;
 use crate::allocation::{Allocation, AllocationResult, Observer};
+use crate::external_ips;
 use crate::keep::{self, Draft, Need, Pass, View};
 use crate::overlay::Overlay;
 use crate::precedence::Precedence;
@@ -64,11 +65,14 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     let view = View { snapshot, overlay, pools: &pools, taken: &taken, reserved: &reserved, listed };
     // Reading 10,000 Services from memory takes most of the time. So only the Services with needs are read again after this loop.
     let mut services = Vec::with_capacity(snapshot.services.len());
-    let mut waiting = Vec::new();
+    let (mut waiting, mut with_external_ips) = (Vec::new(), Vec::new());
     let (mut has_requests, mut has_remembered) = (false, false);
     for (index, shared) in snapshot.services.values().enumerate() {
         let Draft { service, verdict, needs } = keep::draft(shared, &view);
         services.push(ServiceVerdict { service: Arc::clone(shared), verdict });
+        if !service.external_ips.is_empty() {
+            with_external_ips.push(index);
+        }
         if !needs.is_empty() {
             has_requests |= needs.iter().any(|need| need.requested.is_some());
             has_remembered |= needs.iter().any(|need| need.remembered.is_some());
@@ -123,6 +127,7 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
             }
         }
     }
+    external_ips::note(&mut services, &with_external_ips, &pools);
     observer.ended(&mut allocation);
     Plan { services }
 }

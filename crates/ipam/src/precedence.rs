@@ -290,7 +290,7 @@ fn has_namespaces(eip: &Eip) -> bool {
 }
 
 /// True if the Eip serves this namespace: the Eip lists it, selects its labels, or has no limit.
-fn matches_namespace(eip: &Eip, namespace: &NamespaceName, snapshot: &Snapshot) -> bool {
+pub(crate) fn matches_namespace(eip: &Eip, namespace: &NamespaceName, snapshot: &Snapshot) -> bool {
     let has_labels = || {
         let labels = snapshot.namespaces.get(namespace).map(|n| &n.labels);
         !eip.namespace_selector.is_empty()

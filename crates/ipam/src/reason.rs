@@ -128,6 +128,12 @@ pub enum Reason {
     SharedClash { address: IpAddr, with: OtherService, port: Option<Port> },
     /// The Service shares its address with another one. Today's rules would not allow this.
     SharedByOlderRule { address: IpAddr, with: OtherService },
+    /// Another Service lists the held address in `spec.externalIPs`.
+    VipInExternalIps { address: IpAddr, by: OtherService },
+    /// The Service lists the vip of another Service in `spec.externalIPs`.
+    ExternalIpTaken { address: IpAddr, by: OtherService },
+    /// The Service lists an address of an Eip in `spec.externalIPs`, and requests no address.
+    ExternalIpNotAnnounced { address: IpAddr, eip: EipName },
     /// The Service wants addresses of two families and got none of this family.
     SecondFamilyMissing { family: IpFamily, because: Box<Self> },
 }
@@ -175,6 +181,9 @@ impl Reason {
             Self::HeldByOlderRule { .. } => HELD_BY_OLDER_RULE,
             Self::SharedClash { .. } => "SharedClash",
             Self::SharedByOlderRule { .. } => SHARED_BY_OLDER_RULE,
+            Self::VipInExternalIps { .. } => "VipInExternalIps",
+            Self::ExternalIpTaken { .. } => "ExternalIpTaken",
+            Self::ExternalIpNotAnnounced { .. } => "ExternalIpNotAnnounced",
             Self::SecondFamilyMissing { .. } => "SecondFamilyMissing",
         }
     }
@@ -203,6 +212,8 @@ impl Reason {
             | Self::SharingForbidden { by: other, .. }
             | Self::SharingNotRequested { by: other, .. }
             | Self::SharingWouldMoveOwner { by: other, .. }
+            | Self::VipInExternalIps { by: other, .. }
+            | Self::ExternalIpTaken { by: other, .. }
             | Self::SharedClash { with: other, .. }
             | Self::SharedByOlderRule { with: other, .. } => Some(&other.id).filter(|_| !other.is_named),
             _ => None,
@@ -474,6 +485,20 @@ impl fmt::Display for Reason {
                 f,
                 "{with} also has {address}, and today's rules would not allow this; both keep the address: request it on both \
                  Services and let spec.sharing of the Eip allow them to share, or request another address"
+            ),
+            Self::VipInExternalIps { address, by } => write!(
+                f,
+                "{by} lists {address} in spec.externalIPs, so it may get the traffic of this Service; remove the entry, or ask an \
+                 administrator, for whom ironlb explain names that Service"
+            ),
+            Self::ExternalIpTaken { address, by } => write!(
+                f,
+                "spec.externalIPs lists {address}, which is the address of {by}, so its clients may reach this Service; remove the entry"
+            ),
+            Self::ExternalIpNotAnnounced { address, eip } => write!(
+                f,
+                "spec.externalIPs lists {address} of Eip {eip}, but that is no request, so ironlb does not announce {address}; to get it, \
+                 set annotation eip.openelb.kubesphere.io/v1alpha1: {address} and remove the entry"
             ),
             Self::SecondFamilyMissing { family, because } => write!(f, "no {family} address: {because}"),
         }

@@ -163,8 +163,10 @@ pub struct Service {
     /// Annotation `ironlb.io/addresses`: the addresses that the Service had, for example before a backup was restored. ironlb
     /// treats them as a request, not as proof.
     pub remembered: ShortVec<IpAddr>,
-    /// `spec.clusterIPs` and `spec.externalIPs`. kube-proxy handles them on every node.
+    /// `spec.clusterIPs`. kube-proxy handles them on every node.
     pub cluster_addresses: Vec<IpAddr>,
+    /// `spec.externalIPs`. kube-proxy handles them on every node, and the owner of the Service can write any address here.
+    pub external_ips: Vec<IpAddr>,
     /// Annotation `ironlb.io/requested-eip`: the Eip that the Service requested when it got the addresses of `remembered`. Empty
     /// if it requested none. If the text differs by address, `;` separates the texts. `None` if nothing was recorded.
     pub requested_eip: Option<EipName>,
@@ -240,7 +242,7 @@ impl Service {
         (self.uid, self.version, self.status_writer) = (String::new(), ResourceVersion(0), None);
         (self.wanted_eip, self.requested_eip, self.requested_unreadable) = (None, None, None);
         (self.requested, self.cluster_addresses, self.families) = (Vec::new(), Vec::new(), ShortVec::new());
-        (self.selector, self.labels) = (Labels::default(), Labels::default());
+        (self.selector, self.labels, self.external_ips) = (Labels::default(), Labels::default(), Vec::new());
         if let Some(first_unread) = self.ports.iter().nth(SPEAKER_PORTS).copied() {
             self.ports.split_off(&first_unread);
         }

@@ -154,6 +154,14 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
             events.push(event_of(EventType::Warning, event::ASSIGN_IP_FAILED, message));
         }
     }
+    // The condition stays `True`, so a user would not look at it.
+    for note in verdict.notes.iter().filter(|note| matches!(note, Reason::VipInExternalIps { .. })) {
+        let message = note.to_string();
+        let is_shown = service.condition(ADDRESS_ASSIGNED).is_some_and(|shown| shown.message.contains(&message));
+        if !is_shown && changed(ADDRESS_ASSIGNED).is_some() {
+            events.push(event_of(EventType::Warning, note.category(), message));
+        }
+    }
     if let Some(announced) = changed(ANNOUNCED) {
         let message = announced.message.clone();
         match announced.status {

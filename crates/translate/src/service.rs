@@ -79,12 +79,8 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         remembered: metadata::annotation(meta, annotation::ADDRESSES)
             .map(requested::parse_recorded)
             .unwrap_or_default(),
-        cluster_addresses: [&spec.cluster_ips, &spec.external_ips]
-            .into_iter()
-            .flatten()
-            .flatten()
-            .filter_map(|text| parse_stored(text))
-            .collect(),
+        cluster_addresses: spec.cluster_ips.iter().flatten().filter_map(|text| parse_stored(text)).collect(),
+        external_ips: spec.external_ips.iter().flatten().filter_map(|text| parse_stored(text)).collect(),
         // The record has a request for each family, with `;` between them.
         requested_eip: metadata::annotation(meta, annotation::REQUESTED_EIP)
             .map(|text| cut(text.trim(), 2 * MAX_REQUEST + 1).into()),

@@ -121,9 +121,18 @@ impl ApiServer {
     /// # Errors
     /// Helm is missing among the lab's programs, or the API server refuses an object.
     pub fn apply_chart(&self, namespace: &str, templates: &[&str]) -> Result<()> {
+        self.apply_chart_with(namespace, templates, &[])
+    }
+
+    /// Like [`ApiServer::apply_chart`], with values for Helm's `--set`.
+    ///
+    /// # Errors
+    /// Helm is missing among the lab's programs, or the API server refuses an object.
+    pub fn apply_chart_with(&self, namespace: &str, templates: &[&str], values: &[&str]) -> Result<()> {
         let chart = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../charts/ironlb");
         let mut helm = Command::new(program("helm")?);
         helm.args(["template", "ironlb", "--namespace", namespace, "--set", "image.repository=unused"]).arg(chart);
+        helm.args(values.iter().flat_map(|value| ["--set", value]));
         helm.args(templates.iter().flat_map(|template| ["--show-only", template]));
         let output = helm.stdin(Stdio::null()).output().context("helm")?;
         ensure!(output.status.success(), "helm template: {}", String::from_utf8_lossy(&output.stderr).trim());

@@ -226,6 +226,7 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         requested_unreadable: None,
         remembered: ShortVec::new(),
         cluster_addresses: Vec::new(),
+        external_ips: Vec::new(),
         requested_eip: None,
         unannounced: Vec::new(),
         families: [IpFamily::V4].into(),

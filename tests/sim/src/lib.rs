@@ -55,6 +55,7 @@ pub fn service(id: &str) -> Service {
         requested_unreadable: None,
         remembered: ShortVec::new(),
         cluster_addresses: Vec::new(),
+        external_ips: Vec::new(),
         requested_eip: None,
         unannounced: Vec::new(),
         families: [IpFamily::V4].into(),

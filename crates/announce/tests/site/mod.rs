@@ -45,6 +45,7 @@ pub(crate) fn service(name: &str, vips: &[IpAddr]) -> Service {
         overruled_request: None,
         requested_unreadable: None,
         cluster_addresses: Vec::new(),
+        external_ips: Vec::new(),
         requested_eip: None,
         unannounced: Vec::new(),
         remembered: vips.into(),

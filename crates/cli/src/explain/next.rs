@@ -19,9 +19,8 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
         steps.extend(controller(page));
         if page.is_decided() {
             let verdict = &page.explanation.verdict;
-            steps.extend(
-                verdict.unmet.iter().chain(&verdict.notes).map(|reason| format!("{}: {reason}", reason.category())),
-            );
+            steps.extend(verdict.unmet.iter().map(|reason| format!("{}: {reason}", reason.category())));
+            steps.extend(verdict.notes.iter().map(words::with_names));
         }
         steps.extend(announcing(page));
         steps.extend(conflicts(page));

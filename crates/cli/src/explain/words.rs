@@ -1,7 +1,7 @@
 //! The texts for the enums of a decision.
 
 use ironlb_api::names::annotation;
-use ironlb_ipam::{AddressSearch, EipReport, Finding, NotOffered, NotOurs, Offer, Sought};
+use ironlb_ipam::{AddressSearch, EipReport, Finding, NotOffered, NotOurs, Offer, Reason, Sought};
 use ironlb_model::{FamilyPolicy, IpFamily, RequestSource, SelectionRule, Service, ServiceSelection, Settings};
 
 use crate::explain::Page;
@@ -158,10 +158,7 @@ pub(crate) fn finding(report: &EipReport, search: &AddressSearch) -> String {
         Finding::Holds(addresses) => format!("the Service holds {} out of it", list(addresses)),
         Finding::Gives(address) if search.sought == Sought::Any => format!("gives {address}, its lowest free address"),
         Finding::Gives(address) => format!("gives {address}"),
-        Finding::Refused(reason) => {
-            let unnamed = reason.unnamed().map(|other| format!(" (that is Service {other})")).unwrap_or_default();
-            format!("{}: {reason}{unnamed}", reason.category())
-        }
+        Finding::Refused(reason) => with_names(reason),
         Finding::AfterGiver => "not asked: one before it gives an address".to_owned(),
         Finding::AfterOffer(offer) => {
             let those = match offer {
@@ -199,4 +196,10 @@ fn not_offered(why: NotOffered, report: &EipReport) -> String {
 /// The values with commas between them.
 pub(crate) fn list<T: ToString>(things: &[T]) -> String {
     things.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+/// A reason with the Service that its message does not name. The user has read that Service, or it would not be in the snapshot.
+pub(super) fn with_names(reason: &Reason) -> String {
+    let unnamed = reason.unnamed().map(|other| format!(" (that is Service {other})")).unwrap_or_default();
+    format!("{}: {reason}{unnamed}", reason.category())
 }

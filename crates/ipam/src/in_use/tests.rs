@@ -47,7 +47,11 @@ fn no_service_gets_an_address_in_use() {
         eip.interface = InterfaceChoice::CanReach(ip("192.168.0.1"));
     };
     let external_ip: Change = |s| {
-        let other = service("m/other").with(|s| s.cluster_addresses = ips(&["10.96.0.1", "192.168.0.77"]));
+        let other = service("m/other").with(|s| s.external_ips = ips(&["192.168.0.77"]));
+        s.services.insert(other.id.clone(), Arc::new(other.with(|s| s.is_load_balancer = false)));
+    };
+    let cluster_ip: Change = |s| {
+        let other = service("m/other").with(|s| s.cluster_addresses = ips(&["10.96.0.1"]));
         s.services.insert(other.id.clone(), Arc::new(other.with(|s| s.is_load_balancer = false)));
     };
     let six: Change = |s| add_node(s, "n6", "fd00::6", &[("eth0", &["fd00::6/64"])]);
@@ -59,7 +63,8 @@ fn no_service_gets_an_address_in_use() {
         (router, "192.168.0.1", "192.168.0.50", "BgpPeer tor"),
         (gateway, "192.168.0.254", "192.168.0.50", "gateway of node n1"),
         (can_reach, "192.168.0.1", "192.168.0.50", "can_reach"),
-        (external_ip, "192.168.0.77", "192.168.0.80", "another Service"),
+        (external_ip, "192.168.0.77", "192.168.0.80", "spec.externalIPs of a Service"),
+        (cluster_ip, "10.96.0.1", "192.168.0.80", "spec.clusterIPs"),
         (nothing, "192.168.0.0", "192.168.0.50", "subnet 192.168.0.0/24"),
         (nothing, "192.168.0.255", "192.168.1.50", "subnet 192.168.0.0/24"),
         (second_lan, "10.1.0.255", "10.1.1.0", "subnet 10.1.0.0/24"),
@@ -136,7 +141,7 @@ fn address_that_only_seems_to_be_in_use_is_allocated() {
     assert_eq!(given(&snapshot(&[own], &[service("n/s")])), ips(&["10.0.0.7"]));
 
     // A Service may list its own address in spec.externalIPs.
-    let both = service("n/s").requested(&["10.0.0.7"]).with(|s| s.cluster_addresses = ips(&["10.0.0.7"]));
+    let both = service("n/s").requested(&["10.0.0.7"]).with(|s| s.external_ips = ips(&["10.0.0.7"]));
     assert_eq!(given(&snapshot(&[pool("10.0.0.7")], &[both])), ips(&["10.0.0.7"]));
 
     // A report of a deleted node does not count.

@@ -33,6 +33,9 @@ fn number(reason: &Reason) -> usize {
         Reason::StatusContended { .. } => 21,
         Reason::PoolMissing { .. } => 22,
         Reason::HeldOutsideEip { .. } => 23,
+        Reason::VipInExternalIps { .. } => 39,
+        Reason::ExternalIpTaken { .. } => 40,
+        Reason::ExternalIpNotAnnounced { .. } => 41,
         Reason::SharedClash { .. } => 24,
         Reason::SecondFamilyMissing { .. } => 25,
         Reason::QuotaExceeded { .. } => 26,
@@ -50,7 +53,7 @@ fn number(reason: &Reason) -> usize {
     }
 }
 
-const COUNT: usize = 39;
+const COUNT: usize = 42;
 
 fn all_reasons() -> Vec<Reason> {
     all_reasons_for(&service("shop/reader"))
@@ -131,6 +134,9 @@ fn all_reasons_for(reader: &Service) -> Vec<Reason> {
         Reason::SharedClash { address, with: by(), port },
         Reason::SharedClash { address, with: by(), port: None },
         Reason::SharedByOlderRule { address, with: by() },
+        Reason::VipInExternalIps { address, by: by() },
+        Reason::ExternalIpTaken { address, by: by() },
+        Reason::ExternalIpNotAnnounced { address, eip: eip() },
         Reason::SecondFamilyMissing { family, because: Box::new(Reason::WrongFamily { eip: eip(), family }) },
     ]
 }

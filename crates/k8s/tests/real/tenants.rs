@@ -1,4 +1,4 @@
-//! Objects of tenants, and OpenELB after the take-over. The tests need a server without OpenELB's webhook configurations.
+//! Objects of tenants, and OpenELB after the take-over. The tests run alone, because webhook configurations and policies apply to a whole server.
 
 use anyhow::{Context, Result, anyhow};
 use ironlb_k8s::once::{self, EndpointsOf};
@@ -110,4 +110,41 @@ async fn take_over_holds_for_new_processes_and_ends_with_the_installation() -> R
     install()?;
     assert_eq!(found().await?, [(1, 0); 3], "after the way back and a new installation");
     Ok(())
+}
+
+#[tokio::test]
+async fn policy_refuses_new_external_ips_outside_the_listed_namespaces() -> Result<()> {
+    let server = alone().await?;
+    let create = |namespace: &str, name: &str, entries: Value| {
+        let spec = json!({"ports": [{"port": 80}], "externalIPs": entries});
+        let metadata = json!({"namespace": namespace, "name": name});
+        apply(&server, &json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}))
+    };
+    let change = |name: &str, spec: Value| {
+        let patch = json!({"spec": spec}).to_string();
+        server.kubectl(&["--namespace=refused", "patch", "service", name, "--dry-run=server", "--patch", &patch])
+    };
+    for namespace in ["allowed", "refused"] {
+        server.kubectl(&["create", "namespace", namespace])?;
+    }
+    create("refused", "old", json!(["192.0.2.1", "192.0.2.2"]))?;
+    let values = ["externalIPsPolicy.enabled=true", "externalIPsPolicy.namespaces={allowed}"];
+    server.apply_chart_with("default", &["templates/external-ips.yaml"], &values)?;
+    let one_more = json!({"externalIPs": ["192.0.2.1", "192.0.2.3"]});
+    eventually("the policy takes effect", || change("old", one_more.clone()).is_err()).await?;
+
+    create("allowed", "new", json!(["192.0.2.3"]))?;
+    create("refused", "plain", Value::Null)?;
+    for spec in [json!({"selector": {"a": "b"}}), json!({"externalIPs": ["192.0.2.2"]}), json!({"externalIPs": null})] {
+        change("old", spec)?;
+    }
+    for refused in [
+        create("refused", "new", json!(["192.0.2.3"])).err(),
+        change("old", one_more.clone()).err(),
+        change("plain", one_more).err(),
+    ] {
+        let message = format!("{:#}", refused.context("not refused")?);
+        assert!(message.contains("externalIPsPolicy.namespaces"), "{message}");
+    }
+    server.kubectl(&["delete", "validatingadmissionpolicybinding", "external-ips.ironlb.io"]).map(drop)
 }

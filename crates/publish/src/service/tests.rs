@@ -178,6 +178,18 @@ fn adopted_address_causes_no_event() {
 }
 
 #[test]
+fn vip_in_external_ips_of_another_service_causes_one_event() {
+    let lister = service("tenant/x").with(|s| (s.is_load_balancer, s.external_ips) = (false, ips(&["10.0.0.1"])));
+    let holder = after(&snapshot(&[pool()], &[service("n/s")]));
+    let listed = snapshot(&[pool()], &[holder, lister.clone()]);
+    let (patch, events) = patch_of(&listed).unwrap();
+    let [event] = &events[..] else { panic!("{events:?}") };
+    assert!(event.starts_with("Warning VipInExternalIps: a Service of another namespace lists 10.0.0.1"), "{event}");
+    assert_eq!(patch.ingress, None);
+    assert_eq!(patch_of(&snapshot(&[pool()], &[after(&listed), lister])), None);
+}
+
+#[test]
 fn refusal_causes_one_event() {
     for (one, want) in [
         (

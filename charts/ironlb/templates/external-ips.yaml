@@ -1,0 +1,42 @@
+{{- if .Values.externalIPsPolicy.enabled }}
+{{- $labels := dict "root" $ "component" "policy" }}
+# Refuses new entries in spec.externalIPs. With an entry, a tenant can take the traffic for any address (CVE-2020-8554). Entries that
+# exist may stay, so that their Services can still be changed.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: external-ips.ironlb.io
+  labels:
+    {{- include "ironlb.labels" $labels | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: [v1]
+        resources: [services]
+        operations: [CREATE, UPDATE]
+    {{- with .Values.externalIPsPolicy.namespaces }}
+    namespaceSelector:
+      matchExpressions:
+        - {key: kubernetes.io/metadata.name, operator: NotIn, values: {{ toJson . }}}
+    {{- end }}
+  validations:
+    - expression: >-
+        object.spec.?externalIPs.orValue([]).all(address,
+          oldObject != null && address in oldObject.spec.?externalIPs.orValue([]))
+      reason: Forbidden
+      message: >-
+        new entries in spec.externalIPs are not allowed in this namespace: use a Service of type LoadBalancer, or ask an administrator
+        to add the namespace to externalIPsPolicy.namespaces of the ironlb chart
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: external-ips.ironlb.io
+  labels:
+    {{- include "ironlb.labels" $labels | nindent 4 }}
+spec:
+  policyName: external-ips.ironlb.io
+  validationActions: [Deny]
+{{- end }}
