@@ -82,7 +82,7 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     // The Services are in the order of their names, and a stable sort keeps that order.
     waiting.sort_by_cached_key(|waiting| waiting.created);
     let precedence = Precedence::new(snapshot, &pools);
-    let quotas = Quotas::new(snapshot, &pools, &taken);
+    let quotas = Quotas::new(snapshot, overlay, &pools, &taken);
     let cursor = FreeCursor::default();
     let mut released_by: BTreeMap<&ServiceId, Vec<_>> = BTreeMap::new();
     for (address, released) in &overlay.released {

@@ -69,8 +69,8 @@ pub enum Reason {
         in_conflict: bool,
         reporters: Vec<NodeName>,
     },
-    /// The namespace has as many addresses of the Eip as `spec.quota` allows.
-    QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64 },
+    /// The namespace has as many addresses of the Eip as `spec.quota` allows. With `reuse_delayed`, released addresses count too.
+    QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64, reuse_delayed: bool },
     /// The Eip has no address of this family.
     WrongFamily { eip: EipName, family: IpFamily },
     /// The Service requests this text, which is not an address.
@@ -224,7 +224,7 @@ impl Reason {
     pub(crate) fn may_end_with_reuse_delay(&self) -> bool {
         match self {
             Self::ReuseDelayed { .. } => true,
-            Self::EipFull { reuse_delayed, .. } => *reuse_delayed,
+            Self::EipFull { reuse_delayed, .. } | Self::QuotaExceeded { reuse_delayed, .. } => *reuse_delayed,
             Self::SecondFamilyMissing { because, .. } => because.may_end_with_reuse_delay(),
             _ => false,
         }
@@ -314,10 +314,11 @@ impl fmt::Display for Reason {
                 }
                 f.write_str("; enlarge spec.address, or delete a Service that has one of the addresses")
             }
-            Self::QuotaExceeded { eip, namespace, used, limit } => write!(
+            Self::QuotaExceeded { eip, namespace, used, limit, reuse_delayed } => write!(
                 f,
-                "namespace {namespace} has {used} addresses of Eip {eip}, and the Eip allows {limit}; delete a Service, share an \
-                 address, or raise spec.quota.addressesPerNamespace of the Eip"
+                "namespace {namespace} has {used} addresses of Eip {eip}{}, and the Eip allows {limit}; delete a Service, share an \
+                 address, or raise spec.quota.addressesPerNamespace of the Eip",
+                if *reuse_delayed { " or released them a short time ago (spec.reuseDelay)" } else { "" }
             ),
             Self::WrongFamily { eip, family } => write!(
                 f,

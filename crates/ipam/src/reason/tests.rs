@@ -93,7 +93,7 @@ fn all_reasons_for(reader: &Service) -> Vec<Reason> {
             in_conflict: true,
             reporters: vec!["n1".into()],
         },
-        Reason::QuotaExceeded { eip: eip(), namespace: "shop".into(), used: 2, limit: 2 },
+        Reason::QuotaExceeded { eip: eip(), namespace: "shop".into(), used: 2, limit: 2, reuse_delayed: true },
         Reason::Reserved { address, eip: eip(), index: 0 },
         Reason::ReuseDelayed { address, eip: eip(), by: by(), delay: Duration::from_secs(300) },
         Reason::ReuseDelayed { address, eip: eip(), by: by(), delay: Duration::MAX },

@@ -63,6 +63,32 @@ fn other_services_get_a_released_address_only_after_the_delay() {
 }
 
 #[test]
+fn namespace_cannot_block_more_than_its_quota_by_deleting_services() {
+    let pool = eip("a", "10.0.0.1-10.0.0.3").default_eip().reuse_delay(60).quota(1);
+    let mut cluster = TestCluster { snapshot: snapshot(&[pool], &[]), memory: memory() };
+    for (at, id) in [(10, "tenant/a"), (20, "tenant/b"), (30, "tenant/c")] {
+        cluster.store(service(id));
+        cluster.settle(at);
+        cluster.delete(id);
+        cluster.settle(at + 5);
+    }
+    cluster.store(service("n/s"));
+    cluster.store(service("tenant/d"));
+    cluster.settle(40);
+    assert_eq!(cluster.held("n/s"), ["10.0.0.2"]);
+    let waits = cluster.settle(45);
+    assert_eq!((reasons(&waits.plan, "tenant/d"), waits.next_wake), (vec!["QuotaExceeded"], Some(seconds(75))));
+    cluster.settle(75);
+    assert_eq!(cluster.held("tenant/d"), ["10.0.0.1"]);
+
+    cluster.delete("tenant/d");
+    cluster.settle(80);
+    cluster.store(service("tenant/d"));
+    cluster.settle(85);
+    assert_eq!(cluster.held("tenant/d"), ["10.0.0.1"], "the same name gets its address back");
+}
+
+#[test]
 fn service_with_the_same_name_gets_the_address_back_at_once() {
     let mut cluster = TestCluster::new(
         "10.0.0.1-10.0.0.9",
