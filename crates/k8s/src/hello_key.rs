@@ -13,10 +13,10 @@ use kube::{Api, Client};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::{info, warn};
 
-use crate::client::{REQUEST_TIMEOUT, WatchError};
+use crate::client::{WatchError, answered};
 use crate::references::INTERVAL;
 use crate::write::CONTROLLER_MANAGER;
 
@@ -96,12 +96,11 @@ async fn pause(has_succeeded: bool, backoff: &mut Backoff) {
 
 async fn read(secrets: &Api<Secret>) -> Reading {
     // The API server may answer from its cache.
-    let secret = match timeout(REQUEST_TIMEOUT, secrets.get_with(SECRET, &GetParams::any())).await {
-        Ok(Ok(secret)) => secret,
-        Ok(Err(kube::Error::Api(status))) if status.code == 404 => return Err(NoKey::Missing),
-        Ok(Err(error)) => return Err(NoKey::Unreadable(WatchError::from(error).to_string())),
-        Err(_) => return Err(NoKey::Unreadable(WatchError::Timeout(REQUEST_TIMEOUT).to_string())),
-    };
+    let secret = answered(secrets.get_with(SECRET, &GetParams::any())).await.map_err(|error| match error {
+        // Each 404 has this name.
+        WatchError::NoSuchKind => NoKey::Missing,
+        error => NoKey::Unreadable(error.to_string()),
+    })?;
     let text = secret.data.as_ref().and_then(|data| data.get(ENTRY));
     text.map(|text| HelloKey::parse_all(&text.0)).filter(|keys| !keys.is_empty()).ok_or(NoKey::Invalid)
 }
@@ -116,12 +115,11 @@ async fn create(secrets: &Api<Secret>, earlier: &[HelloKey]) -> Result<Vec<Hello
         "metadata": {"name": SECRET, "labels": {"app.kubernetes.io/name": "ironlb"}},
         "data": {ENTRY: k8s_openapi::ByteString(HelloKey::text_of(&keys).into_bytes())},
     }));
-    let applied =
-        timeout(REQUEST_TIMEOUT, secrets.patch(SECRET, &PatchParams::apply(CONTROLLER_MANAGER), &secret)).await;
-    let applied = applied.map_err(|_| WatchError::Timeout(REQUEST_TIMEOUT).to_string());
-    applied
-        .and_then(|answer| answer.map_err(|error| crate::client::with_causes(&error)))
-        .map_err(|error| format!("Secret {SECRET} cannot be created: {error}"))?;
+    match answered(secrets.patch(SECRET, &PatchParams::apply(CONTROLLER_MANAGER), &secret)).await {
+        Ok(_) => {}
+        Err(WatchError::NoSuchKind) => return Err("the namespace of ironlb does not exist".to_owned()),
+        Err(error) => return Err(format!("Secret {SECRET} cannot be created: {error}")),
+    }
     info!(secret = SECRET, "created a new key for hellos");
     Ok(keys)
 }
