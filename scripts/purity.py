@@ -129,7 +129,7 @@ def arrow_faults(packages):
 def linked_faults(root, crates):
     for crate in sorted(crates & PURE):
         # On ARM, `sha2` asks libc which instructions the CPU has (`cpufeatures`). The result of a hash does not depend on that.
-        known = ["--prune", "cpufeatures"] if root == REPO else []
+        known = ["--prune", "cpufeatures"] if (root, crate) == (REPO, "membership") else []
         tree = cargo(root, "tree", "--package", f"ironlb-{crate}", "--edges", "normal,no-proc-macro", *known,
                      "--prefix", "none", "--format", "{p}", "--no-dedupe")
         names = {line.split()[0] for line in tree.splitlines() if line.strip()}
