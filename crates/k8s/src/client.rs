@@ -6,14 +6,16 @@ use std::time::Duration;
 use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
-use kube::client::{Body, ConfigExt};
+use kube::client::{Body, ClientBuilder, ConfigExt};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::core::Status;
 use kube::runtime::watcher;
 use kube::{Client, Config};
+use tower::util::MapResponseLayer;
 use tower::{BoxError, ServiceBuilder};
 
 use crate::throttle::Throttle;
+use crate::utf8;
 
 /// The time limit of a request. A leader stops 10 s after its last renewal, and another one may start after 15 s. A request of the old
 /// leader must end in these 5 s, and 1 s is reserve.
@@ -181,7 +183,7 @@ async fn find(source: &Source) -> Result<Config, ConnectError> {
 fn new_client(config: Config, throttle: Throttle) -> kube::Result<Client> {
     if config.proxy_url.is_some() {
         // A proxy can hold data for any time, so the limit would not help. kube reports which proxies it supports.
-        return Client::try_from(config);
+        return Ok(ClientBuilder::try_from(config)?.with_layer(&MapResponseLayer::new(utf8::valid)).build());
     }
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
@@ -201,7 +203,7 @@ fn new_client(config: Config, throttle: Throttle) -> kube::Result<Client> {
         .layer(config.extra_headers_layer()?)
         .map_response(move |answer| {
             throttle.read_pause(&answer);
-            answer
+            utf8::valid(answer)
         })
         .map_err(BoxError::from)
         .service(client);

@@ -33,6 +33,7 @@ mod stores;
 mod throttle;
 pub mod time;
 mod trusted;
+mod utf8;
 mod watch;
 pub mod write;
 

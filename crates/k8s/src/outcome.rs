@@ -2,13 +2,20 @@
 
 use std::time::Duration;
 
+use http::header::{ACCEPT, HeaderValue};
 use ironlb_model::ResourceVersion;
 pub use ironlb_model::WriteOutcome as Outcome;
 use ironlb_translate::parse_version;
+use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::Resource;
+use kube::core::PartialObjectMetaExt as _;
+use kube::{Client, Resource};
+use serde::Deserialize;
 
-use crate::client::with_causes;
+use crate::client::{REQUEST_TIMEOUT, with_causes};
+
+/// Asks the API server to leave out spec and status.
+const ONLY_METADATA: &str = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
 
 /// The outcome from the object that the API server returned. `sent` is the version that the write named; none for a new object.
 fn of_version(returned: &ObjectMeta, sent: Option<ResourceVersion>) -> Outcome {
@@ -55,6 +62,30 @@ pub(crate) async fn outcome_of<K: Resource>(
         Ok(Err(error)) => of_error(&error),
         Err(_) => Outcome::Unknown { message: format!("no answer within {limit:?}") },
     }
+}
+
+/// Sends a write, and parses only the version in its answer. Other metadata may be of a tenant or a node, and need not be readable.
+pub(crate) async fn outcome_of_request(
+    client: &Client,
+    sent: Option<ResourceVersion>,
+    request: Result<http::Request<Vec<u8>>, kube::core::request::Error>,
+) -> Outcome {
+    #[derive(Deserialize)]
+    struct Answer {
+        metadata: Metadata,
+    }
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Metadata {
+        resource_version: Option<String>,
+    }
+    let answer = async {
+        let mut request = request.map_err(kube::Error::BuildRequest)?;
+        request.headers_mut().insert(ACCEPT, HeaderValue::from_static(ONLY_METADATA));
+        let Answer { metadata: Metadata { resource_version } } = client.request(request).await?;
+        Ok(ObjectMeta { resource_version, ..ObjectMeta::default() }.into_response_partial::<Service>())
+    };
+    outcome_of(REQUEST_TIMEOUT, sent, answer).await
 }
 
 #[cfg(test)]

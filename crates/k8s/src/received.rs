@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use ironlb_api as api;
 use ironlb_model::ResourceVersion;
 use ironlb_translate::parse_version;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta, Time};
 use kube::Resource;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
@@ -130,15 +130,19 @@ fn slim(text: &str) -> Option<String> {
     serde_json::to_string(&object).ok()
 }
 
-/// True if another program wrote the status with this entry.
+/// True if another program wrote the status with this entry, and the entry cannot make the object unreadable. Everyone who may change an
+/// object chooses its entries. An unreadable Service would keep its address while ironlb gives the address to another Service.
 fn is_of_another_writer(entry: &RawValue) -> bool {
     #[derive(Deserialize)]
     struct Entry<'a> {
         manager: Option<&'a str>,
         subresource: Option<&'a str>,
     }
+    // serde_json limits the depth. The entry is three levels deep in the object.
+    let is_readable = || serde_json::from_str::<[[[ManagedFieldsEntry; 1]; 1]; 1]>(&format!("[[[{entry}]]]")).is_ok();
     serde_json::from_str::<Entry<'_>>(entry.get())
         .is_ok_and(|entry| entry.subresource == Some("status") && entry.manager != Some(CONTROLLER_MANAGER))
+        && is_readable()
 }
 
 /// Empties the keys of nodes that cannot be parsed. One node's write must not make a BgpConf or BgpPeer unreadable for all nodes.
@@ -228,6 +232,17 @@ mod tests {
         assert_eq!(kept(json!([entry("kubectl", json!(null)), other, ours])), json!([other]));
         assert_eq!(kept(json!([ours])), Value::Null);
         assert_eq!(slim(r#"{"metadata": {"name": "n"}}"#), None);
+    }
+
+    #[test]
+    fn no_entry_of_managed_fields_makes_a_service_unreadable() {
+        let nested = (115..135).map(|depth| format!("{}{{}}{}", r#"{"f:a":"#.repeat(depth), "}".repeat(depth)));
+        for fields in nested.chain([r#"{"f:\ud800":{}}"#, r#"{"f:a":1e9999}"#].map(str::to_owned)) {
+            let entry = format!(r#"{{"manager": "m", "subresource": "status", "fieldsV1": {fields}}}"#);
+            let text =
+                format!(r#"{{"metadata": {{"name": "web", "resourceVersion": "7", "managedFields": [{entry}]}}}}"#);
+            assert!(parse_object::<Services>(&text).unwrap().reading.value.is_some(), "{} bytes", fields.len());
+        }
     }
 
     #[test]

@@ -21,7 +21,7 @@ use kube::{Api, Client, Resource};
 use serde_json::Value;
 
 use crate::client::REQUEST_TIMEOUT;
-use crate::outcome::{Outcome, of_error, outcome_of};
+use crate::outcome::{Outcome, of_error, outcome_of, outcome_of_request};
 
 /// The field manager of the controller in `managedFields`.
 pub const CONTROLLER_MANAGER: &str = ironlb_api::names::manager::CONTROLLER;
@@ -49,13 +49,11 @@ impl Writer {
 
     /// Changes status, label, annotation and finalizer of a Service in one request.
     pub async fn patch_service(&self, patch: &ServicePatch) -> Outcome {
-        // The answer contains only metadata, because only the version matters.
-        let services: Api<PartialObjectMeta<Service>> =
-            Api::namespaced(self.client.clone(), patch.id.namespace.as_str());
+        let services = kube::core::Request::new(Service::url_path(&(), Some(patch.id.namespace.as_str())));
         let body = Patch::Strategic(service::body(patch, wall_time()));
         let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
-        let request = services.patch_status(&patch.id.name, &params, &body);
-        outcome_of(REQUEST_TIMEOUT, Some(patch.version), request).await
+        let request = services.patch_subresource("status", &patch.id.name, &params, &body);
+        outcome_of_request(&self.client, Some(patch.version), request).await
     }
 
     pub async fn patch_eip(&self, patch: &EipPatch) -> Outcome {

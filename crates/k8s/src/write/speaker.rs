@@ -4,14 +4,12 @@
 
 use http::header::{CONTENT_TYPE, HeaderValue};
 use kube::api::{Patch, PatchParams};
-use kube::core::PartialObjectMeta;
 use kube::{Client, Resource};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::SPEAKER_MANAGER;
-use crate::client::REQUEST_TIMEOUT;
-use crate::outcome::{Outcome, outcome_of};
+use crate::outcome::{Outcome, outcome_of_request};
 
 /// The operation of a JSON patch that sets a value. Not one of `json_patch`, which would copy the texts of 1,000 vips.
 #[derive(Serialize)]
@@ -52,11 +50,10 @@ where
     K: Resource<DynamicType = ()>,
 {
     let params = PatchParams { field_manager: Some(SPEAKER_MANAGER.to_owned()), ..PatchParams::default() };
-    let request = async {
-        let request = kube::core::Request::new(K::url_path(&(), None)).patch_subresource("status", name, &params, body);
-        let mut request = request.map_err(kube::Error::BuildRequest)?;
+    let request = kube::core::Request::new(K::url_path(&(), None)).patch_subresource("status", name, &params, body);
+    let request = request.map(|mut request| {
         request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
-        client.request::<PartialObjectMeta<K>>(request).await
-    };
-    outcome_of(REQUEST_TIMEOUT, None, request).await
+        request
+    });
+    outcome_of_request(client, None, request).await
 }

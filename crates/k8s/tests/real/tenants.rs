@@ -2,8 +2,8 @@
 
 use anyhow::{Context, Result, anyhow};
 use ironlb_k8s::once::{self, EndpointsOf};
-use ironlb_k8s::{Scope, Stores, TrustedNamespaces};
-use ironlb_model::{Settings, Snapshot};
+use ironlb_k8s::{Outcome, Scope, Stores, TrustedNamespaces, Writer};
+use ironlb_model::{ServicePatch, Settings, Snapshot};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
@@ -81,6 +81,54 @@ async fn objects_of_a_tenant_are_no_sign_of_a_load_balancer() -> Result<()> {
     let controller = once::controller(&server.clients().await?.ordinary).await.map_err(|e| anyhow!(e.error))?;
     assert_eq!(controller.context("a controller")?.deployment, "with-tenants/ironlb-controller");
     Ok(())
+}
+
+/// The API server returns the bytes of `fieldsV1` as a tenant wrote them.
+#[tokio::test]
+async fn managed_fields_of_a_tenant_hide_no_object() -> Result<()> {
+    let server = alone().await?;
+    let client = server.clients().await?.ordinary;
+    with_crds(&client).await?;
+    server.kubectl(&["create", "namespace", "fields"])?;
+    let deep = format!("{}{{}}{}", r#"{"f:a":"#.repeat(200), "}".repeat(200));
+    let cases = [
+        ("not-utf-8", &b"{\"f:\xff\xfe\":{}}"[..], "2026"),
+        ("deep", deep.as_bytes(), "2026"),
+        ("late", b"{\"f:a\":{}}", "9999"),
+    ];
+    let post = async |path: &str, mut object: Value, fields: &[u8], year: &str| {
+        object["metadata"]["managedFields"] = json!([{
+            "manager": "m", "operation": "Update", "apiVersion": object["apiVersion"], "subresource": "status",
+            "time": format!("{year}-12-31T23:59:59Z"), "fieldsType": "FieldsV1", "fieldsV1": "HERE",
+        }]);
+        let text = object.to_string();
+        let (before, after) = text.split_once("\"HERE\"").context("the place of the fields")?;
+        let request = http::Request::post(path).header("Content-Type", "application/json");
+        let answer = client.send(request.body([before.as_bytes(), fields, after.as_bytes()].concat().into())?).await?;
+        anyhow::ensure!(answer.status().is_success(), "{path}: {}", answer.status());
+        Ok(())
+    };
+    let mut tasks = JoinSet::new();
+    let watching = Stores::start(&server.clients().await?, "none", Scope::controller(), &mut tasks);
+    eventually("a snapshot", || watching.snapshot(&Settings::default()).is_some()).await?;
+    for (name, fields, year) in cases {
+        let service =
+            json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": {"clusterIP": "None"}});
+        post("/api/v1/namespaces/fields/services", service, fields, year).await?;
+    }
+    let openelb = workload("Deployment", "fields", "openelb-controller");
+    post("/apis/apps/v1/namespaces/fields/deployments", openelb, cases[0].1, "2026").await?;
+
+    let count = |snapshot: &Snapshot| snapshot.services.keys().filter(|id| id.namespace.as_str() == "fields").count();
+    let [_, view, listed] = all_snapshots(&server, "none").await?;
+    assert_eq!((count(&view), count(&listed)), (3, 3));
+    eventually("the watch", || watching.snapshot(&Settings::default()).is_some_and(|seen| count(&seen) == 3)).await?;
+    for service in listed.services.values().filter(|service| service.id.namespace.as_str() == "fields") {
+        let patch = ServicePatch { id: service.id.clone(), ..crate::writes::nothing("", service.version) };
+        let outcome = Writer::new(client.clone()).patch_service(&patch).await;
+        assert!(matches!(outcome, Outcome::Written { .. } | Outcome::Unchanged { .. }), "{}: {outcome:?}", service.id);
+    }
+    server.kubectl(&["--namespace=fields", "delete", "services,deployments", "--all"]).map(drop)
 }
 
 #[tokio::test]

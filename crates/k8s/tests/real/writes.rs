@@ -27,7 +27,7 @@ fn version(meta: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta) ->
     parse_version(meta.resource_version.as_deref().unwrap_or_default())
 }
 
-fn nothing(name: &str, version: ResourceVersion) -> ServicePatch {
+pub(crate) fn nothing(name: &str, version: ResourceVersion) -> ServicePatch {
     ServicePatch {
         id: ServiceId::new("default", name),
         version,
