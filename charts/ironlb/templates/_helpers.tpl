@@ -59,9 +59,11 @@ startupProbe:
 livenessProbe:
   exec:
     command: [/usr/local/bin/ironlb, probe, live, --admin-socket=/run/ironlb/admin.sock]
-  periodSeconds: 30
+  periodSeconds: 20
   timeoutSeconds: 5
   failureThreshold: 2
+  # A stuck loop cannot hand anything over, so a longer wait only delays the restart.
+  terminationGracePeriodSeconds: 2
 {{- end }}
 
 {{/* Environment variables with the names of the node, the pod and the namespace. */}}

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ironlb_host::incarnation;
 use ironlb_k8s::{Candidacy, Clients, Events, Leadership, Reporter, Scope, Stores, Timing, Writer};
 use ironlb_model::Settings;
-use ironlb_telemetry::{Gate, Metrics, Readiness, fields};
+use ironlb_telemetry::{Gate, Liveness, Metrics, Readiness, fields};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -49,7 +49,8 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
     let api_metrics =
         ApiMetrics { stores: Arc::clone(&stores), events: events.clone(), throttle: clients.throttle.clone() };
     metrics.add_unprefixed(|registry| registry.register_collector(Box::new(api_metrics)));
-    telemetry.serve(&readiness, metrics, &mut tasks, &shutdown)?;
+    let liveness = Liveness::default();
+    telemetry.serve(&readiness, &liveness, metrics, &mut tasks, &shutdown)?;
     tasks.spawn(open_when_listed(Arc::clone(&stores), cluster.settings(), gate));
 
     // This task is not in `tasks`, because it ends after all others.
@@ -72,7 +73,9 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
         metrics: counted,
     };
     let stop = shutdown.child_token();
-    let leading = terms(context, leadership, &stop);
+    // The loop awaits nothing while it decides. So it is stuck only if it blocks this thread.
+    let pings = liveness.register("controller");
+    let leading = pings.answer_during(terms(context, leadership, &stop));
     tokio::pin!(leading);
     let failure = tokio::select! {
         () = &mut leading => None,

@@ -17,7 +17,7 @@ use ironlb_k8s::{NodeStatus, Outcome, Stores, Writer, hello_key};
 use ironlb_layer2::{Heard, Lans, Layer2, Observation};
 use ironlb_membership::{Cause, Claims, Config, Facts, Input, Notice, Output, Speaker, Timing};
 use ironlb_model::{HelloKey, InterfaceName, Interfaces, MacAddr, NodeName, Settings, Snapshot, Timestamp, WallTime};
-use ironlb_telemetry::{Gate, fields};
+use ironlb_telemetry::{Gate, Pings, fields};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -73,6 +73,7 @@ pub(crate) struct Context {
     pub(crate) version: String,
     /// Opens when an older speaker of this node can end.
     pub(crate) gate: Gate,
+    pub(crate) pings: Pings,
     /// Runs requests to the API server and writes to files. These tasks must not have the high priority of the loop's thread.
     pub(crate) background: Handle,
 }
@@ -243,6 +244,7 @@ impl Loop {
                     self.machine.handle_input(clock::now(), Input::Keys(&keys));
                     self.look_soon();
                 }
+                () = self.context.pings.answer() => (),
                 () = self.context.bgp.changed() => self.look_soon(),
                 () = self.context.kube_proxy.changed() => self.look_soon(),
                 heard = self.lans.heard() => self.hear(heard),

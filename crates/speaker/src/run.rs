@@ -8,7 +8,7 @@ use ironlb_k8s::{Clients, Scope, Stores, Writer, hello_key};
 use ironlb_layer2::{Config, Layer2, Rate};
 use ironlb_membership::Timing;
 use ironlb_model::NodeName;
-use ironlb_telemetry::{Metrics, Readiness};
+use ironlb_telemetry::{Liveness, Metrics, Readiness};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
@@ -88,7 +88,8 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
         cluster.scope(Scope::speaker()),
         &mut tasks,
     ));
-    telemetry.serve(&readiness, metrics, &mut tasks, &shutdown)?;
+    let liveness = Liveness::default();
+    telemetry.serve(&readiness, &liveness, metrics, &mut tasks, &shutdown)?;
 
     let context = Context {
         bgp,
@@ -108,6 +109,7 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
         version: format!("{} {}", env!("CARGO_PKG_VERSION"), option_env!("IRONLB_COMMIT").unwrap_or("unknown")),
         state,
         gate,
+        pings: liveness.register("speaker"),
         background: Handle::current(),
     };
     let speaking = with_precedence(context, shutdown.clone())?;

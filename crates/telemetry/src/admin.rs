@@ -21,7 +21,7 @@ use tokio::net::{TcpListener, UnixListener};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::{Metrics, Readiness, fields};
+use crate::{Liveness, Metrics, Readiness, fields};
 
 /// Time limit for open answers after shutdown has begun. Chosen: a scrape of 10,000 series takes about 10 ms.
 const FINISH: Duration = Duration::from_secs(2);
@@ -212,20 +212,25 @@ fn chain(error: &dyn std::error::Error) -> String {
 #[derive(Debug, Clone)]
 struct Shared {
     readiness: Readiness,
+    liveness: Liveness,
     metrics: Arc<Metrics>,
 }
 
 /// Callers may add routes to the router.
-pub fn admin_router(readiness: Readiness, metrics: Arc<Metrics>) -> Router {
+pub fn admin_router(readiness: Readiness, liveness: Liveness, metrics: Arc<Metrics>) -> Router {
     Router::new()
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
         .route("/metrics", get(scrape))
-        .with_state(Shared { readiness, metrics })
+        .with_state(Shared { readiness, liveness, metrics })
 }
 
-async fn healthz() -> &'static str {
-    "ok\n"
+async fn healthz(State(shared): State<Shared>) -> (StatusCode, String) {
+    let stuck = shared.liveness.stuck_loops();
+    if stuck.is_empty() {
+        return (StatusCode::OK, "ok\n".to_owned());
+    }
+    (StatusCode::SERVICE_UNAVAILABLE, format!("stuck: {}\n", stuck.join(", ")))
 }
 
 async fn readyz(State(shared): State<Shared>) -> (StatusCode, String) {

@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    AdminServer, BindError, LogError, LogFormat, Metrics, RETRY, Readiness, admin_router, serve_when_free,
+    AdminServer, BindError, Liveness, LogError, LogFormat, Metrics, RETRY, Readiness, admin_router, serve_when_free,
     start_logging,
 };
 
@@ -38,7 +38,8 @@ impl TelemetryArgs {
         start_logging(self.log_format, &self.log_level)
     }
 
-    /// Starts the admin server on the unix socket and on the TCP address. Its tasks end with `shutdown`.
+    /// Starts the admin server on the unix socket and on the TCP address. Its tasks end with `shutdown`. One more task pings the loops,
+    /// and ends if a loop stays stuck.
     ///
     /// # Errors
     /// [`BindError`] if the unix socket cannot be bound. A TCP port in use is no error: the server waits for the port, because
@@ -46,11 +47,17 @@ impl TelemetryArgs {
     pub fn serve(
         &self,
         readiness: &Readiness,
+        liveness: &Liveness,
         metrics: Metrics,
         tasks: &mut JoinSet<&'static str>,
         shutdown: &CancellationToken,
     ) -> Result<(), BindError> {
-        let router = admin_router(readiness.clone(), Arc::new(metrics));
+        let router = admin_router(readiness.clone(), liveness.clone(), Arc::new(metrics));
+        let watched = liveness.clone();
+        tasks.spawn(async move {
+            watched.watch().await;
+            "a loop that is stuck"
+        });
         let socket = AdminServer::bind_unix(&self.admin_socket)?;
         let (on_socket, until) = (router.clone(), shutdown.clone());
         tasks.spawn(async move {

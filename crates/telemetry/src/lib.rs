@@ -4,6 +4,7 @@
 //! - [`Metrics`] is the registry. Each crate has a struct with its metrics and a function that registers them:
 //!   `metrics.add(MyMetrics::register)`. Nothing is global, so tests do not share counters;
 //! - [`Readiness`] is a set of named [`Gate`]s. The process is ready when all gates are open;
+//! - [`Liveness`] pings the loops of the process. The process is live while each loop answers its [`Pings`];
 //! - [`AdminServer`] serves `/healthz`, `/readyz` and `/metrics` over HTTP on a unix socket or a TCP port;
 //! - [`probe()`] sends a request to that socket, for `ironlb probe live` and `ironlb probe ready`.
 //!
@@ -24,6 +25,7 @@
 mod admin;
 mod args;
 pub mod fields;
+mod liveness;
 mod log;
 mod metrics;
 mod probe;
@@ -32,6 +34,7 @@ mod readiness;
 
 pub use admin::{AdminServer, BindError, MAX_CONNECTIONS, RETRY, admin_router, serve_when_free};
 pub use args::{OptionalAddress, TelemetryArgs};
+pub use liveness::{Liveness, Pings};
 pub use log::{LogError, LogFormat, start_logging};
 pub use metrics::Metrics;
 pub use probe::{Endpoint, ProbeError, probe};

@@ -13,7 +13,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The state to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Endpoint {
-    /// The process runs.
+    /// The process runs, and none of its loops is stuck.
     Live,
     /// The process is ready for work.
     Ready,

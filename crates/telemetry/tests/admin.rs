@@ -10,7 +10,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::routing::get;
 use ironlb_telemetry::{
-    AdminServer, BindError, Endpoint, MAX_CONNECTIONS, Metrics, ProbeError, Readiness, admin_router, probe,
+    AdminServer, BindError, Endpoint, Liveness, MAX_CONNECTIONS, Metrics, ProbeError, Readiness, admin_router, probe,
     serve_when_free,
 };
 use tokio::sync::Notify;
@@ -18,7 +18,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 
 fn router(readiness: &Readiness) -> Router {
-    admin_router(readiness.clone(), Arc::new(Metrics::new("1.2.3", "abcdef0")))
+    admin_router(readiness.clone(), Liveness::default(), Arc::new(Metrics::new("1.2.3", "abcdef0")))
 }
 
 fn start(server: AdminServer, readiness: &Readiness) -> (JoinHandle<()>, CancellationToken) {
@@ -70,6 +70,21 @@ async fn probes_use_the_unix_socket() {
     shutdown.cancel();
     serving.await.unwrap();
     assert!(!path.exists(), "the server took its socket away");
+}
+
+#[tokio::test]
+async fn stuck_loop_fails_the_liveness_probe() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, liveness) = (folder.path().join("admin.sock"), Liveness::default());
+    let pings = liveness.register("hellos");
+    tokio::time::pause();
+    liveness.watch().await;
+    tokio::time::resume();
+    let router = admin_router(Readiness::new(), liveness, Arc::new(Metrics::new("1.2.3", "abcdef0")));
+    tokio::spawn(AdminServer::bind_unix(&path).unwrap().serve(router, CancellationToken::new()));
+    assert_eq!(asked(&path, Endpoint::Live).await.unwrap_err().to_string(), "not live: stuck: hellos");
+    pings.answer().await;
+    asked(&path, Endpoint::Live).await.unwrap();
 }
 
 #[tokio::test]
