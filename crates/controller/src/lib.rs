@@ -8,6 +8,7 @@
 //! Invariants:
 //! - Each write first checks that this replica still leads.
 //! - A new leader decides only after it has listed the objects again.
+//! - The leader neither decides nor writes while its objects are out of date.
 //! - The memory gets exactly one outcome for each write.
 //!
 //! Start reading at [`run()`], then `reconcile.rs`.

@@ -89,7 +89,15 @@ struct Leader {
 /// Decides and writes until the term ends: `ended` is cancelled when this replica loses the lead or stops. Returns when the API server can
 /// carry out no more write of this term.
 pub(crate) async fn lead(context: Context, term: Term, ended: CancellationToken) {
-    if !prepared(&context, &term, &ended).await {
+    // After a restore of etcd, the memory would wait for versions that no longer exist. So the leader starts anew.
+    while !ended.is_cancelled() {
+        lead_until_restore(context.clone(), term.clone(), &ended).await;
+    }
+}
+
+async fn lead_until_restore(context: Context, term: Term, ended: &CancellationToken) {
+    let restores = context.stores.restores();
+    if !prepared(&context, &term, ended).await {
         return;
     }
     let memory = Memory::new(Limits { request_timeout: REQUEST_TIMEOUT, conflict_counts: context.conflict_quarantine });
@@ -109,7 +117,7 @@ pub(crate) async fn lead(context: Context, term: Term, ended: CancellationToken)
         only_observed: false,
         other_load_balancers: Vec::new(),
     };
-    leader.run(&ended).await;
+    leader.run(restores, ended).await;
     leader.finish().await;
 }
 
@@ -144,9 +152,9 @@ async fn prepared(context: &Context, term: &Term, ended: &CancellationToken) -> 
 }
 
 impl Leader {
-    async fn run(&mut self, ended: &CancellationToken) {
+    async fn run(&mut self, restores: u64, ended: &CancellationToken) {
         let mut due = Some(clock::now());
-        loop {
+        while self.context.stores.restores() == restores {
             let now = clock::now();
             if due.is_some_and(|at| at <= now) {
                 due = self.round(now);
@@ -190,6 +198,10 @@ impl Leader {
             return Some(until);
         }
         self.pause_until = None;
+        // Old objects may lack a Service that has an address.
+        if self.context.stores.out_of_date_since().is_some() {
+            return Some(now + PAUSE);
+        }
         self.start_writes();
         // A decision would only order the waiting writes again.
         if !self.waiting.is_empty() {

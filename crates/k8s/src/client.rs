@@ -25,6 +25,10 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// seconds.
 pub const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// TCP sends a keep-alive after this time without data, and one more a second later. So a silent connection ends after
+/// [`REQUEST_TIMEOUT`], and one lost packet does not end it. The kernel of the server answers, not the API server.
+const KEEP_ALIVE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(1));
+
 /// The largest read buffer of a connection, in bytes. Chosen: less than the default of 400 KiB, because each speaker has several connections.
 const READ_BUFFER: usize = 32 * 1024;
 
@@ -57,6 +61,8 @@ pub enum WatchError {
     Refused { code: u16, message: String },
     #[error("the resourceVersion has expired (410)")]
     Expired,
+    #[error("the watch may have missed changes")]
+    OutOfDate,
     #[error("an answer cannot be read: {0}")]
     Unreadable(String),
     #[error("no connection: {0}")]
@@ -188,6 +194,9 @@ fn new_client(config: Config, throttle: Throttle) -> kube::Result<Client> {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_tcp_user_timeout(Some(REQUEST_TIMEOUT));
+    // A watch sends nothing, so it would not notice that packets are dropped or that the address of its node has changed.
+    tcp.set_keepalive(Some(KEEP_ALIVE.0));
+    tcp.set_keepalive_interval(Some(KEEP_ALIVE.1));
     let mut connector = TimeoutConnector::new(config.rustls_https_connector_with_connector(tcp)?);
     connector.set_connect_timeout(config.connect_timeout);
     connector.set_read_timeout(config.read_timeout);

@@ -5,7 +5,7 @@
 //!
 //! Invariants:
 //! - No snapshot exists until every watch has finished its first list ([`Stores::snapshot`]).
-//! - A store keeps the last complete state while its watch is broken.
+//! - A store keeps the last complete state while its watch is broken. [`Stores::out_of_date_since`] says how old it is.
 //! - Every request has a time limit.
 //!
 //! Start reading at [`Stores`], then `watch.rs`.
@@ -14,10 +14,12 @@
 
 mod args;
 pub mod client;
+mod contact;
 mod counters;
 pub mod crds;
 pub mod election;
 pub mod events;
+mod freshness;
 pub mod hello_key;
 pub mod kind;
 mod leadership;

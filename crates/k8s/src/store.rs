@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ironlb_model::{Issue, NodeName, ResourceVersion};
+use ironlb_host::clock::now;
+use ironlb_model::{Issue, NodeName, ResourceVersion, Timestamp};
 use tokio::time::Instant;
 
+use crate::contact::Followed;
 use crate::counters::WatchCounters;
+use crate::freshness::{Doubt, Freshness};
 use crate::kind::{Kind, NodeStatus, Reading, locked};
 use crate::signal::Signal;
 
@@ -23,6 +26,8 @@ pub struct Store<K: Kind> {
     /// The node of the speaker that has this store.
     node: Option<NodeName>,
     signal: Signal,
+    /// Wakes the watch.
+    doubted: Signal,
     counters: WatchCounters,
 }
 
@@ -37,6 +42,7 @@ struct Contents<K: Kind> {
     /// When the API server accepted the watch that is open now.
     watched_since: Option<Instant>,
     trouble: Option<String>,
+    freshness: Freshness,
 }
 
 /// A list that is not complete. A value that equals the one in the store shares its allocation, so a new list of 10,000 objects needs no
@@ -81,6 +87,7 @@ impl<K: Kind> Store<K> {
             has_listed: false,
             watched_since: None,
             trouble: None,
+            freshness: Freshness::new(now()),
         };
         Self {
             contents: Mutex::new(contents),
@@ -88,6 +95,7 @@ impl<K: Kind> Store<K> {
             is_trimmed: false,
             node: None,
             signal,
+            doubted: Signal::default(),
             counters: WatchCounters::default(),
         }
     }
@@ -209,6 +217,7 @@ impl<K: Kind> Store<K> {
             (c.objects, c.issues) = (objects, issues);
             (c.unreadable, c.own) = (unreadable, own);
             (c.version, c.has_listed, c.watched_since) = (version, true, None);
+            c.freshness.listed(now());
             changed
         });
         self.counters.lists.add_one();
@@ -243,6 +252,17 @@ impl<K: Kind> Store<K> {
         self.apply(Reading { key, value: None, issues: Vec::new(), uid: String::new(), of_nodes: Vec::new() }, version);
     }
 
+    pub(crate) fn freshness<R>(&self, act: impl FnOnce(&mut Freshness) -> R) -> R {
+        self.with(|c| act(&mut c.freshness))
+    }
+
+    /// Waits until only a new list can make the store current. Cancel-safe.
+    pub(crate) async fn needs_list(&self) {
+        while !self.freshness(|freshness| freshness.needs_list()) {
+            self.doubted.raised().await;
+        }
+    }
+
     /// Records that a watch is open. Returns the earlier error, if there was one.
     pub(crate) fn begin_watch(&self) -> Option<String> {
         self.counters.watches.add_one();
@@ -274,6 +294,17 @@ impl<K: Kind> Store<K> {
         } else {
             self.counters.unchanged.add_one();
         }
+    }
+}
+
+impl<K: Kind> Followed for Store<K> {
+    fn out_of_date_since(&self, now: Timestamp) -> Option<Timestamp> {
+        self.freshness(|freshness| freshness.out_of_date_since(now))
+    }
+
+    fn doubt(&self, doubt: Doubt) {
+        self.freshness(|freshness| freshness.doubt(doubt));
+        self.doubted.raise();
     }
 }
 

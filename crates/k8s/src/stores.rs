@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Issue, NodeName, OtherLoadBalancer, Settings, Snapshot};
+use ironlb_host::clock::now;
+use ironlb_model::{Issue, NodeName, OtherLoadBalancer, Settings, Snapshot, Timestamp};
 use kube::Api;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use crate::client::{Clients, WatchError};
+use crate::contact::{Contact, Followed};
 use crate::counters::WatchCounters;
 use crate::kind::{BgpConfs, BgpPeers, Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers};
 use crate::openelb::{Detection, Search};
@@ -135,8 +137,9 @@ pub struct Stores {
     pub speakers: Watched<Speakers>,
     pub bgp_confs: Watched<BgpConfs>,
     pub bgp_peers: Watched<BgpPeers>,
-    /// Raised when the snapshot has changed.
+    /// Raised when the snapshot or [`Stores::out_of_date_since`] has changed.
     pub signal: Signal,
+    contact: Arc<Contact>,
     openelb: Option<Arc<Detection>>,
     /// The policy file and the passwords that BGP objects name.
     references: Option<Arc<References>>,
@@ -177,20 +180,37 @@ impl Stores {
             scope.bgp.then(|| References::start(clients.ordinary.clone(), namespace, signal.clone(), tasks));
         // Headless Services have no vip, but the most and largest slices.
         let no_headless = Some("!service.kubernetes.io/headless".to_owned());
+        let mut watches = Watches { clients, keeps, signal: &signal, tasks, started: Vec::new() };
         Self {
-            services: everywhere(true, keeps, clients, None, &signal, tasks),
-            eips: everywhere(true, keeps, clients, None, &signal, tasks),
-            namespaces: everywhere(scope.namespaces, keeps, clients, None, &signal, tasks),
-            nodes: everywhere(true, keeps, clients, None, &signal, tasks),
-            endpoints: everywhere(scope.endpoints, keeps, clients, no_headless, &signal, tasks),
-            speakers: everywhere(scope.speakers, keeps, clients, None, &signal, tasks),
-            bgp_confs: everywhere(scope.bgp, keeps, clients, None, &signal, tasks),
-            bgp_peers: everywhere(scope.bgp, keeps, clients, None, &signal, tasks),
+            services: watches.start(true, None),
+            eips: watches.start(true, None),
+            namespaces: watches.start(scope.namespaces, None),
+            nodes: watches.start(true, None),
+            endpoints: watches.start(scope.endpoints, no_headless),
+            speakers: watches.start(scope.speakers, None),
+            bgp_confs: watches.start(scope.bgp, None),
+            bgp_peers: watches.start(scope.bgp, None),
+            contact: Contact::start(clients, watches.started, signal.clone(), tasks),
             signal,
             openelb,
             references,
             with_passwords: scope.passwords,
         }
+    }
+
+    /// The last time at which all objects were known to be current; `None` while they are current. Sends no request.
+    ///
+    /// The objects are out of date before their first list, after 10 s without contact, and after a restore of etcd. Only a new list makes
+    /// them current again.
+    #[must_use]
+    pub fn out_of_date_since(&self) -> Option<Timestamp> {
+        self.contact.out_of_date_since(now())
+    }
+
+    /// How often etcd was seen to be restored from a backup. Versions from before a restore cannot be compared with later ones.
+    #[must_use]
+    pub fn restores(&self) -> u64 {
+        self.contact.restores()
     }
 
     /// The watches that have not finished their first list. [`Stores::snapshot`] answers when there is none.
@@ -310,14 +330,25 @@ impl Stores {
     }
 }
 
-fn everywhere<K: Kind>(
-    used: bool,
-    (is_trimmed, node): (bool, Option<&NodeName>),
-    clients: &Clients,
-    labels: Option<String>,
-    signal: &Signal,
-    tasks: &mut JoinSet<&'static str>,
-) -> Watched<K> {
-    let store = Store::new(signal.clone()).trimmed(is_trimmed).on_node(node.cloned());
-    if used { Watched::start(clients, store, labels, tasks) } else { Watched::idle() }
+/// Starts the watches of one process.
+struct Watches<'a> {
+    clients: &'a Clients,
+    /// Whether the values are trimmed, and the node of the speaker.
+    keeps: (bool, Option<&'a NodeName>),
+    signal: &'a Signal,
+    tasks: &'a mut JoinSet<&'static str>,
+    started: Vec<Arc<dyn Followed>>,
+}
+
+impl Watches<'_> {
+    fn start<K: Kind>(&mut self, is_used: bool, labels: Option<String>) -> Watched<K> {
+        if !is_used {
+            return Watched::idle();
+        }
+        let (is_trimmed, node) = self.keeps;
+        let store = Store::new(self.signal.clone()).trimmed(is_trimmed).on_node(node.cloned());
+        let watched = Watched::start(self.clients, store, labels, self.tasks);
+        self.started.push(Arc::<Store<K>>::clone(&watched.store));
+        watched
+    }
 }

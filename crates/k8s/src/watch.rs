@@ -9,6 +9,7 @@ use http::Request;
 use ironlb_host::Backoff;
 use ironlb_host::backoff::random_up_to;
 use ironlb_host::clock::now;
+use ironlb_model::ResourceVersion;
 use kube::client::Body;
 use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Client};
@@ -68,6 +69,7 @@ impl<K: Kind> Watch<K> {
     /// Runs until aborted, and then leaves the store as it was.
     pub(crate) async fn run(mut self, mut relists: mpsc::Receiver<Relist>) {
         let mut waiting: Vec<Relist> = Vec::new();
+        let store = Arc::clone(&self.store);
         loop {
             // A new list must begin after the request for it.
             while let Ok(request) = relists.try_recv() {
@@ -83,8 +85,10 @@ impl<K: Kind> Watch<K> {
                 Ok(()) => tokio::select! {
                     Some(request) = relists.recv() => {
                         waiting.push(request);
+                        store.freshness(|freshness| freshness.interrupted(now()));
                         continue;
                     }
+                    () = store.needs_list() => WatchError::OutOfDate,
                     error = self.follow(&mut events) => error,
                 },
                 Err(error) => {
@@ -92,6 +96,7 @@ impl<K: Kind> Watch<K> {
                     error
                 }
             };
+            drop(events);
             let delay = self.failed(&error);
             tokio::select! {
                 Some(request) = relists.recv() => waiting.push(request),
@@ -116,8 +121,8 @@ impl<K: Kind> Watch<K> {
     /// Reads the newest state of all objects, and replaces the contents of the store in one step.
     async fn list(&self, events: &mut Events<K>) -> Result<(), WatchError> {
         let mut listing = Listing::new();
-        // `watcher` does not pass on the version of the list itself.
-        let mut version = self.store.version();
+        // `watcher` does not pass on the version of the list itself. The version of the store may be of an etcd before its restore.
+        let mut version = ResourceVersion(0);
         loop {
             // Each event costs at most one request: for a page of 500 objects.
             let event = timeout(LIST_TIMEOUT, events.next()).await.map_err(|_| WatchError::Timeout(LIST_TIMEOUT))?;
@@ -144,7 +149,12 @@ impl<K: Kind> Watch<K> {
                 Ok(Event::Delete(object)) => self.store.delete(object.reading.key, object.version),
                 Ok(Event::Init | Event::InitApply(_) | Event::InitDone) => {}
                 // `watcher` would continue with the next event, or request the same version again and again.
-                Err(error @ (WatchError::Expired | WatchError::Unreadable(_) | WatchError::NoSuchKind)) => {
+                Err(
+                    error @ (WatchError::Expired
+                    | WatchError::OutOfDate
+                    | WatchError::Unreadable(_)
+                    | WatchError::NoSuchKind),
+                ) => {
                     return error;
                 }
                 Err(error) => {
@@ -158,14 +168,24 @@ impl<K: Kind> Watch<K> {
 
     /// Records a failure and returns how long to wait. Only the first failure of a series is a warning.
     fn failed(&mut self, error: &WatchError) -> Duration {
-        if self.store.end_watch().is_some_and(|lasted| lasted >= MIN_WATCH_TIME) {
+        let has_lasted = self.store.end_watch().is_some_and(|lasted| lasted >= MIN_WATCH_TIME);
+        // Only an answer of the API server leads to `OutOfDate`.
+        if has_lasted || matches!(error, WatchError::OutOfDate) {
             self.backoff.succeeded();
         }
+        let has_listed = self.store.has_listed();
+        self.store.freshness(|freshness| match error {
+            // The last state of a deleted kind stays in force. It must not stop the work with the other kinds.
+            WatchError::NoSuchKind if has_listed => freshness.listed(now()),
+            _ => freshness.interrupted(now()),
+        });
         let delay = self.backoff.failed().max(self.throttle.until().since(now()));
         if matches!(error, WatchError::Expired) {
             // This is normal after a long interruption. A new list follows.
             self.store.counters().expiries.add_one();
             tracing::debug!(kind = K::NAME, "resourceVersion expired (410); listing again");
+        } else if matches!(error, WatchError::OutOfDate) {
+            tracing::debug!(kind = K::NAME, "the watch may have missed changes; listing again");
         } else if self.store.set_trouble(error.to_string()).is_some() {
             tracing::debug!(kind = K::NAME, %error, ?delay, "the watch still fails");
         } else {
@@ -189,6 +209,9 @@ fn observed<K: Kind>(client: Client, store: Arc<Store<K>>) -> Client {
             }
             let answer = timeout(REQUEST_TIMEOUT, client.send(request)).await;
             let answer = answer.map_err(|_| WatchError::Timeout(REQUEST_TIMEOUT))??;
+            if answer.status().is_success() && !store.freshness(|freshness| freshness.resumes(now())) {
+                return Err(BoxError::from(WatchError::OutOfDate));
+            }
             if answer.status().is_success() && store.begin_watch().is_some() {
                 tracing::info!(kind = K::NAME, "watching again");
             }

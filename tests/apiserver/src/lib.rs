@@ -1,6 +1,6 @@
 //! A real etcd and kube-apiserver on the loopback interface, for tests and benchmarks that need no node. Needs no root.
 //!
-//! It starts both with their own certificates and makes kubeconfigs. Tests can stop or kill the API server, or compact etcd.
+//! It starts both with their own certificates and makes kubeconfigs. Tests can stop or kill the API server, and compact or restore etcd.
 //! Nodes, controllers and networks belong to the lab.
 //!
 //! Invariant: all processes end with the process that started them. Start reading at [`ApiServer::start`].
@@ -71,10 +71,10 @@ impl ApiServer {
             folder.display(),
             flags.join(" ")
         );
-        // The API server runs in a loop, so that it starts again after a test killed it.
+        // Both run in a loop, so that they start again after a test killed them.
         let script = format!(
             "set -m
-             {program} etcd {etcd} >{folder}/etcd.log 2>&1 & etcd=$!
+             (while :; do {program} etcd {etcd} >>{folder}/etcd.log 2>&1 & echo $! >{folder}/etcd.pid; wait $!; sleep 1; done) & etcd=$!
              (while :; do {program} apiserver {apiserver} >>{folder}/apiserver.log 2>&1 & echo $! >{folder}/apiserver.pid; wait $!; sleep 1; done) & loop=$!
              cat >/dev/null
              kill -9 -$loop -$etcd $(cat {folder}/apiserver.pid) 2>/dev/null
@@ -190,7 +190,36 @@ impl ApiServer {
     /// # Errors
     /// The API server does not run.
     pub fn signal(&self, name: &str) -> Result<()> {
-        let pid = fs::read_to_string(self.folder.join("apiserver.pid"))?;
+        self.signal_to("apiserver", name)
+    }
+
+    /// Copies the data of etcd.
+    ///
+    /// # Errors
+    /// etcd does not run, or the copy fails.
+    pub fn back_up(&self) -> Result<()> {
+        self.signal_to("etcd", "STOP")?;
+        let copied = Command::new("cp").arg("-a").args(["etcd", "etcd.backup"]).current_dir(&self.folder).status();
+        self.signal_to("etcd", "CONT")?;
+        ensure!(copied?.success(), "cp failed");
+        Ok(())
+    }
+
+    /// Starts etcd and the API server again with the data of [`ApiServer::back_up`]. The revision goes back.
+    ///
+    /// # Errors
+    /// There is no backup, or the API server does not start.
+    pub async fn restore(&self) -> Result<()> {
+        self.signal_to("etcd", "STOP")?;
+        fs::remove_dir_all(self.folder.join("etcd"))?;
+        fs::rename(self.folder.join("etcd.backup"), self.folder.join("etcd"))?;
+        self.signal_to("etcd", "KILL")?;
+        self.signal("KILL")?;
+        self.wait_until_ready().await
+    }
+
+    fn signal_to(&self, program: &str, name: &str) -> Result<()> {
+        let pid = fs::read_to_string(self.folder.join(format!("{program}.pid")))?;
         ensure!(
             Command::new("kill").arg(format!("-{name}")).arg(pid.trim()).status()?.success(),
             "kill -{name} failed"

@@ -1,4 +1,4 @@
-//! A watch after a long interruption: etcd has compacted its resourceVersion (410), and the watch lists all objects again.
+//! Watches that must list all objects again: etcd has compacted their resourceVersion (410), the API server hung, or etcd was restored.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::{Context, Result};
 use ironlb_k8s::{Scope, Stores};
 use ironlb_model::{ServiceId, Settings};
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::api::core::v1::{ConfigMap, Service};
 use kube::Api;
 use kube::api::DeleteParams;
 use serde_json::json;
@@ -112,4 +112,44 @@ async fn watch_with_an_expired_version_lists_again_and_misses_nothing() -> Resul
     })
     .await?;
     Ok(())
+}
+
+#[tokio::test]
+async fn objects_are_out_of_date_until_a_list_follows_a_hang_or_a_restore() -> Result<()> {
+    let server = alone().await?;
+    let clients = server.clients().await?;
+    with_crds(&clients.ordinary).await?;
+    let services: Api<Service> = Api::namespaced(clients.ordinary.clone(), "default");
+    let service =
+        |name: &str| json!({"metadata": {"name": name}, "spec": {"type": "LoadBalancer", "ports": [{"port": 80}]}});
+    create(&services, service("restore-kept")).await?;
+    server.back_up()?;
+    services.delete("restore-kept", &DeleteParams::default()).await?;
+    // More revisions than the API server writes by itself while this test waits.
+    let maps: Api<ConfigMap> = Api::namespaced(clients.ordinary.clone(), "default");
+    for number in 0..300 {
+        create(&maps, json!({"metadata": {"name": format!("restore-{number}")}})).await?;
+    }
+    create(&services, service("restore-lost")).await?;
+
+    let mut tasks = JoinSet::new();
+    let stores = Stores::start(&clients, "default", Scope::controller(), &mut tasks);
+    assert!(stores.out_of_date_since().is_some(), "before the first list");
+    eventually("current objects", || stores.out_of_date_since().is_none() && are_watching(&stores)).await?;
+
+    // The connections stay open, and the kernel answers each keep-alive.
+    let lists = stores.services.counters().lists.get();
+    server.signal("STOP")?;
+    let noticed = eventually("the hang noticed", || stores.out_of_date_since().is_some()).await;
+    server.signal("CONT")?;
+    noticed?;
+    eventually("current objects after the hang", || stores.out_of_date_since().is_none()).await?;
+    assert!(stores.services.counters().lists.get() > lists, "current without a list");
+
+    server.restore().await?;
+    eventually("the restore noticed", || stores.restores() == 1 && stores.out_of_date_since().is_none()).await?;
+    let has = |name: &str| stores.services.get(&ServiceId::new("default", name)).is_some();
+    assert!(has("restore-kept") && !has("restore-lost"));
+    services.delete("restore-kept", &DeleteParams::default()).await?;
+    eventually("a change after the restore", || !has("restore-kept")).await
 }

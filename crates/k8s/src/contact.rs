@@ -1,0 +1,146 @@
+//! Checks that the API server answers, and reports when the objects are out of date. `freshness.rs` has the rules.
+
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use ironlb_host::Backoff;
+use ironlb_host::clock::{now, sleep_until};
+use ironlb_model::{ResourceVersion, Timestamp};
+use ironlb_translate::parse_version;
+use k8s_openapi::api::core::v1::Node;
+use kube::api::ListParams;
+use kube::{Api, Client};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tracing::{debug, info, warn};
+
+use crate::client::{Clients, WatchError, answered};
+use crate::freshness::{CURRENT_FOR, Doubt, Reads};
+use crate::kind::locked;
+use crate::signal::Signal;
+use crate::throttle::Throttle;
+
+/// The time between two reads. Chosen: 500 speakers send 100 requests a second, and no answer contains an object.
+const INTERVAL: Duration = Duration::from_secs(5);
+
+/// The first pause after a failed read. Chosen: a second read fits into the time in which the objects count as current.
+const FIRST_DELAY: Duration = Duration::from_millis(200);
+
+/// The loop is woken at most this much after the objects became out of date, or current again.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// While the objects are out of date, the log says so this often.
+const LOG_INTERVAL: Duration = Duration::from_mins(1);
+
+/// A store, without its kind.
+pub(crate) trait Followed: std::fmt::Debug + Send + Sync {
+    fn out_of_date_since(&self, now: Timestamp) -> Option<Timestamp>;
+
+    /// Makes the watch list again, if it has not listed after this doubt.
+    fn doubt(&self, doubt: Doubt);
+}
+
+#[derive(Debug)]
+pub(crate) struct Contact {
+    stores: Vec<Arc<dyn Followed>>,
+    reads: Mutex<Reads>,
+}
+
+impl Contact {
+    /// The task in `tasks` never ends.
+    pub(crate) fn start(
+        clients: &Clients,
+        stores: Vec<Arc<dyn Followed>>,
+        signal: Signal,
+        tasks: &mut JoinSet<&'static str>,
+    ) -> Arc<Self> {
+        let contact = Arc::new(Self { stores, reads: Mutex::new(Reads::new(now())) });
+        let (shared, client, throttle) = (Arc::clone(&contact), clients.ordinary.clone(), clients.throttle.clone());
+        tasks.spawn(async move { match tokio::join!(shared.read(client, throttle), shared.report(signal)).0 {} });
+        contact
+    }
+
+    pub(crate) fn out_of_date_since(&self, now: Timestamp) -> Option<Timestamp> {
+        // The reads come first, because `note_answer` holds their lock until the stores know the doubt.
+        let of_reads = locked(&self.reads).out_of_date_since(now);
+        self.stores.iter().filter_map(|store| store.out_of_date_since(now)).chain(of_reads).min()
+    }
+
+    pub(crate) fn restores(&self) -> u64 {
+        locked(&self.reads).restores
+    }
+
+    async fn read(&self, client: Client, throttle: Throttle) -> Infallible {
+        let nodes = Api::all(client);
+        let mut backoff = Backoff::new(FIRST_DELAY, INTERVAL);
+        loop {
+            let begun = now();
+            let next = match revision(&nodes).await {
+                Ok(revision) => {
+                    self.note_answer(revision);
+                    backoff.succeeded();
+                    begun + INTERVAL
+                }
+                Err(error) => {
+                    debug!(%error, "the API server does not answer a read");
+                    locked(&self.reads).failed(now());
+                    (now() + backoff.failed()).max(throttle.until())
+                }
+            };
+            sleep_until(Some(next)).await;
+        }
+    }
+
+    fn note_answer(&self, revision: Option<ResourceVersion>) {
+        let mut reads = locked(&self.reads);
+        let restores = reads.restores;
+        if let Some(doubt) = reads.answered(revision, now()) {
+            self.stores.iter().for_each(|store| store.doubt(doubt));
+        }
+        let is_restored = reads.restores != restores;
+        drop(reads);
+        if is_restored {
+            warn!("the revision of etcd went back, as after a restore from a backup; listing all objects again");
+        }
+    }
+
+    /// Wakes the loop after each change, and writes the log.
+    async fn report(&self, signal: Signal) -> Infallible {
+        // The first lists may take this long without a warning.
+        let mut log_at = now() + CURRENT_FOR;
+        let (mut known, mut has_warned) = ((self.out_of_date_since(now()), 0), false);
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let now = now();
+            let since = self.out_of_date_since(now);
+            if std::mem::replace(&mut known, (since, self.restores())) != known {
+                signal.raise();
+            }
+            match since {
+                Some(since) if now >= log_at => {
+                    let seconds = now.since(since).as_secs();
+                    warn!(seconds, "the objects are out of date; listing them again as soon as the API server answers");
+                    (log_at, has_warned) = (now + LOG_INTERVAL, true);
+                }
+                None if has_warned => {
+                    info!("the objects are current again");
+                    (log_at, has_warned) = (now, false);
+                }
+                _ => (),
+            }
+        }
+    }
+}
+
+/// The newest revision of etcd, from a consistent list that selects no object. `None` if the API server refuses the list: open watches
+/// still work then.
+async fn revision(nodes: &Api<Node>) -> Result<Option<ResourceVersion>, WatchError> {
+    // No Node can have this name.
+    let nothing = ListParams::default().fields("metadata.name=-");
+    match answered(nodes.list_metadata(&nothing)).await {
+        Ok(list) => Ok(list.metadata.resource_version.as_deref().map(parse_version)),
+        Err(WatchError::Refused { code: 400..500, .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}

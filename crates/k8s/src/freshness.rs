@@ -1,0 +1,162 @@
+//! Whether the objects of a process are current. Pure.
+//!
+//! An open watch proves little. The API server may hang, or have lost etcd, or have an etcd that was restored from a backup. So the objects
+//! are current only if each watch is open and the API server also answers a small consistent read (`contact.rs`).
+
+use std::time::Duration;
+
+use ironlb_model::{ResourceVersion, Timestamp};
+
+use crate::client::REQUEST_TIMEOUT;
+
+/// Objects count as current for this time after the last contact. Chosen: one pause between two reads, and the time limit of a read.
+pub(crate) const CURRENT_FOR: Duration = Duration::from_secs(10);
+
+/// The state of one watch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Freshness {
+    /// The last contact. `None` while the watch works.
+    lost_at: Option<Timestamp>,
+    needs_list: bool,
+    listed_at: Timestamp,
+}
+
+impl Freshness {
+    pub(crate) fn new(now: Timestamp) -> Self {
+        Self { lost_at: Some(now), needs_list: true, listed_at: Timestamp::ZERO }
+    }
+
+    /// A list is complete.
+    pub(crate) fn listed(&mut self, now: Timestamp) {
+        *self = Self { lost_at: None, needs_list: false, listed_at: now };
+    }
+
+    /// The watch follows no changes any more. A silent connection is noticed up to [`REQUEST_TIMEOUT`] late.
+    pub(crate) fn interrupted(&mut self, now: Timestamp) {
+        self.lost_at.get_or_insert(Timestamp::ZERO + now.since(Timestamp::ZERO + REQUEST_TIMEOUT));
+    }
+
+    /// The API server has accepted a watch. False if a list must come first: etcd may have been restored during a long interruption, and
+    /// may have passed the version of the watch again.
+    pub(crate) fn resumes(&mut self, now: Timestamp) -> bool {
+        self.needs_list = self.out_of_date_since(now).is_some();
+        if !self.needs_list {
+            self.lost_at = None;
+        }
+        !self.needs_list
+    }
+
+    pub(crate) fn doubt(&mut self, Doubt { since, until }: Doubt) {
+        if self.listed_at <= until {
+            self.needs_list = true;
+            self.lost_at = Some(self.lost_at.map_or(since, |at| at.min(since)));
+        }
+    }
+
+    pub(crate) fn needs_list(&self) -> bool {
+        self.needs_list
+    }
+
+    pub(crate) fn out_of_date_since(&self, now: Timestamp) -> Option<Timestamp> {
+        self.lost_at.filter(|at| self.needs_list || now.since(*at) > CURRENT_FOR)
+    }
+}
+
+/// A time in which the watches may have missed changes. Only a later list ends the doubt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Doubt {
+    since: Timestamp,
+    until: Timestamp,
+}
+
+/// The results of the consistent reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Reads {
+    answered_at: Timestamp,
+    failed_at: Timestamp,
+    revision: ResourceVersion,
+    /// How often the revision of etcd went back.
+    pub(crate) restores: u64,
+}
+
+impl Reads {
+    pub(crate) fn new(now: Timestamp) -> Self {
+        Self { answered_at: now, failed_at: now, revision: ResourceVersion(0), restores: 0 }
+    }
+
+    pub(crate) fn failed(&mut self, now: Timestamp) {
+        self.failed_at = now;
+    }
+
+    /// The API server has answered. A refusal has no revision.
+    pub(crate) fn answered(&mut self, revision: Option<ResourceVersion>, now: Timestamp) -> Option<Doubt> {
+        let since = self.answered_at;
+        let doubt = if revision.is_some_and(|revision| revision < self.revision) {
+            self.restores += 1;
+            Some(Doubt { since, until: now })
+        } else {
+            self.out_of_date_since(now).map(|_| Doubt { since, until: self.failed_at.max(since) })
+        };
+        (self.answered_at, self.revision) = (now, revision.unwrap_or(self.revision));
+        doubt
+    }
+
+    pub(crate) fn out_of_date_since(&self, now: Timestamp) -> Option<Timestamp> {
+        (now.since(self.answered_at) > CURRENT_FOR).then_some(self.answered_at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> Timestamp {
+        Timestamp::from_millis(seconds * 1000)
+    }
+
+    fn listed(seconds: u64) -> Freshness {
+        let mut watch = Freshness::new(at(1));
+        assert_eq!(watch.out_of_date_since(at(1)), Some(at(1)), "before the first list");
+        watch.listed(at(seconds));
+        watch
+    }
+
+    #[test]
+    fn only_a_long_interruption_needs_a_list() {
+        let mut watch = listed(2);
+        watch.interrupted(at(100));
+        assert!(watch.resumes(at(105)) && watch.out_of_date_since(at(199)).is_none());
+        watch.interrupted(at(200));
+        watch.interrupted(at(204));
+        assert_eq!([205, 207].map(|now| watch.out_of_date_since(at(now))), [None, Some(at(196))]);
+        assert!(!watch.resumes(at(207)));
+        assert_eq!(watch.out_of_date_since(at(208)), Some(at(196)), "until the list is complete");
+        watch.listed(at(300));
+        assert!(watch.resumes(at(300)), "a slow list needs no second one");
+    }
+
+    #[test]
+    fn watches_list_once_after_the_api_server_was_silent() {
+        let mut reads = Reads::new(at(100));
+        reads.failed(at(105));
+        assert_eq!(reads.answered(None, at(106)), None, "one failed read");
+        reads.failed(at(130));
+        assert_eq!(reads.out_of_date_since(at(130)), Some(at(106)));
+        let doubt = reads.answered(Some(ResourceVersion(7)), at(135)).unwrap();
+        for (listed_at, since) in [(2, Some(at(106))), (132, None)] {
+            let mut watch = listed(listed_at);
+            watch.doubt(doubt);
+            assert_eq!((watch.out_of_date_since(at(135)), watch.needs_list()), (since, since.is_some()));
+        }
+    }
+
+    #[test]
+    fn lower_revision_makes_the_objects_out_of_date_at_once() {
+        let (mut reads, mut watch) = (Reads::new(at(100)), listed(102));
+        assert_eq!(reads.answered(Some(ResourceVersion(900)), at(100)), None);
+        assert_eq!(reads.answered(None, at(101)), None);
+        watch.doubt(reads.answered(Some(ResourceVersion(300)), at(105)).unwrap());
+        assert_eq!((watch.out_of_date_since(at(105)), reads.restores), (Some(at(101)), 1));
+        assert_eq!(reads.answered(Some(ResourceVersion(300)), at(110)), None);
+    }
+}
