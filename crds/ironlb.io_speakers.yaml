@@ -37,6 +37,9 @@ spec:
     - jsonPath: .status.drain
       name: drain
       type: string
+    - jsonPath: .status.expiredTime
+      name: expired
+      type: date
     - jsonPath: .status.bgp.advertisedCount
       name: advertised
       priority: 1
@@ -313,6 +316,12 @@ spec:
               drain:
                 description: Why it hands its vips over, while it does.
                 type: string
+              expiredTime:
+                description: >-
+                  When the controller found that the speaker no longer renews its Lease. The
+                  speaker has ended, or cannot reach the API server.
+                format: date-time
+                type: string
               gateways:
                 description: The node's default gateways. No Service gets one of their addresses.
                 items:
@@ -421,7 +430,12 @@ spec:
                 format: date-time
                 type: string
               ready:
-                description: It has seen all it watches and its sockets are open.
+                description: "True while this report counts: the speaker has started, and its report has not expired."
+                type: boolean
+              renewsLease:
+                description: >-
+                  True if the speaker renews a Lease. The report of an older speaker without a
+                  Lease never expires.
                 type: boolean
               version:
                 description: The version of ironlb it runs.

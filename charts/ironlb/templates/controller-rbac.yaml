@@ -28,6 +28,10 @@ rules:
   - apiGroups: [ironlb.io]
     resources: [speakers]
     verbs: [get, list, watch, delete]
+  # The controller marks the report of a silent speaker as expired.
+  - apiGroups: [ironlb.io]
+    resources: [speakers/status]
+    verbs: [patch]
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create]
@@ -75,6 +79,10 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
+  # The Leases of the speakers.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [list]
   # The key that authenticates hellos. The controller creates the Secret by a server-side apply, which RBAC can limit to a name.
   - apiGroups: [""]
     resources: [secrets]

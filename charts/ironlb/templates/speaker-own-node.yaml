@@ -1,5 +1,5 @@
 {{- $labels := dict "root" $ "component" "policy" }}
-# Limits each speaker to the objects of its own node: its Speaker, and its key in the statuses of BgpConf and BgpPeers.
+# Limits each speaker to the objects of its own node: its Speaker, its Lease, and its key in the statuses of BgpConf and BgpPeers.
 # The API server takes the node's name from the token of the speaker's pod.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -19,6 +19,10 @@ spec:
         apiVersions: ["*"]
         resources: [bgpconfs/status, bgppeers/status]
         operations: [UPDATE]
+      - apiGroups: [coordination.k8s.io]
+        apiVersions: ["*"]
+        resources: [leases]
+        operations: [CREATE, UPDATE]
   matchConditions:
     - name: is-speaker
       expression: request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:ironlb-speaker'
@@ -39,6 +43,9 @@ spec:
     - expression: request.resource.resource != 'speakers' || request.name == variables.node
       reason: Forbidden
       messageExpression: "'the speaker of node ' + variables.node + ' may only write Speaker ' + variables.node"
+    - expression: request.resource.resource != 'leases' || request.name == 'ironlb-speaker-' + variables.node
+      reason: Forbidden
+      messageExpression: "'the speaker of node ' + variables.node + ' may only write Lease ironlb-speaker-' + variables.node"
     # The real speaker corrects only the status. Metadata could fill the object, so that no correction fits into etcd.
     - expression: >-
         request.resource.resource != 'speakers'
@@ -47,6 +54,10 @@ spec:
                : object.metadata[?field] == oldObject.metadata[?field])
       reason: Forbidden
       message: a speaker may write only the status of its Speaker
+    # With a finalizer, a Lease would outlast its pod and block the deletion of the namespace.
+    - expression: request.resource.resource != 'leases' || !('finalizers' in object.metadata)
+      reason: Forbidden
+      message: the Lease of a speaker may have no finalizer
     - expression: >-
         request.subResource != 'status' || request.resource.resource == 'speakers'
         || (oldObject.?status.conditions == object.?status.conditions

@@ -51,6 +51,10 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get]
+  # A speaker renews the Lease of its node; speaker-own-node.yaml refuses all others. A cordoned node checks which speakers run.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    verbs: [list, create, patch]
   # The key that authenticates hellos. The controller creates the Secret.
   - apiGroups: [""]
     resources: [secrets]

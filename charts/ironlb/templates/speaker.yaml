@@ -61,6 +61,8 @@ spec:
             {{- end }}
           env:
             {{- include "ironlb.podEnv" . | nindent 12 }}
+            - name: POD_UID
+              valueFrom: {fieldRef: {fieldPath: metadata.uid}}
           {{- include "ironlb.probes" . | nindent 10 }}
           resources:
             {{- toYaml .Values.speaker.resources | nindent 12 }}

@@ -35,7 +35,7 @@ pub fn rebalance(snapshot: &Snapshot) -> Vec<Move> {
     let memory = Memory::default();
     let is_ready = |node: &&NodeName| snapshot.speakers.get(*node).is_some_and(|report| report.ready);
     let nodes = snapshot.nodes.values().filter(|node| node.ready).map(|node| &node.name);
-    let reports = snapshot.speakers.values();
+    let reports = snapshot.speakers.values().filter(|report| report.ready);
     let view = LocalView {
         candidates: nodes.filter(is_ready).cloned().collect(),
         owners: reports.flat_map(|r| r.owned.keys().map(|vip| (*vip, r.node.clone()))).collect(),

@@ -45,6 +45,7 @@ const COLUMNS: &[Column] = &[
     column("Speaker", "members", "integer", ".status.membersCount"),
     column("Speaker", "version", "string", ".status.version"),
     column("Speaker", "drain", "string", ".status.drain"),
+    column("Speaker", "expired", "date", ".status.expiredTime"),
     wide("Speaker", "advertised", "integer", ".status.bgp.advertisedCount"),
     wide("Speaker", "router-id", "string", ".status.bgp.routerId"),
     wide("Speaker", "key", "string", ".status.keyId"),

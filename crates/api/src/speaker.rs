@@ -1,4 +1,5 @@
-//! Kind `Speaker`: what the speaker of one node sees and does. Named after the node, written by that speaker alone.
+//! Kind `Speaker`: what the speaker of one node sees and does. Named after the node and written by that speaker. The controller only
+//! marks a report as expired.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
@@ -61,9 +62,15 @@ pub struct SpeakerStatus {
     /// Names this life of the process; a restarted speaker has another.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub incarnation: Option<String>,
-    /// It has seen all it watches and its sockets are open.
+    /// True while this report counts: the speaker has started, and its report has not expired.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready: Option<bool>,
+    /// True if the speaker renews a Lease. The report of an older speaker without a Lease never expires.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub renews_lease: Option<bool>,
+    /// When the controller found that the speaker no longer renews its Lease. The speaker has ended, or cannot reach the API server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expired_time: Option<Time>,
     /// The node's network interfaces.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_INTERFACES))]

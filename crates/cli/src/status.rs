@@ -178,7 +178,7 @@ fn speakers(snapshot: &Snapshot, knows_nodes: bool) -> String {
     }
     let mut table = Table::new(&["NODE", "NODE IS", "SPEAKER", "HEARS", "ANSWERS FOR", "ADVERTISES", "CONFLICTS"]);
     for (name, node, report) in by_node(snapshot, knows_nodes) {
-        let cells = match report {
+        let cells = match report.filter(|report| report.ready) {
             Some(report) => [
                 lans(snapshot, report).iter().map(Lan::to_string).collect::<Vec<_>>().join(", "),
                 report.owned_count.to_string(),

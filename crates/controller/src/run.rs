@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_host::incarnation;
-use ironlb_k8s::{Candidacy, Clients, Events, Leadership, Reporter, Scope, Stores, Timing, Writer};
+use ironlb_k8s::{Candidacy, Clients, Events, Leadership, Reporter, Scope, Stores, Timing, Writer, expire_reports};
 use ironlb_model::Settings;
 use ironlb_telemetry::{Gate, Liveness, Metrics, Readiness, fields};
 use tokio::task::JoinSet;
@@ -63,6 +63,9 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
         timing: Timing::default().check()?,
     };
     let leadership = Leadership::start(clients.lease.clone(), candidacy, resign.clone(), &mut election);
+    let expiring =
+        expire_reports(clients.ordinary.clone(), cluster.namespace.clone(), Arc::clone(&stores), leadership.clone());
+    tasks.spawn(async { match expiring.await {} });
     let context = Context {
         stores,
         settings: cluster.settings(),

@@ -43,7 +43,7 @@ struct State {
 }
 
 /// Reports when this process leads.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Leadership {
     state: watch::Receiver<State>,
     last: Option<i32>,
@@ -80,6 +80,11 @@ impl Leadership {
             }
         });
         Self { state, last: None }
+    }
+
+    /// True if this process leads now.
+    pub(crate) fn leads(&self, now: Timestamp) -> bool {
+        self.state.borrow().term.is_some_and(|term| term.is_valid(now))
     }
 
     /// Waits until this process leads. Cancel-safe.
@@ -120,7 +125,7 @@ impl Term {
 }
 
 /// Watches the Lease and reports each change. A broken watch costs one retry period. `kube_runtime::watcher` would list the Lease first,
-/// and the controller has no right to list Leases in its namespace.
+/// which a hint does not need.
 async fn watch_lease(api: Api<Lease>, candidacy: Candidacy, changed: &Notify) -> Infallible {
     let selector = format!("metadata.name={}", candidacy.lease);
     let params = WatchParams::default().fields(&selector).timeout(WATCH_SECONDS);

@@ -16,6 +16,7 @@ use crate::kind::{BgpConfs, BgpPeers, Eips, EndpointSlices, Kind, Namespaces, No
 use crate::openelb::{Detection, Search};
 use crate::references::References;
 use crate::signal::Signal;
+use crate::speaker_leases::Doubted;
 use crate::store::Store;
 use crate::trusted::TrustedNamespaces;
 use crate::watch::{Relist, Watch};
@@ -140,6 +141,8 @@ pub struct Stores {
     /// Raised when the snapshot or [`Stores::out_of_date_since`] has changed.
     pub signal: Signal,
     contact: Arc<Contact>,
+    /// Only a speaker has it.
+    doubted: Option<Arc<Doubted>>,
     openelb: Option<Arc<Detection>>,
     /// The policy file and the passwords that BGP objects name.
     references: Option<Arc<References>>,
@@ -181,16 +184,21 @@ impl Stores {
         // Headless Services have no vip, but the most and largest slices.
         let no_headless = Some("!service.kubernetes.io/headless".to_owned());
         let mut watches = Watches { clients, keeps, signal: &signal, tasks, started: Vec::new() };
+        let speakers: Watched<Speakers> = watches.start(scope.speakers, None);
         Self {
             services: watches.start(true, None),
             eips: watches.start(true, None),
             namespaces: watches.start(scope.namespaces, None),
             nodes: watches.start(true, None),
             endpoints: watches.start(scope.endpoints, no_headless),
-            speakers: watches.start(scope.speakers, None),
             bgp_confs: watches.start(scope.bgp, None),
             bgp_peers: watches.start(scope.bgp, None),
             contact: Contact::start(clients, watches.started, signal.clone(), tasks),
+            doubted: node.map(|node| {
+                let leases = (clients.ordinary.clone(), namespace.to_owned());
+                Doubted::start(node.clone(), leases, Arc::clone(&speakers.store), signal.clone(), tasks)
+            }),
+            speakers,
             signal,
             openelb,
             references,
@@ -256,7 +264,7 @@ impl Stores {
         let mut endpoints = self.endpoints.view().merged();
         // Speakers keep only Services with an address. The endpoints of others change often and matter to no decision.
         endpoints.retain(|service, _| services.contains_key(service));
-        Some(Snapshot {
+        let mut snapshot = Snapshot {
             openelb: found.openelb,
             late_openelb: found.late_openelb,
             other_load_balancers: OtherLoadBalancer::service_lb(&nodes).into_iter().chain(found.others).collect(),
@@ -271,7 +279,11 @@ impl Stores {
             bgp_peers: self.bgp_peers.objects(),
             policies: self.references.as_ref().map(|references| references.policies()).unwrap_or_default(),
             issues: self.issues(),
-        })
+        };
+        if let Some(doubted) = &self.doubted {
+            doubted.apply(&mut snapshot);
+        }
+        Some(snapshot)
     }
 
     /// The password under a key of a Secret in the namespace of ironlb.

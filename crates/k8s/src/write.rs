@@ -128,6 +128,16 @@ impl Writer {
         }
     }
 
+    /// Marks the report of `node` as expired. The rest stays, because a speaker that has only lost the API server still uses its key and its
+    /// addresses. A speaker that is back replaces the whole status.
+    pub async fn expire_speaker(&self, node: &NodeName) -> Outcome {
+        let mark = serde_json::json!({"status": {"ready": false, "expiredTime": crate::time::api_time(wall_time())}});
+        let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
+        let speakers = kube::core::Request::new(api::Speaker::url_path(&(), None));
+        let request = speakers.patch_subresource("status", node.as_str(), &params, &Patch::Merge(mark));
+        outcome_of_request(&self.client, None, request).await
+    }
+
     /// Sets annotation `ironlb.io/takes` of a Node. An empty list removes the annotation.
     ///
     /// # Errors

@@ -120,8 +120,11 @@ pub struct Taken {
 pub struct SpeakerReport {
     /// The node.
     pub node: NodeName,
-    /// True if the speaker has a snapshot and its sockets are open.
+    /// True if this report counts: the speaker has started, and the report has not expired. The speaker of an expired report has ended, or
+    /// has only lost the API server and still serves.
     pub ready: bool,
+    /// True if the speaker renews a Lease, so that its report can expire.
+    pub renews_lease: bool,
     /// The Ethernet addresses of the node's interfaces. They show that a frame comes from a node of the cluster.
     pub macs: Vec<MacAddr>,
     /// The interfaces on which the speaker could answer. Other speakers read here which nodes are in a vip's subnet.
@@ -152,10 +155,22 @@ impl SpeakerReport {
     /// What other speakers read of a report. Then changes of the other fields cause no decision on their nodes.
     #[must_use]
     pub fn trimmed(self) -> Self {
-        let Self { node, ready, macs, interfaces, kube_proxy, key_id, withheld, .. } = self;
+        let Self { node, ready, renews_lease, macs, interfaces, kube_proxy, key_id, withheld, .. } = self;
         let bgp = BgpReport { established: self.bgp.established, ..BgpReport::default() };
         let hears = self.hears.into_keys().map(|interface| (interface, BTreeSet::new())).collect();
-        Self { node, ready, macs, interfaces, kube_proxy, hears, key_id, withheld, bgp, ..Self::default() }
+        Self {
+            node,
+            ready,
+            renews_lease,
+            macs,
+            interfaces,
+            kube_proxy,
+            hears,
+            key_id,
+            withheld,
+            bgp,
+            ..Self::default()
+        }
     }
 
     /// The number of vips that the node owns and that are missing in `owned`.

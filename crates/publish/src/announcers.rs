@@ -41,6 +41,8 @@ pub(crate) struct Announcers<'a> {
     /// A speaker whose report does not list all its vips.
     cut: Option<&'a NodeName>,
     any: bool,
+    /// The vips that an expired report of a Ready node lists, with this node.
+    expired: BTreeMap<IpAddr, &'a NodeName>,
 }
 
 struct Finding<'a> {
@@ -65,10 +67,16 @@ impl<'a> Announcers<'a> {
             withheld: Vec::new(),
             cut: None,
             any: false,
+            expired: BTreeMap::new(),
         };
         for (node, report) in &snapshot.speakers {
             // The last report of a node that is not ready may be old.
             let Some(known) = snapshot.nodes.get(node) else { continue };
+            if !report.ready {
+                let vips = report.owned.keys().chain(&report.bgp.advertised).filter(|_| known.ready);
+                all.expired.extend(vips.map(|vip| (*vip, node)));
+                continue;
+            }
             all.any = true;
             if known.ready {
                 all.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
@@ -215,10 +223,17 @@ impl<'a> Announcers<'a> {
                 format!("not among the vips listed in Speaker {node}, whose list is cut; see that node's metrics");
             return found(ConditionStatus::Unknown, "NotListed", message);
         }
+        if let Some(node) = self.expired.get(&vip) {
+            let message = format!(
+                "no current report has this address, and Speaker {node} has expired: its speaker has ended or cannot reach the API \
+                 server; see the pods of the DaemonSet ironlb-speaker"
+            );
+            return found(ConditionStatus::Unknown, "ReportExpired", message);
+        }
         if self.any {
             found(ConditionStatus::False, NOT_YET, "no node has reported yet that it announces it".to_owned())
         } else {
-            let message = "no speaker has reported: see that the pods of the DaemonSet ironlb-speaker run";
+            let message = "no speaker reports: see that the pods of the DaemonSet ironlb-speaker run";
             found(ConditionStatus::False, "NoSpeaker", message.to_owned())
         }
     }

@@ -11,6 +11,10 @@ use crate::condition::{ACCEPTED, ESTABLISHED, READY, condition};
 /// A message names at most this many nodes. Chosen: three nodes are enough to find the cause.
 pub(crate) const MAX_NODES: usize = 3;
 
+/// Why the session of a node with an expired report does not count.
+const EXPIRED: &str =
+    "its speaker has ended or cannot reach the API server; if the node is to have no speaker, delete its Speaker";
+
 pub(crate) fn is_bgp_condition(kind: &str) -> bool {
     [ACCEPTED, ESTABLISHED, READY].contains(&kind)
 }
@@ -21,9 +25,12 @@ pub(crate) fn sessions<'a>(snapshot: &'a Snapshot, peer: &str) -> BTreeMap<&'a N
     for (node, report) in &snapshot.speakers {
         let Some(known) = snapshot.nodes.get(node) else { continue };
         let down = report.bgp.down.get(peer).map(|why| why.as_deref().unwrap_or("not established yet"));
-        if !known.ready && (down.is_some() || report.bgp.established.contains_key(peer)) {
+        let has_session = down.is_some() || report.bgp.established.contains_key(peer);
+        if !known.ready && has_session {
             // The last report of a node that is not ready may be old.
             sessions.insert(node, Err("the node is not Ready"));
+        } else if !report.ready && has_session {
+            sessions.insert(node, Err(EXPIRED));
         } else if let Some(why) = down {
             sessions.insert(node, Err(why));
         } else if report.bgp.established.contains_key(peer) {
@@ -97,7 +104,9 @@ fn refusal<'a>(
     peer: &str,
     sessions: &BTreeMap<&NodeName, Result<(), &str>>,
 ) -> Option<&'a str> {
-    let reason = |node: &NodeName| snapshot.speakers.get(node)?.bgp.refused.get(peer).map(String::as_str);
+    let reason = |node: &NodeName| {
+        snapshot.speakers.get(node).filter(|report| report.ready)?.bgp.refused.get(peer).map(String::as_str)
+    };
     let mut reasons = sessions.keys().map(|node| reason(node));
     let first = reasons.next()??;
     reasons.all(|other| other == Some(first)).then_some(first)
@@ -129,7 +138,9 @@ pub(crate) fn conf_conditions(snapshot: &Snapshot, conf: &BgpConf) -> Vec<Condit
 /// The first BGP identifier that several nodes have.
 fn clash<'a>(snapshot: &Snapshot, conf: &'a BgpConf) -> Option<(Ipv4Addr, Vec<&'a NodeName>)> {
     let mut by_id: BTreeMap<Ipv4Addr, Vec<&NodeName>> = BTreeMap::new();
-    for (node, id) in conf.nodes.iter().filter(|(node, _)| snapshot.nodes.contains_key(*node)) {
+    let counts =
+        |node| snapshot.nodes.contains_key(node) && snapshot.speakers.get(node).is_none_or(|report| report.ready);
+    for (node, id) in conf.nodes.iter().filter(|(node, _)| counts(*node)) {
         by_id.entry((*id)?).or_default().push(node);
     }
     by_id.into_iter().find(|(_, nodes)| nodes.len() > 1)

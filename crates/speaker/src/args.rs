@@ -38,6 +38,14 @@ pub struct Args {
     #[arg(long, env = "NODE_NAME")]
     pub node_name: String,
 
+    /// Name of the speaker's pod.
+    #[arg(long, env = "POD_NAME", value_name = "NAME")]
+    pub pod_name: Option<String>,
+
+    /// UID of the speaker's pod. With name and UID, Kubernetes deletes the speaker's Lease with the pod.
+    #[arg(long, env = "POD_UID", value_name = "UID")]
+    pub pod_uid: Option<String>,
+
     /// The time between two hellos to the other speakers on a LAN, in milliseconds. All speakers need the same value.
     #[arg(long, default_value_t = 100, value_name = "MILLISECONDS", value_parser = clap::value_parser!(u16).range(widened(Timing::INTERVALS)))]
     pub hello_interval: u16,

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 const MAGIC: &[u8] = b"ironlb snapshot\n";
 
 /// Grows when the header changes.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 
 /// Why a file is not used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

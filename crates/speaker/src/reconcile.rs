@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use ironlb_announce::{Announcements, ExcludeLabel, Step};
 use ironlb_host::{CpuShare, clock};
-use ironlb_k8s::{NodeStatus, Outcome, Stores, Writer, hello_key};
+use ironlb_k8s::{NodeStatus, Outcome, SpeakerLease, Stores, Writer, hello_key};
 use ironlb_layer2::{Heard, Lans, Layer2, Observation};
 use ironlb_membership::{Cause, Claims, Config, Facts, Input, Notice, Output, Speaker, Timing};
 use ironlb_model::{HelloKey, InterfaceName, Interfaces, MacAddr, NodeName, Settings, Snapshot, Timestamp, WallTime};
@@ -74,6 +74,7 @@ pub(crate) struct Context {
     /// Opens when an older speaker of this node can end.
     pub(crate) gate: Gate,
     pub(crate) pings: Pings,
+    pub(crate) lease: SpeakerLease,
     /// Runs requests to the API server and writes to files. These tasks must not have the high priority of the loop's thread.
     pub(crate) background: Handle,
 }
@@ -212,6 +213,7 @@ impl Loop {
             if is_due(self.report_at) || is_due(self.conflicts.due()) {
                 self.report(clock::now());
             }
+            self.context.lease.hold(self.machine.reports() && self.decided.is_some());
             // A speaker that has handed over stays until its pod is deleted. Otherwise the kubelet would start it again.
             if self.is_ending && self.has_left && self.has_left_bgp {
                 return;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use ironlb_host::incarnation;
-use ironlb_k8s::{Clients, Scope, Stores, Writer, hello_key};
+use ironlb_k8s::{Clients, Holder, Scope, SpeakerLease, Stores, Writer, hello_key};
 use ironlb_layer2::{Config, Layer2, Rate};
 use ironlb_membership::Timing;
 use ironlb_model::NodeName;
@@ -35,6 +35,8 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
     let Args {
         cluster,
         node_name,
+        pod_name,
+        pod_uid,
         hello_interval,
         hello_multiplier,
         announce_rate,
@@ -91,7 +93,20 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
     let liveness = Liveness::default();
     telemetry.serve(&readiness, &liveness, metrics, &mut tasks, &shutdown)?;
 
+    let holder = Holder {
+        namespace: cluster.namespace.clone(),
+        node: node.clone(),
+        incarnation: incarnation.clone(),
+        pod: pod_name.zip(pod_uid),
+    };
+    let loops = liveness.clone();
     let context = Context {
+        lease: SpeakerLease::start(
+            clients.ordinary.clone(),
+            holder,
+            move || loops.stuck_loops().is_empty(),
+            &mut tasks,
+        ),
         bgp,
         kube_proxy: KubeProxy::start(&mut tasks),
         node,

@@ -55,6 +55,8 @@ impl SpeakerFacts {
             version: Some(version.to_owned()),
             incarnation: Some(incarnation.clone()),
             ready: Some(report.ready),
+            renews_lease: Some(true),
+            expired_time: None,
             interfaces: Some(interfaces(report, macs)),
             kube_proxy_answers: report.kube_proxy,
             gateways: Some(report.gateways.iter().map(IpAddr::to_string).collect()),

@@ -95,6 +95,7 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
     let read = SpeakerReport {
         node,
         ready: status.ready.unwrap_or(false),
+        renews_lease: status.renews_lease.unwrap_or(false),
         macs,
         interfaces,
         kube_proxy: status.kube_proxy_answers,

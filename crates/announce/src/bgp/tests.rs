@@ -266,6 +266,8 @@ fn node_withdraws_only_if_each_router_has_a_better_node() {
     assert!(!withdraws(&snapshot, &[]), "after a restart each router counts until a session is up");
     establish(&mut snapshot, 1, &["leaf1", "leaf2"]);
     assert!(withdraws(&snapshot, &both) && withdraws(&snapshot, &[]));
+    Arc::make_mut(snapshot.speakers.get_mut(&node_name(1)).unwrap()).ready = false;
+    assert!(!withdraws(&snapshot, &both), "the other node sends hellos, but its report has expired");
 }
 
 /// A node that is NotReady for a minute leaves its routes to others. If most nodes are NotReady, the control plane has the fault.

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use http::header::WARNING;
 use ironlb_api as api;
 use ironlb_api::bgp_peer::PeerState;
-use ironlb_k8s::{Clients, Outcome, Scope, Stores, Writer};
+use ironlb_k8s::{Clients, Holder, Outcome, Scope, SpeakerLease, Stores, Writer};
 use ironlb_model::{NodeName, ObjectPatch, ObjectRef, Settings};
 use ironlb_translate::parse_version;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -166,6 +166,22 @@ async fn speaker_writes_only_its_own_node_and_reads_the_secrets_for_bgp() -> Res
         .await;
     let no_right = "cannot update resource \"leases\"".to_owned();
     refusals.push((taken.err().context("a speaker takes the controllers' Lease")?.to_string(), no_right));
+    own_lease(&admin, &speaker).await?;
+    let leases: Api<Lease> = Api::namespaced(speaker.ordinary.clone(), NAMESPACE);
+    let only_lease = format!("may only write Lease ironlb-speaker-{OWN}");
+    for (name, finalizers, want) in [
+        ("ironlb-controller".to_owned(), None, only_lease.as_str()),
+        (format!("ironlb-speaker-{OTHER}"), None, &only_lease),
+        (format!("ironlb-speaker-{OWN}"), Some(["example.org/a"]), "no finalizer"),
+    ] {
+        let lease = json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "spec": {"holderIdentity": "x"},
+                           "metadata": {"name": name, "finalizers": finalizers}});
+        let applied = leases.patch(&name, &PatchParams::apply("test").force(), &Patch::Apply(lease)).await;
+        refusals
+            .push((applied.err().with_context(|| format!("a speaker writes {name}"))?.to_string(), want.to_owned()));
+    }
+    let generated = create(&leases, json!({"metadata": {"generateName": format!("ironlb-speaker-{OWN}")}})).await;
+    refusals.push((format!("{:#}", generated.err().context("a speaker creates more Leases")?), only_lease));
     // A token without a pod has no node name.
     let unbound = Writer::new(token(&[]).await?.ordinary);
     let message = refusal(async || unbound.apply_speaker(&own, &nothing).await).await?;
@@ -175,6 +191,30 @@ async fn speaker_writes_only_its_own_node_and_reads_the_secrets_for_bgp() -> Res
     }
 
     secrets(&admin, &speaker).await
+}
+
+/// A speaker creates its Lease, and the speaker of the next pod takes it over.
+async fn own_lease(admin: &Clients, speaker: &Clients) -> Result<()> {
+    let leases: Api<Lease> = Api::namespaced(admin.ordinary.clone(), NAMESPACE);
+    for pod in ["old", "new"] {
+        let (namespace, owner) = (NAMESPACE.to_owned(), Some((pod.to_owned(), format!("uid-{pod}"))));
+        let holder = Holder { namespace, node: OWN.into(), incarnation: pod.to_owned(), pod: owner };
+        let mut tasks = JoinSet::new();
+        let lease = SpeakerLease::start(speaker.ordinary.clone(), holder, || true, &mut tasks);
+        lease.hold(true);
+        let owned = async {
+            loop {
+                let lease = leases.get_opt(&format!("ironlb-speaker-{OWN}")).await?;
+                let owners = lease.and_then(|lease| lease.metadata.owner_references).unwrap_or_default();
+                if owners.iter().map(|owner| owner.name.as_str()).eq([pod]) {
+                    return anyhow::Ok(());
+                }
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        tokio::time::timeout(crate::PATIENCE, owned).await.with_context(|| format!("pod {pod} has no Lease"))??;
+    }
+    Ok(())
 }
 
 /// A speaker reads only the Secret that the chart lists. The condition of a BgpPeer with another Secret names the chart value to change.

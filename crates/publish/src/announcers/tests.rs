@@ -104,6 +104,20 @@ fn last_report_of_a_dead_node_does_not_count() {
 }
 
 #[test]
+fn expired_report_neither_announces_nor_hides_a_reason() {
+    let mut one = holding(&["10.0.0.1"]);
+    add_speaker(&mut one, "n1", &[("10.0.0.1", "eth0")], &[("10.0.0.1", "NotAnswered", "old")]);
+    let report = std::sync::Arc::make_mut(one.speakers.get_mut(&NodeName::from("n1")).unwrap());
+    (report.ready, report.bgp.advertised) = (false, [ip("10.0.0.1")].into());
+    let (status, reason, _) = announced(&one).unwrap();
+    assert_eq!((status, reason.as_str()), (ConditionStatus::Unknown, "ReportExpired"), "it may still serve");
+    add_speaker(&mut one, "n2", &[], &[("10.0.0.1", "NoEndpoints", "no endpoint is ready")]);
+    assert_eq!(announced(&one).unwrap().1, "NoEndpoints");
+    add_speaker(&mut one, "n2", &[("10.0.0.1", "eth0")], &[]);
+    assert_eq!(announced(&one), text(ConditionStatus::True, "Layer2", "node n2 answers on eth0"));
+}
+
+#[test]
 fn condition_does_not_name_an_owner_that_was_replaced() {
     let mut one = holding(&["10.0.0.1"]);
     let both = "node n1 answers on eth0, node n2 answers on eth0";

@@ -222,7 +222,9 @@ fn conflict_message(detection: ConflictDetection, conflicts: &[(IpAddr, &Address
 /// The aggregates for which nodes lack a discard route, with those nodes.
 pub(super) fn looping_aggregates(snapshot: &Snapshot) -> BTreeMap<Prefix, BTreeSet<&NodeName>> {
     let mut all: BTreeMap<Prefix, BTreeSet<&NodeName>> = BTreeMap::new();
-    for (node, report) in snapshot.speakers.iter().filter(|(node, _)| snapshot.nodes.contains_key(*node)) {
+    for (node, report) in
+        snapshot.speakers.iter().filter(|(node, report)| report.ready && snapshot.nodes.contains_key(*node))
+    {
         for aggregate in &report.bgp.looping {
             all.entry(*aggregate).or_default().insert(node);
         }

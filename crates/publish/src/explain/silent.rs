@@ -60,7 +60,7 @@ impl fmt::Display for Silent {
         match self {
             Self::NodeNotReady => f.write_str("the node is not Ready, so its last report does not count"),
             Self::NoSpeaker => f.write_str("no speaker of this node has reported: see the pods of the DaemonSet ironlb-speaker"),
-            Self::SpeakerNotReady => f.write_str("the speaker of this node is not ready yet"),
+            Self::SpeakerNotReady => f.write_str("the report of this node does not count: its speaker starts, has ended, or cannot reach the API server"),
             Self::NodeNotSelected(eip) => write!(f, "the nodeSelector of Eip {eip} does not match this node"),
             Self::NoLocalEndpoint => {
                 f.write_str("the Service has externalTrafficPolicy Local and no endpoint on this node can take a connection")

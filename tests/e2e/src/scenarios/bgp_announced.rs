@@ -1,5 +1,5 @@
-//! The condition `Announced` agrees with the routes: with excluded nodes, with a family without a session, and with an
-//! aggregate that is too large.
+//! The condition `Announced` agrees with the routes: with excluded nodes, with a family without a session, with an
+//! aggregate that is too large, and with speakers that are gone.
 
 use std::time::Duration;
 
@@ -12,12 +12,13 @@ use super::bgp_routes::{count, paths, pool};
 use crate::cluster::PATIENCE;
 use crate::fabric::{self, Protection, ROUTERS_AS};
 use crate::namespace::TestNamespace;
+use crate::release::{self, NAMESPACE};
 use crate::runner::Scenario;
 
 /// FRR and BIRD are external peers.
 pub const SCENARIO: Scenario = Scenario {
     name: "bgp-announced",
-    shows: "the only node with the right BgpPeer keeps its route when it is excluded or cordoned; the condition Announced reports an address whose family no session carries; an aggregate that contains other addresses is not advertised",
+    shows: "the only node with the right BgpPeer keeps its route when it is excluded or cordoned; the condition Announced reports an address whose family no session carries; an aggregate that contains other addresses is not advertised; speakers that are gone are not named, and no node withdraws a route for them",
     first_address: 16,
     run: |ns| Box::pin(run(ns)),
 };
@@ -35,6 +36,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ns.deploy_web(3).await?;
     family_without_session(ns).await.context("IPv6 over IPv4 sessions")?;
     wide_aggregate(ns).await.context("an aggregate that contains other addresses")?;
+    speakers_gone(ns).await.context("speakers that are gone")?;
     let outcome = only_node(ns).await.context("the only node with the right BgpPeer");
     let site = &ns.cluster().site;
     let edge = site.node(1).name();
@@ -79,6 +81,57 @@ async fn wide_aggregate(ns: &TestNamespace<'_>) -> Result<()> {
         Ok(conditions.iter().any(|condition| condition.message.contains("spec.bgp.aggregationLength")).then_some(()))
     })
     .await
+}
+
+/// Only the first node keeps its speaker. The Speaker objects of the others stay. At first no controller runs.
+async fn speakers_gone(ns: &TestNamespace<'_>) -> Result<()> {
+    let (cluster, site) = (ns.cluster(), &ns.cluster().site);
+    let (frr, last) = (site.router(1), site.node(1).name());
+    let prefix = format!("{}/32", ns.address_of("wide").await?);
+    let at_home = async |arguments: &[&str]| site.kubectl(&[&["--namespace", NAMESPACE], arguments].concat()).await;
+    let only_on = async |node: Option<&str>| {
+        let patch = json!({"spec": {"template": {"spec": {"nodeSelector": {"kubernetes.io/hostname": node}}}}});
+        at_home(&["patch", "daemonset", "ironlb-speaker", "--patch", &patch.to_string()]).await?;
+        at_home(&["rollout", "status", "daemonset", "ironlb-speaker"]).await
+    };
+    let scale = async |replicas: usize| {
+        at_home(&["scale", "deployment", "ironlb-controller", &format!("--replicas={replicas}")]).await
+    };
+    let names = async |nodes: usize| {
+        let wanted = format!("advertised by {nodes} node");
+        wait_for(PATIENCE, &wanted, || async {
+            Ok(ns.condition("wide", condition::ANNOUNCED, "True").await?.message.starts_with(&wanted).then_some(()))
+        })
+        .await
+    };
+    let replicas = release::pods(cluster, "controller").await?.len();
+    names(site.nodes().len()).await?;
+    let outcome = async {
+        scale(0).await?;
+        only_on(Some(last)).await?;
+        wait_for(PATIENCE, "the Leases of the other speakers to go with their pods", || async {
+            Ok((at_home(&["get", "leases", "--output=name"]).await?.matches("ironlb-speaker-").count() == 1)
+                .then_some(()))
+        })
+        .await?;
+        paths(frr, &prefix, |paths| count(paths, 1)).await?;
+        site.kubectl(&["cordon", last]).await?;
+        // A node would withdraw the route after 5 s.
+        for _ in 0..3 * CHECKS {
+            count(&frr.paths(&prefix).await?, 1).context("after the cordon")?;
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        scale(replicas).await?;
+        names(1).await?;
+        count(&frr.paths(&prefix).await?, 1).context("after the reports have expired")
+    }
+    .await;
+    scale(replicas).await?;
+    site.kubectl(&["uncordon", last]).await?;
+    only_on(None).await?;
+    outcome?;
+    names(site.nodes().len()).await?;
+    release::wait_until_ready(cluster).await
 }
 
 /// All nodes have a session with FRR. The Eip allows only the BgpPeer of the first node.

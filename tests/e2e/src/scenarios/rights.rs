@@ -37,12 +37,13 @@ const BOTH: [Right; 3] = [
     ),
 ];
 
-const CONTROLLER: [Right; 10] = [
+const CONTROLLER: [Right; 11] = [
     ("", "services namespaces nodes", "get list watch", ""),
     ("", "services/status", "patch", ""),
     (OURS, "eips bgpconfs bgppeers", "get list watch patch", ""),
     (OURS, "eips/status bgpconfs/status bgppeers/status", "patch", ""),
     ("ironlb.io", "speakers", "get list watch delete", ""),
+    ("ironlb.io", "speakers/status", "patch", ""),
     ("events.k8s.io", "events", "create", ""),
     // To detect other load balancers.
     ("apps", "daemonsets", "list", "speaker metallb-speaker kube-vip-ds kube-vip lbnodeagent cilium"),
@@ -55,7 +56,7 @@ const CONTROLLER_IN_ITS_NAMESPACE: [Right; 5] = [
     ("", "secrets", "get create patch", "ironlb-hello-key"),
     ("", "configmaps", "patch", "ironlb-take-over"),
     ("coordination.k8s.io", "leases", "get watch update", "ironlb-controller"),
-    ("coordination.k8s.io", "leases", "create", ""),
+    ("coordination.k8s.io", "leases", "create list", ""),
     ("", "configmaps", "get", ""),
 ];
 
@@ -68,8 +69,11 @@ const SPEAKER: [Right; 6] = [
     ("ironlb.io", "speakers/status", "patch", ""),
 ];
 
-const SPEAKER_IN_ITS_NAMESPACE: [Right; 2] =
-    [("", "configmaps", "get", ""), ("", "secrets", "get", "ironlb-bgp ironlb-hello-key")];
+const SPEAKER_IN_ITS_NAMESPACE: [Right; 3] = [
+    ("coordination.k8s.io", "leases", "list create patch", ""),
+    ("", "configmaps", "get", ""),
+    ("", "secrets", "get", "ironlb-bgp ironlb-hello-key"),
+];
 
 /// The most important rights, also checked with kubectl: component, namespace, verb, resource, and the expected answer.
 const QUESTIONS: [(&str, &str, &str, &str, bool); 10] = [

@@ -1,0 +1,273 @@
+//! The Leases by which speakers show that they run. A speaker renews its own, and the leader marks the report of a silent speaker as
+//! expired. `silence.rs` has the rules, and `docs/design/speaker-leases.md` the reasons.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use ironlb_host::backoff::spread;
+use ironlb_host::clock::{now, sleep_until, wall_time};
+use ironlb_model::{NodeName, Snapshot, WallTime};
+use ironlb_translate::parse_version;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::core::Request;
+use kube::{Client, Resource};
+use serde::Deserialize;
+use serde_json::json;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Interval, MissedTickBehavior, interval, sleep};
+use tracing::{debug, info, warn};
+
+use crate::client::{WatchError, answered};
+use crate::kind::{Speakers, locked};
+use crate::leadership::Leadership;
+use crate::outcome::{Outcome, outcome_of_request};
+use crate::signal::Signal;
+use crate::silence::{EXPIRES_AFTER, LIST_INTERVAL, Leases, RENEW_INTERVAL, Renewal, Silence, lease_name};
+use crate::store::Store;
+use crate::stores::Stores;
+use crate::write::{SPEAKER_MANAGER, Writer};
+
+/// The pause after a failed renewal. Chosen: several attempts fit into the time before the report expires.
+const RETRY: Duration = Duration::from_secs(2);
+
+/// A speaker, as its Lease names it.
+#[derive(Debug, Clone)]
+pub struct Holder {
+    pub namespace: String,
+    pub node: NodeName,
+    pub incarnation: String,
+    /// The name and the uid of its pod. Kubernetes deletes the Lease with the pod.
+    pub pod: Option<(String, String)>,
+}
+
+/// The Lease of this node's speaker.
+#[derive(Debug)]
+pub struct SpeakerLease(watch::Sender<bool>);
+
+impl SpeakerLease {
+    /// Renews the Lease while it is [held](SpeakerLease::hold) and `is_live` returns true. The task in `tasks` never ends.
+    pub fn start(
+        client: Client,
+        holder: Holder,
+        is_live: impl Fn() -> bool + Send + 'static,
+        tasks: &mut JoinSet<&'static str>,
+    ) -> Self {
+        let (sender, mut is_held) = watch::channel(false);
+        let lease = Self(sender.clone());
+        tasks.spawn(async move {
+            // With a sender in this task, the wait cannot fail.
+            let (_sender, mut was_refused) = (sender, false);
+            loop {
+                let _ = is_held.wait_for(|is_held| *is_held).await;
+                let begun = now();
+                let outcome = if is_live() { Some(renew(&client, &holder).await) } else { None };
+                match outcome {
+                    Some(Outcome::Written { .. }) => {
+                        was_refused = false;
+                        sleep_until(Some(begun + RENEW_INTERVAL)).await;
+                        continue;
+                    }
+                    Some(Outcome::Refused { code, message }) if !was_refused => {
+                        warn!(code, message, "the API server refuses this speaker's Lease; its report will expire");
+                        was_refused = true;
+                    }
+                    outcome => debug!(?outcome, "the speaker's Lease was not renewed"),
+                }
+                sleep(spread(RETRY)).await;
+            }
+        });
+        lease
+    }
+
+    /// Says whether this speaker reports for its node. Does not wait.
+    pub fn hold(&self, is_held: bool) {
+        self.0.send_if_modified(|was_held| std::mem::replace(was_held, is_held) != is_held);
+    }
+}
+
+impl Drop for SpeakerLease {
+    fn drop(&mut self) {
+        self.hold(false);
+    }
+}
+
+async fn renew(client: &Client, Holder { namespace, node, incarnation, pod }: &Holder) -> Outcome {
+    let name = lease_name(node);
+    let owners = pod.iter().map(|(name, uid)| json!({"apiVersion": "v1", "kind": "Pod", "name": name, "uid": uid}));
+    let lease = Patch::Apply(json!({
+        "apiVersion": Lease::api_version(&()), "kind": Lease::kind(&()),
+        "metadata": {"name": name, "ownerReferences": owners.collect::<Vec<_>>()},
+        "spec": {"holderIdentity": incarnation, "leaseDurationSeconds": EXPIRES_AFTER.as_secs(),
+                 "renewTime": MicroTime(jiff::Timestamp::now())},
+    }));
+    let request = leases_of(namespace).patch(&name, &PatchParams::apply(SPEAKER_MANAGER).force(), &lease);
+    outcome_of_request(client, None, request).await
+}
+
+fn leases_of(namespace: &str) -> Request {
+    Request::new(Lease::url_path(&(), Some(namespace)))
+}
+
+/// Lists the Leases periodically. A watch would not show whether the API server could be read all the time.
+struct Observer {
+    client: Client,
+    namespace: String,
+    ticks: Interval,
+    silence: Silence,
+    was_refused: bool,
+}
+
+impl Observer {
+    fn new(client: Client, namespace: String) -> Self {
+        let mut ticks = interval(LIST_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        Self { client, namespace, ticks, silence: Silence::default(), was_refused: false }
+    }
+
+    /// Waits for the next list that succeeds, and passes it to `silence`.
+    async fn observe(&mut self, speakers: &Store<Speakers>) {
+        loop {
+            self.ticks.tick().await;
+            match self.list().await {
+                Ok(leases) => {
+                    let reports = speakers.objects().into_iter();
+                    let nodes = reports.filter(|(_, report)| report.ready && report.renews_lease).map(|(node, _)| node);
+                    self.was_refused = false;
+                    return self.silence.observe(leases, nodes, now());
+                }
+                Err(error @ WatchError::Refused { code: 403, .. }) if !self.was_refused => {
+                    warn!(%error, "cannot list the Leases of the speakers; no report expires meanwhile");
+                    self.was_refused = true;
+                }
+                Err(error) => debug!(%error, "cannot list the Leases of the speakers"),
+            }
+        }
+    }
+
+    /// Parses only texts, so that one node cannot make the list unreadable.
+    async fn list(&self) -> Result<Leases, WatchError> {
+        #[derive(Deserialize)]
+        struct List {
+            items: Vec<Item>,
+        }
+        #[derive(Deserialize)]
+        struct Item {
+            metadata: Metadata,
+            spec: Option<Spec>,
+        }
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Metadata {
+            name: String,
+            resource_version: String,
+        }
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Spec {
+            renew_time: Option<String>,
+        }
+        let request = leases_of(&self.namespace).list(&ListParams::default()).map_err(kube::Error::BuildRequest)?;
+        let List { items } = answered(self.client.request(request)).await?;
+        let lease = |Item { metadata, spec }| {
+            let time = spec.and_then(|spec| spec.renew_time?.parse::<jiff::Timestamp>().ok());
+            let version = parse_version(&metadata.resource_version);
+            (metadata.name, Renewal { version, time: time.map(|time| WallTime(time.as_second())) })
+        };
+        Ok(items.into_iter().map(lease).collect())
+    }
+}
+
+/// Marks the reports of silent speakers as expired while this replica leads. A standby observes too, so a new leader does not wait anew.
+pub async fn expire_reports(
+    client: Client,
+    namespace: String,
+    stores: Arc<Stores>,
+    leadership: Leadership,
+) -> Infallible {
+    let (writer, mut observer) = (Writer::new(client.clone()), Observer::new(client, namespace));
+    loop {
+        observer.observe(&stores.speakers).await;
+        let next_list = now() + LIST_INTERVAL;
+        for node in observer.silence.silent() {
+            if !leadership.leads(now()) || stores.out_of_date_since().is_some() || now() >= next_list {
+                break;
+            }
+            match writer.expire_speaker(&node).await {
+                Outcome::Written { .. } => {
+                    warn!(%node, "the speaker of this node has stopped renewing its Lease; its report no longer counts");
+                    observer.silence.forget(&node);
+                }
+                outcome => info!(%node, ?outcome, "cannot mark the report of a silent speaker; trying again"),
+            }
+        }
+    }
+}
+
+/// The speakers that a cordoned or drained node finds silent itself. Such a node withdraws routes because of the reports of others, and no
+/// controller may run to mark them.
+#[derive(Debug)]
+pub(crate) struct Doubted {
+    own: NodeName,
+    is_wanted: watch::Sender<bool>,
+    silent: Mutex<BTreeSet<NodeName>>,
+}
+
+impl Doubted {
+    /// The task in `tasks` never ends.
+    pub(crate) fn start(
+        own: NodeName,
+        (client, namespace): (Client, String),
+        speakers: Arc<Store<Speakers>>,
+        signal: Signal,
+        tasks: &mut JoinSet<&'static str>,
+    ) -> Arc<Self> {
+        let (is_wanted, mut wanted) = watch::channel(false);
+        let doubted = Arc::new(Self { own, is_wanted, silent: Mutex::default() });
+        let shared = Arc::clone(&doubted);
+        tasks.spawn(async move {
+            let publish = |silent: BTreeSet<NodeName>| {
+                if std::mem::replace(&mut *locked(&shared.silent), silent.clone()) != silent {
+                    info!(nodes = ?silent, "this node withdraws no route in favour of these silent speakers");
+                    signal.raise();
+                }
+            };
+            loop {
+                // `shared` has the sender, so no wait fails.
+                let _ = wanted.wait_for(|is_wanted| *is_wanted).await;
+                let mut observer = Observer::new(client.clone(), namespace.clone());
+                let observing = async {
+                    // The routes go within seconds. A wrong guess only keeps them until the next renewal.
+                    observer.observe(&speakers).await;
+                    observer.silence.guess(wall_time());
+                    loop {
+                        publish(observer.silence.silent());
+                        observer.observe(&speakers).await;
+                    }
+                };
+                tokio::select! {
+                    () = observing => (),
+                    _ = wanted.wait_for(|is_wanted| !is_wanted) => locked(&shared.silent).clear(),
+                }
+            }
+        });
+        doubted
+    }
+
+    /// Takes the reports of silent speakers as expired. Starts or stops the lists, as the state of this node needs it.
+    pub(crate) fn apply(&self, snapshot: &mut Snapshot) {
+        let steps_back = snapshot.nodes.get(&self.own).is_some_and(|node| node.cordoned || node.drain.is_some());
+        let is_wanted = steps_back && !snapshot.bgp_peers.is_empty();
+        self.is_wanted.send_if_modified(|was_wanted| std::mem::replace(was_wanted, is_wanted) != is_wanted);
+        let silent = locked(&self.silent).clone();
+        for node in silent.iter().filter(|node| is_wanted && **node != self.own) {
+            if let Some(report) = snapshot.speakers.get_mut(node) {
+                Arc::make_mut(report).ready = false;
+            }
+        }
+    }
+}
