@@ -6,11 +6,12 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::io::Write as _;
+use std::net::Ipv4Addr;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-use crate::netns::{CONTROL_PLANE, NIC, Netns, SWITCH};
+use crate::netns::{CONTROL_PLANE, NIC, Netns, SECOND_NIC, SWITCH};
 use crate::spec::{Address, RouterClient};
 
 /// Creates the switch and connects the hosts.
@@ -25,11 +26,10 @@ pub(crate) fn build(hosts: &[Address]) -> Result<()> {
             ("bridge/bridge-nf-call-arptables", "0"),
         ],
     )?;
-    run(
-        "ip",
-        &["-n", SWITCH, "-batch", "-"],
-        "link add br0 type bridge forward_delay 0 mcast_snooping 0\nlink set br0 up\n",
-    )?;
+    for bridge in ["br0", "br1"] {
+        let lines = format!("link add {bridge} type bridge forward_delay 0 mcast_snooping 0\nlink set {bridge} up\n");
+        run("ip", &["-n", SWITCH, "-batch", "-"], &lines)?;
+    }
     hosts.iter().try_for_each(|host| attach(host, hosts))
 }
 
@@ -92,6 +92,20 @@ pub(crate) fn attach(host: &Address, all: &[Address]) -> Result<()> {
     host.router_client.as_ref().map_or(Ok(()), |router_client| attach_client(name, router_client))
 }
 
+/// Connects a host to the second LAN, by the switch's port `port`.
+pub(crate) fn attach_second(host: &str, port: &str, address: Ipv4Addr) -> Result<()> {
+    let cable =
+        format!("link add {port} type veth peer name {SECOND_NIC} netns {host}\nlink set {port} master br1 up\n");
+    run("ip", &["-n", SWITCH, "-batch", "-"], &cable)?;
+    let lines = format!("address add {address}/24 dev {SECOND_NIC}\nlink set {SECOND_NIC} up\n");
+    run("ip", &["-n", host, "-batch", "-"], &lines)
+}
+
+/// Removes the cable at this port of the switch, and the host's interface.
+pub(crate) fn remove_cable(port: &str) -> Result<()> {
+    run("ip", &["-n", SWITCH, "link", "delete", port], "")
+}
+
 /// Routers choose a next hop by the five-tuple, with a fixed seed. Policy 1 does that too, but it uses a hash from the
 /// sender's socket, which a veth passes on. Then packets of one connection take different next hops (measured: 60 % of
 /// repeats). Policy 3 computes the hash from the named fields.
@@ -137,7 +151,7 @@ pub(crate) fn detach_client(router_client: &RouterClient) -> Result<()> {
 pub(crate) fn detach(host: &str) -> Result<()> {
     // This deletes both ends at once. After the deletion of the namespace alone, the kernel would remove the cable
     // later.
-    run("ip", &["-n", SWITCH, "link", "delete", host], "")?;
+    remove_cable(host)?;
     if host == CONTROL_PLANE { Ok(()) } else { run("ip", &["netns", "delete", host], "") }
 }
 

@@ -52,6 +52,17 @@ impl Probe {
     /// Starts to connect to `target` from a namespace. An attempt fails without an answer within `patience`. Each attempt becomes a line of
     /// `log`.
     pub fn start(netns: &Netns, target: SocketAddr, log: &Path, patience: Duration) -> io::Result<Self> {
+        Self::start_every(INTERVAL, netns, target, log, patience)
+    }
+
+    /// [`Probe::start`] with another time between two attempts.
+    pub fn start_every(
+        interval: Duration,
+        netns: &Netns,
+        target: SocketAddr,
+        log: &Path,
+        patience: Duration,
+    ) -> io::Result<Self> {
         let file = BufWriter::new(File::create(log)?);
         let results = Arc::new(Mutex::new(Report::new(target, log.to_owned(), SystemTime::now())));
         let (stop, stopped) = oneshot::channel();
@@ -62,7 +73,7 @@ impl Probe {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             // The receiver waits for this message.
             let _ = started.send(());
-            runtime.block_on(run(target, patience, file, &shared, stopped))
+            runtime.block_on(run(target, interval, patience, file, &shared, stopped))
         })?;
         let mut probe = Self { results, stop: Some(stop), thread: Some(thread) };
         if has_started.recv().is_err() {
@@ -102,6 +113,7 @@ impl Drop for Probe {
 /// Starts attempts on time until `stopped`. Records each attempt at its end.
 async fn run(
     target: SocketAddr,
+    interval: Duration,
     patience: Duration,
     mut log: BufWriter<File>,
     results: &Mutex<Report>,
@@ -113,12 +125,12 @@ async fn run(
         |change: &mut dyn FnMut(&mut Report)| change(&mut results.lock().unwrap_or_else(PoisonError::into_inner));
     note(&mut |report| report.started = wall);
     let since_epoch = wall.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    writeln!(log, "# target {target}  interval {INTERVAL:?}  deadline {patience:?}")?;
+    writeln!(log, "# target {target}  interval {interval:?}  deadline {patience:?}")?;
     writeln!(log, "# began at unix time {:.6}; times below are seconds since then", since_epoch.as_secs_f64())?;
     writeln!(log, "# start\tend\tlatency_ms\tresult\tpod\tnode")?;
 
     // After a delay, missed attempts are started at once. So the number of attempts gives the length of the test.
-    let mut clock = tokio::time::interval_at(began, INTERVAL);
+    let mut clock = tokio::time::interval_at(began, interval);
     clock.set_missed_tick_behavior(MissedTickBehavior::Burst);
     let mut under_way = JoinSet::new();
     let mut starting = true;

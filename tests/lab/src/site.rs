@@ -2,6 +2,7 @@
 
 mod commands;
 mod faults;
+mod second_lan;
 
 pub(crate) use self::commands::{tail, with_kubeconfig};
 
