@@ -120,6 +120,10 @@ soak: prerequisites lab-bin lab-images ## repeated and larger tests, for hours; 
 	    IRONLB_SOAK=1 $(PART) "scenarios in the lab, large, run $$run" scripts/with-lab.sh scripts/parallel_tests.py tests/e2e; \
 	done
 
+.PHONY: chaos
+chaos: prerequisites lab-bin lab-images ## random faults on a site with clients; MINUTES=10, SEED=number repeats a run
+	@$(PART) 'random faults' scripts/with-lab.sh cargo run --quiet --locked --package ironlb-e2e --bin chaos
+
 # --- demo -----------------------------------------------------------------------------------------------------------------
 
 .PHONY: demo demo-down

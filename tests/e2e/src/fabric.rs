@@ -108,7 +108,9 @@ pub fn peer_name(ns: &TestNamespace<'_>, router: &Router) -> String {
     ns.prefixed(router.name())
 }
 
-fn neighbour(node: Ipv4Addr, protection: Protection, bfd_ms: u32) -> Neighbour {
+/// A node as the neighbour of a router.
+#[must_use]
+pub fn neighbour(node: Ipv4Addr, protection: Protection, bfd_ms: u32) -> Neighbour {
     Neighbour {
         hold_time: HOLD_TIME,
         graceful_restart: protection.graceful,
@@ -121,7 +123,9 @@ fn routers_as(protection: Protection) -> u32 {
     if protection.internal { CLUSTER_AS } else { ROUTERS_AS }
 }
 
-fn peer(router: Ipv4Addr, protection: Protection, bfd_ms: u32) -> Value {
+/// The spec of the BgpPeer for a router.
+#[must_use]
+pub fn peer(router: Ipv4Addr, protection: Protection, bfd_ms: u32) -> Value {
     json!({
         "conf": {"peerAs": routers_as(protection), "neighborAddress": router},
         // One connection attempt per second: scenarios wait for sessions.

@@ -10,7 +10,7 @@ use ironlb_lab::{Node, wait_for};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cluster::{PATIENCE, TestCluster};
 use crate::owner;
@@ -163,6 +163,19 @@ pub async fn upgrade(cluster: &TestCluster, values: &[&str]) -> Result<()> {
         Ok((now.len() == before.len() && now.keys().all(|pod| !before.contains_key(pod))).then_some(()))
     })
     .await
+}
+
+/// Merges a patch into the pod template of the speakers. A change begins an upgrade, and its removal is the rollback.
+pub async fn patch_speakers(cluster: &TestCluster, template: Value) -> Result<()> {
+    let patch = json!({"spec": {"template": template}}).to_string();
+    let arguments = ["--namespace", NAMESPACE, "patch", "daemonset/ironlb-speaker", "--type=merge", "--patch", &patch];
+    cluster.site.kubectl(&arguments).await.map(drop)
+}
+
+/// Begins an upgrade that stops at the first node, or rolls it back. The new speaker takes over, but its pod never becomes Ready.
+pub async fn set_stuck_upgrade(cluster: &TestCluster, is_on: bool) -> Result<()> {
+    let gates = is_on.then(|| json!([{"conditionType": "e2e.ironlb.io/never"}]));
+    patch_speakers(cluster, json!({"spec": {"readinessGates": gates}})).await
 }
 
 /// True if the process runs the executable `ironlb`.

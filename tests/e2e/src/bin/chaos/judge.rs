@@ -1,0 +1,203 @@
+//! Compares what clients saw in a round with the limits of its faults, and with the conditions. Pure.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::plan::{self, Action, Card, Fault, Limit, Scope};
+
+/// Failures with less time between them are one outage. With one dead next hop of three, 30 connections in a row work once in 200 000 times.
+pub(crate) const QUIET: Duration = Duration::from_secs(3);
+/// A fault is recorded when its command has ended, and connections that began earlier fail too.
+const EARLY: Duration = Duration::from_secs(5);
+/// The number of failures outside all limits that break the promise. Fewer fail when routes move, or on a busy machine.
+const TOO_MANY: usize = 10;
+
+/// What the API server showed for a Service at one time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Shown {
+    pub(crate) at: Duration,
+    /// The status, reason and message of `Announced`. None if the Service is missing, or no controller can write.
+    pub(crate) condition: Option<String>,
+}
+
+/// The measurements for one Service. Times count from the start of the round, and are sorted.
+#[derive(Debug, Default)]
+pub(crate) struct Seen {
+    /// The start times of connections.
+    pub(crate) served: Vec<Duration>,
+    pub(crate) failed: Vec<Duration>,
+    pub(crate) shown: Vec<Shown>,
+}
+
+/// A time in which clients may fail.
+#[derive(Debug)]
+struct Allowance {
+    time: Range<Duration>,
+    /// The index of the fault.
+    fault: usize,
+    /// The cause, if it is not the time that the table gives.
+    cause: Option<&'static str>,
+    /// True if `Announced` may be wrong.
+    is_unseen: bool,
+}
+
+/// The result for one Service.
+#[derive(Debug, Default)]
+pub(crate) struct Verdict {
+    /// Each outage, with the index of the fault that caused it.
+    pub(crate) outages: Vec<(usize, String)>,
+    /// The broken promises.
+    pub(crate) broken: Vec<String>,
+}
+
+/// Judges Service number `service`. `is_graceful` is true if the router has graceful restart.
+pub(crate) fn judge(faults: &[Fault], service: usize, is_graceful: bool, seen: &Seen) -> Verdict {
+    let allowances = allowances(faults, service, is_graceful);
+    let allowing = |at: Duration| allowances.iter().filter(move |allowance| allowance.time.contains(&at));
+    let mut verdict = Verdict::default();
+    for failures in seen.failed.chunk_by(|one, next| *next - *one < QUIET) {
+        let (first, last) = (failures[0], failures[failures.len() - 1]);
+        let length = (last - first).as_secs_f32() + crate::site::INTERVAL.as_secs_f32();
+        let all = failures.len() + count(&seen.served, first..last);
+        let text = format!("{length:.1} s from {:.0} s ({} of {all} failed)", first.as_secs_f32(), failures.len());
+        let late = failures.iter().filter(|at| allowing(**at).next().is_none()).count();
+        let is_upgraded = faults.iter().any(|fault| fault.kind.action.restarts_speaker() && fault.from <= first);
+        if late >= TOO_MANY && !(is_bgp(service) && is_upgraded && last - first < plan::NEW_SESSION) {
+            verdict.broken.push(format!("outage of {text}; {late} failed outside the limits"));
+        }
+        // Of overlapping faults, the cause is the last one to begin or end among those that can cause an outage.
+        let blame = |index: &usize| {
+            let Fault { kind, from, to, .. } = faults[*index];
+            let is_allowed = allowing(first).any(|allowance| allowance.fault == *index);
+            let change = [to, from].into_iter().find(|change| *change < first + Duration::from_secs(1));
+            (is_allowed, change.is_some() && kind.limits[service] > plan::NOTHING, change)
+        };
+        let beyond_table = failures.iter().filter(|at| allowing(**at).all(|allowance| allowance.cause.is_some()));
+        let causes: BTreeSet<&str> =
+            beyond_table.filter_map(|at| allowing(*at).min_by_key(|one| one.is_unseen)?.cause).collect();
+        let causes: String = causes.iter().map(|cause| format!(" [{cause}]")).collect();
+        verdict.outages.push(((0..faults.len()).max_by_key(blame).unwrap_or(0), text + &causes));
+    }
+    // While only a share of the connections fails, both statuses are right.
+    let wrong = |shown: &Shown| {
+        let recent = shown.at.saturating_sub(QUIET)..shown.at;
+        let is_true = shown.condition.as_ref()?.starts_with("True");
+        let (with, against) = if is_true { (&seen.served, &seen.failed) } else { (&seen.failed, &seen.served) };
+        let is_wrong = count(with, recent.clone()) == 0 && count(against, recent) > 0;
+        (is_wrong && !allowing(shown.at).any(|allowance| allowance.is_unseen)).then_some(is_true)
+    };
+    for run in seen.shown.chunk_by(|one, next| wrong(one) == wrong(next)) {
+        let (first, last) = (&run[0], &run[run.len() - 1]);
+        if let Some(is_true) = wrong(first).filter(|_| last.at - first.at > plan::CONDITION) {
+            verdict.broken.push(format!(
+                "from {:.0?} to {:.0?} {} client was served, and Announced was {}",
+                first.at,
+                last.at,
+                if is_true { "no" } else { "every" },
+                last.condition.as_deref().unwrap_or_default()
+            ));
+        }
+    }
+    verdict
+}
+
+fn is_bgp(service: usize) -> bool {
+    plan::SERVICES[service].starts_with("bgp")
+}
+
+fn count(sorted: &[Duration], time: Range<Duration>) -> usize {
+    sorted.partition_point(|at| *at < time.end).saturating_sub(sorted.partition_point(|at| *at < time.start))
+}
+
+fn allowances(faults: &[Fault], service: usize, is_graceful: bool) -> Vec<Allowance> {
+    let any = |is: &dyn Fn(Action) -> bool| faults.iter().any(|fault| is(fault.kind.action));
+    let seconds = Duration::from_secs;
+    let mut all = Vec::new();
+    for (index, fault) in faults.iter().enumerate() {
+        let mut allow = |from: Duration, to, cause, is_unseen| {
+            all.push(Allowance { time: from.saturating_sub(EARLY)..to, fault: index, cause, is_unseen });
+        };
+        let mut limit = fault.kind.limits[service];
+        if any(&|action| action == Action::SwapPolicies) {
+            // The other Service of the same protocol.
+            limit = limit.max(fault.kind.limits[service ^ 1]);
+        }
+        if fault.kind.action.cuts_api() {
+            let cut = fault.from.saturating_sub(EARLY)..fault.to;
+            let is_missed = |other: &Fault| {
+                other.kind.action.changes_objects() && (cut.contains(&other.from) || cut.contains(&other.to))
+            };
+            // A node that sees its lost carrier gives way, whatever its objects are.
+            if faults.iter().any(is_missed) && fault.kind.action != Action::Unplug(Card::Cluster) {
+                limit = limit.max(plan::OLD_OBJECTS[service]);
+            }
+            if any(&|action| action.changes_objects() || action == Action::Power) {
+                allow(fault.to, fault.to + seconds(plan::KUBE_PROXY), Some("kube-proxy may have old rules"), true);
+            }
+        }
+        // An owner gives way only to a speaker that has the API server.
+        if limit == plan::NO_API && faults.iter().any(|all| all.kind.scope == Scope::All && all.kind.action.cuts_api())
+        {
+            limit = Limit::Unseen;
+        }
+        let after_end = fault.to + seconds(plan::AFTER_END);
+        match limit {
+            Limit::NoNode => allow(fault.from, after_end, Some("no node can serve"), false),
+            Limit::Unseen => allow(fault.from, after_end, Some("no speaker can see it"), true),
+            Limit::Seconds(limit) => {
+                // Another fault can disturb the takeover, so the time begins again at each change.
+                let changes = faults.iter().flat_map(|other| [other.from, other.to]);
+                for change in changes.filter(|change| (fault.from..fault.to).contains(change)) {
+                    allow(change, change + seconds(limit), None, false);
+                }
+                allow(fault.to, after_end.min(fault.to + seconds(limit)), None, false);
+                if is_bgp(service)
+                    && is_graceful
+                    && !fault.kind.action.restarts_speaker()
+                    && any(&Action::restarts_speaker)
+                {
+                    let to = fault.from + seconds(limit + plan::RESTART_TIME);
+                    allow(fault.from, to, Some("the router may keep old routes"), false);
+                }
+            }
+        }
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The number of broken promises for the first Service, if the faults last from 10 s to 110 s.
+    fn broken(names: &[&str], outage: Range<u64>, condition: Option<&str>) -> usize {
+        let at = Duration::from_secs;
+        let kinds = plan::KINDS.iter().filter(|kind| names.contains(&kind.name));
+        let faults: Vec<_> = kinds.map(|kind| Fault { kind, node: 0, from: at(10), to: at(110) }).collect();
+        let connections = (0..2000).map(|tenth| Duration::from_millis(tenth * 100));
+        let (failed, served) = connections.partition(|start| outage.contains(&start.as_secs()));
+        let shown = (0..200).map(|second| Shown { at: at(second), condition: condition.map(str::to_owned) }).collect();
+        judge(&faults, 0, false, &Seen { served, failed, shown }).broken.len()
+    }
+
+    #[test]
+    fn long_outages_and_wrong_conditions_break_the_promise() {
+        let rows = [
+            (&["cluster-cable"][..], 10..12, Some("True"), 0),
+            (&["cluster-cable"], 10..40, Some("True"), 1),
+            (&["cluster-cable"], 10..110, Some("True"), 2),
+            (&["cluster-cable"], 10..110, None, 1),
+            (&["cluster-cable"], 150..155, Some("True"), 1),
+            (&["cordon"], 0..0, Some("False"), 1),
+            (&["all-client-cables"], 10..115, Some("True"), 1),
+            (&["all-client-cables"], 10..115, None, 0),
+            (&["cluster-card-mute"], 10..60, Some("True"), 0),
+            (&["cluster-card-mute"], 10..110, None, 1),
+            (&["cluster-card-mute", "api-down"], 10..110, Some("True"), 0),
+        ];
+        for (names, outage, condition, expected) in rows {
+            assert_eq!(broken(names, outage.clone(), condition), expected, "{names:?} {outage:?} {condition:?}");
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! The site: its objects, its clients, and the commands for each fault.
+//!
+//! Three nodes have a second card, for the client `c1` and the router. Each has a speaker and a pod of the `Local` Services. The pod of the
+//! `Cluster` Services is on a fourth node without faults. So kube-proxy never sends a connection to a pod on a dead node.
+
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use ironlb_api::names::condition;
+use ironlb_e2e::cluster::{CLIENT, TestCluster};
+use ironlb_e2e::fabric::{self, CLUSTER_AS, Protection, ROUTERS_AS};
+use ironlb_e2e::namespace::{self, TestNamespace};
+use ironlb_e2e::{manifests, release};
+use ironlb_lab::netns::{SECOND_NIC, SWITCH};
+use ironlb_lab::probe::Probe;
+use ironlb_lab::{Node, RouterConfig, Sandbox, Site, SiteSpec, Software};
+use k8s_openapi::api::apps::v1::DaemonSet;
+use kube::Api;
+use serde_json::json;
+
+use crate::plan::{Action, Card, SERVICES};
+
+/// The time between two connections of a client. Chosen: several sites can run on two cores.
+pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
+/// The time for an answer. Chosen: the back end answers in this time on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// The last number of the router's addresses.
+const ROUTER: u8 = 241;
+
+/// Starts the site and installs ironlb on the first three nodes.
+pub(crate) async fn up(sandbox: &Sandbox, records: &Path) -> Result<TestCluster> {
+    let spec = SiteSpec::new(4).router_with_client(Software::Bird);
+    let cluster = TestCluster::without_ironlb(sandbox, spec, &[], records).await?;
+    for host in [CLIENT, cluster.site.router(1).name()] {
+        cluster.site.add_card(host)?;
+    }
+    for node in nodes(&cluster) {
+        prepare(&cluster.site, node).await?;
+        cluster.site.kubectl(&["label", "node", node.name(), "ironlb=yes", "local=yes"]).await?;
+    }
+    let values = "speaker.nodeSelector.ironlb=yes,controller.nodeSelector.ironlb=yes";
+    release::helm(&cluster, "install", &["--set-string", values]).await?;
+    Ok(cluster)
+}
+
+/// The nodes with a speaker.
+pub(crate) fn nodes(cluster: &TestCluster) -> &[Node] {
+    &cluster.site.nodes()[..3]
+}
+
+/// Gives a node its second card, and the route to the client behind the router.
+async fn prepare(site: &Site, node: &Node) -> Result<()> {
+    site.add_card(node.name())?;
+    // By default a node remembers a failed connection for 2 min. A later one from the same port would fail too, in another round.
+    node.netns().run(|| std::fs::write("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent", "3"))??;
+    let router = Site::second_address(ROUTER).to_string();
+    node.netns().exec(&["ip", "route", "replace", "172.20.1.0/24", "via", &router]).await.map(drop)
+}
+
+fn vips() -> [Ipv4Addr; 4] {
+    [Site::second_address(100), Site::second_address(101), Ipv4Addr::new(172, 22, 0, 1), Ipv4Addr::new(172, 22, 0, 2)]
+}
+
+/// Starts the router, and creates the Eips, the pods and the Services.
+pub(crate) async fn serve(ns: &TestNamespace<'_>, protection: Protection) -> Result<()> {
+    let (cluster, router) = (ns.cluster(), Site::second_address(ROUTER));
+    let neighbours = (1..=3).map(|node| {
+        let mut neighbour = fabric::neighbour(Site::second_address(node), protection, cluster.bfd_ms);
+        neighbour.extra = format!("source address {router};");
+        neighbour
+    });
+    cluster.site.router(1).start(neighbours.fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbour)).await?;
+    let [a, b, c, d] = vips();
+    let pod = |app: &str, nodes| {
+        let containers = [json!({"name": "web", "image": manifests::BACKEND_IMAGE})];
+        let template =
+            json!({"metadata": {"labels": {"app": app}}, "spec": {"nodeSelector": nodes, "containers": containers}});
+        json!({"selector": {"matchLabels": {"app": app}}, "template": template})
+    };
+    let workload = |kind: &str, app: &str, nodes| {
+        json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": app}, "spec": pod(app, nodes)}).to_string()
+    };
+    let objects = [
+        fabric::object(ns, "BgpConf", "default", json!({"as": CLUSTER_AS})),
+        fabric::object(ns, "BgpPeer", "router", fabric::peer(router, protection, cluster.bfd_ms)),
+        fabric::object(ns, "Eip", "layer2", json!({"address": format!("{a}-{b}"), "protocol": "layer2"})),
+        fabric::object(ns, "Eip", "bgp", json!({"address": format!("{c}-{d}")})),
+        workload("DaemonSet", "local", json!({"local": "yes"})),
+        workload("Deployment", "cluster", json!({"kubernetes.io/hostname": "n4"})),
+    ];
+    ns.apply(&objects.join("\n")).await?;
+    ns.apply(&services(false)).await.map(drop)
+}
+
+/// The manifests of the Services. With `is_swapped`, each has the other traffic policy and the pods for it.
+fn services(is_swapped: bool) -> String {
+    let all = SERVICES.iter().zip(vips()).map(|(name, vip)| {
+        let (eip, policy) = name.split_once('-').unwrap_or_default();
+        let (app, policy) = if (policy == "local") == is_swapped { ("cluster", "Cluster") } else { ("local", "Local") };
+        let more = format!("externalTrafficPolicy: {policy}\n  loadBalancerIP: {vip}");
+        manifests::service(name, eip, &more).replace("app: web", &format!("app: {app}"))
+    });
+    all.collect::<Vec<_>>().join("---\n")
+}
+
+/// Starts a client for each Service.
+pub(crate) fn clients(cluster: &TestCluster) -> Result<Vec<Probe>> {
+    let start = |(name, vip): (&&str, Ipv4Addr)| {
+        let host = if name.starts_with("bgp") { cluster.site.router(1).client()? } else { cluster.site.netns(CLIENT) };
+        Ok(Probe::start_every(INTERVAL, &host, (vip, 80).into(), &cluster.record(&format!("{name}.log")), TIMEOUT)?)
+    };
+    SERVICES.iter().zip(vips()).map(start).collect()
+}
+
+/// Makes the client on the LAN ask by ARP again, as a new client does. A node's kernel serves old clients without a speaker.
+pub(crate) async fn forget_neighbours(cluster: &TestCluster) -> Result<()> {
+    cluster
+        .site
+        .netns(CLIENT)
+        .exec(&["ip", "neighbour", "flush", "dev", SECOND_NIC, "nud", "reachable"])
+        .await
+        .map(drop)
+}
+
+/// The status, reason and message of a Service's condition `Announced`.
+pub(crate) async fn announced(ns: &TestNamespace<'_>, service: &str) -> Result<String> {
+    let found = namespace::condition_of(&ns.get_service(service).await?, condition::ANNOUNCED);
+    Ok(found
+        .map_or_else(|| "missing".to_owned(), |found| format!("{} {}: {}", found.status, found.reason, found.message)))
+}
+
+/// Checks that no upgrade is in progress, a controller leads, every node advertises, and every Service is announced.
+pub(crate) async fn is_whole(ns: &TestNamespace<'_>) -> Result<()> {
+    let cluster = ns.cluster();
+    let speakers =
+        Api::<DaemonSet>::namespaced(cluster.site.client(), release::NAMESPACE).get("ironlb-speaker").await?;
+    let status = speakers.status.unwrap_or_default();
+    let pods = release::pods(cluster, "speaker").await?;
+    let is_current =
+        status.observed_generation == speakers.metadata.generation && status.updated_number_scheduled == Some(3);
+    ensure!(is_current && pods.len() == 3 && pods.values().all(release::is_ready), "the speakers' pods are not ready");
+    release::leader(cluster).await?.context("no controller leads")?;
+    for (name, vip) in SERVICES.into_iter().zip(vips()) {
+        if name.starts_with("bgp") {
+            let next_hops = fabric::next_hops(cluster.site.router(1), vip).await?;
+            ensure!(next_hops.len() == 3, "{name} has only the next hops {next_hops:?}");
+        }
+        let shown = announced(ns, name).await?;
+        ensure!(shown.starts_with("True"), "Announced of {name} is {shown}");
+    }
+    Ok(())
+}
+
+/// Begins or ends a fault on these nodes. `id` is different for each fault of a run.
+pub(crate) async fn set(ns: &TestNamespace<'_>, action: Action, nodes: &[&Node], id: &str, is_on: bool) -> Result<()> {
+    let (cluster, site) = (ns.cluster(), &ns.cluster().site);
+    let names: Vec<&str> = nodes.iter().map(|node| node.name()).collect();
+    let ports = |card| {
+        let port = move |name: &&str| if card == Card::Cluster { (*name).to_owned() } else { Site::second_port(name) };
+        names.iter().map(port).collect::<Vec<_>>()
+    };
+    let kubectl = async |before: &[&str], after: &[&str]| ns.kubectl(&[before, &names, after].concat()).await.map(drop);
+    // Each fault has its own table, so that it can end alone.
+    let drop_frames = async |card, rules: &[&str]| {
+        let table = format!("bridge {id}");
+        let mut script = format!("add table {table}; delete table {table}");
+        if is_on {
+            script +=
+                &format!("; add table {table}; add chain {table} forward {{ type filter hook forward priority 0; }}");
+            for rule in rules {
+                let rule = rule.replace("PORTS", &format!("{{ {} }}", ports(card).join(", ")));
+                script += &format!("; add rule {table} forward {rule} drop");
+            }
+        }
+        site.netns(SWITCH).exec(&["nft", &script]).await.map(drop)
+    };
+    let annotate =
+        |key: &str, value| release::patch_speakers(cluster, json!({"metadata": {"annotations": {key: value}}}));
+    match action {
+        Action::Power => {
+            for node in nodes {
+                if is_on {
+                    site.cable(&Site::second_port(node.name()), false)?;
+                    node.cut_power().await?;
+                    site.remove_card(node.name())?;
+                } else {
+                    node.power_on().await?;
+                    prepare(site, node).await?;
+                }
+            }
+            Ok(())
+        }
+        Action::Unplug(card) => {
+            let mut powered = nodes.iter().zip(ports(card)).filter(|(node, _)| node.has_power());
+            powered.try_for_each(|(_, port)| site.cable(&port, !is_on))
+        }
+        Action::Mute(card) => drop_frames(card, &["iifname PORTS"]).await,
+        Action::Deafen(card) => drop_frames(card, &["oifname PORTS"]).await,
+        Action::BlockApiServer => {
+            drop_frames(Card::Cluster, &["iifname PORTS tcp dport 6443", "oifname PORTS tcp sport 6443"]).await
+        }
+        Action::KillApiServer if is_on => site.api_server().kill(),
+        Action::KillApiServer => {
+            site.api_server().start()?;
+            site.api_ready().await
+        }
+        Action::Stall(service) => signal(nodes, service, if is_on { Node::freeze } else { Node::thaw }),
+        Action::Kill(service) if is_on => signal(nodes, service, Node::kill),
+        Action::Upgrade if is_on => annotate("upgrade", Some(id)).await,
+        Action::Rollback => annotate("rollback", is_on.then_some(id)).await,
+        Action::StuckUpgrade => release::set_stuck_upgrade(cluster, is_on).await,
+        Action::Cordon => kubectl(&[if is_on { "cordon" } else { "uncordon" }], &[]).await,
+        Action::Drain => {
+            kubectl(
+                &["annotate", "--overwrite", "node"],
+                &[if is_on { "ironlb.io/drain=true" } else { "ironlb.io/drain-" }],
+            )
+            .await
+        }
+        Action::RemoveLocalPod => {
+            kubectl(&["label", "--overwrite", "node"], &[if is_on { "local=no" } else { "local=yes" }]).await
+        }
+        Action::ReplaceClusterPod if is_on => ns.kubectl(&["rollout", "restart", "deployment/cluster"]).await.map(drop),
+        Action::SwapPolicies => ns.apply(&services(is_on)).await.map(drop),
+        Action::DeleteServices if is_on => ns.kubectl(&["delete", "services", "--all"]).await.map(drop),
+        Action::DeleteServices => {
+            ns.apply(&services(false)).await?;
+            // Another fault may stop the controllers. So this one lasts until the Services have addresses.
+            futures::future::try_join_all(SERVICES.map(|name| ns.address_of(name))).await.map(drop)
+        }
+        Action::Kill(_) | Action::Upgrade | Action::ReplaceClusterPod => Ok(()),
+    }
+}
+
+/// Sends a signal to all speakers or controllers of these nodes.
+fn signal(nodes: &[&Node], service: &str, send: fn(&Node, u32) -> Result<()>) -> Result<()> {
+    for node in nodes {
+        for process in node.processes()? {
+            if release::is_ironlb(&process) && process.command.split_whitespace().nth(1) == Some(service) {
+                send(node, process.lab_pid)?;
+            }
+        }
+    }
+    Ok(())
+}
