@@ -1,6 +1,6 @@
 //! Encodes the attributes of a route for one session (RFC 4271 §5).
 
-use ironlb_model::{Asn, IpFamily, NextHop, RouteAttributes};
+use ironlb_model::{Asn, IpFamily, NextHop, RouteAttributes, is_next_hop};
 
 use crate::codec::attribute::{AttributeWriter, EncodedAttributes, WireNextHop, two_octets};
 use crate::{Negotiated, OwnAddresses};
@@ -104,7 +104,7 @@ fn path(attributes: &RouteAttributes, session: &Negotiated) -> Vec<Asn> {
 }
 
 fn next_hop(wanted: NextHop, family: IpFamily, export: Export<'_>) -> Result<WireNextHop, Withheld> {
-    let own_ipv6 = match (export.own.ipv6, export.own.link_local) {
+    let own_ipv6 = match (export.own.ipv6.filter(|own| is_next_hop((*own).into())), export.own.link_local) {
         (Some(global), link_local) => Some(WireNextHop::V6(global, link_local)),
         (None, Some(link_local)) => Some(WireNextHop::V6(link_local, None)),
         (None, None) => None,
@@ -117,11 +117,12 @@ fn next_hop(wanted: NextHop, family: IpFamily, export: Export<'_>) -> Result<Wir
     let allows_ipv6 = family == IpFamily::V4 && export.session.extended_next_hop;
     let found = match (wanted, family) {
         (NextHop::Own, IpFamily::V4) => {
-            let ipv4 = export.own.ipv4.map(WireNextHop::V4);
+            let ipv4 = export.own.ipv4.filter(|own| is_next_hop((*own).into())).map(WireNextHop::V4);
             ipv4.or(own_ipv6.filter(|_| allows_ipv6)).ok_or(Withheld::NoNextHop)?
         }
         (NextHop::Own, IpFamily::V6) => own_ipv6.ok_or(Withheld::NoNextHop)?,
-        (NextHop::Address(address), _) => WireNextHop::of(address),
+        (NextHop::Address(address), _) if is_next_hop(address) => WireNextHop::of(address),
+        (NextHop::Address(_), _) => return Err(Withheld::NoNextHop),
     };
     match (found, family) {
         (WireNextHop::V4(_), IpFamily::V4) | (WireNextHop::V6(..), IpFamily::V6) => Ok(found),

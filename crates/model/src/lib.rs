@@ -69,7 +69,7 @@ pub use policy::{
 };
 pub use pools::{EipIndex, Overlap, Pools};
 pub use rendezvous::{NodeKey, VipKey, compare_preference};
-pub use route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes};
+pub use route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
 pub use selector::{Operator, Requirement, Selector};
 pub use service::{
     Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, RequestSource, Service, ShortVec,

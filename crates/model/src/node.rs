@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Labels, NamespaceName, NodeName, Prefix};
+use crate::{IpFamily, Labels, NamespaceName, NodeName, Prefix, is_next_hop};
 
 /// Why a node is drained.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -63,6 +63,12 @@ pub struct Node {
 }
 
 impl Node {
+    /// The first InternalIP of this family to which a router can forward packets.
+    #[must_use]
+    pub fn next_hop(&self, family: IpFamily) -> Option<IpAddr> {
+        self.addresses.iter().copied().find(|address| IpFamily::of(*address) == family && is_next_hop(*address))
+    }
+
     /// Every address of the Node object. A Service must not get any of them.
     pub fn all_addresses(&self) -> impl Iterator<Item = IpAddr> + '_ {
         self.addresses.iter().chain(&self.external_addresses).copied()

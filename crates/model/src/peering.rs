@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{InterfaceName, IpFamily, Selector};
+use crate::{InterfaceName, IpFamily, Node, Selector};
 
 /// The port of BGP (RFC 4271 section 2).
 pub const BGP_PORT: u16 = 179;
@@ -125,6 +125,14 @@ impl Peering {
             next_hop_self: false,
             as_path: AsPathSettings::default(),
         }
+    }
+
+    /// True if the router is a program on this node. Then the address of the connection may be one that only this node can use.
+    #[must_use]
+    pub fn is_on(&self, node: Option<&Node>) -> bool {
+        let Neighbor::Address(router) = self.neighbor else { return false };
+        let is_own = || node.is_some_and(|node| node.addresses.contains(&router));
+        router.is_loopback() || self.source_address.map_or_else(is_own, |source| source.is_loopback())
     }
 }
 

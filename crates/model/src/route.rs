@@ -1,7 +1,7 @@
 //! A BGP route: prefix, next hop and attributes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use crate::{Asn, IpFamily, Prefix};
@@ -21,6 +21,13 @@ impl IpFamily {
             Self::V6 => "ipv6-unicast",
         }
     }
+}
+
+/// True if another host can forward packets to this address.
+#[must_use]
+pub fn is_next_hop(address: IpAddr) -> bool {
+    let address = address.to_canonical();
+    !(address.is_loopback() || address.is_unspecified() || address.is_multicast() || address == Ipv4Addr::BROADCAST)
 }
 
 /// All routes for one peer. Routes with equal attributes share them.

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use ironlb_model::{Asn, IpFamily, LocalBgpConfig, Neighbor, Node, Snapshot};
+use ironlb_model::{Asn, IpFamily, LocalBgpConfig, Node, Peering, Snapshot};
 
 use crate::{LocalView, Reason};
 
@@ -67,13 +67,15 @@ pub(super) fn fnv32(text: &str) -> u32 {
     text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }
 
-/// True if a node has a next hop for its routes of this family in a session with this neighbour. Only IPv6 routes may lack one: IPv4 routes
-/// can go to an IPv6 address (RFC 8950).
-pub(super) fn has_next_hop(family: IpFamily, neighbor: &Neighbor, node: Option<&Node>) -> bool {
-    family == IpFamily::V4 || !neighbor.is_ipv4() || address(node, family).is_some()
+/// True if a node has a next hop for its routes of this family in this session. The address of the connection is one, also for IPv4 routes
+/// over IPv6 (RFC 8950), unless the router is on the node.
+pub(super) fn has_next_hop(family: IpFamily, peering: &Peering, node: Option<&Node>) -> bool {
+    let of_connection = if peering.neighbor.is_ipv4() { IpFamily::V4 } else { IpFamily::V6 };
+    let has_connection_hop = || !peering.is_on(node) || address(node, of_connection).is_some();
+    (family == IpFamily::V4 || family == of_connection) && has_connection_hop() || address(node, family).is_some()
 }
 
-/// The first InternalIP of this family.
+/// See [`Node::next_hop`].
 pub(super) fn address(node: Option<&Node>, family: IpFamily) -> Option<IpAddr> {
-    node?.addresses.iter().copied().find(|address| IpFamily::of(*address) == family)
+    node?.next_hop(family)
 }

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 
 use ironlb_model::{
     Chain, Comparison, Disposition, IpFamily, MatchOption, NextHop, Pattern, Policy, Prefix, RouteAction,
-    RouteAttributes, RouteCondition,
+    RouteAttributes, RouteCondition, is_next_hop,
 };
 
 #[derive(Debug, Clone, Copy)]
@@ -124,7 +124,11 @@ impl Evaluation {
                 }
             }
             RouteAction::NextHop(address) => {
-                attributes.next_hop = NextHop::Address(address.unwrap_or(self.addresses.local));
+                // With an address that no router can use, the route keeps its next hop.
+                let address = address.unwrap_or(self.addresses.local);
+                if is_next_hop(address) {
+                    attributes.next_hop = NextHop::Address(address);
+                }
             }
             RouteAction::LocalPref(number) => attributes.local_pref = Some(*number),
         }

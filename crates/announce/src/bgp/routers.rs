@@ -37,7 +37,7 @@ impl<'a> Routers<'a> {
             for (peer, families) in report.into_iter().flat_map(|report| &report.bgp.established) {
                 let peering = snapshot.bgp_peers.get(peer).and_then(|peer| peer.peering.as_ref());
                 let Some(peering) = peering.filter(|peering| selects(peering, candidate.node)) else { continue };
-                for family in families.iter().filter(|f| has_next_hop(**f, &peering.neighbor, Some(candidate.node))) {
+                for family in families.iter().filter(|f| has_next_hop(**f, peering, Some(candidate.node))) {
                     others.entry((peer, *family)).or_insert_with(|| candidates.none()).insert(n);
                 }
             }

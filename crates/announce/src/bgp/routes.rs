@@ -43,6 +43,8 @@ impl<'a> Export<'a> {
             Neighbor::Interface(_) => None,
         });
         let local = local.unwrap_or_else(|| local_address(session, node));
+        let is_on_node = session.peering().is_some_and(|peering| peering.is_on(node));
+        let local = address(node, IpFamily::of(local)).filter(|_| is_on_node).unwrap_or(local);
         let addresses = policy::SessionAddresses { local, peer };
         Self { session, node, policy: plan.policy.as_deref(), addresses, attributes: BTreeMap::new() }
     }
@@ -106,7 +108,7 @@ impl BgpPlan {
                     routes.entry(key).or_insert(attributes);
                 }
             };
-            if has_next_hop(family, &peering.neighbor, node) {
+            if has_next_hop(family, peering, node) {
                 add(0, NextHop::Own, route.weight);
             }
             if !peering.next_hop_self {

@@ -65,7 +65,7 @@ impl BgpPlan {
             let Some(established) = view.established.get(peer) else { continue };
             peers.push(peer.clone());
             let is_carried = established.families.contains(&family)
-                && session.peering().is_some_and(|peering| has_next_hop(family, &peering.neighbor, node));
+                && session.peering().is_some_and(|peering| has_next_hop(family, peering, node));
             if is_carried {
                 let export = Export::new(self, session, Some(established.local_address), node);
                 carrying_sessions.push(CarryingSession { peer, export });

@@ -343,6 +343,26 @@ fn policy_rejects_a_route_and_missing_policy_rejects_all() {
     assert_eq!(routes_for_leaf(&snapshot).len(), 0);
 }
 
+#[test]
+fn router_on_the_node_gets_no_loopback_address_as_next_hop() {
+    let mut snapshot = bgp_site(1, 1);
+    put_peer(&mut snapshot, "leaf1", peering("127.0.0.1", 65001));
+    let named = LocalBgpConfig { policy: Some("export".to_owned()), ..local_config() };
+    snapshot.bgp_confs.insert("default".to_owned(), conf(named));
+    for address in [None, Some(ip("127.0.0.9"))] {
+        let actions = vec![RouteAction::NextHop(address)];
+        let sets = Statement { name: "s".to_owned(), conditions: Vec::new(), actions, disposition: None };
+        let export = Chain { statements: vec![sets], default: Disposition::Accept };
+        snapshot.policies.insert("export".to_owned(), Arc::new(Policy { import: Chain::default(), export }));
+        let plan = decide_for(&snapshot, &view(0, 1), &mut Memory::default(), at(1)).bgp.unwrap();
+        let routes = plan.routes("leaf1", Some(ip("127.0.0.1")), &snapshot, &node_name(0));
+        assert_eq!(routes.values().map(|route| route.next_hop).collect::<Vec<_>>(), [NextHop::Own], "{address:?}");
+    }
+    edit_node(&mut snapshot, 0, |node| node.addresses = vec![ip("127.0.0.1")]);
+    let report = decide_for(&snapshot, &view(0, 1), &mut Memory::default(), at(1)).report;
+    assert_eq!((report.bgp.advertised_count, report.withheld[0].reason.as_str()), (0, "FamilyNotCarried"));
+}
+
 /// Without a policy a path has only our own number. So these settings only change numbers that a policy added.
 #[test]
 fn bgp_peer_decides_on_private_numbers_and_the_peers_number() {

@@ -34,6 +34,8 @@ pub(crate) fn router_id(of: IpAddr) -> RouterId {
 /// A session between two addresses, with short retry times.
 pub(crate) fn session(own: (IpAddr, u32), peer: (IpAddr, u32)) -> Session {
     let mut config = Config::new(asn(own.1), asn(peer.1), router_id(own.0));
+    // The connection has a loopback address, which is no next hop.
+    (config.own.ipv4, config.own.ipv6) = ("192.0.2.1".parse().ok(), "2001:db8::1".parse().ok());
     // The time limit of one attempt. It is not too short for a busy machine.
     config.timing.connect_retry = Duration::from_secs(2);
     config.timing.idle_hold = Duration::from_millis(100);

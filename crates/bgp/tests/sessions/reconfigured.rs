@@ -25,7 +25,7 @@ async fn change_resets_only_its_own_session() {
     until_up(&bgp, "one").await;
 
     // A setting that is not part of the OPEN changes without a reset.
-    to_one.config.own.ipv4 = Some([127, 0, 8, 9].into());
+    to_one.config.own.ipv4 = Some([192, 0, 2, 9].into());
     configure(&to_one);
     assert!(matches!(end_of_one.next().await, Some(crate::manual_peer::Message::Update(_))));
 

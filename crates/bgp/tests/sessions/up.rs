@@ -27,7 +27,7 @@ async fn connection_collision_leaves_one_session() {
     assert_eq!(at_first.local.map(|local| local.ip()), Some(here.0));
     assert_eq!(at_first.remote.map(|remote| remote.ip()), Some(there.0));
     assert_eq!(at_first.interface.as_deref(), Some("lo"));
-    assert_eq!(at_first.own.ipv4.map(Into::into), Some(here.0));
+    assert_eq!(at_first.own.ipv4, session(here, there).config.own.ipv4);
     assert_eq!(at_first.flaps, 0, "{at_first:?}");
     let at_first =
         until_session(&first, "there", "3 advertised", |session| session.advertised.get(&IpFamily::V4) == Some(&3));
@@ -40,6 +40,7 @@ async fn session_comes_up_over_ipv6() {
     let (first, second) = (Bgp::start(1, false), Bgp::start(2, false));
     let mut active = session((own, 65001), (own, 65002));
     active.port = port;
+    active.config.own.ipv6 = None;
     let mut passive = session((own, 65002), (own, 65001));
     passive.config.router_id = ironlb_bgp_proto::RouterId::new([192, 0, 2, 7].into()).unwrap();
     passive.config.passive = true;

@@ -111,10 +111,12 @@ pub(super) fn established(status: &SessionStatus) -> Option<Established> {
 ///
 /// On an unnumbered link, IPv4 routes also have the link-local address as next hop, unless the peer does not accept that.
 fn own_addresses(peering: &Peering, node: Option<&Node>, lacks_extended: bool) -> OwnAddresses {
-    let addresses = || node.into_iter().flat_map(|node| node.addresses.iter().copied());
+    let addresses = || IpFamily::ALL.into_iter().filter_map(|family| node?.next_hop(family));
     let ipv4 = || addresses().find_map(|address| if let IpAddr::V4(v4) = address { Some(v4) } else { None });
     let ipv6 = || addresses().find_map(|address| if let IpAddr::V6(v6) = address { Some(v6) } else { None });
     match peering.neighbor {
+        // Such a router passes the route on, and other hosts cannot use the address of the connection.
+        _ if peering.is_on(node) => OwnAddresses { ipv4: ipv4(), ipv6: ipv6(), link_local: None },
         Neighbor::Address(IpAddr::V4(_)) => OwnAddresses { ipv6: ipv6(), ..OwnAddresses::default() },
         Neighbor::Address(IpAddr::V6(_)) => OwnAddresses { ipv4: ipv4(), ..OwnAddresses::default() },
         Neighbor::LinkLocal { .. } | Neighbor::Interface(_) => {

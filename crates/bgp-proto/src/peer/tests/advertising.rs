@@ -175,6 +175,16 @@ fn ipv6_next_hop_for_ipv4_routes_needs_capability_of_both_sides() {
 }
 
 #[test]
+fn route_is_not_sent_with_a_next_hop_that_no_other_host_can_use() {
+    for unusable in ["127.0.0.1", "0.0.0.0", "224.0.0.5", "255.255.255.255"] {
+        let own = crate::OwnAddresses { ipv4: unusable.parse().ok(), ..crate::OwnAddresses::default() };
+        let (mut test, _) = TestPeer::established(Config { own, ..config() }, &their_open(1));
+        test.updates();
+        assert_eq!(test.peer.rib_out().withheld().get(&crate::Withheld::NoNextHop), Some(&3), "{unusable}");
+    }
+}
+
+#[test]
 fn link_bandwidth_is_transitive_to_external_peer() {
     let (mut test, _) = TestPeer::established(config(), &their_open(1));
     let weighted = RouteAttributes { link_bandwidth: Some(1_250_000_000), ..RouteAttributes::new(NextHop::Own) };

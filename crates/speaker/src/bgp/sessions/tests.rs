@@ -93,6 +93,22 @@ fn session_is_configured_as_its_bgp_peer_demands() {
 }
 
 #[test]
+fn router_on_the_node_gets_the_address_of_the_node() {
+    let own = site::node_address(0);
+    for (router, source, is_on_node) in [
+        (site::ip("127.0.0.1"), None, true),
+        (site::ip("::1"), None, true),
+        (own, None, true),
+        (site::ip("192.0.2.254"), Some(site::ip("127.0.0.2")), true),
+        (site::ip("192.0.2.254"), None, false),
+    ] {
+        let peering = Peering { neighbor: Neighbor::Address(router), source_address: source, ..peering() };
+        let next_hop = configured(&with_peers(&[("cni", peering)])).setup.sessions["cni"].config.own.ipv4;
+        assert_eq!(next_hop.map(Into::into), is_on_node.then_some(own), "{router}");
+    }
+}
+
+#[test]
 fn session_without_its_password_stops_no_other_session() {
     let secret = Password::Secret { name: "s".to_owned(), key: "k".to_owned() };
     let guarded = Peering { password: Some(secret), neighbor: Neighbor::Address(site::ip("192.0.2.253")), ..peering() };
