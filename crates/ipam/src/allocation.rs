@@ -110,9 +110,14 @@ impl<'a> Allocation<'a> {
         }
     }
 
-    /// The address that the Service held before its status was lost, if it is still free. A refusal is not reported.
+    /// The address that the Service held before its status was lost, if it is still free. Error while the Service waits for the Eip of
+    /// that address. Other refusals are not reported.
     pub(crate) fn allocate_remembered(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         let address = need.remembered?;
+        let may_wait = need.outcome.is_none() && !self.overlay.waited.contains(&service.id);
+        if may_wait && self.taken.is_free(address) && self.precedence.lacks_eip_of(service, address) {
+            return Some(Err(Reason::WaitingForEip { address }));
+        }
         let eip = self.precedence.for_remembered(service, address, &self.taken)?;
         self.check_address(service, address, eip, &need.replaces).ok()?;
         Some(Ok((address, eip)))

@@ -10,7 +10,7 @@
 //!    granted, by opting out, by changing the type or the families, by deleting the Service.
 //! 3. Requested addresses come next: by annotation or by `loadBalancerIP`. The oldest Service comes first, then the name decides. A Service
 //!    shares an address with its holders if all of them request it, the Eip allows it, the ports differ, and no announcement changes.
-//! 4. Then the addresses that Services held before their status was lost.
+//! 4. Then the addresses that Services held before their status was lost. If no Eip has such an address, the Service waits for five minutes.
 //! 5. Then reserved addresses, and those that a Service of the same name released a short time ago.
 //! 6. Then any address: the lowest free one of the first Eip with room. The order of Eips: named by the Service, bound to it, default, of
 //!    the requested protocol (OpenELB 0.5), bound to no Service. Within each group the priority decides, then the name.
@@ -41,6 +41,7 @@ mod quota;
 mod reason;
 mod requested;
 mod reserved;
+mod restore;
 mod reuse;
 mod selection;
 mod sharing;
@@ -58,6 +59,7 @@ pub use precedence::{NotOffered, Offer, by_priority};
 pub use reason::{OtherService, Reason};
 pub use requested::{names, wanted_families};
 pub use reserved::Reserved;
+pub use restore::RestoreWaits;
 pub use reuse::Reuse;
 pub use selection::{NotOurs, check_ours};
 pub use taken::{buggy_in, is_buggy};

@@ -17,6 +17,8 @@ pub struct Overlay {
     pub released: BTreeMap<IpAddr, Released>,
     /// Addresses that a host outside the cluster uses, whatever `conflictDetection` of their Eip says.
     pub conflicts: BTreeMap<IpAddr, AddressConflict>,
+    /// Restored Services that have waited long enough for the Eip of their old address.
+    pub waited: BTreeSet<ServiceId>,
 }
 
 /// An address that was released a short time ago.

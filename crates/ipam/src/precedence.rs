@@ -11,7 +11,7 @@ use ironlb_model::{
 use crate::allocatable::{AllocatablePools, most_first};
 use crate::in_use::User;
 use crate::reason::Reason;
-use crate::requested::{named_at_allocation, names, names_same_eips};
+use crate::requested::{names, names_as_at_allocation};
 use crate::taken::{Taken, is_buggy};
 
 /// Why an Eip is offered to a Service, in the order of precedence. ironlb tries only one kind: the first with an Eip that can serve the
@@ -178,9 +178,17 @@ impl<'a> Precedence<'a> {
     /// The Eip from which the Service can get back this address. If the user still names the same Eip, the address may be in another Eip
     /// now.
     pub(crate) fn for_remembered(&self, service: &Service, address: IpAddr, taken: &Taken<'_>) -> Option<EipIndex> {
-        let is_unchanged = named_at_allocation(service, address).is_some_and(|text| names_same_eips(service, text));
+        let is_unchanged = names_as_at_allocation(service, address);
         let eip = if is_unchanged { self.pools.spanning(address) } else { self.eip_of_request(service, address).ok() };
         self.check_requested(eip?, service, address).ok().filter(|_| taken.is_free(address))
+    }
+
+    /// True if no Eip has this recorded address, and the Service would get it back from a new Eip. If an Eip that the Service names is
+    /// missing, the Service waits for that one without a limit.
+    pub(crate) fn lacks_eip_of(&self, service: &Service, address: IpAddr) -> bool {
+        self.pools.spanning(address).is_none()
+            && service.remembered.contains(&address)
+            && self.named(service).is_ok_and(|named| named.is_empty() || names_as_at_allocation(service, address))
     }
 
     pub(crate) fn name(&self, eip: EipIndex) -> EipName {

@@ -45,6 +45,8 @@ pub enum Reason {
     NoEipForProtocol { protocol: Announcement, family: IpFamily },
     /// The Eip that the Service names does not exist.
     EipNotFound { eip: EipName },
+    /// The Service had this address before it was restored, and no Eip has the address yet.
+    WaitingForEip { address: IpAddr },
     /// The Eip that the Service names is being deleted.
     EipDeleting { eip: EipName },
     /// The Eip has `spec.disable: true`.
@@ -146,6 +148,7 @@ impl Reason {
             Self::NoEip { .. } => "NoEip",
             Self::NoEipForProtocol { .. } => "NoEipForProtocol",
             Self::EipNotFound { .. } => "EipNotFound",
+            Self::WaitingForEip { .. } => "WaitingForEip",
             Self::EipDeleting { .. } => "EipDeleting",
             Self::EipDisabled { .. } => "EipDisabled",
             Self::EipUnreadable { .. } => "EipUnreadable",
@@ -230,6 +233,13 @@ impl Reason {
         }
     }
 
+    pub(crate) fn is_wait_for_eip(&self) -> bool {
+        match self {
+            Self::SecondFamilyMissing { because, .. } => because.is_wait_for_eip(),
+            _ => matches!(self, Self::WaitingForEip { .. }),
+        }
+    }
+
     /// True if the allocation failed before an Eip was chosen. OpenELB has another Event for these cases.
     #[must_use]
     pub fn is_choice_of_eip(&self) -> bool {
@@ -238,6 +248,7 @@ impl Reason {
             Self::NoEip { .. }
                 | Self::NoEipForProtocol { .. }
                 | Self::EipNotFound { .. }
+                | Self::WaitingForEip { .. }
                 | Self::WishUnreadable { .. }
                 | Self::WishOutsideEveryEip { .. }
         )
@@ -274,6 +285,12 @@ impl fmt::Display for Reason {
             Self::EipNotFound { eip } => {
                 write!(f, "Eip {eip} does not exist; create it, or correct annotation {WANTED_EIP}")
             }
+            Self::WaitingForEip { address } => write!(
+                f,
+                "this Service had {address} before it was restored, and waits for up to {} minutes for an Eip with this address; create \
+                 the Eip, or remove annotation ironlb.io/addresses to get another address now",
+                crate::restore::WAIT.as_secs() / 60
+            ),
             Self::EipDeleting { eip } => write!(
                 f,
                 "Eip {eip} is being deleted; name another Eip in annotation {WANTED_EIP}"

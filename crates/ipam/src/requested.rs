@@ -40,3 +40,8 @@ pub(crate) fn names_same_eips(service: &Service, text: &str) -> bool {
     service.wanted_eip.as_ref().map_or("", EipName::as_str) == text
         || names(service).collect::<BTreeSet<_>>() == names_in(text).collect()
 }
+
+/// True if the Service is known to name the same Eips as when it got this address.
+pub(crate) fn names_as_at_allocation(service: &Service, address: IpAddr) -> bool {
+    named_at_allocation(service, address).is_some_and(|text| names_same_eips(service, text))
+}

@@ -142,7 +142,7 @@ impl Observer for Trace<'_> {
         };
         let sought = match (pass, outcome) {
             (Pass::Requested, _) => need.requested.map_or(Sought::Any, Sought::Wish),
-            (Pass::Remembered, Ok((address, _))) => Sought::Remembered(*address),
+            (Pass::Remembered, _) => need.remembered.map_or(Sought::Any, Sought::Remembered),
             (Pass::Reserved, Ok((address, _))) => Sought::Reserved(*address),
             (Pass::Released, Ok((address, _))) => Sought::Again(*address),
             _ => Sought::Any,

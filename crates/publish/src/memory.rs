@@ -1,7 +1,7 @@
 //! What the controller remembers between rounds.
 //!
 //! The statuses of Services show which Service holds which address. This memory does not decide that. So a new leader starts with an empty
-//! memory and loses only waits: after failed writes, for a `reuseDelay`, for a contended status.
+//! memory and loses only waits: after failed writes, for a `reuseDelay`, for a contended status, for the Eip of a restored Service.
 
 mod contention;
 mod retries;
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use contention::Contention;
-use ironlb_ipam::{ConflictMemory, Overlay, Reason, Reuse};
+use ironlb_ipam::{ConflictMemory, Overlay, Plan, Reason, RestoreWaits, Reuse};
 use ironlb_model::{
     EipName, Event, EventType, NodeName, ObjectRef, ResourceVersion, Snapshot, Timestamp, WriteOutcome,
 };
@@ -41,6 +41,7 @@ pub struct Memory {
     /// Events to send.
     events: Vec<Event>,
     reuse: Reuse,
+    restores: RestoreWaits,
     conflicts: ConflictMemory,
     sessions: KnownSessions,
     /// The reason of the last Events about OpenELB, and the Eips with such an Event.
@@ -60,6 +61,7 @@ impl Memory {
             eip_not_before: BTreeMap::new(),
             events: Vec::new(),
             reuse: Reuse::default(),
+            restores: RestoreWaits::default(),
             conflicts: ConflictMemory::default(),
             sessions: KnownSessions::default(),
             reported_openelb: Default::default(),
@@ -133,8 +135,14 @@ impl Memory {
             contended: self.contention.observe(snapshot, &self.in_flight, now),
             released: self.reuse.observe(snapshot, ended.map(|(id, write)| (id, write.addresses.as_slice())), now),
             conflicts: self.conflicts.observe(snapshot, self.limits.conflict_counts, now),
+            waited: self.restores.observe(snapshot, now),
             written: self.in_flight.services().map(|(id, write)| (id.clone(), write.addresses.clone())).collect(),
         }
+    }
+
+    /// Notes which Services wait for the Eip of their old address. Returns the time at which the next wait ends.
+    pub(crate) fn note_restores(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
+        self.restores.note(plan, now)
     }
 
     /// Error if this object must not be written now. The time is the end of the wait; none if a write of the object is in flight.

@@ -58,6 +58,8 @@ pub fn step(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) -> Step {
         memory.forget_failures(|object| failed.contains(object));
         due.wake_at(due.memory.first_contention_end());
         due.wake_at(due.memory.first_conflict_end(now));
+        let restore_ends = due.memory.note_restores(&plan, now);
+        due.wake_at(restore_ends);
         if plan.waits_for_reuse() {
             due.wake_at(overlay.first_reuse());
         }

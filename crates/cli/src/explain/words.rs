@@ -120,6 +120,9 @@ pub(crate) fn search(search: &AddressSearch, page: &Page<'_>) -> String {
             format!("{family}: it requests {address} and does not get it: {refused}")
         }
         Sought::Wish(address) => format!("{family}: it requests {address} and gets it"),
+        Sought::Remembered(address) if is_refused => {
+            format!("{family}: it waits for {address}, which it held before its status was lost: {refused}")
+        }
         Sought::Remembered(address) => {
             format!("{family}: it gets {address} again, which it held before its status was lost")
         }

@@ -168,7 +168,10 @@ fn lost_status_is_restored() {
     let plan =
         planned(&snapshot(&[pool()], &[holder, remembers("n/copy", "10.0.0.1"), remembers("n/far", "10.9.9.9")]));
     assert_eq!(vips(&plan, "n/copy"), ips(&["10.0.0.2"]));
-    assert_eq!(vips(&plan, "n/far"), ips(&["10.0.0.3"]));
+    assert_eq!(reasons(&plan, "n/far"), ["WaitingForEip"]);
+    let gone = service("n/gone").holds(&["10.9.9.9"]);
+    let plan = planned(&snapshot(&[pool()], &[gone, remembers("n/far", "10.9.9.9")]));
+    assert_eq!(vips(&plan, "n/far"), ips(&["10.0.0.1"]), "no wait for an address that another Service has");
 
     // The user's request comes before the remembered address.
     let requests = remembers("n/s", "10.0.0.1").requested(&["10.0.0.5"]);

@@ -50,10 +50,11 @@ fn number(reason: &Reason) -> usize {
         Reason::HeldInOtherEip { .. } => 35,
         Reason::SharedByOlderRule { .. } => 36,
         Reason::OtherLoadBalancer { .. } => 37,
+        Reason::WaitingForEip { .. } => 42,
     }
 }
 
-const COUNT: usize = 42;
+const COUNT: usize = 43;
 
 fn all_reasons() -> Vec<Reason> {
     all_reasons_for(&service("shop/reader"))
@@ -70,6 +71,7 @@ fn all_reasons_for(reader: &Service) -> Vec<Reason> {
         Reason::NoEip { family },
         Reason::NoEipForProtocol { protocol: Announcement::Layer2, family },
         Reason::EipNotFound { eip: eip() },
+        Reason::WaitingForEip { address },
         Reason::EipDeleting { eip: eip() },
         Reason::EipDisabled { eip: eip() },
         Reason::EipUnreadable { eip: eip() },

@@ -381,7 +381,8 @@ fn services_that_share_by_the_rule_of_openelb_keep_the_address() {
 fn settle(snapshot: &mut Snapshot, memory: &mut Memory) -> Option<Vec<&'static str>> {
     let mut done = Vec::new();
     for round in 0..60 {
-        let now = seconds(100 + round);
+        // The rounds outlast the wait of a restored Service.
+        let now = seconds(100 + 10 * round);
         let step = step(snapshot, memory, now);
         if step.actions.is_empty() && step.next_wake.is_none() && round > 0 {
             return Some(done);
@@ -460,4 +461,32 @@ mod any_cluster {
             }
         }
     }
+}
+
+#[test]
+fn restored_service_waits_five_minutes_for_the_eip_of_its_address() {
+    use crate::testing::settle;
+
+    let id = ServiceId::new("n", "s");
+    let restored = || service("n/s").with(|s| s.remembered = ips(&["10.0.1.5"]).into());
+    let held = |now: &Snapshot| now.services[&id].addresses().collect::<Vec<_>>();
+    let explained = |now: &Snapshot| crate::explain(now, &id).unwrap().verdict.reason();
+    for (arrives_at, want) in [(299, "10.0.1.5"), (300, "10.0.0.1")] {
+        let (mut now, mut memory) = (snapshot(&[eip("a", "10.0.0.1")], &[restored()]), memory());
+        settle(&mut now, &mut memory, seconds(0));
+        let wake = settle(&mut now, &mut memory, seconds(10)).pop().unwrap().next_wake;
+        assert_eq!((held(&now), explained(&now), wake), (vec![], "WaitingForEip", Some(seconds(300))));
+        settle(&mut now, &mut memory, seconds(arrives_at));
+        now.eips.insert("b".into(), Arc::new(eip("b", "10.0.1.1-10.0.1.9")));
+        settle(&mut now, &mut memory, seconds(arrives_at));
+        assert_eq!(held(&now), ips(&[want]));
+    }
+    // Without any Eip, the wait ends too. A Service that is created again waits again.
+    let (mut now, mut memory) = (snapshot(&[], &[restored()]), memory());
+    settle(&mut now, &mut memory, seconds(0));
+    let wake = settle(&mut now, &mut memory, seconds(300)).pop().unwrap().next_wake;
+    assert_eq!((explained(&now), wake), ("NoEip", None));
+    now.services.insert(id.clone(), Arc::new(restored().with(|s| s.uid = "another".to_owned())));
+    settle(&mut now, &mut memory, seconds(301));
+    assert_eq!(explained(&now), "WaitingForEip");
 }
