@@ -179,7 +179,7 @@ impl Reason {
             Self::PoolMissing { .. } => "PoolMissing",
             Self::HeldOutsideEip { .. } => "HeldOutsideEip",
             Self::HeldInUse { .. } => "HeldInUse",
-            Self::HeldInOtherEip { .. } => "HeldInOtherEip",
+            Self::HeldInOtherEip { .. } => HELD_IN_OTHER_EIP,
             Self::HeldAgainstReservation { .. } => "HeldAgainstReservation",
             Self::HeldByOlderRule { .. } => HELD_BY_OLDER_RULE,
             Self::SharedClash { .. } => "SharedClash",
@@ -266,6 +266,8 @@ pub(crate) const SHARED: &str = "Shared";
 pub(crate) const SHARED_BY_OLDER_RULE: &str = "SharedByOlderRule";
 /// The reason of `AddressAssigned` if OpenELB gave another address than the annotation requests.
 pub(crate) const HELD_BY_OLDER_RULE: &str = "HeldByOlderRule";
+/// The reason of `AddressAssigned` if the address is in another Eip than the Service names.
+pub(crate) const HELD_IN_OTHER_EIP: &str = "HeldInOtherEip";
 
 /// The annotation that names an Eip, for messages.
 const WANTED_EIP: &str = "eip.openelb.kubesphere.io/v1alpha2";

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use ironlb_model::{EipName, FamilyPolicy, IpFamily, Service, ServiceId, ShortVec};
 
 use crate::reason::{ASSIGNED, Reason, SHARED};
-use crate::requested::{named_at_allocation, wanted_families};
+use crate::requested::{named_at_allocation, vip_text, wanted_families};
 use crate::selection::NotOurs;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -129,19 +129,26 @@ impl Verdict {
                 addresses.push(address);
             }
         }
-        let now = service.wanted_eip.as_ref().map_or("", EipName::as_str);
-        // An address that waits to move to another Eip, or that the Service has lost, keeps its old text.
-        let text = |address: &IpAddr| {
-            let is_settled = self.addresses().any(|held| held == *address) && !self.outdated.contains(address);
-            if is_settled { now } else { named_at_allocation(service, *address).unwrap_or(now) }
-        };
-        let mut texts: ShortVec<&str> = addresses.iter().map(text).collect();
+        let mut texts: ShortVec<&str> = addresses.iter().map(|address| self.named(service, *address)).collect();
         texts.dedup();
         let requested_eip = (!texts.is_empty()).then(|| texts.join(";").into());
         let new = self.vips.iter().filter(|vip| vip.is_new && !vip.is_restored).map(|vip| vip.address);
         let mut unannounced = service.unannounced.clone();
         unannounced.extend(new.filter(|address| !service.unannounced.contains(address)));
         Record { addresses, requested_eip, unannounced }
+    }
+
+    /// How the message of the condition `ironlb.io/AddressAssigned` shows this vip. The next plan may read it.
+    #[must_use]
+    pub fn vip_text(&self, service: &Service, vip: &Vip) -> String {
+        vip_text(vip.address, vip.eip.as_ref(), self.named(service, vip.address))
+    }
+
+    /// The Eips to record for this address. An address that waits to move to another Eip, or that the Service has lost, keeps its old text.
+    fn named<'s>(&self, service: &'s Service, address: IpAddr) -> &'s str {
+        let now = service.wanted_eip.as_ref().map_or("", EipName::as_str);
+        let is_settled = self.addresses().any(|held| held == address) && !self.outdated.contains(&address);
+        if is_settled { now } else { named_at_allocation(service, address).unwrap_or(now) }
     }
 }
 

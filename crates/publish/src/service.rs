@@ -60,17 +60,14 @@ fn label(service: &Service, verdict: &Verdict) -> Option<EipName> {
 
 fn assigned(service: &Service, verdict: &Verdict) -> Condition {
     let remarks = verdict.unmet.iter().chain(&verdict.notes).map(Reason::to_string);
-    let vips = joined(verdict.vips.iter().map(|vip| held(vip, service)), ", ");
+    let vips = joined(verdict.vips.iter().map(|vip| held(vip, service, verdict)), ", ");
     let message = joined(std::iter::once(vips).filter(|text| !text.is_empty()).chain(remarks), "; ");
     let status = if verdict.is_assigned(service) { ConditionStatus::True } else { ConditionStatus::False };
     condition(ADDRESS_ASSIGNED, status, verdict.reason(), message)
 }
 
-fn held(vip: &Vip, service: &Service) -> String {
-    let mut text = vip.address.to_string();
-    if let Some(eip) = &vip.eip {
-        text = [&text, " from Eip ", eip.as_str()].concat();
-    }
+fn held(vip: &Vip, service: &Service, verdict: &Verdict) -> String {
+    let mut text = verdict.vip_text(service, vip);
     if let Some(first) = &vip.shared_with {
         text.push_str(", shared with ");
         text.push_str(&OtherService::new(first.clone(), service).to_string());

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ironlb_ipam::{Overlay, Plan, plan};
 use ironlb_model::{
-    Eip, ObjectRef, ResourceVersion, ServiceId, ServicePatch, Snapshot, Timestamp, WallTime, WriteOutcome,
+    Eip, ObjectRef, ResourceVersion, Service, ServiceId, ServicePatch, Snapshot, Timestamp, WallTime, WriteOutcome,
 };
 pub(crate) use ironlb_sim::*;
 
@@ -31,6 +31,12 @@ pub(crate) fn vips(plan: &Plan, id: &str) -> Vec<IpAddr> {
 pub(crate) fn reasons(plan: &Plan, id: &str) -> Vec<&'static str> {
     let verdict = plan.verdict(&ServiceId::parse(id).expect("namespace/name")).expect("a verdict");
     verdict.unmet.iter().chain(&verdict.notes).map(|reason| reason.category()).collect()
+}
+
+/// Removes the label and the annotations of ironlb, as `kubectl replace` does.
+pub(crate) fn remove_marks(service: &mut Service) {
+    (service.eip_label, service.requested_eip, service.remembered, service.unannounced) = Default::default();
+    service.version.0 += 1;
 }
 
 pub(crate) fn written(version: u64) -> WriteOutcome {

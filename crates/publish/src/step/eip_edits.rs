@@ -32,6 +32,8 @@ enum Op {
     Delete { eip: usize },
     /// Changes the annotation of a Service that names an Eip.
     Name { index: usize, named: usize },
+    /// Removes the label and the annotations of ironlb from a Service, as `kubectl replace` does.
+    Replace { index: usize },
     /// The controller works until no write is left.
     Round,
 }
@@ -46,6 +48,7 @@ fn any_op() -> impl Strategy<Value = Op> {
         1 => (eip(), eip()).prop_map(|(from, to)| Op::Rename { from, to }),
         1 => eip().prop_map(|eip| Op::Delete { eip }),
         1 => (0_usize..4, 0..NAMED.len()).prop_map(|(index, named)| Op::Name { index, named }),
+        2 => (0_usize..4).prop_map(|index| Op::Replace { index }),
         4 => Just(Op::Round),
     ]
 }
@@ -144,6 +147,10 @@ impl TestCluster {
                 let service = Arc::make_mut(self.snapshot.services.get_mut(&id).unwrap());
                 service.wanted_eip = Some(NAMED[*named]).filter(|text| !text.is_empty()).map(Into::into);
                 service.version.0 += 1;
+            }
+            Op::Replace { index } => {
+                let id = ServiceId::new("n", &format!("s{index}"));
+                remove_marks(Arc::make_mut(self.snapshot.services.get_mut(&id).unwrap()));
             }
             Op::Round => self.round()?,
         }

@@ -490,3 +490,56 @@ fn restored_service_waits_five_minutes_for_the_eip_of_its_address() {
     settle(&mut now, &mut memory, seconds(301));
     assert_eq!(explained(&now), "WaitingForEip");
 }
+
+/// The Service names `first`, the user edits the Eips, and then the Service names `second`. Each round has a new leader.
+#[test]
+fn replace_moves_the_same_addresses_as_apply() {
+    let id = ServiceId::new("n", "s");
+    let (a, b) = ("10.0.0.1,fd00::1", "10.0.0.10,fd00::10");
+    let edits: [&[(&str, &str)]; 5] = [
+        &[("a", a), ("b", b)],
+        &[("b", b)],
+        &[("a", b), ("b", a)],
+        &[("a", "10.0.2.1"), ("b", b)],
+        &[("a", a), ("b", "10.0.1.1")],
+    ];
+    let mut moved = 0;
+    for (first, second) in
+        ["", "a", "a, b"].into_iter().flat_map(|one| ["", "a", "b", "a, b"].map(|other| (one, other)))
+    {
+        for edit in edits {
+            let name = |service: &mut ironlb_model::Service, eips: &str| {
+                service.wanted_eip = Some(eips).filter(|eips| !eips.is_empty()).map(Into::into);
+            };
+            let dual = service("n/s").dual(FamilyPolicy::RequireDualStack).with(|s| name(s, first));
+            let mut now = snapshot(&[eip("a", a), eip("b", b)], &[dual]);
+            settled(&mut now, 1);
+            let before = std::mem::take(&mut now.eips);
+            for (name, addresses) in edit {
+                let status = before[&EipName::from(*name)].status.clone();
+                now.eips.insert((*name).into(), Arc::new(eip(name, addresses).with(|eip| eip.status = status)));
+            }
+            settled(&mut now, 2);
+            let [applied, replaced] = [false, true].map(|replaces| {
+                let mut now = now.clone();
+                // The second replace finds an address that still waits to move.
+                for at in [3, 4] {
+                    let service = Arc::make_mut(now.services.get_mut(&id).unwrap());
+                    name(service, second);
+                    if replaces {
+                        remove_marks(service);
+                    }
+                    settled(&mut now, at);
+                }
+                (now.services[&id].ingress.clone(), planned(&now).services[0].verdict.outdated.clone())
+            });
+            // Without a named Eip, the message cannot tell "none" from the Eip that had the address. Then the address stays.
+            assert!(
+                applied == replaced || first.is_empty() && replaced.0 == now.services[&id].ingress,
+                "{first:?}, {edit:?}, {second:?}"
+            );
+            moved += usize::from(first == "a" && replaced.0 != now.services[&id].ingress);
+        }
+    }
+    assert!(moved >= 4, "{moved}");
+}
