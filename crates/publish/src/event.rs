@@ -17,3 +17,5 @@ pub(crate) const CONFLICT: &str = "Conflict";
 /// Warning, on an Eip: nodes that advertise one of its aggregates have no discard route for the aggregate.
 pub(crate) const DISCARD_ROUTE_MISSING: &str = "DiscardRouteMissing";
 pub(crate) const SET_BALANCER: &str = "SetBalancer";
+/// Warning, on a Service: another program keeps undoing what ironlb writes.
+pub(crate) const WRITES_UNDONE: &str = "WritesUndone";

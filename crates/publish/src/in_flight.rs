@@ -10,6 +10,7 @@ use std::time::Duration;
 use ironlb_model::{Condition, Event, ObjectRef, ResourceVersion, ServiceId, Snapshot, Timestamp};
 
 use crate::action::ActionId;
+use crate::memory::Aim;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteState {
@@ -26,6 +27,7 @@ pub struct Write {
     /// The version that the write names. The write fails if the object has another version.
     pub sent: ResourceVersion,
     pub state: WriteState,
+    pub aim: Aim,
     /// The Events that follow the write.
     pub events: Vec<Event>,
     /// Of a Service: its addresses after the write.
@@ -38,9 +40,9 @@ pub struct Write {
 
 impl Write {
     /// A write of an object with this version.
-    pub(crate) fn new(sent: ResourceVersion) -> Self {
+    pub(crate) fn new(sent: ResourceVersion, aim: Aim) -> Self {
         let (events, addresses, conditions) = (Vec::new(), Vec::new(), Vec::new());
-        Self { sent, state: WriteState::Sent, events, addresses, conditions, uid: None }
+        Self { sent, state: WriteState::Sent, aim, events, addresses, conditions, uid: None }
     }
 
     /// True if an object with this version shows the result of the write.

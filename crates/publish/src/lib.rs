@@ -7,6 +7,7 @@
 //! Invariants:
 //! - An Event follows a write that succeeded, or the change of a condition. So ironlb does not repeat Events.
 //! - An object has at most one write in flight.
+//! - If another program keeps undoing a write, the write is repeated less and less often.
 //! - A failed write delays no other object.
 //! - While OpenELB runs, nothing is written but Events.
 //!
@@ -31,7 +32,7 @@ pub use action::{Action, ActionId, Planned};
 pub use condition::{ADDRESS_ASSIGNED, ANNOUNCED, READY};
 pub use explain::{Explanation, VipReport, explain};
 pub use in_flight::{InFlight, Write, WriteState};
-pub use memory::{Limits, Memory, Retry};
+pub use memory::{Aim, Limits, Memory, Retry};
 pub use step::{Step, step};
 
 #[cfg(test)]

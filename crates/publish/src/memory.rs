@@ -5,6 +5,7 @@
 
 mod contention;
 mod retries;
+mod rewrites;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,6 +16,8 @@ use ironlb_model::{
     EipName, Event, EventType, NodeName, ObjectRef, ResourceVersion, Snapshot, Timestamp, WriteOutcome,
 };
 pub use retries::Retry;
+pub use rewrites::Aim;
+use rewrites::Rewrites;
 
 use crate::action::ActionId;
 use crate::event;
@@ -37,6 +40,7 @@ pub struct Memory {
     in_flight: InFlight,
     retries: BTreeMap<ObjectRef, Retry>,
     contention: Contention,
+    rewrites: Rewrites,
     eip_not_before: BTreeMap<EipName, Timestamp>,
     /// Events to send.
     events: Vec<Event>,
@@ -58,6 +62,7 @@ impl Memory {
             in_flight: InFlight::default(),
             retries: BTreeMap::new(),
             contention: Contention::default(),
+            rewrites: Rewrites::default(),
             eip_not_before: BTreeMap::new(),
             events: Vec::new(),
             reuse: Reuse::default(),
@@ -85,6 +90,9 @@ impl Memory {
             WriteOutcome::Written { version } => {
                 self.retries.remove(&object);
                 self.events.append(&mut write.events);
+                if self.rewrites.on_written(&object, write.aim, now) {
+                    self.report_rewrites(&object, &write);
+                }
                 if let ObjectRef::Service(id) = &object {
                     self.contention.on_written(id, &write.addresses, now);
                     self.reuse.note_written(id, &write.addresses, now);
@@ -129,6 +137,7 @@ impl Memory {
         self.retries.retain(|object, retry| {
             version_of(object, snapshot).is_some_and(|version| retry.stale.is_none_or(|stale| version <= stale))
         });
+        self.rewrites.forget_old(now);
         self.eip_not_before.retain(|_, not_before| *not_before > now);
         let ended = self.in_flight.services().filter(|(_, write)| write.state != WriteState::Sent);
         Overlay {
@@ -154,6 +163,16 @@ impl Memory {
             Some(retry) if retry.until > now => Err(Some(retry.until)),
             _ => Ok(()),
         }
+    }
+
+    /// The time until which this write waits, because another program has undone the same write several times.
+    pub(crate) fn rewrite_not_before(
+        &self,
+        object: &ObjectRef,
+        aim: impl Fn() -> Aim,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        self.rewrites.not_before(object, aim, now)
     }
 
     /// Error if the last write of this Eip's status was too recent. The time is the end of the wait.
@@ -240,6 +259,18 @@ impl Memory {
     fn fail(&mut self, object: &ObjectRef, message: String, stale: Option<ResourceVersion>, now: Timestamp) {
         let retry = Retry::after(self.retries.get(object), object, message, stale, now);
         self.retries.insert(object.clone(), retry);
+    }
+
+    fn report_rewrites(&mut self, object: &ObjectRef, write: &Write) {
+        let message = "another program keeps undoing the label, annotations or status that ironlb writes, so ironlb writes them less and \
+                       less often; let that program ignore label eip.openelb.kubesphere.io/v1alpha2 and all keys with ironlb.io/";
+        self.events.extend(write.uid.clone().map(|uid| Event {
+            object: object.clone(),
+            uid,
+            kind: EventType::Warning,
+            reason: event::WRITES_UNDONE,
+            message: message.to_owned(),
+        }));
     }
 
     /// Sends an Event for the first refusal with this message. A condition cannot report it, because the API server would refuse that write

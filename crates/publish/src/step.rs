@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ironlb_ipam::{Overlay, Plan, plan};
+use ironlb_ipam::{Overlay, Plan, ServiceVerdict, plan};
 use ironlb_model::{
-    Condition, NodeName, ObjectPatch, ObjectRef, ResourceVersion, ServiceId, ServicePatch, Snapshot, Timestamp,
-    WallTime,
+    Condition, NodeName, ObjectPatch, ObjectRef, ResourceVersion, ServiceId, Snapshot, Timestamp, WallTime,
 };
 
 use crate::action::{Action, Planned};
@@ -15,8 +14,8 @@ use crate::bgp::{conf_conditions, is_bgp_condition, peer_conditions};
 use crate::condition::{is_issue_condition, issue_conditions, replacement};
 use crate::eip::{EipProjection, project_eips};
 use crate::in_flight::Write;
-use crate::memory::Memory;
-use crate::service::{patch_service, project};
+use crate::memory::{Aim, Memory};
+use crate::service::{ServiceProjection, patch_service, project};
 
 /// After a write of this size, the status of the Eip is not written for a second. Chosen: a full pool of 10,000 long names then costs the
 /// API server about as much as a pool of ten.
@@ -92,7 +91,7 @@ impl DueWrites<'_> {
     /// True if more patches of Services are due than one round makes.
     fn services(&mut self, plan: &Plan) -> bool {
         let announcers = Announcers::new(self.snapshot);
-        let mut due: BTreeMap<Urgency<'_>, (ServicePatch, Write)> = BTreeMap::new();
+        let mut due: BTreeMap<Urgency<'_>, _> = BTreeMap::new();
         let mut has_more = false;
         for entry in &plan.services {
             let (service, verdict) = (&entry.service, &entry.verdict);
@@ -108,24 +107,25 @@ impl DueWrites<'_> {
             let Some((patch, events)) = patch_service(service, verdict, &wanted, self.removes_finalizers()) else {
                 continue;
             };
-            if !self.may_write(&object()) {
+            if !self.may_write(&object()) || self.is_undone(&object(), || aim(entry, &wanted)) {
                 continue;
             }
-            let write = Write {
-                addresses: if verdict.no_longer_ours { Vec::new() } else { verdict.addresses().collect() },
-                conditions: wanted.conditions,
-                events,
-                uid: verdict.ours.is_ok().then(|| service.uid.clone()),
-                ..Write::new(service.version)
-            };
-            due.insert((patch.ingress.is_none(), service.created, &service.id), (patch, write));
+            due.insert((patch.ingress.is_none(), service.created, &service.id), (entry, wanted, patch, events));
             if due.len() > SERVICES_AT_ONCE {
                 // The least urgent one. A later round finds it again.
                 due.pop_last();
                 has_more = true;
             }
         }
-        for (patch, write) in due.into_values() {
+        for (entry, wanted, patch, events) in due.into_values() {
+            let (ServiceVerdict { service, verdict }, aim) = (entry, aim(entry, &wanted));
+            let write = Write {
+                addresses: if verdict.no_longer_ours { Vec::new() } else { verdict.addresses().collect() },
+                conditions: wanted.conditions,
+                events,
+                uid: verdict.ours.is_ok().then(|| service.uid.clone()),
+                ..Write::new(service.version, aim)
+            };
             self.add(write, Action::PatchService(patch));
         }
         has_more
@@ -139,13 +139,14 @@ impl DueWrites<'_> {
                 self.note_failure(&object);
             }
             if let Some(patch) = patch.filter(|_| self.may_write_eip_status(&projection)) {
-                if self.may_write(&object) {
+                let aim = Aim::new("PatchEip", &(&eip.uid, &patch.status));
+                if self.may_write(&object) && !self.is_undone(&object, || aim) {
                     self.memory.delay_eip_status(projection.name(), self.now + interval(projection.bytes()));
-                    let write = Write { events: projection.events(), ..Write::new(eip.version) };
+                    let write = Write { events: projection.events(), ..Write::new(eip.version, aim) };
                     self.add(write, Action::PatchEip(patch));
                 }
-            } else if eip.has_openelb_finalizer && self.removes_finalizers() && self.may_write(&object) {
-                self.add(Write::new(eip.version), Action::RemoveFinalizer { object, version: eip.version });
+            } else if eip.has_openelb_finalizer && self.removes_finalizers() {
+                self.add_if_due(eip.version, Action::RemoveFinalizer { object, version: eip.version });
             }
         }
     }
@@ -166,7 +167,6 @@ impl DueWrites<'_> {
         let (removed, check_again_at) = self.memory.observe_nodes(self.snapshot, self.now);
         self.wake_at(check_again_at);
         let issues = issue_conditions(&self.snapshot.issues);
-        let ours = |kind: &str| is_issue_condition(kind) || is_bgp_condition(kind);
         let with_issues = |object: &ObjectRef, mut conditions: Vec<Condition>| {
             conditions.extend(issues.get(object).into_iter().flatten().cloned());
             conditions
@@ -174,14 +174,14 @@ impl DueWrites<'_> {
         let confs = self.snapshot.bgp_confs.values().map(|conf| {
             let object = ObjectRef::BgpConf(conf.name.clone());
             let wanted = with_issues(&object, conf_conditions(self.snapshot, conf));
-            let conditions = replacement(&conf.conditions, &conf.condition_times, &wanted, ours);
+            let conditions = replacement(&conf.conditions, &conf.condition_times, &wanted, is_ours);
             let nodes: BTreeSet<NodeName> = conf.nodes.keys().filter(|node| removed.contains(*node)).cloned().collect();
             (object, conf.version, conf.generation, conditions, nodes, conf.has_openelb_finalizer)
         });
         let peers = self.snapshot.bgp_peers.values().map(|peer| {
             let object = ObjectRef::BgpPeer(peer.name.clone());
             let wanted = with_issues(&object, peer_conditions(self.snapshot, peer));
-            let conditions = replacement(&peer.conditions, &peer.condition_times, &wanted, ours);
+            let conditions = replacement(&peer.conditions, &peer.condition_times, &wanted, is_ours);
             let nodes = &peer.nodes & &removed;
             (object, peer.version, peer.generation, conditions, nodes, peer.has_openelb_finalizer)
         });
@@ -199,10 +199,31 @@ impl DueWrites<'_> {
         let speakers = self.snapshot.speakers.keys().filter(|node| removed.contains(*node));
         due.extend(speakers.map(|node| (ResourceVersion(0), Action::DeleteSpeaker(node.clone()))));
         for (version, action) in due {
-            if self.may_write(&action.object()) {
-                self.add(Write::new(version), action);
-            }
+            self.add_if_due(version, action);
         }
+    }
+
+    /// Adds a write without Events, unless it must wait.
+    fn add_if_due(&mut self, version: ResourceVersion, action: Action) {
+        let (object, kind) = (action.object(), action.category());
+        let aim = match &action {
+            Action::PatchObject(patch) => {
+                let conditions = patch.conditions.iter().map(|timed| &timed.condition);
+                Aim::new(kind, &conditions.filter(|condition| is_ours(&condition.kind)).collect::<Vec<_>>())
+            }
+            Action::RemoveKeys { nodes, .. } => Aim::new(kind, nodes),
+            _ => Aim::new(kind, &()),
+        };
+        if self.may_write(&object) && !self.is_undone(&object, || aim) {
+            self.add(Write::new(version, aim), action);
+        }
+    }
+
+    /// True if this write waits, because another program keeps undoing it.
+    fn is_undone(&mut self, object: &ObjectRef, aim: impl Fn() -> Aim) -> bool {
+        let not_before = self.memory.rewrite_not_before(object, aim, self.now);
+        self.wake_at(not_before);
+        not_before.is_some()
     }
 
     fn events(&mut self) {
@@ -241,6 +262,18 @@ impl DueWrites<'_> {
     }
 }
 
+/// A write that gives an address never counts as a repetition, because `Contention` limits those writes.
+fn aim(ServiceVerdict { service, verdict }: &ServiceVerdict, wanted: &ServiceProjection) -> Aim {
+    const KIND: &str = "PatchService";
+    let gets_address = verdict.vips.iter().any(|vip| vip.is_new);
+    if gets_address { Aim::new(KIND, &service.version) } else { Aim::new(KIND, &(&service.uid, wanted)) }
+}
+
+/// True if the controller writes conditions of this type on BgpConfs and BgpPeers.
+fn is_ours(kind: &str) -> bool {
+    is_issue_condition(kind) || is_bgp_condition(kind)
+}
+
 /// The time between two writes of a status of this size.
 fn interval(bytes: usize) -> Duration {
     Duration::from_secs(u64::try_from(bytes.div_ceil(EIP_BYTES_PER_SECOND).max(1)).unwrap_or(u64::MAX))
@@ -268,3 +301,5 @@ mod lagging;
 mod reuse;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod undone;

@@ -1,0 +1,78 @@
+//! Another program undoes each write of the controller.
+
+use std::sync::Arc;
+
+use ironlb_model::{Eip, EipName, EipStatus, IngressAddress, Service, ServiceId, Snapshot};
+
+use crate::testing::*;
+use crate::{Action, Memory, Step};
+
+fn the_service(now: &mut Snapshot) -> &mut Service {
+    Arc::make_mut(now.services.get_mut(&ServiceId::new("n", "s")).unwrap())
+}
+
+fn the_eip(now: &mut Snapshot) -> &mut Eip {
+    Arc::make_mut(now.eips.get_mut(&EipName::from("a")).unwrap())
+}
+
+fn served() -> (Snapshot, Memory) {
+    let mut now = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[service("n/other"), service("n/s")]);
+    let mut memory = memory();
+    for at in [0, 10] {
+        settle(&mut now, &mut memory, seconds(at));
+    }
+    (now, memory)
+}
+
+fn actions(steps: &[Step]) -> impl Iterator<Item = &Action> {
+    steps.iter().flat_map(|step| &step.actions).map(|planned| &planned.action)
+}
+
+#[test]
+fn no_object_is_rewritten_without_end() {
+    type Undo = fn(&mut Snapshot);
+    let rows: [(&str, Undo); 6] = [
+        ("label and annotations", |now| remove_marks(the_service(now))),
+        ("a fixed annotation", |now| the_service(now).remembered = ips(&["10.0.0.7"]).into()),
+        ("conditions", |now| the_service(now).conditions.clear()),
+        ("the address of another Service", |now| {
+            the_service(now).ingress =
+                ["10.0.0.2", "10.0.0.1"].map(|a| IngressAddress::Ip(ip(a))).into_iter().collect();
+        }),
+        ("status of the Eip", |now| the_eip(now).status = EipStatus::default()),
+        ("finalizer", |now| the_eip(now).has_openelb_finalizer = true),
+    ];
+    for (what, undo) in rows {
+        let (mut now, mut memory) = served();
+        let mut steps = Vec::new();
+        for at in 100..3700 {
+            undo(&mut now);
+            steps
+                .extend(settle(&mut now, &mut memory, seconds(at)).into_iter().filter(|step| !step.actions.is_empty()));
+        }
+        let writes = actions(&steps).filter(|action| !matches!(action, Action::Emit(_))).count();
+        // Each change of an address also changes the status of the Eip.
+        assert!((4..50).contains(&writes), "{what}: {writes} writes in an hour");
+        // After the other program has stopped, one more write ends it.
+        undo(&mut now);
+        let wake = settle(&mut now, &mut memory, seconds(3700)).pop().unwrap().next_wake.expect(what);
+        let steps = settle(&mut now, &mut memory, wake);
+        assert!(actions(&steps).next().is_some() && steps.last().unwrap().next_wake.is_none(), "{what}");
+        assert_eq!(the_service(&mut now).addresses().collect::<Vec<_>>(), ips(&["10.0.0.2"]), "{what}");
+    }
+}
+
+#[test]
+fn user_is_told_once_and_news_does_not_wait() {
+    let (mut now, mut memory) = served();
+    let mut steps = Vec::new();
+    for at in 100..200 {
+        remove_marks(the_service(&mut now));
+        steps.extend(settle(&mut now, &mut memory, seconds(at)));
+    }
+    let told = actions(&steps).filter(|action| matches!(action, Action::Emit(event) if event.reason == "WritesUndone"));
+    assert_eq!((told.count(), &the_service(&mut now).eip_label), (1, &None));
+    add_speaker(&mut now, "n1", &[("10.0.0.2", "eth0")], &[]);
+    settle(&mut now, &mut memory, seconds(200));
+    assert_eq!(the_service(&mut now).condition(crate::ANNOUNCED).unwrap().reason, "Layer2");
+}
