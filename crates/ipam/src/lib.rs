@@ -61,7 +61,7 @@ pub use requested::{names, wanted_families};
 pub use reserved::Reserved;
 pub use restore::RestoreWaits;
 pub use reuse::Reuse;
-pub use selection::{NotOurs, check_ours};
+pub use selection::{NotOurs, check_ours, how_to_opt_in};
 pub use taken::{buggy_in, is_buggy};
 pub use trace::{AddressSearch, EipReport, Finding, LostAddress, Sought, trace};
 pub use verdict::{Record, Verdict, VerdictKind, Vip};

@@ -1,6 +1,7 @@
 //! Which Services are ours.
 
-use ironlb_model::{SelectionRule, Service, Settings};
+use ironlb_model::well_known::annotation::{OPT_IN, OPT_IN_VALUE, PROTOCOL, WANTED_EIP};
+use ironlb_model::{OptIn, RequestSource, SelectionRule, Service, Settings, Snapshot};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NotOurs {
@@ -42,6 +43,41 @@ pub fn check_ours(service: &Service, settings: &Settings) -> Result<(), NotOurs>
         (SelectionRule::Annotation, false) => Err(NotOurs::OtherAnnotation),
         (SelectionRule::Selection, false) => Err(NotOurs::NotAnnotated),
     }
+}
+
+/// What to change on a Service that is not ours for this reason, but is plainly meant for ironlb. `None` for any other Service, and if
+/// another load balancer serves it.
+#[must_use]
+pub fn how_to_opt_in(service: &Service, why: NotOurs, snapshot: &Snapshot) -> Option<String> {
+    if !service.ingress.is_empty() || snapshot.also_served_by(service).is_some() {
+        return None;
+    }
+    match why {
+        NotOurs::OtherAnnotation if service.opt_in == OptIn::Mistaken => Some(format!(
+            "annotation {OPT_IN} is not exactly {OPT_IN_VALUE}; set it to {OPT_IN_VALUE}, and if the Service has annotations of Porter, \
+             rename them to {WANTED_EIP} and {PROTOCOL}"
+        )),
+        NotOurs::NotAnnotated if asks_for_an_eip(service, snapshot) => Some(format!(
+            "it has no annotation {OPT_IN}; set that to {OPT_IN_VALUE}, or serve all Services by the chart value serviceSelection: all"
+        )),
+        NotOurs::OtherClass => {
+            let class = service.load_balancer_class.as_deref()?.to_ascii_lowercase();
+            let own = &snapshot.settings.load_balancer_class;
+            (class.contains("ironlb") || class.contains("openelb")).then(|| {
+                format!("its spec.loadBalancerClass is not {own}; delete the Service, and create it with this class")
+            })
+        }
+        NotOurs::Deleting | NotOurs::NotLoadBalancer | NotOurs::OtherAnnotation | NotOurs::NotAnnotated => None,
+    }
+}
+
+/// True if the Service has an annotation of OpenELB, requests an address of an Eip, or a default Eip exists. In OpenELB 0.5, a default Eip
+/// served Services without any annotation.
+fn asks_for_an_eip(service: &Service, snapshot: &Snapshot) -> bool {
+    service.wanted_eip.is_some()
+        || service.wanted_protocol.is_some()
+        || service.request_source == Some(RequestSource::Annotation)
+        || snapshot.eips.values().any(|eip| eip.is_default || service.requested.iter().any(|a| eip.spans(*a)))
 }
 
 /// True if ironlb or OpenELB ever wrote on this Service. ironlb changes nothing on other Services.

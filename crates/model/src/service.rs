@@ -28,6 +28,8 @@ pub enum OptIn {
     Absent,
     /// The value is exactly `openelb`.
     Ours,
+    /// The value is not `openelb`, but can only mean ironlb: OpenELB's former name, another spelling, or `ironlb`.
+    Mistaken,
     /// The annotation has another value.
     Other,
 }

@@ -51,7 +51,7 @@ impl Settings {
         match (&service.load_balancer_class, service.opt_in) {
             (Some(class), _) => (SelectionRule::Class, *class == self.load_balancer_class),
             (None, OptIn::Ours) => (SelectionRule::Annotation, true),
-            (None, OptIn::Other) => (SelectionRule::Annotation, false),
+            (None, OptIn::Mistaken | OptIn::Other) => (SelectionRule::Annotation, false),
             (None, OptIn::Absent) => (SelectionRule::Selection, self.service_selection == ServiceSelection::All),
         }
     }

@@ -19,3 +19,5 @@ pub(crate) const DISCARD_ROUTE_MISSING: &str = "DiscardRouteMissing";
 pub(crate) const SET_BALANCER: &str = "SetBalancer";
 /// Warning, on a Service: another program keeps undoing what ironlb writes.
 pub(crate) const WRITES_UNDONE: &str = "WritesUndone";
+/// Warning, on a Service: it is meant for ironlb, but did not opt in.
+pub(crate) const NOT_SERVED: &str = "NotServed";

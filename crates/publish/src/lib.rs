@@ -5,7 +5,7 @@
 //! request.
 //!
 //! Invariants:
-//! - An Event follows a write that succeeded, or the change of a condition. So ironlb does not repeat Events.
+//! - An Event follows a write that succeeded, or the change of a condition. So ironlb does not repeat Events, except on Services that it does not write.
 //! - An object has at most one write in flight.
 //! - If another program keeps undoing a write, the write is repeated less and less often.
 //! - A failed write delays no other object.

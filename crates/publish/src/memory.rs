@@ -6,6 +6,7 @@
 mod contention;
 mod retries;
 mod rewrites;
+mod unserved;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,6 +19,7 @@ use ironlb_model::{
 pub use retries::Retry;
 pub use rewrites::Aim;
 use rewrites::Rewrites;
+use unserved::Unserved;
 
 use crate::action::ActionId;
 use crate::event;
@@ -47,6 +49,7 @@ pub struct Memory {
     reuse: Reuse,
     restores: RestoreWaits,
     conflicts: ConflictMemory,
+    unserved: Unserved,
     sessions: KnownSessions,
     /// The reason of the last Events about OpenELB, and the Eips with such an Event.
     reported_openelb: (Option<Reason>, BTreeSet<EipName>),
@@ -68,6 +71,7 @@ impl Memory {
             reuse: Reuse::default(),
             restores: RestoreWaits::default(),
             conflicts: ConflictMemory::default(),
+            unserved: Unserved::default(),
             sessions: KnownSessions::default(),
             reported_openelb: Default::default(),
         }
@@ -195,6 +199,13 @@ impl Memory {
     pub(crate) fn new_id(&mut self) -> ActionId {
         self.last_id += 1;
         ActionId(self.last_id)
+    }
+
+    /// Sends an Event on Services that are meant for ironlb and are not served. Returns the time at which the next one is due.
+    pub(crate) fn report_unserved(&mut self, snapshot: &Snapshot, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
+        let (events, due) = self.unserved.observe(snapshot, plan, now);
+        self.events.extend(events);
+        due
     }
 
     /// Sends an Event on each Eip that names the workloads of OpenELB to remove, once for each list of workloads.

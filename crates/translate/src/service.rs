@@ -21,6 +21,9 @@ const MAX_REQUEST: usize = 1024;
 /// ironlb reads this many addresses of annotation `ironlb.io/unannounced`: the newest. Chosen: twice as many as conflicts can cause.
 const MAX_UNANNOUNCED: usize = 16;
 
+/// The names of ironlb and OpenELB. OpenELB was called Porter, and then PorterLB.
+const OWN_NAMES: [&str; 4] = ["openelb", "ironlb", "porter", "porterlb"];
+
 #[must_use]
 pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
     let meta = &object.metadata;
@@ -68,6 +71,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         opt_in: match metadata::annotation(meta, annotation::OPT_IN) {
             None => OptIn::Absent,
             Some(annotation::OPT_IN_VALUE) => OptIn::Ours,
+            Some(value) if OWN_NAMES.iter().any(|name| value.trim().eq_ignore_ascii_case(name)) => OptIn::Mistaken,
             Some(_) => OptIn::Other,
         },
         wanted_eip: eip_name(wanted_eip.map(|text| cut(text, MAX_REQUEST))),

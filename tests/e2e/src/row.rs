@@ -32,7 +32,7 @@ enum Expected {
     NotEnough { addresses: Vec<String>, reason: String, texts: Vec<String> },
     /// This address of another load balancer.
     OfOther { address: String },
-    /// No label, annotation, condition or Event from ironlb.
+    /// No label, annotation, condition or Event from ironlb, except the Event `NotServed`.
     Nothing,
     /// No label, annotation or condition from ironlb, and no address.
     Released,
@@ -259,7 +259,8 @@ pub async fn check(ns: &TestNamespace<'_>, rows: &[Row]) -> Result<()> {
     for row in rows.iter().filter(|row| row.expected == Expected::Nothing) {
         let api: Api<Event> = Api::namespaced(ns.cluster().site.client(), &row.namespace(ns));
         let about = ListParams::default().fields(&format!("{EVENTS_OF_IRONLB},involvedObject.name={}", row.name));
-        let events = api.list(&about).await?.items;
+        let mut events = api.list(&about).await?.items;
+        events.retain(|event| event.reason.as_deref() != Some("NotServed"));
         ensure!(events.is_empty(), "Events about {}, which did not opt in: {events:?}", row.name);
     }
     Ok(())

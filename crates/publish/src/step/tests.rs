@@ -384,7 +384,8 @@ fn settle(snapshot: &mut Snapshot, memory: &mut Memory) -> Option<Vec<&'static s
         // The rounds outlast the wait of a restored Service.
         let now = seconds(100 + 10 * round);
         let step = step(snapshot, memory, now);
-        if step.actions.is_empty() && step.next_wake.is_none() && round > 0 {
+        // The Event on a Service that did not opt in is repeated for ever.
+        if step.actions.is_empty() && step.next_wake.is_none_or(|at| at > seconds(3000)) && round > 0 {
             return Some(done);
         }
         done.extend(categories(&step));

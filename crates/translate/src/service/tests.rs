@@ -97,9 +97,10 @@ fn an_empty_service_requests_nothing() {
 fn the_annotation_opts_in_only_with_its_exact_value() {
     for (value, want) in [
         ("openelb", OptIn::Ours),
-        ("porter", OptIn::Other),
-        ("OpenELB", OptIn::Other),
-        ("openelb ", OptIn::Other),
+        ("porter", OptIn::Mistaken),
+        ("OpenELB", OptIn::Mistaken),
+        ("openelb ", OptIn::Mistaken),
+        ("metallb", OptIn::Other),
         ("", OptIn::Other),
     ] {
         let (read, _) = read(json!({"metadata": {"name": "s", "annotations": {"lb.kubesphere.io/v1alpha1": value}}}));

@@ -27,6 +27,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let rows = [opting_in(), requests(), pools(), bound(), ranked(), by_protocol()].concat();
     ns.print(&format!("{} Services", rows.len()));
     row::apply_and_check(ns, &rows).await?;
+    for meant_for_ironlb in ["of-porter", "without-annotation"] {
+        ns.event(meant_for_ironlb, "NotServed").await?;
+    }
     row::apply_and_check(ns, &open()).await?;
     large_pools_are_counted(ns).await?;
     defaults(ns).await?;
@@ -90,6 +93,7 @@ fn opting_in() -> Vec<Row> {
         asks("of-another-class", "10.201.0.4").with("loadBalancerClass", json!("example.org/lb")).is_unchanged(),
         asks("of-another", "10.201.0.5").opt_in("metallb").is_unchanged(),
         asks("without-annotation", "10.201.0.6").opt_in("").is_unchanged(),
+        asks("of-porter", "10.201.0.8").opt_in("porter").is_unchanged(),
         asks("no-load-balancer", "10.201.0.7").with("type", json!("ClusterIP")).is_unchanged(),
     ]
 }

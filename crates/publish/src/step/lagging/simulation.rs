@@ -444,6 +444,8 @@ impl Simulation {
             }
             self.deliver(usize::MAX);
             let wake = self.step();
+            // The Event on a Service that has opted out is repeated for ever, after a longer time than any write waits.
+            let wake = wake.filter(|at| at.since(self.now) <= Duration::from_mins(10));
             if self.outbox.is_empty() && wake.is_none() && self.given_up.is_empty() {
                 quiet += 1;
                 if quiet == 2 {

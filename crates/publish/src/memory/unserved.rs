@@ -1,0 +1,122 @@
+//! Tells Services that are meant for ironlb why it does not serve them.
+//!
+//! They get an Event and no condition, because ironlb changes nothing on a Service that is not ours. An Event expires, so it is repeated.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ironlb_ipam::{NotOurs, Plan, how_to_opt_in};
+use ironlb_model::{Event, EventType, ObjectRef, ServiceId, Snapshot, Timestamp};
+
+use crate::event;
+
+/// Chosen: the API server keeps an Event for an hour by default.
+const REPEAT: Duration = Duration::from_mins(50);
+/// At most this number of Events in this time. Chosen: thousands of such Services must not fill the queue of the other Events.
+const PACE: (usize, Duration) = (20, Duration::from_secs(1));
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Unserved {
+    /// The uid of each Service with an Event, the reason, and when the Event is due again.
+    told: BTreeMap<ServiceId, (String, NotOurs, Timestamp)>,
+    /// The number of Events in the present period of [`PACE`], and the end of the period.
+    period: (usize, Option<Timestamp>),
+}
+
+impl Unserved {
+    /// The Events that are due, and when the next ones are.
+    pub(super) fn observe(
+        &mut self,
+        snapshot: &Snapshot,
+        plan: &Plan,
+        now: Timestamp,
+    ) -> (Vec<Event>, Option<Timestamp>) {
+        if self.period.1.is_some_and(|end| end <= now) {
+            self.period = (0, None);
+        }
+        let (mut before, mut events, mut has_more) = (std::mem::take(&mut self.told), Vec::new(), false);
+        for entry in &plan.services {
+            let (service, Err(why)) = (&entry.service, entry.verdict.ours) else { continue };
+            let Some(mend) = how_to_opt_in(service, why, snapshot) else { continue };
+            let told = before.remove(&service.id);
+            if let Some(told) = told.filter(|(uid, reason, due)| *uid == service.uid && *reason == why && *due > now) {
+                self.told.insert(service.id.clone(), told);
+            } else if self.period.0 < PACE.0 {
+                self.period = (self.period.0 + 1, self.period.1.or(Some(now + PACE.1)));
+                self.told.insert(service.id.clone(), (service.uid.clone(), why, now + REPEAT));
+                events.push(Event {
+                    object: ObjectRef::Service(service.id.clone()),
+                    uid: service.uid.clone(),
+                    kind: EventType::Warning,
+                    reason: event::NOT_SERVED,
+                    message: format!("{}: ironlb does not serve this Service, because {mend}", why.category()),
+                });
+            } else {
+                has_more = true;
+            }
+        }
+        let repeated = self.told.values().map(|(.., due)| *due);
+        (events, repeated.chain(self.period.1.filter(|_| has_more)).min())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ironlb_model::{OptIn, OtherLoadBalancer, Product, Service};
+
+    use super::*;
+    use crate::Action;
+    use crate::testing::*;
+
+    fn plain(id: &str) -> Service {
+        service(id).with(|s| s.opt_in = OptIn::Absent)
+    }
+
+    /// The messages of the Events at this time, and the time of the next round.
+    fn told(now: &mut Snapshot, memory: &mut crate::Memory, at: u64) -> (Vec<String>, Option<Timestamp>) {
+        let steps = settle(now, memory, seconds(at));
+        let messages = steps.iter().flat_map(|step| &step.actions).filter_map(|planned| match &planned.action {
+            Action::Emit(event) if event.reason == event::NOT_SERVED => Some(event.message.clone()),
+            Action::PatchService(patch) => panic!("{patch:?}"),
+            _ => None,
+        });
+        (messages.collect(), steps.last().and_then(|step| step.next_wake))
+    }
+
+    #[test]
+    fn only_a_service_that_is_meant_for_ironlb_is_told() {
+        let s = || plain("n/s");
+        let of_class = |class: &str| s().with(|s| s.load_balancer_class = Some(class.to_owned()));
+        for (service, is_default, want) in [
+            (s().with(|s| s.opt_in = OptIn::Mistaken), false, "OtherAnnotation"),
+            (s(), true, "NotAnnotated"),
+            (s().eip("a"), false, "NotAnnotated"),
+            (s().requested(&["10.0.0.1"]), false, "NotAnnotated"),
+            (of_class("ironlb"), false, "OtherClass"),
+            (s(), false, ""),
+            (s().requested(&["192.0.2.1"]), false, ""),
+            (s().holds(&["192.0.2.1"]), true, ""),
+            (s().with(|s| s.is_load_balancer = false), true, ""),
+            (s().eip("a").with(|s| s.opt_in = OptIn::Other), true, ""),
+            (of_class("example.org/lb"), true, ""),
+        ] {
+            let pool = eip("a", "10.0.0.1").with(|eip| eip.is_default = is_default);
+            let (messages, _) = told(&mut snapshot(&[pool], std::slice::from_ref(&service)), &mut memory(), 0);
+            assert_eq!(messages.concat().split(':').next(), Some(want), "{service:?}");
+        }
+        let mut beside = snapshot(&[eip("a", "10.0.0.1").default_eip()], &[s()]);
+        let other = OtherLoadBalancer { product: Product::MetalLb, object: String::new(), serves_classless: true };
+        beside.other_load_balancers.push(other);
+        assert_eq!(told(&mut beside, &mut memory(), 0), (vec![], None));
+    }
+
+    #[test]
+    fn events_are_paced_and_repeated_before_they_expire() {
+        let services: Vec<Service> = (0..30).map(|n| plain(&format!("n/s{n}"))).collect();
+        let (mut now, mut memory) = (snapshot(&[eip("a", "10.0.0.1").default_eip()], &services), memory());
+        for (at, count, next) in [(0, 20, 1), (1, 10, 3000), (2999, 0, 3000), (3000, 20, 3001)] {
+            let (messages, wake) = told(&mut now, &mut memory, at);
+            assert_eq!((messages.len(), wake), (count, Some(seconds(next))), "at {at}");
+        }
+    }
+}
