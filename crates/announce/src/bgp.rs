@@ -16,7 +16,7 @@ mod routes;
 mod sent;
 mod sessions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,6 +51,8 @@ pub struct BgpPlan {
 pub(crate) struct BgpDecision {
     pub(crate) plan: BgpPlan,
     pub(crate) withheld: BTreeMap<IpAddr, Reason>,
+    /// The vips in `withheld` whose reason this node reports, although other nodes may have another one.
+    pub(crate) reported: BTreeSet<IpAddr>,
     pub(crate) wake_at: Option<Timestamp>,
 }
 
@@ -69,10 +71,15 @@ pub(crate) fn plan(
     };
     let (mut advertised_vips, mut withheld, mut wake_at) = (BTreeMap::new(), BTreeMap::new(), None);
     let policy = policy_of(snapshot);
+    let mut reported = BTreeSet::new();
+    // With `asPerRack`, other nodes may have an AS number.
+    if own == Err(Reason::BgpNotConfigured) && identity::default_conf(snapshot).is_some() {
+        reported.extend(vips.clone().map(|vip| vip.address));
+    }
     match own.as_ref().err().or(policy.as_ref().err()) {
         Some(reason) => withheld.extend(vips.map(|vip| (vip.address, reason.clone()))),
         None => {
-            for (vip, outcome) in advertised(vips, snapshot, view, memory, &sessions, now) {
+            for (vip, outcome) in advertised(vips, snapshot, view, memory, &sessions, &mut reported, now) {
                 match outcome {
                     Ok(route) => {
                         wake_at = [wake_at, route.withdraw_at].into_iter().flatten().min();
@@ -84,7 +91,7 @@ pub(crate) fn plan(
         }
     }
     let policy = policy.ok().flatten();
-    BgpDecision { plan: BgpPlan { own, sessions, refused, vips: advertised_vips, policy }, withheld, wake_at }
+    BgpDecision { plan: BgpPlan { own, sessions, refused, vips: advertised_vips, policy }, withheld, reported, wake_at }
 }
 
 /// The policy that the BgpConf names. If that policy is missing, this node advertises nothing, because the policy might reject any route.

@@ -8,10 +8,11 @@ use ironlb_model::{Announcement, EipName, InterfaceName, NodeName, ServiceId, Sn
 
 use crate::bgp::{self, BgpPlan};
 use crate::candidates::{Candidate, Candidates, DISCONNECTED_FOR, NOT_READY_FOR};
-use crate::elect::{Candidacy, VipCandidates, elect, preferred, rank};
+use crate::elect::{Candidacy, VipCandidates, elect, rank};
 use crate::judge::Judge;
 use crate::reason::Remark;
 use crate::report::report;
+use crate::reporter::reports_for;
 use crate::vips::Vip;
 use crate::{LocalView, Memory, Reason};
 
@@ -65,16 +66,18 @@ pub(crate) fn decide_on(
     let mut vip_candidates = Vec::with_capacity(vips.len());
     let mut judged = Vec::with_capacity(vips.len());
     for vip in vips.iter().filter(|vip| !view.bgp || vip.protocol() != Some(Announcement::Bgp)) {
+        let mut nearest = None;
         let (nodes, owner, refusal, remarks) = match judge.judge(vip) {
             Ok(found) => {
                 let refusal = found.of_own();
+                nearest = found.nodes.is_empty().then(|| found.nearest());
                 (found.nodes, found.owner, refusal, found.remarks)
             }
             Err(reason) => (candidates.none(), None, Some(reason), BTreeSet::new()),
         };
         let taker = takers.get(&vip.address).copied().filter(|taker| nodes.contains(*taker));
         vip_candidates.push(VipCandidates { vip: vip.address, nodes, owner: taker.or(owner) });
-        judged.push((vip, refusal, remarks));
+        judged.push((vip, refusal, remarks, nearest));
     }
 
     let (mut layer2, mut withheld, mut clashes) = (BTreeMap::new(), Vec::with_capacity(vips.len()), Vec::new());
@@ -82,7 +85,7 @@ pub(crate) fn decide_on(
     let mut interfaces = judge.own_interfaces();
     let mut to_report: Vec<(IpAddr, Reason)> = Vec::new();
     let elected = vip_candidates.iter().zip(elect(&vip_candidates, &candidates));
-    for ((vip, refusal, remarks), (vip_candidates, winner)) in judged.into_iter().zip(elected) {
+    for ((vip, refusal, remarks, nearest), (vip_candidates, winner)) in judged.into_iter().zip(elected) {
         let candidacy = winner.and_then(|winner| candidacy(vip_candidates, winner, view, &candidates));
         let interface = judge.interface(vip);
         // A vip may be outside every Eip: its Eip was deleted or has other addresses now.
@@ -95,7 +98,8 @@ pub(crate) fn decide_on(
         new.extend(candidacy.filter(|_| vip.is_new).map(|_| vip.address));
         candidacies.extend(candidacy.zip(on).map(|(candidacy, on)| (vip.address, (on.clone(), candidacy))));
         let is_own = winner.is_some() && winner == candidates.own;
-        let reports = is_own || winner.is_none() && reports_for_all(&candidates, vip.address);
+        let reporters = nearest.as_ref().unwrap_or(&candidates.all);
+        let reports = is_own || winner.is_none() && reports_for(reporters, vip.address, &candidates, view);
         if reports {
             clashes.extend(vip.clashes.iter().map(|clash| (vip.address, clash.clone())));
         }
@@ -122,8 +126,10 @@ pub(crate) fn decide_on(
         advertised = sent;
         to_report.extend(unsent);
         // One node reports a reason that all nodes have.
-        let is_reported =
-            |(vip, reason): &(&IpAddr, &Reason)| reason.is_of_all_nodes() && reports_for_all(&candidates, **vip);
+        let is_reported = |(vip, reason): &(&IpAddr, &Reason)| {
+            outcome.reported.contains(vip)
+                || reason.is_of_all_nodes() && reports_for(&candidates.all, **vip, &candidates, view)
+        };
         to_report.extend(outcome.withheld.iter().filter(is_reported).map(|(vip, reason)| (*vip, reason.clone())));
         withheld.extend(outcome.withheld);
         outcome.plan
@@ -153,12 +159,6 @@ fn reason_of_other_owner(candidates: &Candidates<'_>, winner: Option<usize>, own
         Some(node) => Reason::ElectedElsewhere { node: node.clone() },
         None => Reason::SpeakerNotReady,
     }
-}
-
-/// True if this node reports a vip that no node announces. Only one node reports it. Otherwise all reports would change at once whenever a
-/// Service loses its last endpoint.
-fn reports_for_all(candidates: &Candidates<'_>, vip: IpAddr) -> bool {
-    candidates.own.is_some() && preferred(vip, 0..candidates.nodes.len(), candidates, |_| true) == candidates.own
 }
 
 /// The time at which a node reaches [`NOT_READY_FOR`] or [`DISCONNECTED_FOR`].

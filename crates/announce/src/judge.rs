@@ -63,6 +63,14 @@ pub(crate) struct Judgement<'j> {
 }
 
 impl Judgement<'_> {
+    /// The nodes that pass the most rules. If no node may announce the vip, their reason is the one to correct.
+    pub(crate) fn nearest(&self) -> NodeSet {
+        let mut passed = self.rules.iter().map(|(_, passing)| passing);
+        passed
+            .try_fold(self.candidates.all.clone(), |nodes, passing| nodes.both(passing).ok_or(nodes))
+            .unwrap_or_else(|nodes| nodes)
+    }
+
     /// Why this node may not announce the vip. `None` if it may, or if the only reason is that it is not on the owner's LAN.
     pub(crate) fn of_own(&self) -> Option<Reason> {
         self.candidates.own.map_or_else(|| Some(self.candidates.why_not_candidate.clone()), |own| self.of(own))

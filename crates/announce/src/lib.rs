@@ -36,6 +36,7 @@ mod node_set;
 mod reason;
 mod rebalance;
 mod report;
+mod reporter;
 mod snapshot_source;
 mod step;
 mod vips;

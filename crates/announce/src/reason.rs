@@ -107,7 +107,6 @@ impl Reason {
                 | Self::ProtocolNotServed { .. }
                 | Self::BgpNotConfigured
                 | Self::PolicyUnreadable { .. }
-                | Self::NoBgpPeer { .. }
                 | Self::NoEndpoints { .. }
         )
     }

@@ -14,6 +14,7 @@ use crate::candidates::Candidates;
 use crate::judge::{Judge, Judgement};
 use crate::node_set::NodeSet;
 use crate::reason::Remark;
+use crate::reporter::reports_for;
 use crate::vips::Vip;
 use crate::{LocalView, Memory, Reason};
 
@@ -36,13 +37,15 @@ pub struct VipRoute {
     pub remarks: Vec<Remark>,
 }
 
-/// Each of these vips with its route, or the reason why this node does not advertise the vip.
+/// Each of these vips with its route, or the reason why this node does not advertise the vip. Adds the vips whose reason this node
+/// reports to `reported`.
 pub(crate) fn advertised<'v>(
     vips: impl Iterator<Item = &'v Vip<'v>>,
     snapshot: &Snapshot,
     view: &LocalView,
     memory: &Memory,
     sessions: &BTreeMap<String, SessionSpec>,
+    reported: &mut BTreeSet<IpAddr>,
     now: Timestamp,
 ) -> Vec<(IpAddr, Result<VipRoute, Reason>)> {
     let candidates = Candidates::new(snapshot, view, memory, now);
@@ -55,6 +58,11 @@ pub(crate) fn advertised<'v>(
         let eip = vip.eip.as_ref().ok_or(Reason::NoPool)?;
         let family = IpFamily::of(vip.address);
         let facts = facts.entry((Arc::as_ptr(eip), family)).or_insert_with(|| inputs.facts(eip, family));
+        if (judgement.nodes.is_empty() || !facts.has_session)
+            && reports_for(&judgement.nearest(), vip.address, &candidates, view)
+        {
+            reported.insert(vip.address);
+        }
         inputs.vip(vip, eip, judgement, facts)
     };
     vips.map(|vip| (vip.address, route(vip))).collect()

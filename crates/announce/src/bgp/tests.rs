@@ -635,6 +635,61 @@ fn only_vips_that_a_router_receives_are_reported_as_advertised() {
 }
 
 #[test]
+fn one_node_reports_why_no_node_advertises() {
+    fn edge() -> Option<Selector> {
+        Some(Selector::labels([("edge".to_owned(), "yes".to_owned())].into()))
+    }
+    fn local_on(site: &mut Snapshot, node: u32) {
+        for n in 0..8 {
+            edit_service(site, &format!("s{n}"), |service| service.traffic_policy = TrafficPolicy::Local);
+            put_endpoints(site, &format!("s{n}"), &[node]);
+        }
+    }
+    type Change = fn(&mut Snapshot);
+    // Only n3 has the label.
+    let rows: [(Change, &str, Option<u32>); 5] = [
+        (|site| local_on(site, 77), "NoLocalEndpoint", None),
+        (
+            |site| edit_eip(site, |eip| eip.node_selector = Some(Selector::labels([("a".into(), "b".into())].into()))),
+            "NodeNotSelected",
+            None,
+        ),
+        (
+            |site| {
+                local_on(site, 1);
+                edit_eip(site, |eip| eip.node_selector = edge());
+            },
+            "NoLocalEndpoint",
+            Some(3),
+        ),
+        (
+            |site| {
+                local_on(site, 1);
+                put_peer(site, "leaf1", Peering { node_selector: edge(), ..peering("192.0.2.254", 65001) });
+            },
+            "NoBgpPeer",
+            Some(1),
+        ),
+        (|site| (0..4).for_each(|n| edit_node(site, n, |node| node.excluded = true)), "ExcludedByLabel", Some(0)),
+    ];
+    for (change, reason, node) in rows {
+        let mut site = bgp_site(4, 8);
+        edit_node(&mut site, 3, |node| node.labels = [("edge", "yes")].into());
+        change(&mut site);
+        let mut reported = Vec::new();
+        for n in 0..4 {
+            let view = LocalView { exclude_label: crate::ExcludeLabel::Strict, ..view(n, 4) };
+            for withheld in decide_for(&site, &view, &mut Memory::default(), at(100)).report.withheld {
+                assert!(withheld.reason == reason && node.is_none_or(|node| node == n), "{reason}: n{n} {withheld:?}");
+                reported.push(withheld.vip);
+            }
+        }
+        reported.sort_unstable();
+        assert_eq!(reported, (0..8).map(vip).collect::<Vec<_>>(), "{reason}");
+    }
+}
+
+#[test]
 fn vip_without_established_session_is_reported() {
     let snapshot = bgp_site(1, 1);
     let down = LocalView { established: BTreeMap::new(), ..view(0, 1) };

@@ -160,7 +160,6 @@ fn one_owner_or_a_reason_each(site: &Site, decide: Decide) -> Result<(), String>
             [_] => {}
             [] => {
                 let reports = found.iter().filter(|f| f.report.withheld.iter().any(|w| w.vip == vip)).count();
-                // An excluded node reports nothing. So if all nodes are excluded, there is no report.
                 if reports > 1 {
                     return Err(format!("{vip} is reported by {reports} nodes"));
                 }

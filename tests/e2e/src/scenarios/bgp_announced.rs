@@ -35,6 +35,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     fabric::start(ns, Protection::PLAIN).await?;
     ns.deploy_web(3).await?;
     family_without_session(ns).await.context("IPv6 over IPv4 sessions")?;
+    no_node_selected(ns).await.context("an Eip that selects no node")?;
     wide_aggregate(ns).await.context("an aggregate that contains other addresses")?;
     speakers_gone(ns).await.context("speakers that are gone")?;
     let outcome = only_node(ns).await.context("the only node with the right BgpPeer");
@@ -64,6 +65,17 @@ async fn family_without_session(ns: &TestNamespace<'_>) -> Result<()> {
         condition.message
     );
     Ok(())
+}
+
+async fn no_node_selected(ns: &TestNamespace<'_>) -> Result<()> {
+    pool(ns, "nowhere", "172.22.15.9", json!({"nodeSelector": {"matchLabels": {"no-such": "label"}}})).await?;
+    ns.apply(&crate::manifests::service("nowhere", &ns.prefixed("nowhere"), "")).await?;
+    wait_for(PATIENCE, "the reason and its Event", || async {
+        let condition = ns.condition("nowhere", condition::ANNOUNCED, "False").await?;
+        let events = ns.event("nowhere", ironlb_api::names::event::SET_BALANCER).await?;
+        Ok((condition.reason == "NodeNotSelected" && events.contains("NodeNotSelected")).then_some(()))
+    })
+    .await
 }
 
 async fn wide_aggregate(ns: &TestNamespace<'_>) -> Result<()> {

@@ -1,0 +1,23 @@
+//! Which node reports why no node announces a vip.
+//!
+//! Only one node reports it. Otherwise all reports would change at once whenever a Service loses its last endpoint.
+
+use std::net::IpAddr;
+
+use crate::candidates::Candidates;
+use crate::elect::preferred;
+use crate::node_set::NodeSet;
+use crate::{LocalView, Reason};
+
+/// True if this node reports the vip for these nodes.
+pub(crate) fn reports_for(nodes: &NodeSet, vip: IpAddr, candidates: &Candidates<'_>, view: &LocalView) -> bool {
+    match candidates.own {
+        Some(own) => nodes.contains(own) && preferred(vip, nodes.iter(), candidates, |_| true) == Some(own),
+        // The label excludes every node.
+        None => {
+            candidates.nodes.is_empty()
+                && candidates.why_not_candidate == Reason::ExcludedByLabel
+                && view.candidates.first() == Some(&view.node)
+        }
+    }
+}
