@@ -152,6 +152,9 @@ pub struct SpeakerReport {
 }
 
 impl SpeakerReport {
+    /// The limit of `withheld`, as in the schema of the Speaker. A full list has the lowest vips.
+    pub const MAX_WITHHELD: usize = 100;
+
     /// What other speakers read of a report. Then changes of the other fields cause no decision on their nodes.
     #[must_use]
     pub fn trimmed(self) -> Self {

@@ -5,13 +5,15 @@ use std::net::IpAddr;
 
 use ironlb_ipam::{Record, Verdict, Vip};
 use ironlb_model::{
-    Condition, ConditionStatus, EipName, InterfaceName, IpFamily, NodeName, Snapshot, SpeakerReport, WithheldVip,
+    Condition, ConditionStatus, EipName, InterfaceName, IpFamily, NodeName, ShortVec, Snapshot, SpeakerReport,
+    WithheldVip,
 };
 
+use crate::causes::Causes;
 use crate::condition::{ANNOUNCED, condition, joined};
 
 /// A message names at most this many nodes. Chosen: mostly the reason is the same on all nodes.
-const MAX_NODES: usize = 3;
+pub(crate) const MAX_NODES: usize = 3;
 
 /// Up to this number of vips in BGP, the condition of each names the nodes and routers. Chosen: when one node comes or goes, the controller
 /// writes all these conditions again. With more vips, `explain` and the Speakers name the nodes.
@@ -27,8 +29,8 @@ type Answering<'a> = (IpAddr, &'a NodeName, &'a InterfaceName);
 #[derive(Debug)]
 pub(crate) struct Announcers<'a> {
     answering: Vec<Answering<'a>>,
-    /// The vips for which a node answers on an interface without a subnet that contains the vip.
-    off_subnet: BTreeSet<IpAddr>,
+    /// The nodes that answer for a vip on an interface without a subnet that contains the vip.
+    off_subnet: BTreeSet<(IpAddr, &'a NodeName)>,
     /// The nodes that advertise a vip in BGP, with their established sessions. Sorted by vip, then node.
     advertising: Vec<(IpAddr, &'a NodeName, &'a Sessions)>,
     advertised: usize,
@@ -43,6 +45,7 @@ pub(crate) struct Announcers<'a> {
     any: bool,
     /// The vips that an expired report of a Ready node lists, with this node.
     expired: BTreeMap<IpAddr, &'a NodeName>,
+    pub(crate) causes: Causes<'a>,
 }
 
 struct Finding<'a> {
@@ -68,6 +71,7 @@ impl<'a> Announcers<'a> {
             cut: None,
             any: false,
             expired: BTreeMap::new(),
+            causes: Causes::new(snapshot),
         };
         for (node, report) in &snapshot.speakers {
             // The last report of a node that is not ready may be old.
@@ -80,7 +84,7 @@ impl<'a> Announcers<'a> {
             all.any = true;
             if known.ready {
                 all.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
-                all.off_subnet.extend(off_subnet(report));
+                all.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
             }
             // The routers remove the routes of a dead node. A node that is not Ready may still advertise, but its report does not say so.
             if known.ready {
@@ -170,18 +174,28 @@ impl<'a> Announcers<'a> {
         let found = |status, reason: &'a str, message: String| Finding { status, reason, message };
         let answering = of_vip(&self.answering, vip, |(vip, ..)| *vip);
         if !answering.is_empty() {
-            let answers = joined(answering.iter().map(|(_, node, nic)| format!("node {node} answers on {nic}")), ", ");
+            let is_off = |(_, node, _): &&Answering<'a>| self.off_subnet.contains(&(vip, node));
+            let astray =
+                |one: &&Answering<'a>| is_off(one).then(|| self.causes.on_other_lan(of, one.1, one.2)).flatten();
+            let reached: ShortVec<&Answering<'a>> = answering.iter().filter(|one| astray(one).is_none()).collect();
+            if reached.is_empty()
+                && let Some((reason, cause)) = answering.iter().find_map(|one| astray(&one))
+            {
+                let message = format!("{}, but clients do not ask there: {cause}", answers(answering.iter()));
+                return found(ConditionStatus::False, reason, message);
+            }
+            let answers = answers(reached.iter().copied());
             let tests = of_vip(&self.withheld, vip, |(vip, ..)| *vip).iter();
             let mut faults = tests.filter(|(_, _, withheld)| WRONG_ANSWERS.contains(&withheld.reason.as_str()));
             if let Some((_, node, fault)) = faults.next() {
                 let message = format!("{answers}, but node {node} reports: {}", fault.message);
                 return found(ConditionStatus::False, &fault.reason, message);
             }
-            if self.off_subnet.contains(&vip) {
-                // `announce` prefers nodes on the subnet, so no node is on it.
-                let said = "no network interface of the nodes has a subnet with this address: correct spec.address of the Eip, or \
-                            add a route to this network on the router";
-                return found(ConditionStatus::True, "OffSubnet", format!("{answers}, but {said}"));
+            if reached.iter().all(is_off) {
+                // No node can see whether clients reach the address.
+                let said = "the interface has no subnet with this address, which is fine if clients or their router look for the \
+                            address on this LAN";
+                return found(ConditionStatus::True, "OffSubnet", format!("{answers}; {said}"));
             }
             return found(ConditionStatus::True, "Layer2", answers);
         }
@@ -201,8 +215,13 @@ impl<'a> Announcers<'a> {
         // `PortClash` names other Services that hold the vip. The owner of this Service must not read their names.
         let reports = of_vip(&self.withheld, vip, |(vip, ..)| *vip).iter();
         let reports: Vec<_> = reports.filter(|(_, _, withheld)| withheld.reason != "PortClash").copied().collect();
-        if !reports.is_empty() {
-            let reason = most_frequent(&reports);
+        let reported = (!reports.is_empty()).then(|| most_frequent(&reports));
+        // A node with a cut list may announce the vip.
+        let is_known = self.any && (reported.is_some() || self.cut.is_none());
+        if is_known && let Some((reason, cause)) = self.causes.of(of, reported) {
+            return found(ConditionStatus::False, reason, format!("no node announces it ({cause})"));
+        }
+        if let Some(reason) = reported {
             let listed: Vec<String> = reports
                 .iter()
                 .filter(|(_, _, withheld)| withheld.reason == reason)
@@ -211,11 +230,13 @@ impl<'a> Announcers<'a> {
                 .collect();
             let more = reports.len() - listed.len();
             let rest = if more > 0 { format!("; and {more} more nodes") } else { String::new() };
+            // Only a node with an endpoint could announce the vip, and the controller does not know the endpoints.
+            let hint = if reason == "NoLocalEndpoint" { "; ironlb explain shows the nodes with endpoints" } else { "" };
             let reason = if is_condition_reason(reason) { reason } else { "Withheld" };
             return found(
                 ConditionStatus::False,
                 reason,
-                format!("no node announces it ({}{rest})", listed.join("; ")),
+                format!("no node announces it ({}{rest}){hint}", listed.join("; ")),
             );
         }
         if let Some(node) = self.cut {
@@ -237,6 +258,10 @@ impl<'a> Announcers<'a> {
             found(ConditionStatus::False, "NoSpeaker", message.to_owned())
         }
     }
+}
+
+fn answers<'t>(answering: impl Iterator<Item = &'t Answering<'t>>) -> String {
+    joined(answering.map(|(_, node, nic)| format!("node {node} answers on {nic}")), ", ")
 }
 
 /// The owners without those that another owner has replaced. Kubernetes needs about 40 s to notice that a node is dead. Until then, the last

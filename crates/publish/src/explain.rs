@@ -13,7 +13,7 @@ use ironlb_model::{
     Condition, ConditionStatus, Endpoints, InterfaceName, Issue, NodeName, ObjectRef, SelectionRule, Service,
     ServiceId, Snapshot, Taken, WithheldVip,
 };
-pub(crate) use silent::Silent;
+pub(crate) use silent::{Silent, is_selected, obstacle};
 
 use crate::announcers::Announcers;
 use crate::condition::{ADDRESS_ASSIGNED, CONFLICT};
@@ -49,7 +49,7 @@ pub struct VipReport {
     pub advertising: Vec<(NodeName, BTreeSet<String>)>,
     /// The nodes that report why they do not announce the vip.
     pub withheld: Vec<(NodeName, WithheldVip)>,
-    /// The nodes that do not advertise the vip in BGP and do not report why. The reason comes from the objects.
+    /// The nodes that do not announce the vip and do not report why. The reason comes from the objects.
     pub silent: Vec<(NodeName, Silent)>,
     pub conflict: Option<AddressConflict>,
 }
@@ -127,8 +127,8 @@ fn vip_report(
     VipReport {
         others: snapshot.services.values().filter(shows).map(|other| other.id.clone()).collect(),
         taken: answering.iter().filter_map(|(node, _)| Some((node.clone(), taken(node)?))).collect(),
+        silent: silent::nodes(snapshot, vip, service, announcers),
         answering,
-        silent: silent::nodes(snapshot, vip, service, &advertising, &withheld),
         advertising,
         withheld,
         conflict: overlay.conflicts.get(&vip.address).cloned(),

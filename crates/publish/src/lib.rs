@@ -18,6 +18,7 @@
 mod action;
 mod announcers;
 mod bgp;
+mod causes;
 mod condition;
 mod eip;
 mod event;

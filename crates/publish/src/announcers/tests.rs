@@ -1,5 +1,3 @@
-use ironlb_model::ReportedInterface;
-
 use super::*;
 use crate::testing::*;
 
@@ -44,25 +42,158 @@ fn condition_says_that_clients_may_not_reach_an_owner() {
     assert_eq!(announced(&one).unwrap().1, "Layer2", "a dead node tests no vips");
 }
 
+fn report<'s>(site: &'s mut Snapshot, node: &str) -> &'s mut SpeakerReport {
+    std::sync::Arc::make_mut(site.speakers.get_mut(&NodeName::from(node)).unwrap())
+}
+
+fn node<'s>(site: &'s mut Snapshot, node: &str) -> &'s mut ironlb_model::Node {
+    std::sync::Arc::make_mut(site.nodes.get_mut(&NodeName::from(node)).unwrap())
+}
+
+fn the_eip(site: &mut Snapshot) -> &mut ironlb_model::Eip {
+    std::sync::Arc::make_mut(site.eips.get_mut(&EipName::from("a")).unwrap())
+}
+
+fn answer(site: &mut Snapshot, node: &str, interface: &str) {
+    report(site, node).owned = [(ip("10.0.0.1"), interface.into())].into();
+}
+
+fn withhold(site: &mut Snapshot, node: &str, vip: &str, reason: &str) {
+    report(site, node).withheld.push(WithheldVip { vip: ip(vip), reason: reason.to_owned(), message: "m".to_owned() });
+}
+
+/// A change of a site, whether the vip counts as announced, the reason, and a part of the message.
+type Row = (fn(&mut Snapshot), bool, &'static str, &'static str);
+
+/// Both nodes are on one LAN, and only n1 is on the LAN of the vip.
+fn check_on_two_lans(rows: &[Row]) {
+    for (n, (change, is_announced, reason, text)) in rows.iter().enumerate() {
+        let mut site = holding(&["10.0.0.1"]);
+        add_node(&mut site, "n1", "192.0.2.1", &[("eth0", &["192.0.2.1/24"]), ("eth1", &["10.0.0.201/24"])]);
+        add_node(&mut site, "n2", "192.0.2.2", &[("eth0", &["192.0.2.2/24"]), ("eth1", &[])]);
+        change(&mut site);
+        let found = announced(&site).unwrap();
+        let status = if *is_announced { ConditionStatus::True } else { ConditionStatus::False };
+        assert!(found.0 == status && found.1 == *reason && found.2.contains(text), "row {n}: {found:?}");
+    }
+}
+
 #[test]
-fn condition_reports_an_address_on_no_subnet_of_the_nodes() {
-    let mut one = holding(&["10.0.0.1"]);
-    add_speaker(&mut one, "n1", &[("10.0.0.1", "eth0")], &[]);
-    let report = std::sync::Arc::make_mut(one.speakers.get_mut(&NodeName::from("n1")).unwrap());
-    report.interfaces = [("eth0", "192.0.2.9/24"), ("eth1", "10.0.0.9/24")]
-        .map(|(name, prefix)| ReportedInterface {
-            name: name.into(),
-            alternative_names: Vec::new(),
-            up: true,
-            prefixes: vec![prefix.parse().unwrap()],
-        })
-        .into();
-    let (status, reason, message) = announced(&one).unwrap();
-    assert_eq!((status, reason.as_str()), (ConditionStatus::True, "OffSubnet"));
-    assert!(message.starts_with("node n1 answers on eth0, but no network interface"), "{message}");
-    std::sync::Arc::make_mut(one.speakers.get_mut(&NodeName::from("n1")).unwrap()).owned =
-        [(ip("10.0.0.1"), "eth1".into())].into();
-    assert_eq!(announced(&one), text(ConditionStatus::True, "Layer2", "node n1 answers on eth1"));
+fn answer_on_another_lan_does_not_count_unless_clients_may_be_there() {
+    check_on_two_lans(&[
+        (|site| answer(site, "n2", "eth0"), false, "NotOnSubnet", "is on eth1 of node n1"),
+        (
+            |site| {
+                answer(site, "n2", "eth0");
+                report(site, "n1").interfaces[1].up = false;
+            },
+            false,
+            "InterfaceDown",
+            "eth1 of node n1, where it is down",
+        ),
+        (
+            |site| {
+                answer(site, "n1", "eth1");
+                answer(site, "n2", "eth0");
+            },
+            true,
+            "Layer2",
+            "node n1 answers on eth1",
+        ),
+        (|site| answer(site, "n2", "eth1"), true, "OffSubnet", "which is fine if"),
+        (
+            |site| {
+                answer(site, "n2", "eth0");
+                report(site, "n1").interfaces.pop();
+            },
+            true,
+            "OffSubnet",
+            "node n2 answers on eth0",
+        ),
+        (
+            |site| {
+                answer(site, "n2", "eth0");
+                the_eip(site).interfaces = vec!["eth0".into()];
+            },
+            true,
+            "OffSubnet",
+            "",
+        ),
+        (
+            |site| {
+                answer(site, "n2", "eth0");
+                report(site, "n1").interfaces[1].prefixes.push("192.0.2.9/24".parse().unwrap());
+            },
+            true,
+            "OffSubnet",
+            "",
+        ),
+        (
+            |site| {
+                answer(site, "n2", "eth0");
+                report(site, "n1").hears = [("eth1".into(), ["n2".into()].into())].into();
+            },
+            true,
+            "OffSubnet",
+            "",
+        ),
+    ]);
+}
+
+#[test]
+fn condition_names_the_cause_that_no_speaker_reports() {
+    fn select(site: &mut Snapshot) {
+        the_eip(site).node_selector = Some(ironlb_model::Selector::labels([("edge".into(), "yes".into())].into()));
+    }
+    check_on_two_lans(&[
+        (|_| (), false, NOT_YET, ""),
+        (select, false, "NodeNotSelected", "matches no node"),
+        (
+            |site| {
+                select(site);
+                withhold(site, "n2", "10.0.0.1", "NodeNotSelected");
+                node(site, "n1").labels = [("edge", "yes")].into();
+                site.speakers.remove(&NodeName::from("n1"));
+            },
+            false,
+            "NoSpeaker",
+            "(n1: ",
+        ),
+        (
+            |site| {
+                withhold(site, "n2", "10.0.0.1", "NotOnSubnet");
+                report(site, "n1").interfaces[1].up = false;
+            },
+            false,
+            "InterfaceDown",
+            "eth1 of node n1",
+        ),
+        (|site| node(site, "n1").ready = false, false, "NodeNotReady", "node n1"),
+        (
+            |site| {
+                the_eip(site).announcement = ironlb_model::Announcement::Bgp;
+                report(site, "n2").bgp.down.insert("leaf".to_owned(), Some("connection refused".to_owned()));
+            },
+            false,
+            "NoSession",
+            "(n2: no session is established (leaf: connection refused))",
+        ),
+        (
+            |site| {
+                answer(site, "n2", "eth1");
+                node(site, "n2").ready = false;
+            },
+            false,
+            "NodeNotReady",
+            "(n2: ",
+        ),
+        (
+            |site| (0..100).for_each(|n| withhold(site, "n1", &format!("9.0.0.{n}"), "NoEndpoints")),
+            false,
+            "NotListed",
+            "n1",
+        ),
+    ]);
 }
 
 #[test]

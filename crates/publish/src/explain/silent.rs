@@ -1,19 +1,20 @@
-//! Why a node does not advertise a vip in BGP, if its speaker does not report the reason.
+//! Why a node does not announce a vip, if its speaker does not report the reason.
 //!
 //! A speaker reports only reasons of its own sessions, or one reason for all nodes. The other reasons follow from the node, the Eip and the
 //! endpoints. They have the same names as the speakers' reasons.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use ironlb_ipam::Vip;
 use ironlb_model::{
-    Announcement, DrainCause, Eip, EipName, IpFamily, Node, NodeName, Service, Snapshot, SpeakerReport, TrafficPolicy,
-    WithheldVip,
+    Announcement, DrainCause, Eip, EipName, InterfaceName, IpFamily, Node, NodeName, Service, Snapshot, SpeakerReport,
+    TrafficPolicy, WithheldVip,
 };
 
-/// Why a node does not advertise a vip. The reason comes from the objects.
-#[derive(Debug, Clone, PartialEq, Eq)]
+use crate::announcers::Announcers;
+
+/// Why a node does not announce a vip. The reason comes from the objects. A node with a later reason is nearer to announcing.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Silent {
     NodeNotReady,
     /// The speaker has never reported.
@@ -21,6 +22,12 @@ pub enum Silent {
     SpeakerNotReady,
     /// The `nodeSelector` of the Eip does not match the node.
     NodeNotSelected(EipName),
+    /// No endpoint can take a connection.
+    NoEndpoints,
+    /// The interface with the subnet of the vip is down.
+    InterfaceDown(InterfaceName),
+    /// Only other nodes have the subnet of the vip.
+    NotOnSubnet,
     /// The policy is `Local`, and the node has no endpoint that takes connections.
     NoLocalEndpoint,
     /// The node has no session with a BgpPeer that may have the route.
@@ -44,6 +51,9 @@ impl Silent {
             Self::NoSpeaker => "NoSpeaker",
             Self::SpeakerNotReady => "SpeakerNotReady",
             Self::NodeNotSelected(_) => "NodeNotSelected",
+            Self::NoEndpoints => "NoEndpoints",
+            Self::InterfaceDown(_) => "InterfaceDown",
+            Self::NotOnSubnet => "NotOnSubnet",
             Self::NoLocalEndpoint => "NoLocalEndpoint",
             Self::NoBgpPeer => "NoBgpPeer",
             Self::NoSession(_) => "NoSession",
@@ -62,6 +72,9 @@ impl fmt::Display for Silent {
             Self::NoSpeaker => f.write_str("no speaker of this node has reported: see the pods of the DaemonSet ironlb-speaker"),
             Self::SpeakerNotReady => f.write_str("the report of this node does not count: its speaker starts, has ended, or cannot reach the API server"),
             Self::NodeNotSelected(eip) => write!(f, "the nodeSelector of Eip {eip} does not match this node"),
+            Self::NoEndpoints => f.write_str("no endpoint can take a connection; see that the pods are ready"),
+            Self::InterfaceDown(interface) => write!(f, "interface {interface} is down or has no carrier"),
+            Self::NotOnSubnet => f.write_str("another node is on the subnet of this address and this one is not"),
             Self::NoLocalEndpoint => {
                 f.write_str("the Service has externalTrafficPolicy Local and no endpoint on this node can take a connection")
             }
@@ -81,25 +94,41 @@ impl fmt::Display for Silent {
                 f.write_str("this node is cordoned, without network or excluded from load balancing, and other nodes advertise this address")
             }
             Self::NotListed => f.write_str("the Speaker of this node lists only a part of its vips, and this address is not in the list"),
-            Self::NotYetAnnounced => f.write_str("this node has not reported yet whether it advertises the address"),
+            Self::NotYetAnnounced => f.write_str("this node has not reported yet whether it announces the address"),
         }
     }
 }
 
-/// The reasons that each speaker reports only for its own sessions.
-const OF_ONE_NODE: [&str; 3] = ["NoSession", "FamilyNotCarried", "RejectedByPolicy"];
+/// The reasons that may differ from node to node.
+const OF_ONE_NODE: [&str; 13] = [
+    "NoSession",
+    "FamilyNotCarried",
+    "RejectedByPolicy",
+    "NoBgpPeer",
+    "NodeNotSelected",
+    "NoLocalEndpoint",
+    "NotOnSubnet",
+    "NoSubnet",
+    "InterfaceDown",
+    "InterfaceMissing",
+    "InterfaceUnsuitable",
+    "CannotReach",
+    "PortClash",
+];
 
-/// The nodes that do not advertise this vip and do not report why. Empty if the vip is not in BGP or not written yet, or if one node
-/// reports a reason for all nodes.
+/// The nodes that do not announce this vip and do not report why. Empty if the vip is not written yet, if one node reports a reason for
+/// all nodes, or if a node answers for it in Layer 2. In Layer 2, only nodes with an obstacle are listed, because one node is enough.
 pub(crate) fn nodes(
     snapshot: &Snapshot,
     vip: &Vip,
     service: &Service,
-    advertising: &[(NodeName, BTreeSet<String>)],
-    withheld: &[(NodeName, WithheldVip)],
+    announcers: &Announcers<'_>,
 ) -> Vec<(NodeName, Silent)> {
     let eip = vip.eip.as_ref().and_then(|name| snapshot.eips.get(name));
-    let Some(eip) = eip.filter(|eip| eip.announcement == Announcement::Bgp && !vip.is_new) else { return Vec::new() };
+    let Some(eip) = eip.filter(|_| !vip.is_new && announcers.answering(vip.address).is_empty()) else {
+        return Vec::new();
+    };
+    let (advertising, withheld) = (announcers.advertising(vip), announcers.withheld(vip.address));
     // If one speaker reports for all nodes, the others have no reason of their own.
     let is_of_all = |(_, withheld): &(NodeName, WithheldVip)| !OF_ONE_NODE.contains(&withheld.reason.as_str());
     if !snapshot.openelb.is_empty() || advertising.is_empty() && withheld.iter().any(is_of_all) {
@@ -107,30 +136,52 @@ pub(crate) fn nodes(
     }
     let has_reported =
         |node: &NodeName| advertising.iter().any(|(one, _)| one == node) || withheld.iter().any(|(one, _)| one == node);
-    let silent = snapshot.nodes.values().filter(|node| !has_reported(&node.name));
-    silent
-        .map(|node| {
-            (node.name.clone(), why(snapshot, node, eip, service, IpFamily::of(vip.address), !advertising.is_empty()))
+    let (family, on_subnet) = (IpFamily::of(vip.address), announcers.causes.on_subnet(vip));
+    let why = |node: &Node| {
+        let found = unable(snapshot, node, eip).or_else(|| without_endpoint(snapshot, node, service, family));
+        if eip.announcement == Announcement::Bgp {
+            return found
+                .or_else(|| Some(in_bgp(snapshot.speakers.get(&node.name)?, node, eip, !advertising.is_empty())));
+        }
+        let own = on_subnet.iter().filter(|(other, _)| other.name == node.name).max_by_key(|(_, nic)| nic.up);
+        found.or(match own {
+            Some((_, nic)) => (!nic.up).then(|| Silent::InterfaceDown(nic.name.clone())),
+            None => (!on_subnet.is_empty()).then_some(Silent::NotOnSubnet),
         })
-        .collect()
+    };
+    let silent = snapshot.nodes.values().filter(|node| !has_reported(&node.name));
+    silent.filter_map(|node| Some((node.name.clone(), why(node)?))).collect()
 }
 
-fn why(snapshot: &Snapshot, node: &Node, eip: &Eip, service: &Service, family: IpFamily, others_do: bool) -> Silent {
-    let Some(report) = snapshot.speakers.get(&node.name) else { return Silent::NoSpeaker };
-    if !node.ready {
-        return Silent::NodeNotReady;
+pub(crate) fn is_selected(node: &Node, eip: &Eip) -> bool {
+    eip.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
+}
+
+/// What keeps this node from announcing any address of the Eip.
+pub(crate) fn obstacle(snapshot: &Snapshot, node: &Node, eip: &Eip) -> Option<Silent> {
+    let in_bgp = || snapshot.speakers.get(&node.name).filter(|_| eip.announcement == Announcement::Bgp);
+    unable(snapshot, node, eip).or_else(|| without_session(in_bgp()?, eip))
+}
+
+fn unable(snapshot: &Snapshot, node: &Node, eip: &Eip) -> Option<Silent> {
+    match snapshot.speakers.get(&node.name) {
+        None => Some(Silent::NoSpeaker),
+        Some(_) if !node.ready => Some(Silent::NodeNotReady),
+        Some(report) if !report.ready => Some(Silent::SpeakerNotReady),
+        Some(_) => (!is_selected(node, eip)).then(|| Silent::NodeNotSelected(eip.name.clone())),
     }
-    if !report.ready {
-        return Silent::SpeakerNotReady;
+}
+
+fn without_endpoint(snapshot: &Snapshot, node: &Node, service: &Service, family: IpFamily) -> Option<Silent> {
+    let endpoints = snapshot.endpoints.get(&service.id)?;
+    if !endpoints.any_usable(family) {
+        return Some(Silent::NoEndpoints);
     }
-    if eip.node_selector.as_ref().is_some_and(|selector| !selector.matches(&node.labels)) {
-        return Silent::NodeNotSelected(eip.name.clone());
-    }
-    let endpoints = snapshot.endpoints.get(&service.id);
-    if service.traffic_policy == TrafficPolicy::Local && endpoints.is_some_and(|all| !all.usable_on(&node.name, family))
-    {
-        return Silent::NoLocalEndpoint;
-    }
+    (service.traffic_policy == TrafficPolicy::Local && !endpoints.usable_on(&node.name, family))
+        .then_some(Silent::NoLocalEndpoint)
+}
+
+fn in_bgp(report: &SpeakerReport, node: &Node, eip: &Eip, others_do: bool) -> Silent {
     without_session(report, eip).unwrap_or(match node.drain {
         Some(cause) if others_do => Silent::Draining(cause),
         None if others_do && (node.cordoned || node.excluded || node.network_unavailable) => Silent::OthersPreferred,

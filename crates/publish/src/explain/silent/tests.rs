@@ -1,5 +1,7 @@
 //! One row for each reason why a node does not announce a vip.
 
+use std::collections::BTreeSet;
+
 use ironlb_model::{Announcement, Endpoint, Endpoints, IpFamily, PodKey, Selector};
 
 use crate::explain::explain;
@@ -120,4 +122,15 @@ fn reason_that_one_node_reports_for_all_is_not_repeated() {
     // In Layer 2, one announcing node is enough.
     edit_eip(&mut site, |eip| eip.announcement = Announcement::Layer2);
     assert_eq!(silent_nodes(&site), Vec::<String>::new());
+}
+
+#[test]
+fn node_with_the_endpoint_is_named_if_no_node_announces() {
+    for protocol in [Announcement::Bgp, Announcement::Layer2] {
+        let mut site = site();
+        edit_eip(&mut site, |eip| eip.announcement = protocol);
+        add_speaker(&mut site, "n1", &[], &[("10.0.0.1", "NoLocalEndpoint", "no endpoint on this node")]);
+        site.speakers.remove(&NodeName::from("n2"));
+        assert_eq!(silent_nodes(&site), ["n2 NoSpeaker"], "{protocol}");
+    }
 }

@@ -1,0 +1,164 @@
+//! Why clients do not reach a vip, as far as the Nodes, the Eip and the reports of all speakers together show it.
+//!
+//! One speaker reports for all, and knows only its own reason. The cause may be on another node, or no speaker may be there to report it.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_ipam::Vip;
+use ironlb_model::{
+    Announcement, Eip, EipName, InterfaceChoice, InterfaceName, Node, NodeName, Prefix, ReportedInterface, Snapshot,
+    SpeakerReport, is_subnet,
+};
+
+use crate::announcers::MAX_NODES;
+use crate::condition::joined;
+use crate::explain::{Silent, is_selected, obstacle};
+
+/// A reason of the condition `ironlb.io/Announced`, and its message.
+pub(crate) type Cause = (&'static str, String);
+
+type Nic<'a> = (&'a Node, &'a ReportedInterface);
+
+/// The nodes' interfaces by subnet, and the prefix lengths of the subnets.
+type Subnets<'a> = (BTreeMap<Prefix, Vec<Nic<'a>>>, BTreeSet<u8>);
+
+/// Each part is computed when it is first needed, because thousands of vips may have one cause, and mostly no vip has any.
+#[derive(Debug)]
+pub(crate) struct Causes<'a> {
+    snapshot: &'a Snapshot,
+    eips: BTreeMap<&'a EipName, (&'a Eip, OnceCell<Option<Cause>>)>,
+    subnets: OnceCell<Subnets<'a>>,
+    /// The reports that may know more than they count for: of nodes that are not Ready, or with a full list of reasons.
+    incomplete: OnceCell<Vec<(&'a Node, &'a SpeakerReport)>>,
+}
+
+impl<'a> Causes<'a> {
+    pub(crate) fn new(snapshot: &'a Snapshot) -> Self {
+        let eips = snapshot.eips.iter().map(|(name, eip)| (name, (eip.as_ref(), OnceCell::new()))).collect();
+        Self { snapshot, eips, subnets: OnceCell::new(), incomplete: OnceCell::new() }
+    }
+
+    /// Why no node announces the vip. `None` if the objects do not say it better than the reason that a speaker has `reported`.
+    pub(crate) fn of(&self, vip: &Vip, reported: Option<&str>) -> Option<Cause> {
+        let (eip, of_eip) = self.eips.get(vip.eip.as_ref()?)?;
+        let of_eip = || of_eip.get_or_init(|| self.of_all_nodes(eip)).clone();
+        let of_subnet = || {
+            let nics = self.on_subnet(vip);
+            (!nics.is_empty() && !nics.iter().any(is_usable)).then(|| only_on(&nics))
+        };
+        match reported {
+            None => of_eip().or_else(of_subnet).or_else(|| self.in_incomplete_report(vip.address)),
+            Some("NodeNotSelected") => of_eip(),
+            Some("NotOnSubnet" | "NoSubnet" | "InterfaceMissing") => of_subnet(),
+            Some(_) => None,
+        }
+    }
+
+    /// The cause if each node that the Eip selects has an obstacle. It names the nodes that are nearest to announcing.
+    fn of_all_nodes(&self, eip: &Eip) -> Option<Cause> {
+        let selected = self.snapshot.nodes.values().filter(|node| is_selected(node, eip));
+        let obstacles: Vec<(&NodeName, Silent)> =
+            selected.map(|node| Some((&node.name, obstacle(self.snapshot, node, eip)?))).collect::<Option<_>>()?;
+        let Some((_, nearest)) = obstacles.iter().max_by_key(|(_, obstacle)| obstacle) else {
+            let message = format!("spec.nodeSelector of Eip {} matches no node; correct it, or label a node", eip.name);
+            return Some((Silent::NodeNotSelected(eip.name.clone()).category(), message));
+        };
+        let alike = obstacles.iter().filter(|(_, obstacle)| obstacle.category() == nearest.category());
+        Some((nearest.category(), joined(alike.take(MAX_NODES).map(|(node, why)| format!("{node}: {why}")), "; ")))
+    }
+
+    fn in_incomplete_report(&self, vip: IpAddr) -> Option<Cause> {
+        let is_full = |report: &SpeakerReport| report.withheld.len() >= SpeakerReport::MAX_WITHHELD;
+        let incomplete = self
+            .incomplete
+            .get_or_init(|| self.reports().filter(|(node, report)| !node.ready || is_full(report)).collect());
+        incomplete.iter().find_map(|(node, report)| {
+            if node.ready {
+                let message = || format!("Speaker {} has no room for more reasons; run ironlb explain", node.name);
+                report.withheld.last().filter(|last| last.vip < vip).map(|_| (Silent::NotListed.category(), message()))
+            } else {
+                (report.owned.contains_key(&vip) || report.bgp.advertised.contains(&vip))
+                    .then(|| (Silent::NodeNotReady.category(), format!("{}: {}", node.name, Silent::NodeNotReady)))
+            }
+        })
+    }
+
+    /// The cause if this node answers on an interface that is on another LAN than the vip's subnet. In doubt it is on the same LAN: if the
+    /// interface has no subnet, if the user chose it on the Node, or if it shares a subnet or hellos with an interface on the vip's subnet.
+    pub(crate) fn on_other_lan(&self, vip: &Vip, node: &NodeName, interface: &InterfaceName) -> Option<Cause> {
+        let own = self.snapshot.speakers.get(node)?.interfaces.iter().find(|own| own.name == *interface)?;
+        let is_chosen = self.snapshot.nodes.get(node)?.layer2_interface.is_some();
+        let is_beside = |(other, nic): &Nic<'_>| {
+            let heard = self.snapshot.speakers.get(&other.name).and_then(|report| report.hears.get(&nic.name));
+            heard.is_some_and(|heard| heard.contains(node))
+                || subnets(own).any(|one| subnets(nic).any(|two| one == two))
+        };
+        let nics = self.on_subnet(vip);
+        let is_in_doubt = is_chosen || subnets(own).next().is_none() || nics.is_empty() || nics.iter().any(is_beside);
+        (!is_in_doubt).then(|| only_on(&nics))
+    }
+
+    /// The interfaces that have a subnet with this vip, and on which its Eip lets the nodes answer. Empty in BGP and for `can_reach`.
+    pub(crate) fn on_subnet(&self, vip: &Vip) -> Vec<Nic<'a>> {
+        let eip = vip.eip.as_ref().and_then(|name| self.eips.get(name)).map(|(eip, _)| *eip);
+        let Some(eip) = eip.filter(|eip| eip.announcement != Announcement::Bgp) else { return Vec::new() };
+        let (by_subnet, lengths) = self.subnets.get_or_init(|| {
+            let mut all = Subnets::default();
+            for (node, nic) in
+                self.reports().flat_map(|(node, report)| report.interfaces.iter().map(move |nic| (node, nic)))
+            {
+                for subnet in subnets(nic) {
+                    all.0.entry(subnet).or_default().push((node, nic));
+                    all.1.insert(subnet.prefix_len());
+                }
+            }
+            all
+        });
+        let is_allowed = |nic: &ReportedInterface| {
+            let is_called = |name: &InterfaceName| nic.name == *name || nic.alternative_names.contains(name);
+            match &eip.interface {
+                _ if !eip.interfaces.is_empty() => eip.interfaces.iter().any(is_called),
+                InterfaceChoice::BySubnet => true,
+                InterfaceChoice::Named(name) => is_called(name),
+                InterfaceChoice::CanReach(_) => false,
+            }
+        };
+        let nics = lengths.iter().filter_map(|length| by_subnet.get(&Prefix::new(vip.address, *length).ok()?.trunc()));
+        nics.flatten().filter(|(node, nic)| is_selected(node, eip) && is_allowed(nic)).copied().collect()
+    }
+
+    fn reports(&self) -> impl Iterator<Item = (&'a Node, &'a SpeakerReport)> + use<'a> {
+        let Snapshot { nodes, speakers, .. } = self.snapshot;
+        speakers.iter().filter_map(|(name, report)| Some((nodes.get(name)?.as_ref(), report.as_ref())))
+    }
+}
+
+fn subnets(nic: &ReportedInterface) -> impl Iterator<Item = Prefix> {
+    nic.prefixes.iter().filter(|prefix| is_subnet(prefix)).map(Prefix::trunc)
+}
+
+fn is_usable((node, nic): &Nic<'_>) -> bool {
+    node.ready && nic.up
+}
+
+/// Names the interfaces that have the subnet of a vip, and what is wrong with them.
+fn only_on(nics: &[Nic<'_>]) -> Cause {
+    let named = nics.iter().take(MAX_NODES).map(|(node, nic)| {
+        let state = match (node.ready, nic.up) {
+            (false, _) => ", which is not Ready",
+            (true, false) => ", where it is down or has no carrier",
+            (true, true) => "",
+        };
+        format!("{} of node {}{state}", nic.name, node.name)
+    });
+    let reason = if nics.iter().any(is_usable) {
+        Silent::NotOnSubnet
+    } else {
+        let down = nics.iter().find(|(node, _)| node.ready);
+        down.map_or(Silent::NodeNotReady, |(_, nic)| Silent::InterfaceDown(nic.name.clone()))
+    };
+    let more = if nics.len() > MAX_NODES { ", and on more nodes" } else { "" };
+    (reason.category(), format!("the subnet of the address is on {}{more}", joined(named, ", and on ")))
+}
