@@ -13,6 +13,7 @@ use crate::judge::Judge;
 use crate::reason::Remark;
 use crate::report::report;
 use crate::reporter::reports_for;
+use crate::return_path::{Arrivals, arrivals};
 use crate::vips::Vip;
 use crate::{LocalView, Memory, Reason};
 
@@ -35,6 +36,8 @@ pub struct Announcements {
     pub new: BTreeSet<IpAddr>,
     /// The interfaces of this node on which it could answer for a vip, or for another address of an Eip.
     pub interfaces: BTreeSet<InterfaceName>,
+    /// Where packets of clients arrive, for [`BadReturnPath`](crate::BadReturnPath).
+    pub arrivals: Arrivals,
     /// What this node does in BGP; `None` where this speaker runs none.
     pub bgp: Option<BgpPlan>,
     pub withheld: BTreeMap<IpAddr, Reason>,
@@ -82,7 +85,8 @@ pub(crate) fn decide_on(
 
     let (mut layer2, mut withheld, mut clashes) = (BTreeMap::new(), Vec::with_capacity(vips.len()), Vec::new());
     let (mut candidacies, mut new) = (Vec::new(), BTreeSet::new());
-    let mut interfaces = judge.own_interfaces();
+    let of_eips = judge.own_interfaces();
+    let mut interfaces: BTreeSet<InterfaceName> = of_eips.iter().map(|(_, name)| name.clone()).collect();
     let mut to_report: Vec<(IpAddr, Reason)> = Vec::new();
     let elected = vip_candidates.iter().zip(elect(&vip_candidates, &candidates));
     for ((vip, refusal, remarks, nearest), (vip_candidates, winner)) in judged.into_iter().zip(elected) {
@@ -137,7 +141,8 @@ pub(crate) fn decide_on(
     let report = report(snapshot, view, &memory.answering, bgp.as_ref(), &advertised, to_report);
     // A map is built much faster from a sorted list than by single inserts.
     let (candidacies, withheld) = (BTreeMap::from_iter(candidacies), BTreeMap::from_iter(withheld));
-    Announcements { layer2, candidacies, new, interfaces, bgp, withheld, clashes, report, wake_at }
+    let arrivals = arrivals(&of_eips, bgp.as_ref(), view);
+    Announcements { layer2, candidacies, new, interfaces, arrivals, bgp, withheld, clashes, report, wake_at }
 }
 
 /// How this node takes part in the election. `None` if another node owns the vip, or if this node may not announce the vip.

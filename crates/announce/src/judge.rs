@@ -175,17 +175,17 @@ impl<'a> Judge<'a> {
         vip.node.map_or(Ok(eip), |node| Err(Reason::NodeAddress { node: node.clone() }))
     }
 
-    /// The interfaces of this node on which it could answer for an address of an Eip.
-    pub(crate) fn own_interfaces(&mut self) -> BTreeSet<InterfaceName> {
+    /// The interfaces of this node on which it could answer for an address of an Eip, each with such an address.
+    pub(crate) fn own_interfaces(&mut self) -> Vec<(IpAddr, InterfaceName)> {
         let Self { snapshot, view, candidates, .. } = *self;
-        let Some(node) = candidates.own.and_then(|own| candidates.nodes.get(own)) else { return BTreeSet::new() };
-        let mut interfaces = BTreeSet::new();
+        let Some(node) = candidates.own.and_then(|own| candidates.nodes.get(own)) else { return Vec::new() };
+        let mut interfaces = Vec::new();
         for eip in snapshot.eips.values().filter(|eip| eip.announcement != Announcement::Bgp) {
             let eip = self.eips.entry(Arc::as_ptr(eip)).or_insert_with(|| EipRules::new(eip, candidates, view));
             // The first and the last address stand for their range. `decide.rs` adds the interface of each vip.
             let ends = eip.eip.span.ranges().iter().flat_map(|range| [range.first(), range.last()]);
-            let taken = ends.filter_map(|address| eip.choice.take(&eip.own_nics, node.node, address));
-            interfaces.extend(taken.map(|nic| nic.name.clone()));
+            let taken = ends.filter_map(|address| Some((address, eip.choice.take(&eip.own_nics, node.node, address)?)));
+            interfaces.extend(taken.map(|(address, nic)| (address, nic.name.clone())));
         }
         interfaces
     }

@@ -6,6 +6,7 @@
 //! - `elect`: which of these nodes owns a vip in Layer 2;
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
 //! - `kube_proxy`: whether this node can already forward connections;
+//! - `return_path`: whether the kernel of this node drops packets of clients;
 //! - `report`: what the Speaker object shows;
 //! - `rebalance`: which vips to move to other nodes.
 //!
@@ -37,6 +38,7 @@ mod reason;
 mod rebalance;
 mod report;
 mod reporter;
+mod return_path;
 mod snapshot_source;
 mod step;
 mod vips;
@@ -55,5 +57,6 @@ pub use memory::Memory;
 pub use reason::Reason;
 pub use rebalance::{Move, rebalance};
 pub use report::MAX_OWNED;
+pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
 pub use snapshot_source::{STALE_AFTER, SnapshotSource};
 pub use step::{Step, step};

@@ -1,12 +1,13 @@
 //! Asks the kernel which route it takes to an address.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use futures::TryStreamExt as _;
 use ironlb_model::{InterfaceName, IpFamily};
 use nix::errno::Errno;
-use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage};
+use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteType};
 use rtnetlink::{Handle, RouteMessageBuilder, new_connection};
 use tokio::task::JoinSet;
 
@@ -66,6 +67,32 @@ impl Netlink {
             (IpAddr::V4(to), _) => v4(to).build(),
             (IpAddr::V6(to), _) => v6(to).build(),
         };
+        self.ask(query).await
+    }
+
+    /// The interfaces of all next hops of the route to `address`; empty if there is no route. `None` if the route names no interface
+    /// towards another host, as for an address of this node.
+    ///
+    /// # Errors
+    /// [`RouteError::Netlink`]: the kernel does not answer.
+    pub async fn interfaces_to(&self, address: IpAddr) -> Result<Option<BTreeSet<InterfaceName>>, RouteError> {
+        let mut query = match address {
+            IpAddr::V4(to) => v4(to).build(),
+            IpAddr::V6(to) => v6(to).build(),
+        };
+        // Without this flag, the kernel names only one of several next hops.
+        query.header.flags |= RouteFlags::FibMatch;
+        let Some(route) = self.ask(query).await? else { return Ok(Some(BTreeSet::new())) };
+        let hops = route.attributes.iter().flat_map(|attribute| match attribute {
+            RouteAttribute::MultiPath(hops) => hops.as_slice(),
+            _ => &[],
+        });
+        let indexes = hops.map(|hop| hop.interface_index).chain(interface_of(&route));
+        let names: BTreeSet<InterfaceName> = indexes.filter_map(name_of_index).collect();
+        Ok((route.header.kind == RouteType::Unicast && !names.is_empty()).then_some(names))
+    }
+
+    async fn ask(&self, query: RouteMessage) -> Result<Option<RouteMessage>, RouteError> {
         let routes = self.handle.route().get(query).execute();
         match std::pin::pin!(routes).try_next().await {
             Ok(route) => Ok(route),

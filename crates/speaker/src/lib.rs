@@ -35,6 +35,7 @@ mod missing_hellos;
 mod node_lock;
 mod reconcile;
 mod report_pace;
+mod return_path;
 mod run;
 mod state_directory;
 mod status;

@@ -36,6 +36,7 @@ use crate::metrics::SpeakerMetrics;
 use crate::missing_hellos::MissingHellos;
 use crate::node_lock::{NodeLock, Request};
 use crate::report_pace::ReportPace;
+use crate::return_path;
 use crate::state_directory::{CLAIMS, StateDirectory};
 use crate::status::SpeakerFacts;
 
@@ -84,6 +85,7 @@ enum TaskResult {
     Reported(Box<SpeakerFacts>, NodeStatus, Outcome),
     KeyWritten(Due, Option<NodeStatus>, Outcome),
     LeftBgp,
+    ReturnPath(return_path::Warning),
     /// The lock of this node, and the claims of the speaker that handed over.
     Taken(Option<(NodeLock, Option<HandOver>)>),
     KeptSnapshot(std::io::Result<()>),
@@ -107,6 +109,7 @@ struct Loop {
     conflicts: HeardConflicts,
     /// Set while the kernel of this node answers for vips, with the time of its discovery.
     kernel_answers: Option<(KernelAnswers, WallTime)>,
+    return_path: return_path::Warning,
     missing_hellos: MissingHellos,
     /// The writes of the Speaker object.
     reports: ReportPace<SpeakerFacts>,
@@ -161,6 +164,7 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
         taken_over: BTreeMap::new(),
         conflicts: HeardConflicts::default(),
         kernel_answers: None,
+        return_path: None,
         missing_hellos: MissingHellos::default(),
         reports: ReportPace::default(),
         keys: NodeKeys::default(),
@@ -180,6 +184,7 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
         asker: None,
     };
     speaker.begin();
+    speaker.check_return_path(None);
     speaker.serve(shutdown).await;
 }
 
@@ -369,6 +374,16 @@ impl Loop {
         }
     }
 
+    /// Takes the result of the last check, and begins the next one.
+    fn check_return_path(&mut self, warning: return_path::Warning) {
+        if std::mem::replace(&mut self.return_path, warning.clone()) != warning {
+            self.report_at = Some(clock::now());
+        }
+        let arrivals = self.decided.as_ref().map(|step| step.announcements.arrivals.clone()).unwrap_or_default();
+        let check = return_path::check(arrivals, Arc::clone(&self.interfaces.borrow()), warning);
+        self.tasks.spawn_on(async { TaskResult::ReturnPath(check.await) }, &self.context.background);
+    }
+
     fn hear(&mut self, heard: Heard) {
         let now = clock::now();
         match heard {
@@ -392,6 +407,7 @@ impl Loop {
                     lock.give(request, &hand_over).await;
                 }
             }
+            TaskResult::ReturnPath(warning) => self.check_return_path(warning),
             TaskResult::Taken(taken) => self.take_lock(taken),
             TaskResult::KeptSnapshot(outcome) => self.fallback.was_written(&outcome),
             TaskResult::KeptClaims(outcome) => {

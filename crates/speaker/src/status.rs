@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_announce::Drain;
+use ironlb_announce::{BadReturnPath, Drain};
 use ironlb_api::{OwnedVip, SpeakerInterface, SpeakerLayer2, SpeakerStatus, VipConflict, WithheldVip};
 use ironlb_k8s::hello_key::NoKey;
 use ironlb_model::{InterfaceName, MacAddr, NodeName, ServiceId, SpeakerReport, WallTime};
@@ -23,6 +23,7 @@ pub(crate) struct SpeakerFacts {
     pub(crate) conflicts: BTreeMap<(IpAddr, MacAddr), WallTime>,
     /// Set while the kernel of this node answers for vips.
     pub(crate) kernel_answers: Option<(KernelAnswers, WallTime)>,
+    pub(crate) return_path: crate::return_path::Warning,
     /// The interfaces on which no hello of the other speakers arrives, and since when.
     pub(crate) missing_hellos: BTreeMap<InterfaceName, WallTime>,
     /// Set if this speaker never had a key, with the time of its start.
@@ -47,6 +48,7 @@ impl SpeakerFacts {
         let conditions = [
             staleness.map(stale),
             self.kernel_answers.as_ref().map(answered_by_kernel),
+            self.return_path.as_ref().map(bad_return_path),
             lack_of_hellos(&self.missing_hellos),
             self.missing_key.as_ref().map(lack_of_key),
         ];
@@ -114,6 +116,17 @@ fn answered_by_kernel((KernelAnswers { bound_to, on }, since): &(KernelAnswers, 
             "kube-proxy has bound addresses of Services to {bound_to}, and the kernel of this node answers ARP for them on {on}, so clients \
              may reach the wrong node; set ipvs.strictARP: true in the configuration of kube-proxy, and restart its pods"
         ),
+        observed_generation: None,
+        last_transition_time: ironlb_k8s::time::api_time(*since),
+    }
+}
+
+fn bad_return_path((fault, since): &(BadReturnPath, WallTime)) -> Condition {
+    Condition {
+        type_: "BadReturnPath".to_owned(),
+        status: "True".to_owned(),
+        reason: fault.category().to_owned(),
+        message: fault.to_string(),
         observed_generation: None,
         last_transition_time: ironlb_k8s::time::api_time(*since),
     }

@@ -138,6 +138,7 @@ impl Loop {
             owned: owned.collect(),
             conflicts: self.conflicts.counted(),
             kernel_answers: self.kernel_answers.clone(),
+            return_path: self.return_path.clone(),
             missing_hellos: self.missing_hellos.reported(clock::now()),
             missing_key: no_key.map(|cause| (cause, self.started)),
             drain,

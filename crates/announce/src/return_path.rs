@@ -1,0 +1,202 @@
+//! Whether the kernel of this node drops the packets of clients, or cannot send the replies back.
+//!
+//! The result is only a warning, because ironlb does not know where the clients are. It asks for two kinds: a client in the network of the
+//! vips, and a client behind the default route.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr};
+
+use ironlb_model::{Interface, InterfaceName, Interfaces, IpFamily};
+
+use crate::{BgpPlan, LocalView};
+
+/// Stands for the clients of other networks. The address is for documentation (RFC 5737), so only the default route leads there.
+const FAR: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 51, 100, 1));
+
+/// At most this many clients of each interface are checked. Chosen: the ranges of a few Eips, and less than a millisecond of work.
+const MAX_CLIENTS: usize = 32;
+
+/// For each interface on which packets for vips arrive: addresses that stand for the clients.
+pub type Arrivals = BTreeMap<InterfaceName, BTreeSet<IpAddr>>;
+
+/// `layer2` has addresses of Eips, each with the interface on which this node would answer.
+pub(crate) fn arrivals(layer2: &[(IpAddr, InterfaceName)], bgp: Option<&BgpPlan>, view: &LocalView) -> Arrivals {
+    let mut all = Arrivals::new();
+    for (address, interface) in layer2 {
+        let clients = all.entry(interface.clone()).or_default();
+        if clients.len() < MAX_CLIENTS {
+            clients.insert(*address);
+            clients.extend(address.is_ipv4().then_some(FAR));
+        }
+    }
+    // IPv4 addresses sort first. IPv6 has no `rp_filter`.
+    if bgp.and_then(|plan| plan.vips.keys().next()).is_some_and(IpAddr::is_ipv4) {
+        for session in view.established.values().filter(|session| session.families.contains(&IpFamily::V4)) {
+            let has_session = |nic: &&Interface| nic.prefixes.iter().any(|own| own.addr() == session.local_address);
+            // Packets do not arrive on the loopback or a dummy interface.
+            if let Some(nic) =
+                view.interfaces.by_name.values().find(has_session).filter(|nic| !nic.loopback && !nic.no_arp)
+            {
+                all.entry(nic.name.clone()).or_default().insert(FAR);
+            }
+        }
+    }
+    all
+}
+
+/// What the kernel says about [`Arrivals`]. What it did not say is missing, and causes no warning.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct KernelPaths {
+    /// `net.ipv4.conf.NAME.rp_filter`, for the interfaces and for `all`.
+    pub rp_filter: BTreeMap<InterfaceName, u8>,
+    /// The interfaces of the route to each client. Empty if there is no route.
+    pub routes: BTreeMap<IpAddr, BTreeSet<InterfaceName>>,
+}
+
+/// Why clients may get no connection through this node. The first variant is the most certain.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum BadReturnPath {
+    /// The reverse-path filter drops packets from the network of `client`, or from other networks.
+    Filter { interface: InterfaceName, mode: u8, client: Option<IpAddr> },
+    /// No route to the network of `client` uses the interface. `other` is the interface of the route, if there is a route.
+    NoRouteBack { interface: InterfaceName, client: IpAddr, other: Option<InterfaceName> },
+}
+
+impl BadReturnPath {
+    /// The most certain fault of these interfaces.
+    #[must_use]
+    pub fn find(arrivals: &Arrivals, interfaces: &Interfaces, kernel: &KernelPaths) -> Option<Self> {
+        let up = arrivals
+            .iter()
+            .filter_map(|(name, clients)| Some((interfaces.by_name.get(name).filter(|nic| nic.up)?, clients)));
+        up.flat_map(|(nic, clients)| clients.iter().filter_map(|client| Self::of(nic, *client, kernel))).min()
+    }
+
+    fn of(nic: &Interface, client: IpAddr, kernel: &KernelPaths) -> Option<Self> {
+        let route = kernel.routes.get(&client).filter(|route| !route.contains(&nic.name))?;
+        let (interface, near) = (nic.name.clone(), Some(client).filter(|client| *client != FAR));
+        // The kernel uses the higher of both values (Documentation/networking/ip-sysctl.rst).
+        let mode = [&interface, &"all".into()]
+            .iter()
+            .filter_map(|name| kernel.rp_filter.get(*name))
+            .copied()
+            .max()
+            .unwrap_or(0);
+        // The loose mode is strict on an interface without an IPv4 address (`__fib_validate_source` in net/ipv4/fib_frontend.c).
+        let is_strict = mode == 1 || mode > 1 && !nic.prefixes.iter().any(|own| own.addr().is_ipv4());
+        if is_strict && client.is_ipv4() && !route.is_empty() {
+            return Some(Self::Filter { interface, mode, client: near });
+        }
+        // Replies to other networks may take any way, and a cluster without a default route has no clients there.
+        near.map(|client| Self::NoRouteBack { interface, client, other: route.first().cloned() })
+    }
+
+    /// The reason of the Speaker's condition.
+    #[must_use]
+    pub fn category(&self) -> &'static str {
+        match self {
+            Self::Filter { .. } => "ReversePathFilter",
+            Self::NoRouteBack { .. } => "NoRouteBack",
+        }
+    }
+}
+
+impl fmt::Display for BadReturnPath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Filter { interface, mode, client } => {
+                let from = client.map_or("other networks".to_owned(), |client| format!("the network of {client}"));
+                // `sysctl` writes the dot in the name of a VLAN as a slash.
+                let key = interface.as_str().replace('.', "/");
+                write!(
+                    f,
+                    "rp_filter is {mode} on {interface}, and the route to {from} uses another interface, so the kernel drops packets of \
+                     clients there; if you have such clients, set net.ipv4.conf.all.rp_filter and net.ipv4.conf.{key}.rp_filter to 0, \
+                     or route their networks through {interface}"
+                )
+            }
+            Self::NoRouteBack { interface, client, other } => {
+                let way = other.as_ref().map_or("have no route".to_owned(), |other| format!("leave on {other}"));
+                write!(
+                    f,
+                    "packets for {client} arrive on {interface}, but replies to clients in the network of this address {way}; if these \
+                     clients get no connection, give {interface} an address in this network, or add a route to the network on {interface}"
+                )
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::site::{interface, interfaces, ip, node_address, node_name, site};
+
+    #[test]
+    fn warning_follows_the_rules_of_the_kernel() {
+        let (filter, no_route) = (Some("ReversePathFilter"), Some("NoRouteBack"));
+        let (own, other, both, none): (&[&str], &[&str], &[&str], &[&str]) =
+            (&["eth1"], &["eth0"], &["eth0", "eth1"], &[]);
+        // The vip, whether eth1 has an address, rp_filter of all and of eth1, the route to the vip's network, the default route.
+        for (vip, has_address, [all, eth1], near, far, want) in [
+            ("10.7.0.9", true, [0, 0], own, other, None),
+            ("10.7.0.9", true, [0, 1], own, other, filter),
+            ("10.7.0.9", true, [1, 0], own, other, filter),
+            ("10.7.0.9", true, [1, 2], own, other, None),
+            ("10.7.0.9", false, [0, 2], own, other, filter),
+            ("10.7.0.9", false, [0, 0], own, other, None),
+            ("10.7.0.9", true, [1, 1], own, own, None),
+            ("10.7.0.9", true, [1, 1], own, both, None),
+            ("10.7.0.9", true, [1, 1], own, none, None),
+            ("10.7.0.9", false, [0, 0], other, other, no_route),
+            ("10.7.0.9", false, [1, 1], none, none, no_route),
+            ("fd00::9", true, [1, 1], own, other, None),
+            ("fd00::9", true, [1, 1], other, other, no_route),
+        ] {
+            let nic = interface("eth1", if has_address { &["10.7.0.1/24"] } else { &[] });
+            let arrivals = arrivals(&[(ip(vip), nic.name.clone())], None, &LocalView::new(node_name(0)));
+            let routes =
+                [(ip(vip), near), (FAR, far)].map(|(to, on)| (to, on.iter().map(|name| (*name).into()).collect()));
+            let kernel =
+                KernelPaths { rp_filter: [("all".into(), all), ("eth1".into(), eth1)].into(), routes: routes.into() };
+            let interfaces = Interfaces { by_name: [(nic.name.clone(), nic)].into() };
+            let found = BadReturnPath::find(&arrivals, &interfaces, &kernel);
+            assert_eq!(
+                found.as_ref().map(BadReturnPath::category),
+                want,
+                "{vip} {has_address} {all} {eth1} {near:?} {far:?}"
+            );
+            assert_eq!(
+                BadReturnPath::find(&arrivals, &interfaces, &KernelPaths::default()),
+                None,
+                "the kernel did not answer"
+            );
+        }
+    }
+
+    #[test]
+    fn interfaces_of_eips_and_of_sessions_are_checked() {
+        let site = site(1, 1);
+        let mut view =
+            LocalView { interfaces: interfaces(0), candidates: [node_name(0)].into(), ..LocalView::new(node_name(0)) };
+        let decided = crate::decide::decide(&site, &view, &crate::Memory::default(), ironlb_model::Timestamp::ZERO);
+        assert_eq!(decided.arrivals, [("eth0".into(), [ip("10.0.0.0"), ip("10.15.255.255"), FAR].into())].into());
+
+        let session = crate::Established { local_address: node_address(0), families: [IpFamily::V4].into() };
+        view.established.insert("leaf".to_owned(), session);
+        let route = crate::bgp::VipRoute {
+            eip: site.eips.values().next().unwrap().clone(),
+            service: site.services.keys().next().unwrap().clone(),
+            is_local: false,
+            weight: None,
+            others: BTreeSet::new(),
+            has_better_node: false,
+            withdraw_at: None,
+            remarks: Vec::new(),
+        };
+        let (own, vips) = (Err(crate::Reason::BgpNotConfigured), [(ip("10.0.0.0"), route)].into());
+        let plan = BgpPlan { own, sessions: BTreeMap::new(), refused: BTreeMap::new(), vips, policy: None };
+        assert_eq!(arrivals(&[], Some(&plan), &view), [("eth0".into(), [FAR].into())].into());
+    }
+}
