@@ -163,7 +163,7 @@ fn one_patch_writes_everything() {
     assert!(patch.remove_finalizer);
     assert_eq!(patch.conditions.len(), 2);
     assert_eq!(events[0], "Normal AssignIP: success to assign ip: 10.0.0.1");
-    assert!(events[1].starts_with("Warning SetBalancer: NoSpeaker: no speaker has reported"), "{events:?}");
+    assert!(events[1].starts_with("Warning SetBalancer: NoSpeaker: no speaker reports"), "{events:?}");
     assert_eq!(patch_of(&snapshot(&[pool()], &[after(&fresh)])), None);
 }
 
