@@ -53,16 +53,11 @@ impl Bgp {
         self.shared.changes()
     }
 
-    /// Ends all sessions and listeners within a few seconds.
-    pub async fn leave(&self, how: Leave) {
+    /// Ends all sessions and listeners. The future completes within a few seconds. A later [`Bgp::configure`] starts as after a restart.
+    pub fn leave(&self, how: Leave) -> impl Future<Output = ()> + Send + use<> {
         let (done, ended) = oneshot::channel();
         self.send(SupervisorCommand::Leave(how, done));
-        let _ = ended.await;
-    }
-
-    /// Returns when all tasks have ended: after [`Bgp::leave`], or earlier after a bug in ironlb.
-    pub async fn ended(&self) {
-        self.commands.closed().await;
+        async { _ = ended.await }
     }
 
     fn send(&self, command: SupervisorCommand) {

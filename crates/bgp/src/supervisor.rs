@@ -20,7 +20,7 @@ use tracing::{error, info, warn};
 use self::bfd_sessions::BfdSessions;
 use self::listeners::Listeners;
 use crate::session::{self, INCOMING, SessionInputs, SessionOutputs, Wanted, seed_of};
-use crate::status::{SessionStatus, SharedStatus};
+use crate::status::{SessionStatus, SharedStatus, Status};
 use crate::{Leave, Session, Setup, bfd, neighbor};
 
 /// Shortest time between two log lines about refused connections, and between two status updates for them.
@@ -70,8 +70,22 @@ pub(crate) async fn supervise(
     mut commands: mpsc::UnboundedReceiver<SupervisorCommand>,
     shared: Arc<SharedStatus>,
     seed: u64,
-    restarted: bool,
+    mut restarted: bool,
 ) {
+    while let Some(done) = run(&mut commands, Arc::clone(&shared), seed, restarted).await {
+        shared.update(|status| std::mem::take(status) != Status::default());
+        restarted = true;
+        let _ = done.send(());
+    }
+}
+
+/// Runs the sessions until they have ended by [`SupervisorCommand::Leave`]. `None` if no further command can come.
+async fn run(
+    commands: &mut mpsc::UnboundedReceiver<SupervisorCommand>,
+    shared: Arc<SharedStatus>,
+    seed: u64,
+    restarted: bool,
+) -> Option<oneshot::Sender<()>> {
     let (accepted, mut incoming) = mpsc::channel(INCOMING * 4);
     let (found, mut found_routers) = mpsc::unbounded_channel();
     let (changes, mut addresses) = watch::channel(0);
@@ -97,8 +111,11 @@ pub(crate) async fn supervise(
             command = commands.recv() => match command {
                 Some(SupervisorCommand::Configure(setup)) => supervisor.configure(setup),
                 Some(SupervisorCommand::Advertise(session, routes)) => supervisor.advertise(session, routes),
-                Some(SupervisorCommand::Leave(how, done)) => return supervisor.leave(how, done).await,
-                None => return,
+                Some(SupervisorCommand::Leave(how, done)) => {
+                    supervisor.leave(how).await;
+                    return Some(done);
+                }
+                None => return None,
             },
             Some(stream) = incoming.recv() => supervisor.accepted(stream),
             Some((name, address)) = found_routers.recv() => supervisor.found(&name, address),
@@ -264,7 +281,7 @@ impl Supervisor {
         self.watch();
     }
 
-    async fn leave(mut self, how: Leave, done: oneshot::Sender<()>) {
+    async fn leave(mut self, how: Leave) {
         self.listeners.listen(None);
         let stop = match how {
             Leave::ForRestart => {
@@ -287,6 +304,5 @@ impl Supervisor {
         self.bfd.admin_down().await;
         // This closes the BFD sockets, so that the next process can open them.
         self.bfd.forget();
-        let _ = done.send(());
     }
 }

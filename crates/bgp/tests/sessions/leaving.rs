@@ -9,8 +9,9 @@ async fn restart_sends_no_notification_and_next_open_has_the_restart_bit() {
     let waiting = PeerListener::at(there.0);
     let mut bridged = session(here, there);
     bridged.config.graceful_restart = ironlb_bgp_proto::RestartConfig::new(30, false);
-    for restarted in [false, true] {
-        let bgp = Bgp::start(1, restarted);
+    let first = Bgp::start(1, false);
+    // The same process opens the session again, and then a new process does.
+    for (bgp, restarted) in [(first.clone(), false), (first, true), (Bgp::start(1, true), true)] {
         bgp.configure(setup(None, &[("peer", &bridged)]));
         bgp.advertise("peer", routes(1));
         let mut end = waiting.session(there, here.1).await;
@@ -18,7 +19,6 @@ async fn restart_sends_no_notification_and_next_open_has_the_restart_bit() {
         assert_eq!(end.all().await.len(), 1);
         let (left, last) = tokio::join!(bgp.leave(Leave::ForRestart), end.last_notification_and_close());
         assert_eq!(((), None), (left, last));
-        bgp.ended().await;
     }
 }
 
@@ -32,7 +32,6 @@ async fn drained_node_sends_administrative_shutdown() {
     let mut end = waiting.session(there, here.1).await;
     let ((), last) = tokio::join!(bgp.leave(Leave::ForGood), end.last_notification_and_close());
     assert_eq!(last.unwrap().to_string(), "Cease/Administrative Shutdown: the node is being drained");
-    bgp.ended().await;
 }
 
 #[tokio::test]
