@@ -2,7 +2,7 @@
 """Checks the dependencies between our crates, and that pure crates use no clock, file, socket or random number.
 
     scripts/purity.py                 check this workspace
-    scripts/purity.py --write         copy the list of forbidden calls into every pure crate
+    scripts/purity.py --write         link the list of forbidden calls into every pure crate
     scripts/purity.py --fixtures DIR  every workspace under DIR must fail with the text of its `expect` file
 
 Three rules:
@@ -17,6 +17,7 @@ Three rules:
 """
 
 import json
+import os
 import pathlib
 import re
 import subprocess
@@ -25,7 +26,7 @@ import sys
 REPO = pathlib.Path(__file__).resolve().parent.parent
 FORBIDDEN_CALLS = REPO / "scripts" / "pure-clippy.toml"
 
-PURE = {"model", "ipam", "announce", "publish", "membership", "layer2-proto", "bgp-proto", "bfd-proto", "api", "translate"}
+PURE = {"model", "ipam", "announce", "publish", "membership", "machine", "layer2-proto", "bgp-proto", "bfd-proto", "api", "translate"}
 
 # crate -> our crates that it may use (normal and build dependencies).
 ARROWS = {
@@ -35,7 +36,8 @@ ARROWS = {
     "ipam": {"model"},
     "announce": {"model"},
     "publish": {"ipam", "announce", "model"},
-    "membership": {"announce", "model"},
+    "membership": {"model"},
+    "machine": {"announce", "membership", "model"},
     "layer2-proto": {"model"},
     "bgp-proto": {"model"},
     "bfd-proto": {"model"},
@@ -49,8 +51,8 @@ ARROWS = {
     # loops: observe, decide, act
     "controller": {"host", "k8s", "translate", "ipam", "publish", "model", "api", "telemetry"},
     "speaker": {
-        "host", "k8s", "translate", "announce", "membership", "layer2", "layer2-proto", "bgp", "bgp-proto", "bfd-proto", "model", "api",
-        "telemetry",
+        "host", "k8s", "translate", "announce", "membership", "machine", "layer2", "layer2-proto", "bgp", "bgp-proto", "bfd-proto",
+        "model", "api", "telemetry",
     },
     # the binary
     "cli": {
@@ -129,7 +131,7 @@ def arrow_faults(packages):
 def linked_faults(root, crates):
     for crate in sorted(crates & PURE):
         # On ARM, `sha2` asks libc which instructions the CPU has (`cpufeatures`). The result of a hash does not depend on that.
-        known = ["--prune", "cpufeatures"] if (root, crate) == (REPO, "membership") else []
+        known = ["--prune", "cpufeatures"] if root == REPO and crate in {"membership", "machine"} else []
         tree = cargo(root, "tree", "--package", f"ironlb-{crate}", "--edges", "normal,no-proc-macro", *known,
                      "--prefix", "none", "--format", "{p}", "--no-dedupe")
         names = {line.split()[0] for line in tree.splitlines() if line.strip()}
@@ -207,10 +209,10 @@ def check_fixtures(directory):
 
 
 def write():
-    text = FORBIDDEN_CALLS.read_bytes()
     fixtures = sorted((REPO / "tests" / "fixtures" / "purity").glob("*/crates/*"))
     for folder in [*(REPO / "crates" / crate for crate in sorted(PURE)), *(f for f in fixtures if f.name in PURE)]:
-        (folder / "clippy.toml").write_bytes(text)
+        (folder / "clippy.toml").unlink(missing_ok=True)
+        (folder / "clippy.toml").symlink_to(os.path.relpath(FORBIDDEN_CALLS, folder))
 
 
 def main(arguments):

@@ -25,7 +25,6 @@ fn main() {
             let mut view = LocalView::new(site::node_name(1));
             view.candidates = (0..nodes).map(site::node_name).collect();
             view.interfaces = site::interfaces(1);
-            view.ready = true;
             let unowned = median(&site, &view);
             let elected = step(&site, &view, &mut Memory::default(), Timestamp::ZERO).announcements;
             let elsewhere = elected.withheld.into_iter().filter_map(|(vip, reason)| match reason {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ironlb_model::{Node, NodeKey, NodeName, Snapshot, Timestamp};
 
+use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
 use crate::node_set::NodeSet;
 use crate::{ExcludeLabel, LocalView, Memory, Reason};
@@ -51,7 +52,8 @@ pub(crate) struct Candidates<'a> {
     pub(crate) all: NodeSet,
     /// The nodes of each preference, best first.
     pub(crate) by_preference: Vec<NodeSet>,
-    /// `by_preference` with each set divided: first the nodes whose kube-proxy answers, then the others.
+    /// `by_preference` with each set divided: first the nodes whose kube-proxy answers, then the others. Nodes in
+    /// [`LocalView::faults`] come after all others.
     pub(crate) tiers: Vec<NodeSet>,
     /// The nodes that are not drained.
     pub(crate) not_drained: NodeSet,
@@ -61,6 +63,9 @@ pub(crate) struct Candidates<'a> {
     pub(crate) excluded_vips: BTreeSet<IpAddr>,
     /// The nodes whose network works.
     pub(crate) connected: NodeSet,
+    /// The nodes whose kube-proxy is not known to fail.
+    pub(crate) with_proxy: NodeSet,
+    pub(crate) faults: Faults<'a>,
 }
 
 impl<'a> Candidates<'a> {
@@ -105,7 +110,12 @@ impl<'a> Candidates<'a> {
         let lacks_proxy = |n| is_any_answering && kube_proxies.get(n) == Some(&Some(false));
         let by_proxy = [NodeSet::filtered(size, |n| !lacks_proxy(n)), NodeSet::filtered(size, lacks_proxy)];
         let tiers = by_preference.iter().flat_map(|preferred| by_proxy.iter().filter_map(|part| preferred.both(part)));
+        let has_fault = |n: usize| nodes.get(n).is_some_and(|c| view.faults.contains_key(c.name));
+        let by_fault = [NodeSet::filtered(size, |n| !has_fault(n)), NodeSet::filtered(size, has_fault)];
+        let tiers = by_fault.iter().flat_map(|part| tiers.clone().filter_map(|tier| tier.both(part)));
         Self {
+            with_proxy: NodeSet::filtered(size, |n| !lacks_proxy(n)),
+            faults: Faults::new(view, memory, now),
             own: indexes.get(&view.node).copied(),
             why_not_candidate: match snapshot.nodes.get(&view.node) {
                 None => Reason::NodeMissing,
@@ -134,7 +144,7 @@ impl<'a> Candidates<'a> {
 }
 
 /// True if this node announces nothing, even if no other node can announce a vip.
-fn is_never_candidate(node: &Node, view: &LocalView) -> bool {
+pub(crate) fn is_never_candidate(node: &Node, view: &LocalView) -> bool {
     node.excluded && view.exclude_label == ExcludeLabel::Strict
 }
 

@@ -4,18 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Announcement, EipName, InterfaceName, NodeName, ServiceId, Snapshot, SpeakerReport, Timestamp};
+use ironlb_model::{
+    Announcement, Candidacy, EipName, InterfaceName, NodeName, ServiceId, Snapshot, SpeakerReport, Timestamp,
+};
 
 use crate::bgp::{self, BgpPlan};
 use crate::candidates::{Candidate, Candidates, DISCONNECTED_FOR, NOT_READY_FOR};
-use crate::elect::{Candidacy, VipCandidates, elect, rank};
+use crate::elect::{VipCandidates, elect, rank};
 use crate::judge::Judge;
+use crate::node_set::NodeSet;
 use crate::reason::Remark;
 use crate::report::report;
 use crate::reporter::reports_for;
 use crate::return_path::{Arrivals, arrivals};
 use crate::vips::Vip;
-use crate::{LocalView, Memory, Reason};
+use crate::{LocalView, Memory, Reason, health};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layer2Spec {
@@ -38,11 +41,12 @@ pub struct Announcements {
     pub interfaces: BTreeSet<InterfaceName>,
     /// Where packets of clients arrive, for [`BadReturnPath`](crate::BadReturnPath).
     pub arrivals: Arrivals,
-    /// What this node does in BGP; `None` where this speaker runs none.
-    pub bgp: Option<BgpPlan>,
+    /// What this node does in BGP.
+    pub bgp: BgpPlan,
     pub withheld: BTreeMap<IpAddr, Reason>,
     /// Services for which a vip is not announced, because an older Service has the same port on the vip.
     pub clashes: Vec<(IpAddr, Reason)>,
+    /// The part of the report that follows from the decision alone.
     pub report: SpeakerReport,
     /// The time at which the decision may change without any other event.
     pub wake_at: Option<Timestamp>,
@@ -68,19 +72,22 @@ pub(crate) fn decide_on(
     let takers: BTreeMap<IpAddr, usize> = candidates.nodes.iter().enumerate().flat_map::<Vec<_>, _>(takes).collect();
     let mut vip_candidates = Vec::with_capacity(vips.len());
     let mut judged = Vec::with_capacity(vips.len());
-    for vip in vips.iter().filter(|vip| !view.bgp || vip.protocol() != Some(Announcement::Bgp)) {
-        let mut nearest = None;
+    for vip in vips.iter().filter(|vip| vip.protocol() != Some(Announcement::Bgp)) {
+        let (mut nearest, mut last_rank) = (None, None);
         let (nodes, owner, refusal, remarks) = match judge.judge(vip) {
             Ok(found) => {
                 let refusal = found.of_own();
                 nearest = found.nodes.is_empty().then(|| found.nearest());
+                // Better nodes may need many seconds to probe new vips. A stale one does not know them.
+                let is_probed = vip.is_new && view.faults.is_empty();
+                last_rank = found.last_rank.filter(|_| !is_probed && !view.owners.contains_key(&vip.address));
                 (found.nodes, found.owner, refusal, found.remarks)
             }
             Err(reason) => (candidates.none(), None, Some(reason), BTreeSet::new()),
         };
         let taker = takers.get(&vip.address).copied().filter(|taker| nodes.contains(*taker));
         vip_candidates.push(VipCandidates { vip: vip.address, nodes, owner: taker.or(owner) });
-        judged.push((vip, refusal, remarks, nearest));
+        judged.push((vip, refusal, remarks, nearest, last_rank));
     }
 
     let (mut layer2, mut withheld, mut clashes) = (BTreeMap::new(), Vec::with_capacity(vips.len()), Vec::new());
@@ -88,9 +95,13 @@ pub(crate) fn decide_on(
     let of_eips = judge.own_interfaces();
     let mut interfaces: BTreeSet<InterfaceName> = of_eips.iter().map(|(_, name)| name.clone()).collect();
     let mut to_report: Vec<(IpAddr, Reason)> = Vec::new();
+    let is_current = |n: usize| candidates.nodes.get(n).is_some_and(|c| !health::may_replace(view, c.name));
+    let with_api_server = NodeSet::filtered(candidates.nodes.len(), is_current);
     let elected = vip_candidates.iter().zip(elect(&vip_candidates, &candidates));
-    for ((vip, refusal, remarks, nearest), (vip_candidates, winner)) in judged.into_iter().zip(elected) {
+    for ((vip, refusal, remarks, nearest, last_rank), (vip_candidates, winner)) in judged.into_iter().zip(elected) {
         let candidacy = winner.and_then(|winner| candidacy(vip_candidates, winner, view, &candidates));
+        let last_resort = last_rank.map(|rank| Candidacy::LastResort { rank: u32::try_from(rank).unwrap_or(u32::MAX) });
+        let candidacy = candidacy.or(last_resort);
         let interface = judge.interface(vip);
         // A vip may be outside every Eip: its Eip was deleted or has other addresses now.
         if let Some(interface) = interface.filter(|interface| !interfaces.contains(*interface)) {
@@ -98,7 +109,12 @@ pub(crate) fn decide_on(
         }
         // A node that hands over may have no suitable interface any more. It stays on the present one.
         let present = memory.answering.get(&vip.address);
-        let on = if candidacy == Some(Candidacy::HandsOver) { present.or(interface) } else { interface };
+        let on = if candidacy == Some(Candidacy::HandsOver) {
+            // No node on another LAN would take the offer.
+            present.or(interface).filter(|on| !judge.is_on_other_lan(vip, on))
+        } else {
+            interface
+        };
         new.extend(candidacy.filter(|_| vip.is_new).map(|_| vip.address));
         candidacies.extend(candidacy.zip(on).map(|(candidacy, on)| (vip.address, (on.clone(), candidacy))));
         let is_own = winner.is_some() && winner == candidates.own;
@@ -114,6 +130,11 @@ pub(crate) fn decide_on(
         } else {
             let owner = view.owners.get(&vip.address);
             let tested = view.wrong_answers.get(&vip.address).map(Reason::of_wrong_answers);
+            // An owner without the API server cannot report its vips.
+            let stale = owner.filter(|owner| health::may_replace(view, owner));
+            let tested = tested.or(stale
+                .filter(|_| reports_for(&with_api_server, vip.address, &candidates, view))
+                .map(|node| Reason::OwnerCutOff { node: node.clone() }));
             let is_reported = reports || tested.is_some();
             let reason = tested.or(refusal).unwrap_or_else(|| reason_of_other_owner(&candidates, winner, owner));
             to_report.extend(is_reported.then(|| (vip.address, reason.clone())));
@@ -121,40 +142,37 @@ pub(crate) fn decide_on(
         }
     }
     to_report.extend(clashes.iter().cloned());
-    let mut wake_at = next_change(snapshot, memory, now);
-    let mut advertised = Vec::new();
-    let bgp = view.bgp.then(|| {
-        let outcome = bgp::plan(vips, snapshot, view, memory, now);
-        wake_at = [wake_at, outcome.wake_at].into_iter().flatten().min();
-        let (sent, unsent) = outcome.plan.sent(view, snapshot.nodes.get(&view.node).map(Arc::as_ref));
-        advertised = sent;
-        to_report.extend(unsent);
-        // One node reports a reason that all nodes have.
-        let is_reported = |(vip, reason): &(&IpAddr, &Reason)| {
-            outcome.reported.contains(vip)
-                || reason.is_of_all_nodes() && reports_for(&candidates.all, **vip, &candidates, view)
-        };
-        to_report.extend(outcome.withheld.iter().filter(is_reported).map(|(vip, reason)| (*vip, reason.clone())));
-        withheld.extend(outcome.withheld);
-        outcome.plan
-    });
-    let report = report(snapshot, view, &memory.answering, bgp.as_ref(), &advertised, to_report);
+    let outcome = bgp::plan(vips, snapshot, view, memory, now);
+    let wake_at = [next_change(snapshot, view, memory, now), outcome.wake_at].into_iter().flatten().min();
+    let (advertised, unsent) = outcome.plan.sent(view, snapshot.nodes.get(&view.node).map(Arc::as_ref));
+    to_report.extend(unsent);
+    // One node reports a reason that all nodes have.
+    let is_reported = |(vip, reason): &(&IpAddr, &Reason)| {
+        outcome.reported.contains(vip)
+            || reason.is_of_all_nodes() && reports_for(&candidates.all, **vip, &candidates, view)
+    };
+    to_report.extend(outcome.withheld.iter().filter(is_reported).map(|(vip, reason)| (*vip, reason.clone())));
+    withheld.extend(outcome.withheld);
+    let bgp = outcome.plan;
+    let report = report(snapshot, view, &bgp, &advertised, to_report);
     // A map is built much faster from a sorted list than by single inserts.
     let (candidacies, withheld) = (BTreeMap::from_iter(candidacies), BTreeMap::from_iter(withheld));
-    let arrivals = arrivals(&of_eips, bgp.as_ref(), view);
+    let arrivals = arrivals(&of_eips, &bgp, view);
     Announcements { layer2, candidacies, new, interfaces, arrivals, bgp, withheld, clashes, report, wake_at }
 }
 
 /// How this node takes part in the election. `None` if another node owns the vip, or if this node may not announce the vip.
 fn candidacy(vip: &VipCandidates, elected: usize, view: &LocalView, candidates: &Candidates<'_>) -> Option<Candidacy> {
-    if candidates.own == Some(elected) {
-        return Some(Candidacy::Candidate { rank: 0 });
-    }
-    if view.owners.get(&vip.vip) == Some(&view.node) {
+    let owner = view.owners.get(&vip.vip);
+    let rank = if candidates.own == Some(elected) {
+        0
+    } else if owner == Some(&view.node) {
         return Some(Candidacy::HandsOver);
-    }
-    let own = candidates.own.filter(|own| vip.owner.is_none() && vip.nodes.contains(*own))?;
-    Some(Candidacy::Candidate { rank: rank(vip, own, elected, candidates) })
+    } else {
+        rank(vip, candidates.own.filter(|own| vip.owner.is_none() && vip.nodes.contains(*own))?, elected, candidates)
+    };
+    let replaces = owner.is_some_and(|owner| health::may_replace(view, owner));
+    Some(if replaces { Candidacy::Replaces { rank } } else { Candidacy::Candidate { rank } })
 }
 
 /// The reason if another node owns the vip or is elected to own it.
@@ -167,11 +185,16 @@ fn reason_of_other_owner(candidates: &Candidates<'_>, winner: Option<usize>, own
 }
 
 /// The time at which a node reaches [`NOT_READY_FOR`] or [`DISCONNECTED_FOR`].
-fn next_change(snapshot: &Snapshot, memory: &Memory, now: Timestamp) -> Option<Timestamp> {
+fn next_change(snapshot: &Snapshot, view: &LocalView, memory: &Memory, now: Timestamp) -> Option<Timestamp> {
     let since = snapshot.nodes.values().filter(|n| !n.ready).filter_map(|n| memory.not_ready_since.get(&n.name));
     let worked = snapshot.nodes.values().filter(|n| n.network_unavailable);
     let worked = worked.filter_map(|n| memory.connected_at.get(&n.name)).map(|at| *at + DISCONNECTED_FOR);
-    since.map(|since| *since + NOT_READY_FOR).chain(worked).filter(|at| *at > now).min()
+    since
+        .map(|since| *since + NOT_READY_FOR)
+        .chain(worked)
+        .chain(health::next_change(view))
+        .filter(|at| *at > now)
+        .min()
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ pub struct Drain {
 #[must_use]
 pub fn drain(snapshot: &Snapshot, node: &NodeName, announcements: &Announcements) -> Option<Drain> {
     let cause = snapshot.nodes.get(node)?.drain?;
-    let routes = || announcements.bgp.iter().flat_map(|plan| plan.vips.values());
+    let routes = || announcements.bgp.vips.values();
     let remarks = announcements.layer2.values().map(|spec| &spec.remarks).chain(routes().map(|route| &route.remarks));
     Some(Drain {
         cause,
@@ -58,7 +58,7 @@ mod tests {
         let mut site = site(2, 3);
         let shown = |site: &Snapshot, nodes| {
             let candidates = (0..nodes).map(node_name).collect();
-            let view = LocalView { interfaces: interfaces(0), candidates, ready: true, ..LocalView::new(node_name(0)) };
+            let view = LocalView { interfaces: interfaces(0), candidates, ..LocalView::new(node_name(0)) };
             let found = decide(site, &view, &Memory::default(), Timestamp::ZERO);
             drain(site, &node_name(0), &found).map(|drain| drain.to_string())
         };

@@ -20,18 +20,6 @@ pub(crate) struct VipCandidates {
     pub(crate) owner: Option<usize>,
 }
 
-/// How this node takes part in the election of a vip's owner.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Candidacy {
-    /// This node claims the vip if no node does.
-    Candidate {
-        /// The number of candidates that claim the vip before this node. It is 0 for the elected node.
-        rank: u32,
-    },
-    /// Another node can own the vip better. This node answers until another node claims the vip.
-    HandsOver,
-}
-
 /// All vips with the same candidates of the best preference.
 #[derive(Debug, Default)]
 struct LoadGroup {

@@ -4,6 +4,7 @@
 //! or else the first that is up. If the Eip names none, the interface with the narrowest subnet that contains the vip is taken, or else the
 //! interface with the node's own address. An annotation of the node can choose the interface instead.
 
+use std::cmp::Reverse;
 use std::iter;
 use std::net::IpAddr;
 
@@ -44,6 +45,15 @@ impl Nic<'_> {
             .max()
     }
 
+    /// The subnets of the interface. The address of a host alone does not show its LAN, so all interfaces without a subnet have one
+    /// subnet in common: the default prefix.
+    pub(crate) fn subnets(&self) -> impl Iterator<Item = Prefix> {
+        let own = self.prefixes.iter().filter(|prefix| is_subnet(prefix) && !is_link_local(prefix));
+        let mut own = own.map(Prefix::trunc).peekable();
+        let unknown = own.peek().is_none().then(Prefix::default);
+        own.chain(unknown)
+    }
+
     fn has(&self, address: IpAddr) -> bool {
         self.prefixes.iter().any(|prefix| prefix.addr() == address)
     }
@@ -66,6 +76,13 @@ pub(crate) fn own_nics(interfaces: &Interfaces) -> Vec<Nic<'_>> {
 pub(crate) fn reported_nics(report: Option<&SpeakerReport>) -> Vec<Nic<'_>> {
     let reported = report.into_iter().flat_map(|report| &report.interfaces);
     reported.map(Nic::from).collect()
+}
+
+/// The interfaces of the node of a report. One that is down counts as up while the report shows hellos on it: it is still on the LAN of
+/// its vips.
+pub(crate) fn wired_nics<'a>(report: &'a SpeakerReport, view: &'a LocalView) -> Vec<Nic<'a>> {
+    let nics = if report.node == view.node { own_nics(&view.interfaces) } else { reported_nics(Some(report)) };
+    nics.into_iter().map(|nic| Nic { up: report.is_wired(nic.name, nic.up), ..nic }).collect()
 }
 
 /// The interface that reaches `target` without a router: the interface that has the address, or else the interface with the narrowest subnet
@@ -133,18 +150,19 @@ impl<'a> Choice<'a> {
 
     /// The allowed interface on which the node answers for the vip.
     pub(crate) fn take<'n>(&self, allowed: &[Nic<'n>], node: &Node, vip: IpAddr) -> Option<Nic<'n>> {
-        self.on_subnet(allowed, vip).or_else(|| self.off_subnet(allowed, node, Some(IpFamily::of(vip))))
+        self.on_subnet(allowed, node, vip).or_else(|| self.off_subnet(allowed, node, Some(IpFamily::of(vip))))
     }
 
     /// The allowed interface with a subnet that contains the vip.
-    fn on_subnet<'n>(&self, allowed: &[Nic<'n>], vip: IpAddr) -> Option<Nic<'n>> {
+    fn on_subnet<'n>(&self, allowed: &[Nic<'n>], node: &Node, vip: IpAddr) -> Option<Nic<'n>> {
         let mut with_vip = allowed.iter().filter(|nic| nic.narrowest(vip).is_some());
         match self {
             Self::Named(_) => with_vip.next().copied(),
-            // If two subnets are equally narrow, the interface whose name sorts first is taken. `max_by_key` returns the last one, so the
-            // order is reversed.
+            // Of two cards on one subnet, the kernel usually routes through the one with the node's own address, and a strict
+            // `rp_filter` drops what arrives on the other. Otherwise the first name wins.
             Self::Any | Self::CanReach(_) => {
-                with_vip.collect::<Vec<_>>().into_iter().rev().max_by_key(|nic| nic.narrowest(vip)).copied()
+                let is_own = |nic: &Nic<'_>| node.addresses.iter().any(|address| nic.has(*address));
+                with_vip.min_by_key(|nic| Reverse((nic.narrowest(vip), is_own(nic)))).copied()
             }
         }
     }

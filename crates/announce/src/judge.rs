@@ -4,16 +4,17 @@
 //! applies each [`Rule`] to all nodes at once, because a speaker has only some milliseconds for 10,000 vips on 100 nodes.
 
 use std::borrow::Cow;
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    Announcement, Eip, InterfaceName, IpFamily, NodeName, Prefix, Snapshot, Timestamp, TrafficPolicy, is_subnet,
+    Announcement, Eip, InterfaceName, IpFamily, Node, NodeName, Prefix, Snapshot, Timestamp, TrafficPolicy, is_subnet,
 };
 
-use crate::candidates::Candidates;
-use crate::interface::{Choice, Nic, chosen_by_node};
+use crate::candidates::{Candidates, is_never_candidate};
+use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
 use crate::node_set::NodeSet;
 use crate::reason::Remark;
 use crate::vips::{Vip, vips};
@@ -28,14 +29,19 @@ enum Rule {
     Interface,
     /// A connection that arrives at the node finds an endpoint.
     Endpoint,
-    /// One of these interfaces has a subnet with the vip. This rule and the next ones are ignored if no node passes them.
+    /// One of these interfaces has a subnet with the vip. If no node passes, the nodes on the LAN of that subnet pass, or all nodes if
+    /// no node has the subnet.
     Subnet,
+    /// The node can pass the traffic on (`health.rs`). This rule and the next ones are ignored if no node passes them.
+    Health,
     /// The network of the node works. If not, connections do not reach pods on other nodes.
     Network,
     /// The node is not drained.
     Drain,
     /// The node has no label that excludes it from load balancing. Only for [`Memory::excluded_vips`].
     Label,
+    /// The node is not an owner that has long been without the API server.
+    Contact,
 }
 
 impl Rule {
@@ -43,7 +49,13 @@ impl Rule {
         match self {
             Self::Subnet => Some(Remark::OffSubnet),
             Self::Drain => Some(Remark::DrainRefusedLast),
-            Self::Selector | Self::Interface | Self::Endpoint | Self::Network | Self::Label => None,
+            Self::Selector
+            | Self::Interface
+            | Self::Endpoint
+            | Self::Health
+            | Self::Network
+            | Self::Label
+            | Self::Contact => None,
         }
     }
 }
@@ -54,6 +66,8 @@ pub(crate) struct Judgement<'j> {
     pub(crate) nodes: NodeSet,
     /// The node that owns the vip in Layer 2, while that node may announce the vip.
     pub(crate) owner: Option<usize>,
+    /// The rank of this node after all of `nodes`, if only a rule excludes it that can be ignored.
+    pub(crate) last_rank: Option<usize>,
     pub(crate) remarks: BTreeSet<Remark>,
     /// The nodes that pass each rule.
     rules: Vec<(Rule, Cow<'j, NodeSet>)>,
@@ -87,10 +101,11 @@ impl Judgement<'_> {
             Rule::Interface => self.eip.no_interface.clone(),
             Rule::Endpoint => Reason::NoLocalEndpoint { service: self.vip.service.id.clone() },
             Rule::Subnet => Reason::NotOnSubnet,
+            Rule::Health => Reason::NoCarrier,
             Rule::Network => Reason::NetworkUnavailable,
             Rule::Drain => Reason::Draining { cause: self.candidates.nodes.get(node)?.node.drain? },
             // The node is only preferred less. The election gives the reason.
-            Rule::Label => return None,
+            Rule::Label | Rule::Contact => return None,
         })
     }
 }
@@ -113,7 +128,7 @@ impl<'a> Judge<'a> {
     /// The nodes that may announce this vip. The error is a reason that all nodes have.
     pub(crate) fn judge(&mut self, vip: &'a Vip<'a>) -> Result<Judgement<'_>, Reason> {
         let eip = self.check(vip)?;
-        let Self { view, candidates, .. } = *self;
+        let Self { snapshot, view, candidates, .. } = *self;
         let mut remarks = BTreeSet::new();
         remarks.extend(vip.is_eip_deleted.then_some(Remark::PoolMissing));
         remarks.extend((eip.announcement == Announcement::Vip).then_some(Remark::VipAsLayer2));
@@ -123,6 +138,7 @@ impl<'a> Judge<'a> {
         let owner = view.owners.get(&vip.address).and_then(|node| candidates.index_of(node));
         let mut unsure_owner = owner.filter(|owner| eip.unknown.contains(*owner));
         let (mut nodes, mut remaining) = (candidates.all.clone(), candidates.none());
+        let mut last_rank = None;
         for (rule, passing) in &rules {
             remaining.set_to_common(&nodes, passing);
             // Routers and hosts look for the vip on the LAN of its owner. So only nodes on the same LAN can replace an owner.
@@ -132,21 +148,27 @@ impl<'a> Judge<'a> {
             }
             if *rule >= Rule::Subnet && remaining.is_empty() {
                 remarks.extend(rule.remark_if_ignored());
-                // No LAN is that of the vip, so each LAN has its own owner.
-                if *rule == Rule::Subnet
-                    && let Some(own) = candidates.own.filter(|own| nodes.contains(*own))
-                {
-                    nodes.intersect(&eip.on_same_lan(candidates, own, vip.address));
+                if *rule == Rule::Subnet && !nodes.is_empty() {
+                    if let Some(subnets) = eip.lan_of(vip.address, snapshot, view) {
+                        nodes.intersect(&eip.on_subnets(candidates, subnets));
+                    } else if let Some(own) = candidates.own.filter(|own| nodes.contains(*own)) {
+                        // No LAN is that of the vip, so each LAN has its own owner.
+                        nodes.intersect(&eip.on_same_lan(candidates, own, vip.address));
+                    }
                 }
                 continue;
             }
+            let excluded =
+                candidates.own.filter(|own| *rule > Rule::Subnet && nodes.contains(*own) && !remaining.contains(*own));
+            last_rank =
+                last_rank.or(excluded.map(|own| remaining.len() + nodes.iter().take_while(|n| *n < own).count()));
             std::mem::swap(&mut nodes, &mut remaining);
             if !matches!(rule, Rule::Interface | Rule::Subnet) {
                 unsure_owner = unsure_owner.filter(|owner| passing.contains(*owner));
             }
         }
         let owner = owner.filter(|owner| nodes.contains(*owner)).or(unsure_owner);
-        Ok(Judgement { nodes, owner, remarks, rules, vip, eip, candidates })
+        Ok(Judgement { nodes, owner, last_rank, remarks, rules, vip, eip, candidates })
     }
 
     /// The Eip of the vip. The error is a reason that all nodes have.
@@ -155,19 +177,6 @@ impl<'a> Judge<'a> {
             return Err(Reason::OpenElbRunning { workload: workload.clone() });
         }
         let eip = vip.eip.as_ref().ok_or(Reason::NoPool)?;
-        let family = IpFamily::of(vip.address);
-        match eip.announcement {
-            Announcement::Bgp if !self.view.bgp => {
-                return Err(Reason::ProtocolNotServed { eip: eip.name.clone(), protocol: eip.announcement });
-            }
-            Announcement::Layer2 | Announcement::Vip if self.view.layer2.is_empty() => {
-                return Err(Reason::Layer2Disabled);
-            }
-            Announcement::Layer2 | Announcement::Vip if !self.view.layer2.contains(&family) => {
-                return Err(Reason::FamilyNotServed { family });
-            }
-            Announcement::Layer2 | Announcement::Vip | Announcement::Bgp => {}
-        }
         if let Some(host) = self.view.used.get(&vip.address).filter(|_| vip.is_new) {
             return Err(Reason::InConflict { host: *host });
         }
@@ -180,14 +189,30 @@ impl<'a> Judge<'a> {
         let Self { snapshot, view, candidates, .. } = *self;
         let Some(node) = candidates.own.and_then(|own| candidates.nodes.get(own)) else { return Vec::new() };
         let mut interfaces = Vec::new();
+        let wired = snapshot.speakers.get(&view.node).map(|report| wired_nics(report, view)).unwrap_or_default();
         for eip in snapshot.eips.values().filter(|eip| eip.announcement != Announcement::Bgp) {
             let eip = self.eips.entry(Arc::as_ptr(eip)).or_insert_with(|| EipRules::new(eip, candidates, view));
             // The first and the last address stand for their range. `decide.rs` adds the interface of each vip.
             let ends = eip.eip.span.ranges().iter().flat_map(|range| [range.first(), range.last()]);
-            let taken = ends.filter_map(|address| Some((address, eip.choice.take(&eip.own_nics, node.node, address)?)));
-            interfaces.extend(taken.map(|(address, nic)| (address, nic.name.clone())));
+            // An interface stays while it is down. So the report shows which LAN has the subnet of the Eip. A bridge may have no LAN.
+            let is_down =
+                |nic: &Nic<'_>| view.interfaces.by_name.get(nic.name).is_some_and(|own| !own.up && !own.bridge);
+            let wired = eip.allowed(&wired, node.node);
+            for address in ends {
+                let down = eip.choice.take(&wired, node.node, address).filter(is_down);
+                let taken = eip.choice.take(&eip.own_nics, node.node, address);
+                interfaces.extend(taken.into_iter().chain(down).map(|nic| (address, nic.name.clone())));
+            }
         }
         interfaces
+    }
+
+    /// True if the subnet of the vip is on another LAN than this interface of this node.
+    pub(crate) fn is_on_other_lan(&self, vip: &Vip<'_>, interface: &InterfaceName) -> bool {
+        let eip = vip.eip.as_ref().and_then(|eip| self.eips.get(&Arc::as_ptr(eip)));
+        let lan = eip.and_then(|eip| eip.lan_of(vip.address, self.snapshot, self.view));
+        let own = self.view.interfaces.by_name.get(interface).map(Nic::from);
+        lan.zip(own).is_some_and(|(lan, own)| !own.subnets().any(|subnet| lan.contains(&subnet)))
     }
 
     /// The interface on which this node answers for a vip that this node may announce.
@@ -204,7 +229,7 @@ impl<'a> Judge<'a> {
 pub fn excluded_nodes(snapshot: &Snapshot, address: IpAddr) -> BTreeMap<NodeName, Reason> {
     let memory = Memory::default();
     let candidates = snapshot.nodes.keys().cloned().collect();
-    let view = LocalView { candidates, bgp: true, ..LocalView::new(NodeName::default()) };
+    let view = LocalView { candidates, ..LocalView::new(NodeName::default()) };
     let candidates = Candidates::new(snapshot, &view, &memory, Timestamp::ZERO);
     let vips = vips(snapshot, &memory);
     let vip = vips.iter().find(|vip| vip.address == address && vip.protocol() == Some(Announcement::Bgp));
@@ -249,6 +274,10 @@ fn with_endpoints<'a>(
     union.ok_or_else(|| Reason::NoEndpoints { service: vip.service.id.clone(), family })
 }
 
+fn selects(eip: &Eip, node: &Node) -> bool {
+    eip.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
+}
+
 /// The rules of one Eip, evaluated for all candidates. Those about interfaces are empty for an Eip with protocol `bgp`.
 #[derive(Debug)]
 struct EipRules<'a> {
@@ -266,6 +295,8 @@ struct EipRules<'a> {
     subnets: BTreeMap<Prefix, NodeSet>,
     /// The prefix lengths in `subnets`. A vip is looked up once for each.
     lengths: BTreeSet<u8>,
+    /// See [`EipRules::lan_of`]. Few clusters need this, so it is computed on demand.
+    lans_of_subnets: OnceCell<BTreeMap<Prefix, BTreeSet<Prefix>>>,
     /// The interfaces of this node that the Eip allows.
     own_nics: Vec<Nic<'a>>,
     /// The reason for vips for which this node has no interface. Computed once, because a node has hundreds of interfaces.
@@ -275,10 +306,7 @@ struct EipRules<'a> {
 impl<'a> EipRules<'a> {
     fn new(eip: &'a Eip, candidates: &Candidates<'a>, view: &LocalView) -> Self {
         let choice = Choice::of(eip);
-        let is_selected = |n: usize| {
-            let labels = candidates.nodes.get(n).map(|c| &c.node.labels);
-            eip.node_selector.as_ref().is_none_or(|selector| labels.is_some_and(|labels| selector.matches(labels)))
-        };
+        let is_selected = |n: usize| candidates.nodes.get(n).is_some_and(|c| selects(eip, c.node));
         let mut rules = Self {
             eip,
             selected: NodeSet::filtered(candidates.nodes.len(), is_selected),
@@ -287,6 +315,7 @@ impl<'a> EipRules<'a> {
             unknown: candidates.none(),
             subnets: BTreeMap::new(),
             lengths: BTreeSet::new(),
+            lans_of_subnets: OnceCell::new(),
             own_nics: Vec::new(),
             no_interface: choice.reason(view),
             choice,
@@ -319,10 +348,7 @@ impl<'a> EipRules<'a> {
             };
             if let Some(nic) = self.choice.off_subnet(&allowed, candidate.node, None) {
                 self.with_off_subnet.insert(n);
-                let mut own = nic.prefixes.iter().copied().filter(is_subnet).peekable();
-                // The address of a host alone does not show its LAN. All nodes without a subnet count as on one LAN.
-                let unknown = own.peek().is_none().then(Prefix::default);
-                own.chain(unknown).for_each(|subnet| add(&mut self.lans, subnet, n));
+                nic.subnets().for_each(|subnet| add(&mut self.lans, subnet, n));
             }
             let own = allowed.iter().flat_map(|nic| nic.prefixes).copied().filter(is_subnet);
             own.for_each(|subnet| add(&mut self.subnets, subnet, n));
@@ -350,12 +376,14 @@ impl<'a> EipRules<'a> {
             (Rule::Interface, Cow::Owned(with_interface)),
             endpoint,
             (Rule::Subnet, Cow::Owned(on_subnet)),
-            (Rule::Network, Cow::Borrowed(&candidates.connected)),
-            (Rule::Drain, Cow::Borrowed(&candidates.not_drained)),
         ];
+        rules.extend(candidates.faults.able(vip, candidates).map(|able| (Rule::Health, Cow::Owned(able))));
+        rules.push((Rule::Network, Cow::Borrowed(&candidates.connected)));
+        rules.push((Rule::Drain, Cow::Borrowed(&candidates.not_drained)));
         if candidates.excluded_vips.contains(&vip.address) {
             rules.push((Rule::Label, Cow::Borrowed(&candidates.not_excluded)));
         }
+        rules.extend(candidates.faults.successors(vip, candidates).map(|nodes| (Rule::Contact, Cow::Owned(nodes))));
         rules
     }
 
@@ -372,6 +400,46 @@ impl<'a> EipRules<'a> {
         if nodes.is_empty() {
             self.lans.values().filter(|having| having.contains(node)).for_each(|having| nodes.unite(having));
         }
+        nodes
+    }
+
+    /// The interfaces of a report on which its node may answer.
+    fn allowed<'n>(&self, nics: &[Nic<'n>], node: &Node) -> Vec<Nic<'n>> {
+        let allowed = || chosen_by_node(nics, node).or_else(|| self.choice.allows_other(nics));
+        selects(self.eip, node).then(allowed).flatten().unwrap_or_default()
+    }
+
+    /// All subnets on the LAN that has the subnet of this vip. `None` if no node has that subnet. Dead nodes and interfaces without a
+    /// carrier count, because clients still look for the vip there.
+    fn lan_of(&self, vip: IpAddr, snapshot: &Snapshot, view: &LocalView) -> Option<&BTreeSet<Prefix>> {
+        let lans = self.lans_of_subnets.get_or_init(|| {
+            let ends = || self.eip.span.ranges().iter().flat_map(|range| [range.first(), range.last()]);
+            let has_vips = |subnet: &Prefix| {
+                is_subnet(subnet) && (self.eip.span.contains(subnet.addr()) || ends().any(|end| subnet.contains(&end)))
+            };
+            let mut lans: BTreeMap<Prefix, BTreeSet<Prefix>> = BTreeMap::new();
+            let nodes =
+                snapshot.speakers.values().filter_map(|report| Some((report, snapshot.nodes.get(&report.node)?)));
+            let nodes = nodes.filter(|(_, node)| !is_never_candidate(node, view));
+            for nic in nodes.flat_map(|(report, node)| self.allowed(&wired_nics(report, view), node)) {
+                let is_heard = |lan: &&BTreeSet<IpAddr>| nic.prefixes.iter().any(|own| lan.contains(&own.addr()));
+                let is_beside =
+                    |subnet: &Prefix| view.lans.iter().filter(is_heard).flatten().any(|a| subnet.contains(a));
+                for subnet in nic.prefixes.iter().filter(|subnet| has_vips(subnet)) {
+                    // An interface without a subnet may be on any LAN.
+                    let lan = lans.entry(subnet.trunc()).or_insert_with(|| [Prefix::default()].into());
+                    lan.extend(nic.subnets().chain(self.lans.keys().copied().filter(is_beside)));
+                }
+            }
+            lans
+        });
+        lans.iter().rfind(|(subnet, _)| subnet.contains(&vip)).map(|(_, lan)| lan)
+    }
+
+    /// The nodes that would answer for a vip without a subnet on one of these subnets.
+    fn on_subnets(&self, candidates: &Candidates<'_>, subnets: &BTreeSet<Prefix>) -> NodeSet {
+        let mut nodes = candidates.none();
+        subnets.iter().filter_map(|subnet| self.lans.get(subnet)).for_each(|having| nodes.unite(having));
         nodes
     }
 

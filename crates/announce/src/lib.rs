@@ -2,7 +2,7 @@
 //!
 //! Each step is a file:
 //! - `vips`: which vips exist, and their protocol;
-//! - `candidates`, `interface`, `judge`: which nodes may announce a vip, and why another node may not;
+//! - `candidates`, `interface`, `health`, `judge`: which nodes may announce a vip, and why another node may not;
 //! - `elect`: which of these nodes owns a vip in Layer 2;
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
 //! - `kube_proxy`: whether this node can already forward connections;
@@ -28,6 +28,7 @@ mod candidates;
 mod decide;
 mod drain;
 mod elect;
+mod health;
 mod interface;
 mod judge;
 mod kube_proxy;
@@ -39,7 +40,6 @@ mod rebalance;
 mod report;
 mod reporter;
 mod return_path;
-mod snapshot_source;
 mod step;
 mod vips;
 
@@ -50,7 +50,6 @@ mod site;
 pub use bgp::{BgpIdentity, BgpPlan, SHUTDOWN_WAIT, SessionSpec};
 pub use decide::Announcements;
 pub use drain::{Drain, drain};
-pub use elect::Candidacy;
 pub use judge::excluded_nodes;
 pub use local_view::{Established, ExcludeLabel, LocalView, ProxyQuestion};
 pub use memory::Memory;
@@ -58,5 +57,4 @@ pub use reason::Reason;
 pub use rebalance::{Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
-pub use snapshot_source::{STALE_AFTER, SnapshotSource};
 pub use step::{Step, step};

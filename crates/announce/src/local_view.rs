@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use ironlb_model::{InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix, Timestamp};
+use ironlb_model::{Health, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix, Timestamp};
 
 /// What the label `node.kubernetes.io/exclude-from-external-load-balancers` does (`--exclude-label`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -43,6 +43,12 @@ pub struct LocalView {
     pub gateways: BTreeSet<IpAddr>,
     /// The nodes that are alive and ready, including this node.
     pub candidates: BTreeSet<NodeName>,
+    /// The nodes whose link to the cluster has a fault, by their hellos. This node may be one of them.
+    pub faults: BTreeMap<NodeName, Health>,
+    /// Since when the objects of this speaker have been current. `None` if they are not.
+    pub current_since: Option<Timestamp>,
+    /// For each LAN of this node: the addresses that nodes have there, by their hellos. They show that two subnets are on one LAN.
+    pub lans: Vec<BTreeSet<IpAddr>>,
     /// The owner of each vip, by the claims of the nodes that are alive.
     pub owners: BTreeMap<IpAddr, NodeName>,
     /// New vips that a host outside the cluster uses, and the Ethernet address of the host.
@@ -51,12 +57,6 @@ pub struct LocalView {
     pub wrong_answers: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
     /// True if kube-proxy on this node answers. `None` before it was asked.
     pub kube_proxy: Option<bool>,
-    /// True if this process has a snapshot and open sockets.
-    pub ready: bool,
-    /// The families that this speaker serves in Layer 2; empty if Layer 2 is switched off.
-    pub layer2: BTreeSet<IpFamily>,
-    /// True if this speaker runs BGP.
-    pub bgp: bool,
     /// The established BGP sessions, by the name of the BgpPeer.
     pub established: BTreeMap<String, Established>,
     /// The aggregates without a discard route in the kernel. The node sends packets for their unused addresses back to a router.
@@ -67,7 +67,7 @@ pub struct LocalView {
 }
 
 impl LocalView {
-    /// A speaker that knows nothing yet and serves Layer 2 for both families.
+    /// A speaker that knows nothing yet.
     #[must_use]
     pub fn new(node: NodeName) -> Self {
         Self {
@@ -76,13 +76,13 @@ impl LocalView {
             can_reach: BTreeMap::new(),
             gateways: BTreeSet::new(),
             candidates: BTreeSet::new(),
+            faults: BTreeMap::new(),
+            current_since: None,
+            lans: Vec::new(),
             owners: BTreeMap::new(),
             used: BTreeMap::new(),
             wrong_answers: BTreeMap::new(),
             kube_proxy: None,
-            ready: false,
-            layer2: BTreeSet::from([IpFamily::V4, IpFamily::V6]),
-            bgp: false,
             established: BTreeMap::new(),
             looping: BTreeSet::new(),
             proxy_serves: BTreeSet::new(),

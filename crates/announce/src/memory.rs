@@ -18,6 +18,10 @@ pub struct Memory {
     pub excluded_vips: BTreeSet<IpAddr>,
     /// The Eip of each vip. Its settings stay in use after a user deletes the Eip.
     pub last_eip: BTreeMap<IpAddr, Arc<Eip>>,
+    /// Each vip with a hash of its Service, sorted. `None` before the first decision.
+    pub services: Option<Vec<(IpAddr, u64)>>,
+    /// The vips that got their Service while another node owned them: that node, and the time.
+    pub reallocated: BTreeMap<IpAddr, (NodeName, Timestamp)>,
     /// The vips that were advertised in BGP after the last decision.
     pub advertised: BTreeSet<IpAddr>,
     /// The vips that this node will withdraw, each with the time.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 
-use ironlb_model::{Announcement, DrainCause, EipName, InterfaceName, IpFamily, MacAddr, NodeName, Port, ServiceId};
+use ironlb_model::{DrainCause, EipName, InterfaceName, IpFamily, MacAddr, NodeName, Port, ServiceId};
 
 /// Why this node does not announce a vip.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,10 +17,6 @@ pub enum Reason {
     NodeAddress { node: NodeName },
     /// A host outside the cluster answered when the address was probed before its first use.
     InConflict { host: MacAddr },
-    /// This version does not serve the protocol of the Eip.
-    ProtocolNotServed { eip: EipName, protocol: Announcement },
-    /// Layer 2 is switched off on this speaker.
-    Layer2Disabled,
     /// There is no BgpConf named `default` with an AS number for this node.
     BgpNotConfigured,
     /// The BgpConf names a policy file that this speaker cannot read.
@@ -35,8 +31,6 @@ pub enum Reason {
     RejectedByPolicy { peers: Vec<String> },
     /// This node is cordoned, NotReady, without network or excluded, and other nodes with a session are not.
     OthersPreferred,
-    /// Layer 2 is not served for this family of addresses by this version.
-    FamilyNotServed { family: IpFamily },
     /// No endpoint in the vip's family can take a connection. Here and below, `service` is the Service that got the vip first.
     NoEndpoints { service: ServiceId, family: IpFamily },
     /// This speaker has no snapshot or no open sockets yet.
@@ -63,12 +57,16 @@ pub enum Reason {
     KubeProxyNotReady { service: ServiceId },
     /// The network of this node does not work, and another node can announce the vip.
     NetworkUnavailable,
+    /// This node, or each node with an endpoint, has lost the carrier of its cluster interface, and another node can serve the vip.
+    NoCarrier,
     /// Another node is on the subnet of the vip, and this node is not.
     NotOnSubnet,
     /// This node is drained, and another node can announce the vip.
     Draining { cause: DrainCause },
     /// Another node owns the vip.
     OwnedElsewhere { node: NodeName },
+    /// Another node owns the vip by its hellos, and has no API server.
+    OwnerCutOff { node: NodeName },
     /// No node owns the vip yet, and another node is elected.
     ElectedElsewhere { node: NodeName },
     /// Another node owns the vip, and no host answers for it.
@@ -104,7 +102,6 @@ impl Reason {
             Self::OpenElbRunning { .. }
                 | Self::NoPool
                 | Self::NodeAddress { .. }
-                | Self::ProtocolNotServed { .. }
                 | Self::BgpNotConfigured
                 | Self::PolicyUnreadable { .. }
                 | Self::NoEndpoints { .. }
@@ -119,8 +116,6 @@ impl Reason {
             Self::NoPool => "NoPool",
             Self::NodeAddress { .. } => "NodeAddress",
             Self::InConflict { .. } => "InConflict",
-            Self::ProtocolNotServed { .. } => "ProtocolNotServed",
-            Self::Layer2Disabled => "Layer2Disabled",
             Self::BgpNotConfigured => "BgpNotConfigured",
             Self::PolicyUnreadable { .. } => "PolicyUnreadable",
             Self::NoBgpPeer { .. } => "NoBgpPeer",
@@ -128,7 +123,6 @@ impl Reason {
             Self::FamilyNotCarried { .. } => "FamilyNotCarried",
             Self::RejectedByPolicy { .. } => "RejectedByPolicy",
             Self::OthersPreferred => "OthersPreferred",
-            Self::FamilyNotServed { .. } => "FamilyNotServed",
             Self::NoEndpoints { .. } => "NoEndpoints",
             Self::SpeakerNotReady => "SpeakerNotReady",
             Self::NodeMissing => "NodeMissing",
@@ -142,9 +136,11 @@ impl Reason {
             Self::NoLocalEndpoint { .. } => "NoLocalEndpoint",
             Self::KubeProxyNotReady { .. } => "KubeProxyNotReady",
             Self::NetworkUnavailable => "NetworkUnavailable",
+            Self::NoCarrier => "NoCarrier",
             Self::NotOnSubnet => "NotOnSubnet",
             Self::Draining { .. } => "Draining",
             Self::OwnedElsewhere { .. } => "OwnedElsewhere",
+            Self::OwnerCutOff { .. } => "OwnerCutOff",
             Self::ElectedElsewhere { .. } => "ElectedElsewhere",
             Self::NotAnswered => "NotAnswered",
             Self::SeveralAnswer { .. } => "SeveralAnswer",
@@ -168,11 +164,6 @@ impl fmt::Display for Reason {
                 f,
                 "host {host} outside the cluster uses this address; give the host another one, or request another address for the Service"
             ),
-            Self::ProtocolNotServed { eip, protocol } => write!(
-                f,
-                "Eip {eip} has protocol {protocol}, which this version does not serve; set spec.protocol: layer2"
-            ),
-            Self::Layer2Disabled => f.write_str("Layer 2 is switched off on this speaker"),
             Self::BgpNotConfigured => f.write_str(
                 "there is no BgpConf named default with an AS number for this node; create one with spec.as",
             ),
@@ -201,9 +192,6 @@ impl fmt::Display for Reason {
             Self::OthersPreferred => f.write_str(
                 "this node is cordoned, NotReady, without network or excluded from load balancing, and other nodes advertise this address",
             ),
-            Self::FamilyNotServed { family } => {
-                write!(f, "this version does not answer for {family} addresses in Layer 2; use an Eip of the other family")
-            }
             // A condition of each Service with this address shows the message. One owner may not know the Services of another: name none.
             Self::NoEndpoints { family, .. } => write!(
                 f,
@@ -240,7 +228,13 @@ impl fmt::Display for Reason {
             Self::NetworkUnavailable => f.write_str(
                 "the node has condition or taint NetworkUnavailable and another node can announce this address; see the network plugin's pod on the node",
             ),
-            Self::NotOnSubnet => f.write_str("another node is on the subnet of this address and this one is not"),
+            Self::NoCarrier => f.write_str(
+                "the interface with the InternalIP of this node, or of each node with an endpoint, has lost its carrier; check the cable",
+            ),
+            Self::NotOnSubnet => f.write_str(
+                "only other nodes are on the subnet of this address; one of them must run and have a carrier there, and with \
+                 externalTrafficPolicy Local an endpoint",
+            ),
             Self::Draining { cause } => {
                 let cause = match cause {
                     DrainCause::Annotation => "annotation ironlb.io/drain",
@@ -251,6 +245,10 @@ impl fmt::Display for Reason {
                 write!(f, "this node is drained ({cause}), and another node can announce this address")
             }
             Self::OwnedElsewhere { node } => write!(f, "node {node} owns this address"),
+            Self::OwnerCutOff { node } => write!(
+                f,
+                "node {node} still answers for this address, but has no API server and may pass connections to old pods; restore its connection"
+            ),
             Self::ElectedElsewhere { node } => write!(f, "node {node} is elected to announce this address"),
             Self::NotAnswered => f.write_str(
                 "no host answered three questions of this node for the address; see that the switches pass ARP and Neighbour Discovery",

@@ -18,8 +18,7 @@ pub(crate) const MAX_LOOPING: usize = 100;
 pub(crate) fn report(
     snapshot: &Snapshot,
     view: &LocalView,
-    answered: &BTreeMap<IpAddr, InterfaceName>,
-    bgp: Option<&BgpPlan>,
+    bgp: &BgpPlan,
     advertised: &[IpAddr],
     mut withheld: Vec<(IpAddr, Reason)>,
 ) -> SpeakerReport {
@@ -27,20 +26,18 @@ pub(crate) fn report(
     withheld.sort_unstable();
     SpeakerReport {
         node: view.node.clone(),
-        ready: view.ready,
+        ready: true,
         macs: own_macs(&view.interfaces, &named).into_iter().collect(),
         interfaces: to_report(&view.interfaces, |name| named.contains(name)).map(reported).collect(),
         kube_proxy: view.kube_proxy,
         gateways: view.gateways.clone(),
-        owned: answered.iter().take(MAX_OWNED).map(|(vip, interface)| (*vip, interface.clone())).collect(),
-        owned_count: u64::try_from(answered.len()).unwrap_or(u64::MAX),
-        bgp: bgp.map(|plan| bgp_report(plan, view, advertised)).unwrap_or_default(),
+        bgp: bgp_report(bgp, view, advertised),
         withheld: withheld
             .into_iter()
             .take(MAX_WITHHELD)
             .map(|(vip, reason)| WithheldVip { vip, reason: reason.category().to_owned(), message: reason.to_string() })
             .collect(),
-        // The speaker's loop adds what it heard.
+        // Crate `machine` adds what the node does on its LANs.
         ..SpeakerReport::default()
     }
 }

@@ -21,7 +21,7 @@ const MAX_CLIENTS: usize = 32;
 pub type Arrivals = BTreeMap<InterfaceName, BTreeSet<IpAddr>>;
 
 /// `layer2` has addresses of Eips, each with the interface on which this node would answer.
-pub(crate) fn arrivals(layer2: &[(IpAddr, InterfaceName)], bgp: Option<&BgpPlan>, view: &LocalView) -> Arrivals {
+pub(crate) fn arrivals(layer2: &[(IpAddr, InterfaceName)], bgp: &BgpPlan, view: &LocalView) -> Arrivals {
     let mut all = Arrivals::new();
     for (address, interface) in layer2 {
         let clients = all.entry(interface.clone()).or_default();
@@ -31,7 +31,7 @@ pub(crate) fn arrivals(layer2: &[(IpAddr, InterfaceName)], bgp: Option<&BgpPlan>
         }
     }
     // IPv4 addresses sort first. IPv6 has no `rp_filter`.
-    if bgp.and_then(|plan| plan.vips.keys().next()).is_some_and(IpAddr::is_ipv4) {
+    if bgp.vips.keys().next().is_some_and(IpAddr::is_ipv4) {
         for session in view.established.values().filter(|session| session.families.contains(&IpFamily::V4)) {
             let has_session = |nic: &&Interface| nic.prefixes.iter().any(|own| own.addr() == session.local_address);
             // Packets do not arrive on the loopback or a dummy interface.
@@ -155,7 +155,10 @@ mod tests {
             ("fd00::9", true, [1, 1], other, other, no_route),
         ] {
             let nic = interface("eth1", if has_address { &["10.7.0.1/24"] } else { &[] });
-            let arrivals = arrivals(&[(ip(vip), nic.name.clone())], None, &LocalView::new(node_name(0)));
+            let view = LocalView::new(node_name(0));
+            let no_routes =
+                crate::decide::decide(&Default::default(), &view, &Default::default(), Default::default()).bgp;
+            let arrivals = arrivals(&[(ip(vip), nic.name.clone())], &no_routes, &view);
             let routes =
                 [(ip(vip), near), (FAR, far)].map(|(to, on)| (to, on.iter().map(|name| (*name).into()).collect()));
             let kernel =
@@ -186,6 +189,7 @@ mod tests {
         let session = crate::Established { local_address: node_address(0), families: [IpFamily::V4].into() };
         view.established.insert("leaf".to_owned(), session);
         let route = crate::bgp::VipRoute {
+            is_last_resort: false,
             eip: site.eips.values().next().unwrap().clone(),
             service: site.services.keys().next().unwrap().clone(),
             is_local: false,
@@ -197,6 +201,6 @@ mod tests {
         };
         let (own, vips) = (Err(crate::Reason::BgpNotConfigured), [(ip("10.0.0.0"), route)].into());
         let plan = BgpPlan { own, sessions: BTreeMap::new(), refused: BTreeMap::new(), vips, policy: None };
-        assert_eq!(arrivals(&[], Some(&plan), &view), [("eth0".into(), [FAR].into())].into());
+        assert_eq!(arrivals(&[], &plan, &view), [("eth0".into(), [FAR].into())].into());
     }
 }

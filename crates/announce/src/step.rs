@@ -6,8 +6,9 @@ use ironlb_model::{Node, NodeName, Snapshot, Timestamp};
 
 use crate::decide::decide_on;
 use crate::vips::{Vip, vips};
-use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyQuestion, kube_proxy};
+use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyQuestion, health, kube_proxy};
 
+/// One decision of a speaker.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Step {
     pub announcements: Announcements,
@@ -18,11 +19,13 @@ pub struct Step {
     pub wake_at: Option<Timestamp>,
 }
 
+/// Decides what this node announces now, and updates `memory` for the next decision.
 #[must_use]
 pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Timestamp) -> Step {
     let vips = vips(snapshot, memory);
     remember(&vips, snapshot, memory, now);
     remember_exclusion(snapshot, view, memory);
+    health::remember_services(&vips, view, memory, now);
     let questions = kube_proxy::ask(&vips, snapshot, view, memory, now);
     let announcements = decide_on(&vips, snapshot, view, memory, now);
     remember_routes(&announcements, memory);
@@ -40,7 +43,7 @@ fn remember_exclusion(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory
 }
 
 fn remember_routes(announcements: &Announcements, memory: &mut Memory) {
-    let routes = || announcements.bgp.iter().flat_map(|plan| &plan.vips);
+    let routes = || announcements.bgp.vips.iter();
     memory.advertised = routes().map(|(vip, _)| *vip).collect();
     memory.leaving = routes().filter_map(|(vip, route)| Some((*vip, route.withdraw_at?))).collect();
 }

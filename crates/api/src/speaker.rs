@@ -1,6 +1,7 @@
 //! Kind `Speaker`: what the speaker of one node sees and does. Named after the node and written by that speaker. The controller only
 //! marks a report as expired.
 
+use ironlb_model::MAX_CONFLICTS;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
 use schemars::JsonSchema;
@@ -14,9 +15,6 @@ pub const MAX_OWNED: usize = 1000;
 
 /// The highest number of entries in `withheld`. The count beside the list is exact. Chosen: each entry has a whole sentence.
 pub const MAX_WITHHELD: usize = 100;
-
-/// The highest number of entries in `conflicts`. Chosen, as for the withheld vips: users do not read longer lists.
-pub const MAX_CONFLICTS: usize = 100;
 
 // The limits of the other lists. Chosen: more than a large node has.
 const MAX_NODES: usize = 1000;

@@ -220,6 +220,7 @@ fn assemble(links: &[LinkMessage], addresses: &[AddressMessage]) -> Interfaces {
             }),
             loopback: link.header.flags.contains(LinkFlags::Loopback),
             no_arp: link.header.flags.contains(LinkFlags::Noarp),
+            bridge: is_kind(link, InfoKind::Bridge),
         };
         Some((interface.name.clone(), interface))
     });
@@ -261,8 +262,13 @@ fn mac_of(link: &LinkMessage) -> Option<MacAddr> {
 /// True if the frames of this interface's ports belong to this interface, as for a bridge or bond. A VRF only groups interfaces for
 /// routing, and they keep their frames.
 fn owns_frames_of_ports(link: &LinkMessage) -> bool {
-    !link.attributes.iter().any(|attribute| match attribute {
-        LinkAttribute::LinkInfo(infos) => infos.contains(&LinkInfo::Kind(InfoKind::Vrf)),
+    !is_kind(link, InfoKind::Vrf)
+}
+
+fn is_kind(link: &LinkMessage, kind: InfoKind) -> bool {
+    let kind = LinkInfo::Kind(kind);
+    link.attributes.iter().any(|attribute| match attribute {
+        LinkAttribute::LinkInfo(infos) => infos.contains(&kind),
         _ => false,
     })
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 use ironlb_host::clock::{now, thread_cpu_time};
 use ironlb_layer2_proto::packet::{Packet, ndp};
 use ironlb_layer2_proto::{Floods, datagram};
-use ironlb_model::{InterfaceName, Interfaces, MacAddr, Prefix, Timestamp};
+use ironlb_model::{InterfaceName, Interfaces, MacAddr, Timestamp};
 use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
 use tracing::{debug, warn};
@@ -94,11 +94,7 @@ impl Lans {
     pub fn send(&mut self, interface: &InterfaceName, payload: &[u8]) -> io::Result<()> {
         let facts = self.interfaces.borrow().by_name.get(interface).cloned().ok_or(io::ErrorKind::NotFound)?;
         let source = facts.mac.ok_or(io::ErrorKind::AddrNotAvailable)?;
-        let ipv4 = facts.prefixes.iter().map(Prefix::addr).find_map(|address| match address {
-            IpAddr::V4(address) => Some(address),
-            IpAddr::V6(_) => None,
-        });
-        let frame = datagram::frame(source, ipv4.unwrap_or(Ipv4Addr::UNSPECIFIED), payload);
+        let frame = datagram::frame(source, facts.ipv4().unwrap_or(Ipv4Addr::UNSPECIFIED), payload);
         let frame = frame.ok_or(io::ErrorKind::InvalidInput)?;
         self.open(interface, facts.index)?.hellos.send(&frame)
     }
@@ -113,10 +109,6 @@ impl Lans {
     fn try_ask(&mut self, interface: &InterfaceName, addresses: &BTreeSet<IpAddr>) -> io::Result<()> {
         let facts = self.interfaces.borrow().by_name.get(interface).cloned().ok_or(io::ErrorKind::NotFound)?;
         let mac = facts.mac.ok_or(io::ErrorKind::AddrNotAvailable)?;
-        let link_local = facts.prefixes.iter().find_map(|prefix| match prefix.addr() {
-            IpAddr::V6(own) if own.is_unicast_link_local() => Some(own),
-            _ => None,
-        });
         let sockets = self.open(interface, facts.index)?;
         sockets.hosts_until = now() + ANSWERS;
         for address in addresses {
@@ -125,7 +117,7 @@ impl Lans {
                 Entry::Occupied(open) => open.into_mut(),
                 Entry::Vacant(missing) => missing.insert(Listener::open(facts.index, protocol)?),
             };
-            let question = match (link_local, address) {
+            let question = match (facts.link_local(), address) {
                 // A node that starts takes a probe of its own new address for another host with this address.
                 (Some(own), IpAddr::V6(address)) if address.is_unicast_link_local() => {
                     Packet::Ndp(ndp::Packet { source: own, ..ndp::Packet::probe(mac, *address) })

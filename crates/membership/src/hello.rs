@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
-use ironlb_model::NodeName;
+use ironlb_model::{Carrier, Health, NodeName};
 
 use crate::keys::TRAILER;
 use crate::{Claim, Epoch};
@@ -17,6 +17,8 @@ const MAX_LENGTH: usize = 1_200;
 const READY: u8 = 1;
 const LEAVING: u8 = 1 << 1;
 const HEARS: u8 = 1 << 2;
+const CARRIER_LOST: u8 = 1 << 3;
+const CARRIER_RECOVERS: u8 = 1 << 4;
 
 const IPV4: u8 = 4;
 const IPV6: u8 = 6;
@@ -48,6 +50,8 @@ pub struct Hello {
     pub sequence: u64,
     /// What the sender can do.
     pub state: State,
+    /// The sender's link to the cluster. The message has whole seconds.
+    pub health: Health,
     /// The longest time until the next hello. The message has whole milliseconds.
     pub interval: Duration,
     /// The sender is silent when this number of hellos is missing.
@@ -84,7 +88,7 @@ pub(crate) fn room(node: &NodeName) -> usize {
 }
 
 /// The bytes of a hello without the name of the node and the claims.
-const HEADER: usize = 4 + 1 + 1 + 2 + 4 + 8 + 8 + 4 + 2 + 2 + 4 + 16 + 1 + 2;
+const HEADER: usize = 4 + 1 + 1 + 2 + 4 + 8 + 8 + 4 + 2 + 2 + 4 + 16 + 1 + 2 + 2;
 
 impl Hello {
     /// The bytes to pass to [`Keys::sign`](crate::Keys::sign).
@@ -96,11 +100,16 @@ impl Hello {
             State::Deaf => READY,
             State::Leaving => LEAVING | HEARS,
         };
+        let carrier = match self.health.carrier {
+            Carrier::Up => 0,
+            Carrier::Recovering => CARRIER_RECOVERS,
+            Carrier::Lost => CARRIER_LOST,
+        };
         let interval = u16::try_from(self.interval.as_millis()).unwrap_or(u16::MAX);
         let name = self.node.as_str().as_bytes();
         let mut bytes = Vec::with_capacity(MAX_LENGTH);
         bytes.extend(MAGIC);
-        bytes.extend([flags, self.multiplier]);
+        bytes.extend([flags | carrier, self.multiplier]);
         bytes.extend(interval.to_be_bytes());
         bytes.extend(self.interface.to_be_bytes());
         bytes.extend(self.incarnation.to_be_bytes());
@@ -128,10 +137,11 @@ impl Hello {
             }
             bytes.extend(claim.epoch.0.to_be_bytes());
         }
+        bytes.extend(u16::try_from(self.health.stale_for.as_secs()).unwrap_or(u16::MAX).to_be_bytes());
         bytes
     }
 
-    /// Reads a hello. Ignores bytes after the last claim: later versions append fields. `None` if the bytes are no hello.
+    /// Reads a hello. Ignores bytes after the last field: later versions append fields. `None` if the bytes are no hello.
     #[must_use]
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let mut bytes = Bytes(bytes.strip_prefix(&MAGIC)?);
@@ -141,6 +151,11 @@ impl Hello {
             flags if flags & READY == 0 => State::Starting,
             flags if flags & HEARS == 0 => State::Deaf,
             _ => State::Ready,
+        };
+        let carrier = match flags {
+            flags if flags & CARRIER_LOST != 0 => Carrier::Lost,
+            flags if flags & CARRIER_RECOVERS != 0 => Carrier::Recovering,
+            _ => Carrier::Up,
         };
         let interval = Duration::from_millis(u16::from_be_bytes(bytes.take()?).into());
         let interface = u32::from_be_bytes(bytes.take()?);
@@ -155,6 +170,8 @@ impl Hello {
         let node = NodeName::from(str::from_utf8(bytes.take_slice(length.into())?).ok()?);
         let claims = u16::from_be_bytes(bytes.take()?);
         let claims: Option<Vec<(IpAddr, Claim)>> = (0..claims).map(|_| bytes.take_claim()).collect();
+        // Earlier versions do not send this field.
+        let stale_for = Duration::from_secs(bytes.take().map_or(0, u16::from_be_bytes).into());
         let is_complete = interval > Duration::ZERO && multiplier > 0 && index < count && !node.as_str().is_empty();
         let part = Part { generation, index, count, claims: claims? };
         is_complete.then_some(Self {
@@ -163,6 +180,7 @@ impl Hello {
             incarnation,
             sequence,
             state,
+            health: Health { carrier, stale_for },
             interval,
             multiplier,
             ipv4,
@@ -212,6 +230,7 @@ mod tests {
             incarnation: 7,
             sequence: 9,
             state: State::Ready,
+            health: Health { carrier: Carrier::Lost, stale_for: Duration::from_secs(258) },
             interval: Duration::from_millis(100),
             multiplier: 3,
             ipv4: Some(Ipv4Addr::new(192, 0, 2, 1)),
@@ -228,7 +247,7 @@ mod tests {
     fn bytes_are_as_documented() {
         let claim = Claim { epoch: Epoch(5), is_offered: true };
         let mut expected = b"ilb\x02".to_vec();
-        expected.extend([0b101, 3, 0, 100]);
+        expected.extend([0b1101, 3, 0, 100]);
         expected.extend([0, 0, 0, 2]);
         expected.extend([0, 0, 0, 0, 0, 0, 0, 7]);
         expected.extend([0, 0, 0, 0, 0, 0, 0, 9]);
@@ -237,6 +256,7 @@ mod tests {
         expected.extend([0; 16]);
         expected.extend(b"\x02n1");
         expected.extend([0, 1, 0x84, 192, 0, 2, 200, 0, 0, 0, 5]);
+        expected.extend([1, 2]);
         assert_eq!(hello(vec![([192, 0, 2, 200].into(), claim)]).encode(), expected);
         assert_eq!(expected.len(), HEADER + 2 + length([192, 0, 2, 200].into()));
     }
@@ -247,6 +267,12 @@ mod tests {
             let hello = Hello { state, ..hello(Vec::new()) };
             assert_eq!(Hello::parse(&hello.encode()), Some(hello));
         }
+    }
+
+    #[test]
+    fn a_hello_of_an_earlier_version_is_not_stale() {
+        let bytes = hello(Vec::new()).encode();
+        assert!(!Hello::parse(&bytes[..bytes.len() - 2]).unwrap().health.is_stale());
     }
 
     proptest! {
@@ -261,7 +287,7 @@ mod tests {
         }
 
         #[test]
-        fn a_shorter_hello_is_none(claims in prop::collection::vec((any::<IpAddr>(), any_claim()), 0..5), cut in 1..200_usize) {
+        fn a_shorter_hello_is_none(claims in prop::collection::vec((any::<IpAddr>(), any_claim()), 0..5), cut in 3..200_usize) {
             let bytes = hello(claims).encode();
             prop_assert_eq!(Hello::parse(&bytes[..bytes.len().saturating_sub(cut)]), None);
         }

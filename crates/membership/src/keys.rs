@@ -48,14 +48,14 @@ impl Keys {
     }
 
     /// Takes the keys of the Secret, the newest first. An empty list changes nothing. Call [`Keys::choose`] afterwards.
-    pub(crate) fn offer(&mut self, keys: &[HelloKey]) {
+    pub fn offer(&mut self, keys: &[HelloKey]) {
         if !keys.is_empty() {
             self.offered = keys.iter().filter_map(Key::new).collect();
         }
     }
 
     /// Uses the newest key, and each earlier key for whose ID `is_needed` is true. Returns true if the keys in use have changed.
-    pub(crate) fn choose(&mut self, is_needed: impl Fn(&str) -> bool) -> bool {
+    pub fn choose(&mut self, is_needed: impl Fn(&str) -> bool) -> bool {
         let mut chosen: Vec<Key> = Vec::new();
         for key in self.offered.iter().chain(&self.used) {
             let is_further = chosen.len() < HelloKey::MAX && chosen.iter().all(|other| other.id != key.id);
@@ -68,7 +68,8 @@ impl Keys {
     }
 
     /// The keys in use.
-    pub(crate) fn used(&self) -> Vec<HelloKey> {
+    #[must_use]
+    pub fn used(&self) -> Vec<HelloKey> {
         self.used.iter().map(|key| key.secret.clone()).collect()
     }
 
@@ -79,7 +80,8 @@ impl Keys {
     }
 
     /// True if a key with this ID is in use.
-    pub(crate) fn has(&self, id: &str) -> bool {
+    #[must_use]
+    pub fn has(&self, id: &str) -> bool {
         self.used.iter().any(|key| key.id == id)
     }
 

@@ -7,17 +7,16 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::Bound;
 use std::time::Duration;
 
-use ironlb_announce::Candidacy;
-use ironlb_model::{MacAddr, NodeName, SplitMix64, Timestamp, compare_preference};
+use ironlb_model::{Candidacy, Carrier, Health, MacAddr, NodeName, SplitMix64, Timestamp, compare_preference};
 
 use crate::hello::{Hello, State, room};
 use crate::member::Heard;
 use crate::members::Members;
-use crate::probe::Probes;
+use crate::probe::{NO_HOST, Probes};
 use crate::self_test::SelfTest;
 use crate::table::{Epochs, OwnTable};
 use crate::timing::{LEAVE_WITHIN, START, TICK, Timing, pause};
-use crate::watched::{BETWEEN_QUESTIONS, Watched};
+use crate::watched::{BETWEEN_PERIODIC_PROBES, Watched};
 use crate::{Cause, Claim, Epoch, Notice};
 
 /// The fixed facts about this speaker.
@@ -33,7 +32,7 @@ pub struct Config {
     pub timing: Timing,
 }
 
-/// The state of the interface.
+/// The state of the interface, and of the node's link to the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Link {
     /// True if the interface can send.
@@ -46,7 +45,29 @@ pub struct Link {
     pub ipv6: Option<Ipv6Addr>,
     /// Other hosts that should always answer.
     pub gateways: BTreeSet<IpAddr>,
+    /// See [`Health::carrier`].
+    pub cluster_carrier: Carrier,
+    /// When the speaker's objects were last known to be current. `None` while they are.
+    pub stale_since: Option<Timestamp>,
 }
+
+/// Another node with an interface on the LAN, by its Speaker object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Expected {
+    /// The node.
+    pub node: NodeName,
+    /// Its address on the LAN.
+    pub address: Option<IpAddr>,
+    /// True if Kubernetes shows that its speaker runs.
+    pub is_alive: bool,
+    /// True if this node has its key.
+    pub has_key: bool,
+    /// True if it reports hellos on the LAN. The report can come later than the first claim.
+    pub sends_hellos: bool,
+}
+
+/// A node that hears no speaker probes this many other nodes. Chosen: they are seldom all dead, and the LAN gets few frames.
+const NEIGHBOURS: usize = 3;
 
 /// What to do on the interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,6 +109,8 @@ pub struct Lan {
     expected: usize,
     /// The number of other speakers whose Speaker objects show this LAN. This node may never have heard those behind a partition.
     reported: usize,
+    /// The addresses of some of these nodes.
+    neighbours: Vec<IpAddr>,
     own: OwnTable,
     candidacies: Option<BTreeMap<IpAddr, Candidacy>>,
     /// The vips to probe before the first answer: by the snapshot, no node has announced them yet. The snapshot can be late.
@@ -101,6 +124,8 @@ pub struct Lan {
     free: BTreeMap<IpAddr, Duration>,
     /// The best claim of the other speakers on each vip.
     others: BTreeMap<IpAddr, (Epoch, NodeName)>,
+    /// The owner of each vip with [`Candidacy::Replaces`]. The claim of any other node counts.
+    replaced: BTreeMap<IpAddr, NodeName>,
     /// Why a vip has no owner.
     causes: BTreeMap<IpAddr, Cause>,
     /// When this node yielded a vip in the last second.
@@ -138,15 +163,17 @@ impl Lan {
             members: Members::new(start),
             expected,
             reported: 0,
+            neighbours: Vec::new(),
             own: OwnTable::default(),
             candidacies: None,
             new: BTreeSet::new(),
             probes: Probes::default(),
             watched: Watched::default(),
             self_test: SelfTest::default(),
-            between_questions: BETWEEN_QUESTIONS,
+            between_questions: BETWEEN_PERIODIC_PROBES,
             free: BTreeMap::new(),
             others: BTreeMap::new(),
+            replaced: BTreeMap::new(),
             causes: BTreeMap::new(),
             yielded: BTreeMap::new(),
             contested: BTreeMap::new(),
@@ -193,8 +220,11 @@ impl Lan {
             })
             .collect();
         self.causes.retain(|vip, _| candidacies.contains_key(vip));
+        let replaced = candidacies.iter().filter(|(_, candidacy)| matches!(candidacy, Candidacy::Replaces { .. }));
+        self.replaced = replaced.filter_map(|(vip, _)| Some((*vip, self.others.get(vip)?.1.clone()))).collect();
         self.candidacies = Some(candidacies);
         self.change(changes);
+        self.end_offers();
         self.find_free();
         self.settle();
     }
@@ -205,20 +235,18 @@ impl Lan {
         self.epochs.retain(|vip| exists(vip) || self.others.contains_key(&vip));
     }
 
-    /// Notes which other speakers should be on this LAN, as their Speaker objects say, and whether this node has the key of each.
-    pub fn expect(&mut self, others: BTreeMap<NodeName, bool>) {
-        self.members.lack_key = others.iter().any(|(node, has_key)| !has_key && !self.members.is_alive(node));
-        self.members.expected = others.into_keys().collect();
-    }
-
-    /// Notes how many Speaker objects of other nodes show this LAN.
-    pub fn set_reported(&mut self, speakers: usize) {
-        self.reported = speakers;
+    /// Notes which other speakers should be on this LAN, as their Speaker objects say.
+    pub fn expect(&mut self, others: Vec<Expected>) {
+        self.reported = others.iter().filter(|other| other.sends_hellos).count();
+        let alive = || others.iter().filter(|other| other.is_alive);
+        self.neighbours = alive().filter_map(|other| other.address).take(NEIGHBOURS).collect();
+        self.members.lack_key = alive().any(|other| !other.has_key && !self.members.is_alive(&other.node));
+        self.members.expected = others.into_iter().filter(|other| other.is_alive).map(|other| other.node).collect();
     }
 
     /// Notes on how many LANs this node asks for vips of other nodes. All questions of a node count together.
     pub fn share_questions(&mut self, lans: usize) {
-        self.between_questions = BETWEEN_QUESTIONS * u32::try_from(lans).unwrap_or(u32::MAX);
+        self.between_questions = BETWEEN_PERIODIC_PROBES * u32::try_from(lans).unwrap_or(u32::MAX);
     }
 
     /// True if a speaker on this LAN cannot be heard, because [the LAN drops hellos](Lan::drops_hellos) or a key is missing. Then the answers
@@ -271,6 +299,8 @@ impl Lan {
             }
             self.outputs.extend(notice.map(Output::Notice));
             self.compare_claims();
+        }
+        if matches!(heard, Heard::Change | Heard::Health) {
             self.outputs.push_back(Output::Changed);
         }
         self.settle();
@@ -298,6 +328,7 @@ impl Lan {
     }
 
     /// Another node announces a vip of this node. The claims in their hellos decide which node keeps the vip. Without hellos, a hash decides.
+    /// A node that hears no host cannot yield, so this node corrects the hosts that have heard it.
     pub fn hear_claim(&mut self, now: Timestamp, vip: IpAddr, node: &NodeName) {
         self.pass(now);
         if self.lacks_hellos() && !self.members.is_heard(node) && self.own.get(vip).is_some() {
@@ -311,6 +342,8 @@ impl Lan {
             } else {
                 self.outputs.push_back(Output::Announce([vip].into()));
             }
+        } else if self.members.is_deaf_node(node) && !self.members.is_deaf() && self.own.get(vip).is_some() {
+            self.outputs.push_back(Output::Announce([vip].into()));
         }
         self.settle();
     }
@@ -325,33 +358,16 @@ impl Lan {
         self.settle();
     }
 
-    /// True after [`Lan::leave`], when this speaker has nothing more to send on this LAN.
-    #[must_use]
-    pub fn has_left(&self) -> bool {
-        self.leaves_at.is_some() && self.has_sent_last()
-    }
-
     /// Notes whether an Eip needs this LAN. If none does and this node has no claim, the next hello says that this speaker leaves.
     pub fn set_needed(&mut self, is_needed: bool) {
         self.is_needed = is_needed;
     }
 
-    /// True if no Eip needs this LAN, and this speaker has nothing more to send on it.
+    /// True if this speaker leaves the LAN and needs no further hello: it has no claim, and the link is down or the last hello said that it
+    /// leaves.
     #[must_use]
-    pub fn is_unused(&self) -> bool {
-        !self.is_needed && self.has_sent_last()
-    }
-
-    /// Ends at once and returns the claims. If no other speaker of this node continues them, a last hello says that this speaker leaves.
-    pub fn end(&mut self, now: Timestamp, is_handed_over: bool) -> BTreeMap<IpAddr, Epoch> {
-        self.pass(now);
-        let claims = self.claims();
-        self.withdraw_all();
-        if !is_handed_over && !self.has_sent_last() {
-            self.send(State::Leaving);
-        }
-        self.link.is_up = false;
-        claims
+    pub fn has_left(&self) -> bool {
+        self.is_leaving() && (!self.link.is_up || self.sent.is_some_and(|sent| sent.state == State::Leaving))
     }
 
     /// Does what is due.
@@ -371,13 +387,15 @@ impl Lan {
         self.link.is_up.then(|| (self.now + TICK).min(self.hello_due()).max(self.now))
     }
 
-    /// The epoch of each claim of this node.
+    /// The epoch of each claim of this node. None while it hears no host, because other nodes take its vips then.
     #[must_use]
     pub fn claims(&self) -> BTreeMap<IpAddr, Epoch> {
-        self.own.claims().map(|(vip, claim)| (vip, claim.epoch)).collect()
+        let is_deaf = self.members.is_deaf();
+        self.own.claims().filter(|_| !is_deaf).map(|(vip, claim)| (vip, claim.epoch)).collect()
     }
 
     /// True if this node claims the vip.
+    #[must_use]
     pub fn owns(&self, vip: IpAddr) -> bool {
         self.own.get(vip).is_some()
     }
@@ -400,8 +418,13 @@ impl Lan {
     }
 
     /// The other nodes that can own vips on this LAN.
-    pub fn ready(&self) -> impl Iterator<Item = &NodeName> {
+    pub fn ready(&self) -> impl Iterator<Item = (&NodeName, Health)> {
         self.members.ready()
+    }
+
+    /// The addresses that this node and the nodes that it has heard have on this LAN.
+    pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.members.addresses().chain(self.link.ipv4.map(IpAddr::from))
     }
 
     /// Forgets the speakers for which `is_kept` is false.
@@ -436,13 +459,8 @@ impl Lan {
         self.members.count().max(self.reported).max(expected) + 1
     }
 
-    /// True if no further hello is needed: this node has no claim, and the link is down or the last hello had the state `Leaving`.
-    fn has_sent_last(&self) -> bool {
-        self.own.is_empty() && (!self.link.is_up || self.sent.is_some_and(|sent| sent.state == State::Leaving))
-    }
-
-    fn withdraw_all(&mut self) {
-        self.change(self.own.claims().map(|(vip, _)| (vip, None)).collect());
+    fn is_leaving(&self) -> bool {
+        (!self.is_needed || self.leaves_at.is_some()) && self.own.is_empty()
     }
 
     fn timing(&self) -> Timing {
@@ -469,7 +487,7 @@ impl Lan {
     }
 
     fn hear_any(&mut self) {
-        if self.members.is_deaf() {
+        if self.members.has_lost_all_hosts() {
             // This node may have missed hellos. Each living speaker sends a hello in this time.
             self.listens_until = self.now + self.timing().silence();
         }
@@ -478,7 +496,7 @@ impl Lan {
 
     fn settle(&mut self) {
         if self.leaves_at.is_some_and(|at| at <= self.now) {
-            self.withdraw_all();
+            self.change(self.own.claims().map(|(vip, _)| (vip, None)).collect());
         }
         if !self.link.is_up {
             self.self_test = SelfTest::default();
@@ -490,7 +508,7 @@ impl Lan {
         self.test();
         if self.now >= self.hello_due() {
             self.send(match self.candidacies {
-                _ if (!self.is_needed || self.leaves_at.is_some()) && self.own.is_empty() => State::Leaving,
+                _ if self.is_leaving() => State::Leaving,
                 // A `Starting` hello shows no claims. A speaker that has adopted claims must show which of them it still has.
                 None if self.own.is_new() => State::Starting,
                 _ if self.members.is_deaf() => State::Deaf,
@@ -500,7 +518,11 @@ impl Lan {
     }
 
     fn find_gone(&mut self) {
-        let (questions, gone) = self.members.find_gone(&self.link.gateways);
+        let (mut questions, gone) = self.members.find_gone(&self.link.gateways);
+        if self.members.must_probe_hosts() {
+            // Any probe also opens the socket on which the ARP request of a client is heard.
+            questions.extend(self.link.gateways.iter().chain(&self.neighbours).chain(NO_HOST.first()));
+        }
         if !questions.is_empty() {
             self.outputs.push_back(Output::Ask(questions));
         }
@@ -536,7 +558,7 @@ impl Lan {
     fn is_tested(&self, vip: IpAddr) -> bool {
         let Some((_, owner)) = self.others.get(&vip) else { return false };
         let is_first = |other: &NodeName| compare_preference(vip, &self.config.node, other).is_gt();
-        self.members.is_heard(owner) && self.members.ready().filter(|node| *node != owner).all(is_first)
+        self.members.is_heard(owner) && self.members.ready().all(|(node, _)| node == owner || is_first(node))
     }
 
     fn change(&mut self, changes: Vec<(IpAddr, Option<Claim>)>) {
@@ -573,6 +595,10 @@ impl Lan {
             incarnation: self.config.incarnation,
             sequence: self.sequence,
             state,
+            health: Health {
+                carrier: self.link.cluster_carrier,
+                stale_for: self.link.stale_since.map_or(Duration::ZERO, |since| self.now.since(since)),
+            },
             interval: timing.interval,
             multiplier: timing.multiplier,
             ipv4: self.link.ipv4,

@@ -3,10 +3,12 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use ironlb_model::Health;
+
 use crate::hello::{Hello, State};
 use crate::table::ReceivedTable;
 use crate::timing::{
-    BETWEEN_QUESTIONS, BETWEEN_ROUNDS, FAST_ROUNDS, FIRST_PARTS_WITHIN, LONGEST_TICK, PARTS_WITHIN, QUESTIONS,
+    BETWEEN_KERNEL_PROBES, BETWEEN_ROUNDS, FAST_ROUNDS, FIRST_PARTS_WITHIN, LONGEST_TICK, PARTS_WITHIN, QUESTIONS,
     SPEAKER_RESTARTS, Timing,
 };
 
@@ -18,7 +20,8 @@ pub(crate) struct Member {
     /// Hellos with a lower sequence number are ignored until this time.
     sequence_until: Duration,
     timing: Timing,
-    addresses: Vec<IpAddr>,
+    pub(crate) addresses: Vec<IpAddr>,
+    pub(crate) health: Health,
     hears: bool,
     pub(crate) table: ReceivedTable,
     /// The last hello of a ready speaker.
@@ -53,6 +56,8 @@ pub(crate) enum Heard {
     Nothing,
     /// The speaker is alive. Its claims are the same.
     Alive,
+    /// Its claims are the same, and its [`Health`] is not.
+    Health,
     /// Its claims changed, or it came back, or it left.
     Change,
 }
@@ -66,6 +71,7 @@ impl Member {
             sequence_until: Duration::ZERO,
             timing: Timing::default(),
             addresses: Vec::new(),
+            health: Health::default(),
             hears: true,
             table: ReceivedTable::default(),
             heard_at: Duration::ZERO,
@@ -108,7 +114,13 @@ impl Member {
         let is_received = has_room && self.table.receive(&hello.part);
         let is_changed = is_received || is_new || before != (self.is_gone, self.hears);
         self.incomplete_since = (!self.table.is_complete()).then(|| self.incomplete_since.unwrap_or(awake));
-        if is_changed { Heard::Change } else { Heard::Alive }
+        let steps = |health: Health| (health.carrier, health.is_stale(), health.is_cut_off());
+        let has_other_health = steps(std::mem::replace(&mut self.health, hello.health)) != steps(hello.health);
+        match (is_changed, has_other_health) {
+            (true, _) => Heard::Change,
+            (false, true) => Heard::Health,
+            (false, false) => Heard::Alive,
+        }
     }
 
     /// True if so many hellos are missing before this one that other nodes may have found this node dead meanwhile.
@@ -163,7 +175,7 @@ impl Member {
             (questions.first_at, questions.is_host_heard) = (awake, host_heard_at >= awake);
         }
         questions.asked += 1;
-        questions.next_at = awake + BETWEEN_QUESTIONS;
+        questions.next_at = awake + BETWEEN_KERNEL_PROBES;
         Some(&self.addresses)
     }
 
@@ -226,6 +238,7 @@ mod tests {
             incarnation,
             sequence,
             state,
+            health: Health::default(),
             interval: Duration::from_millis(100),
             multiplier: 3,
             ipv4: Some(ADDRESS.into()),

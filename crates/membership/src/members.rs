@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::NodeName;
+use ironlb_model::{Health, NodeName};
 
 use crate::hello::{Hello, State};
 use crate::member::{Heard, Member};
 use crate::table::{MAX_CLAIMS, ReceivedTable};
-use crate::timing::{DEAF, LONGEST_TICK, Timing};
-use crate::{Cause, Claim, Notice};
+use crate::timing::{BETWEEN_ROUNDS, DEAF, LONGEST_TICK, QUESTIONS, Timing};
+use crate::{Cause, Claim, Epoch, Notice};
 
 /// More speakers than this on a LAN are ignored. Chosen: twice the number of nodes that ironlb is built for.
 const MAX_MEMBERS: usize = 2_000;
@@ -38,6 +38,9 @@ pub(crate) struct Members {
     awake: Duration,
     /// When another host was heard.
     host_heard_at: Duration,
+    /// The probes for any host since one was heard, and the time of the next probe.
+    unanswered: u8,
+    next_probe: Duration,
     /// The senders of the last hellos, if each of these hellos came after a gap.
     after_gap: BTreeSet<NodeName>,
     /// The other nodes whose speakers should be on this LAN.
@@ -49,7 +52,7 @@ pub(crate) struct Members {
 impl Members {
     /// No speakers. `start`: the time in which this node hears all other speakers.
     pub(crate) fn new(start: Duration) -> Self {
-        Self { start, ..Self::default() }
+        Self { start, next_probe: start / 5, ..Self::default() }
     }
 
     /// The time that this process ran since the start.
@@ -113,7 +116,22 @@ impl Members {
 
     /// A host has sent a frame.
     pub(crate) fn hear_any(&mut self) {
-        self.host_heard_at = self.awake;
+        (self.host_heard_at, self.unanswered, self.next_probe) = (self.awake, 0, self.awake + BETWEEN_ROUNDS);
+    }
+
+    /// True if this node must probe now whether it hears any host. Without living speakers, no other probe shows that.
+    pub(crate) fn must_probe_hosts(&mut self) -> bool {
+        let is_due = self.awake >= self.next_probe && self.misses_all();
+        if is_due {
+            self.unanswered = self.unanswered.saturating_add(1);
+            self.next_probe = self.awake + if self.is_starting() { self.start / 5 } else { BETWEEN_ROUNDS };
+        }
+        is_due
+    }
+
+    /// True if other speakers should be on this LAN, and none is alive.
+    fn misses_all(&self) -> bool {
+        !self.expected.is_empty() && self.heard().next().is_none()
     }
 
     /// A host has answered for this address.
@@ -134,8 +152,13 @@ impl Members {
         self.after_gap.len() >= GAPS
     }
 
-    /// True if no host was heard for [`DEAF`], and at least one other speaker still counts as alive.
+    /// True if this node hears no host, although other speakers should be there.
     pub(crate) fn is_deaf(&self) -> bool {
+        self.has_lost_all_hosts() || self.unanswered > QUESTIONS && self.misses_all()
+    }
+
+    /// True if no host was heard for [`DEAF`], and at least one other speaker still counts as alive.
+    pub(crate) fn has_lost_all_hosts(&self) -> bool {
         let silent = self.awake.saturating_sub(self.host_heard_at);
         let longest = || self.all.values().filter(|member| !member.is_gone()).map(Member::silence).max();
         silent > DEAF && longest().is_some_and(|silence| silent > silence)
@@ -175,8 +198,13 @@ impl Members {
     }
 
     /// The nodes that can own vips.
-    pub(crate) fn ready(&self) -> impl Iterator<Item = &NodeName> {
-        self.all.iter().filter(|(_, member)| member.is_ready()).map(|((node, _), _)| node)
+    pub(crate) fn ready(&self) -> impl Iterator<Item = (&NodeName, Health)> {
+        self.all.iter().filter(|(_, member)| member.is_ready()).map(|((node, _), member)| (node, member.health))
+    }
+
+    /// The addresses of all nodes that were heard, also of dead ones.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.all.values().flat_map(|member| member.addresses.iter().copied())
     }
 
     /// True if the speaker of `node` was heard, and is not dead.
@@ -239,6 +267,17 @@ impl Members {
         self.of(node).any(|member| answers(member) && member.table.claims.contains_key(&vip))
     }
 
+    /// The offered claims on this vip of all nodes whose hellos arrive. Call it only for vips without an owner.
+    pub(crate) fn offers_of(&self, vip: IpAddr) -> impl Iterator<Item = (Epoch, &NodeName)> {
+        let heard = self.all.iter().filter(|(_, member)| member.is_ready() && !member.is_silent(self.awake));
+        heard.filter_map(move |((node, _), member)| Some((member.table.claims.get(&vip)?.epoch, node)))
+    }
+
+    /// True if the hellos of `node` say that it hears no host.
+    pub(crate) fn is_deaf_node(&self, node: &NodeName) -> bool {
+        self.is_heard(node) && !self.of(node).any(Member::is_ready)
+    }
+
     /// Why `node` does not own this vip any more. `is_offered`: the node did not withdraw the vip.
     pub(crate) fn cause(&self, node: NodeName, vip: IpAddr, is_offered: bool) -> Cause {
         if self.is_alive(&node) {
@@ -261,7 +300,6 @@ impl Members {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Epoch;
     use crate::hello::Part;
 
     fn hello(node: &str, interface: u32, part: Part) -> Hello {
@@ -271,6 +309,7 @@ mod tests {
             incarnation: 1,
             sequence: 1 + u64::from(part.index),
             state: State::Ready,
+            health: Health::default(),
             interval: Duration::from_millis(100),
             multiplier: 3,
             ipv4: None,

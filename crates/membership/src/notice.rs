@@ -8,7 +8,7 @@ use ironlb_model::{NodeName, Timestamp};
 
 use crate::Epoch;
 
-/// Why a vip had no owner when this node took it.
+/// Why this node took a vip.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Cause {
     /// This node has heard of no earlier owner.
@@ -21,6 +21,8 @@ pub enum Cause {
     HandedOver(NodeName),
     /// The owner's speaker found that no node may announce the vip. This node knows no reason for that.
     Withdrawn(NodeName),
+    /// The owner had no API server, so it could not see that it should hand the vip over.
+    Replaced(NodeName),
 }
 
 impl fmt::Display for Cause {
@@ -31,6 +33,7 @@ impl fmt::Display for Cause {
             Self::Ended(node) => write!(f, "the speaker of node {node} ended"),
             Self::HandedOver(node) => write!(f, "node {node} handed it over"),
             Self::Withdrawn(node) => write!(f, "node {node} withdrew it"),
+            Self::Replaced(node) => write!(f, "node {node} had no API server"),
         }
     }
 }

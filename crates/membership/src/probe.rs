@@ -12,7 +12,7 @@ const PROBES: u8 = 3;
 const BETWEEN_PROBES: Duration = Duration::from_millis(300);
 
 /// The same for a vip that may have an owner. Chosen: clients wait for the new owner, and speakers answer at once.
-const BETWEEN_QUESTIONS: Duration = Duration::from_millis(80);
+const BETWEEN_OWNER_PROBES: Duration = Duration::from_millis(80);
 
 /// The time for all questions about a new vip.
 pub(crate) const LENGTH: Duration = BETWEEN_PROBES.saturating_mul(PROBES as u32);
@@ -21,7 +21,7 @@ pub(crate) const LENGTH: Duration = BETWEEN_PROBES.saturating_mul(PROBES as u32)
 const AT_ONCE: usize = 100;
 
 fn pause(is_new: bool) -> Duration {
-    if is_new { BETWEEN_PROBES } else { BETWEEN_QUESTIONS }
+    if is_new { BETWEEN_PROBES } else { BETWEEN_OWNER_PROBES }
 }
 
 /// No host has these addresses (RFC 7600 section 4.8, RFC 6666). A host that answers for one answers for any address: it does proxy ARP.

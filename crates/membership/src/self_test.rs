@@ -99,7 +99,7 @@ impl SelfTest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::watched::BETWEEN_QUESTIONS;
+    use crate::watched::BETWEEN_PERIODIC_PROBES;
 
     fn vip(n: u8) -> IpAddr {
         IpAddr::from([192, 0, 2, n])
@@ -115,7 +115,7 @@ mod tests {
         let all: BTreeSet<IpAddr> = (0..vips).map(vip).collect();
         for millis in (0..60_000).step_by(25) {
             let after = |vip: Option<IpAddr>| all.iter().find(|other| vip.is_none_or(|vip| **other > vip)).copied();
-            if let Some(address) = test.next(Duration::from_millis(millis), BETWEEN_QUESTIONS, after) {
+            if let Some(address) = test.next(Duration::from_millis(millis), BETWEEN_PERIODIC_PROBES, after) {
                 questions += 1;
                 answers(address).into_iter().for_each(|host| test.hear(address, host));
             }

@@ -45,7 +45,8 @@ impl Timing {
     }
 
     /// After this time without a hello, the speaker is silent.
-    pub(crate) fn silence(self) -> Duration {
+    #[must_use]
+    pub fn silence(self) -> Duration {
         self.interval * u32::from(self.multiplier)
     }
 
@@ -100,7 +101,7 @@ pub(crate) const SPEAKER_RESTARTS: Duration = Duration::from_secs(2);
 /// The number of questions to the kernel of a silent node, and the time between them. If a LAN loses one frame in
 /// a hundred, all three questions are lost once in a million cases.
 pub(crate) const QUESTIONS: u8 = 3;
-pub(crate) const BETWEEN_QUESTIONS: Duration = Duration::from_millis(20);
+pub(crate) const BETWEEN_KERNEL_PROBES: Duration = Duration::from_millis(20);
 
 /// If no host answers, all questions begin again: at once for these rounds, later after this pause. Chosen: a LAN without other hosts gets few
 /// frames, and ARP policers close no port.
@@ -124,6 +125,9 @@ pub(crate) const BETWEEN_CANDIDATES: Duration = Duration::from_millis(150);
 /// and each further owner is another move. An owner that ends waits for `LEAVE_WITHIN`.
 pub(crate) const BETWEEN_CANDIDATES_OF_OFFERED: Duration = Duration::from_millis(500);
 
+/// The extra wait of a node that should not own a vip. Chosen: a better node that has just started claims within this time.
+pub(crate) const LAST_RESORT_AFTER: Duration = Duration::from_secs(2);
+
 /// The wait before a node claims a vip that its owner has withdrawn without an offer. The owner knows a change, for example a deleted Service,
 /// that this node does not know yet. Chosen: after an outage of the API server, a node lists the objects again within 10 s, or later on a busy
 /// machine.
@@ -135,13 +139,6 @@ pub(crate) const START: Duration = Duration::from_secs(1);
 /// The longest time for other nodes to claim the vips of a speaker that ends. Chosen: they need some milliseconds, and the last node of a
 /// cluster waits in vain.
 pub(crate) const LEAVE_WITHIN: Duration = Duration::from_secs(2);
-
-/// The extra time after [`LEAVE_WITHIN`] for the last hello. Then the speaker ends without that hello. Chosen: the [`pause`] of 1,000 speakers.
-pub(crate) const LAST_HELLO_WITHIN: Duration = Duration::from_secs(1);
-
-/// An older speaker of this node stays for this long until the sessions with routers are up again. Chosen: a session that needs longer was
-/// down before.
-pub(crate) const SESSIONS_WITHIN: Duration = Duration::from_secs(10);
 
 #[cfg(test)]
 mod tests {
@@ -156,7 +153,7 @@ mod tests {
             // A hello arrives before the fence of the last one ends, even if a call is late.
             assert!(timing.interval + LONGEST_TICK < timing.fence());
         }
-        assert!(Timing::default().silence() + u32::from(QUESTIONS) * BETWEEN_QUESTIONS < SPEAKER_RESTARTS);
+        assert!(Timing::default().silence() + u32::from(QUESTIONS) * BETWEEN_KERNEL_PROBES < SPEAKER_RESTARTS);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 /// The time between two questions of a node: at most 5 frames a second, however many vips and LANs there are.
-pub(crate) const BETWEEN_QUESTIONS: Duration = Duration::from_millis(200);
+pub(crate) const BETWEEN_PERIODIC_PROBES: Duration = Duration::from_millis(200);
 
 /// A vip has no owner if this number of questions gets no answer.
 const UNANSWERED: u8 = 3;
@@ -84,7 +84,7 @@ mod tests {
         watched.add(two);
         let mut seen = Vec::new();
         for millis in (0..1500).step_by(25) {
-            match watched.next(Duration::from_millis(millis), BETWEEN_QUESTIONS) {
+            match watched.next(Duration::from_millis(millis), BETWEEN_PERIODIC_PROBES) {
                 Some(Next::Ask(vip)) => {
                     seen.push((millis, vip, "ask"));
                     if vip == one {

@@ -97,6 +97,11 @@ impl Endpoints {
         !self.of_family(family).is_empty()
     }
 
+    /// True if an endpoint can accept a connection that is not on one of the nodes for which `is_on` is true.
+    pub fn any_usable_besides(&self, family: IpFamily, is_on: impl Fn(&NodeName) -> bool) -> bool {
+        self.of_family(family).iter().any(|n| !self.endpoints[*n].node.as_ref().is_some_and(&is_on))
+    }
+
     /// True if an endpoint of this family is ready. Then only ready endpoints are usable.
     #[must_use]
     pub fn any_ready(&self, family: IpFamily) -> bool {

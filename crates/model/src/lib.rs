@@ -29,6 +29,7 @@ mod mac;
 mod names;
 mod node;
 mod other_load_balancer;
+mod owner;
 mod patch;
 mod peering;
 mod policy;
@@ -56,6 +57,7 @@ pub use mac::MacAddr;
 pub use names::{EipName, InterfaceName, NamespaceName, NodeName, ServiceId};
 pub use node::{DrainCause, Namespace, Node};
 pub use other_load_balancer::{OtherLoadBalancer, Product};
+pub use owner::{Candidacy, Carrier, Health};
 pub use patch::{
     Change, ConditionWrite, EipPatch, EipStatusText, ObjectPatch, ServicePatch, TimedCondition, WriteOutcome,
 };
@@ -78,8 +80,8 @@ pub use service::{
 pub use settings::{SelectionRule, ServiceSelection, Settings};
 pub use snapshot::Snapshot;
 pub use speaker::{
-    BgpReport, CONFLICT_COUNTS, Interface, Interfaces, ReportedConflict, ReportedInterface, SpeakerReport, Taken,
-    WithheldVip,
+    BgpReport, CONFLICT_COUNTS, Interface, Interfaces, MAX_CONFLICTS, ReportedConflict, ReportedInterface,
+    SpeakerReport, Taken, WithheldVip,
 };
 pub use time::{ResourceVersion, Timestamp, WallTime};
 pub use well_known::condition::ADDRESS_ASSIGNED;

@@ -46,6 +46,12 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
+    /// True if the node is Ready, or if only its kubelet has failed: its speaker renews a Lease, and its report has not expired.
+    #[must_use]
+    pub fn is_alive(&self, node: &Node) -> bool {
+        node.ready || self.speakers.get(&node.name).is_some_and(|report| report.ready && report.renews_lease)
+    }
+
     /// The other load balancer that also serves this Service. This can only happen to a Service without `spec.loadBalancerClass`.
     #[must_use]
     pub fn also_served_by(&self, service: &Service) -> Option<&OtherLoadBalancer> {

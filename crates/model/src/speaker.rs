@@ -1,7 +1,7 @@
 //! The network interfaces of a node, and the report of its speaker.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -11,6 +11,9 @@ use crate::{InterfaceName, IpFamily, MacAddr, NodeName, Prefix, WallTime};
 /// A conflict counts for this long after the other host was last heard. Chosen: common hosts send an ARP request, which names their own
 /// address, about once a minute. So the conflict stays while the host uses the address, and ends soon after the host has stopped.
 pub const CONFLICT_COUNTS: Duration = Duration::from_mins(5);
+
+/// A report lists at most this many conflicts. Chosen: users do not read longer lists.
+pub const MAX_CONFLICTS: usize = 100;
 
 /// A network interface of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +37,8 @@ pub struct Interface {
     /// True if the interface does not use ARP (`IFF_NOARP`): a tunnel, or `kube-ipvs0`, to which kube-proxy in IPVS mode binds
     /// every vip.
     pub no_arp: bool,
+    /// True for a bridge. A bridge of containers or virtual machines has no carrier while none of them runs.
+    pub bridge: bool,
 }
 
 impl Interface {
@@ -41,6 +46,19 @@ impl Interface {
     #[must_use]
     pub fn is_called(&self, name: &InterfaceName) -> bool {
         self.name == *name || self.alternative_names.contains(name)
+    }
+
+    /// The first IPv4 address.
+    #[must_use]
+    pub fn ipv4(&self) -> Option<Ipv4Addr> {
+        self.prefixes.iter().find_map(|prefix| if let Prefix::V4(own) = prefix { Some(own.addr()) } else { None })
+    }
+
+    /// The first link-local IPv6 address.
+    #[must_use]
+    pub fn link_local(&self) -> Option<Ipv6Addr> {
+        let ipv6 = |prefix: &Prefix| if let Prefix::V6(own) = prefix { Some(own.addr()) } else { None };
+        self.prefixes.iter().filter_map(ipv6).find(Ipv6Addr::is_unicast_link_local)
     }
 }
 
@@ -137,7 +155,7 @@ pub struct SpeakerReport {
     pub owned: BTreeMap<IpAddr, InterfaceName>,
     /// Number of vips that the node owns.
     pub owned_count: u64,
-    /// When and why the node took the vips in `owned`. Only set in reports that were read from a Speaker object.
+    /// When and why the node took the vips in `owned`.
     pub taken: BTreeMap<IpAddr, Taken>,
     /// The other nodes whose speakers this one hears, for each interface with a LAN.
     pub hears: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
@@ -174,6 +192,12 @@ impl SpeakerReport {
             bgp,
             ..Self::default()
         }
+    }
+
+    /// True if this interface of the node is on a LAN: it is up, or the speaker keeps it for hellos until its carrier is back.
+    #[must_use]
+    pub fn is_wired(&self, interface: &InterfaceName, is_up: bool) -> bool {
+        is_up || self.hears.contains_key(interface)
     }
 
     /// The number of vips that the node owns and that are missing in `owned`.

@@ -75,29 +75,28 @@ impl<'a> Announcers<'a> {
         };
         for (node, report) in &snapshot.speakers {
             // The last report of a node that is not ready may be old.
-            let Some(known) = snapshot.nodes.get(node) else { continue };
+            let Some(is_alive) = snapshot.nodes.get(node).map(|known| snapshot.is_alive(known)) else { continue };
             if !report.ready {
-                let vips = report.owned.keys().chain(&report.bgp.advertised).filter(|_| known.ready);
+                let vips = report.owned.keys().chain(&report.bgp.advertised).filter(|_| is_alive);
                 all.expired.extend(vips.map(|vip| (*vip, node)));
                 continue;
             }
             all.any = true;
-            if known.ready {
+            if is_alive {
                 all.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
                 all.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
             }
             // The routers remove the routes of a dead node. A node that is not Ready may still advertise, but its report does not say so.
-            if known.ready {
+            if is_alive {
                 let peers = &report.bgp.established;
                 all.advertising.extend(report.bgp.advertised.iter().map(|vip| (*vip, node, peers)));
             }
             // A node that is not ready may have stopped asking for the vips of others.
-            let is_current =
-                |withheld: &&WithheldVip| known.ready || !WRONG_ANSWERS.contains(&withheld.reason.as_str());
+            let is_current = |withheld: &&WithheldVip| is_alive || !WRONG_ANSWERS.contains(&withheld.reason.as_str());
             all.withheld
                 .extend(report.withheld.iter().filter(is_current).map(|withheld| (withheld.vip, node, withheld)));
             let advertised = u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
-            if known.ready && (report.unlisted() > 0 || report.bgp.advertised_count > advertised) {
+            if is_alive && (report.unlisted() > 0 || report.bgp.advertised_count > advertised) {
                 all.cut = all.cut.or(Some(node));
             }
         }
@@ -187,7 +186,10 @@ impl<'a> Announcers<'a> {
             let answers = answers(reached.iter().copied());
             let tests = of_vip(&self.withheld, vip, |(vip, ..)| *vip).iter();
             let mut faults = tests.filter(|(_, _, withheld)| WRONG_ANSWERS.contains(&withheld.reason.as_str()));
-            if let Some((_, node, fault)) = faults.next() {
+            // The probes of a node whose hellos do not reach the owner do not reach it either.
+            let is_heard =
+                |tester: &NodeName| reached.iter().any(|(_, owner, on)| self.causes.may_hear(owner, on, tester));
+            if let Some((_, node, fault)) = faults.find(|(_, tester, _)| is_heard(tester)) {
                 let message = format!("{answers}, but node {node} reports: {}", fault.message);
                 return found(ConditionStatus::False, &fault.reason, message);
             }
@@ -215,6 +217,9 @@ impl<'a> Announcers<'a> {
         // `PortClash` names other Services that hold the vip. The owner of this Service must not read their names.
         let reports = of_vip(&self.withheld, vip, |(vip, ..)| *vip).iter();
         let reports: Vec<_> = reports.filter(|(_, _, withheld)| withheld.reason != "PortClash").copied().collect();
+        if let Some((_, node, heard)) = reports.iter().find(|(_, _, withheld)| withheld.reason == "OwnerCutOff") {
+            return found(ConditionStatus::Unknown, &heard.reason, format!("node {node} reports: {}", heard.message));
+        }
         let reported = (!reports.is_empty()).then(|| most_frequent(&reports));
         // A node with a cut list may announce the vip.
         let is_known = self.any && (reported.is_some() || self.cut.is_none());

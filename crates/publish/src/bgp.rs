@@ -26,7 +26,7 @@ pub(crate) fn sessions<'a>(snapshot: &'a Snapshot, peer: &str) -> BTreeMap<&'a N
         let Some(known) = snapshot.nodes.get(node) else { continue };
         let down = report.bgp.down.get(peer).map(|why| why.as_deref().unwrap_or("not established yet"));
         let has_session = down.is_some() || report.bgp.established.contains_key(peer);
-        if !known.ready && has_session {
+        if !snapshot.is_alive(known) && has_session {
             // The last report of a node that is not ready may be old.
             sessions.insert(node, Err("the node is not Ready"));
         } else if !report.ready && has_session {

@@ -46,7 +46,8 @@ impl<'a> Causes<'a> {
         let of_eip = || of_eip.get_or_init(|| self.of_all_nodes(eip)).clone();
         let of_subnet = || {
             let nics = self.on_subnet(vip);
-            (!nics.is_empty() && !nics.iter().any(is_usable)).then(|| only_on(&nics))
+            (!nics.is_empty() && !nics.iter().any(|nic| is_usable(self.snapshot, nic)))
+                .then(|| only_on(self.snapshot, &nics))
         };
         match reported {
             None => of_eip().or_else(of_subnet).or_else(|| self.in_incomplete_report(vip.address)),
@@ -54,6 +55,12 @@ impl<'a> Causes<'a> {
             Some("NotOnSubnet" | "NoSubnet" | "InterfaceMissing") => of_subnet(),
             Some(_) => None,
         }
+    }
+
+    /// False if the report of `node` shows that no hello of `other` arrives on this interface.
+    pub(crate) fn may_hear(&self, node: &NodeName, interface: &InterfaceName, other: &NodeName) -> bool {
+        let heard = self.snapshot.speakers.get(node).and_then(|report| report.hears.get(interface));
+        heard.is_none_or(|heard| heard.contains(other))
     }
 
     /// The cause if each node that the Eip selects has an obstacle. It names the nodes that are nearest to announcing.
@@ -71,11 +78,11 @@ impl<'a> Causes<'a> {
 
     fn in_incomplete_report(&self, vip: IpAddr) -> Option<Cause> {
         let is_full = |report: &SpeakerReport| report.withheld.len() >= SpeakerReport::MAX_WITHHELD;
-        let incomplete = self
-            .incomplete
-            .get_or_init(|| self.reports().filter(|(node, report)| !node.ready || is_full(report)).collect());
+        let incomplete = self.incomplete.get_or_init(|| {
+            self.reports().filter(|(node, report)| !self.snapshot.is_alive(node) || is_full(report)).collect()
+        });
         incomplete.iter().find_map(|(node, report)| {
-            if node.ready {
+            if self.snapshot.is_alive(node) {
                 let message = || format!("Speaker {} has no room for more reasons; run ironlb explain", node.name);
                 report.withheld.last().filter(|last| last.vip < vip).map(|_| (Silent::NotListed.category(), message()))
             } else {
@@ -97,7 +104,7 @@ impl<'a> Causes<'a> {
         };
         let nics = self.on_subnet(vip);
         let is_in_doubt = is_chosen || subnets(own).next().is_none() || nics.is_empty() || nics.iter().any(is_beside);
-        (!is_in_doubt).then(|| only_on(&nics))
+        (!is_in_doubt).then(|| only_on(self.snapshot, &nics))
     }
 
     /// The interfaces that have a subnet with this vip, and on which its Eip lets the nodes answer. Empty in BGP and for `can_reach`.
@@ -106,9 +113,9 @@ impl<'a> Causes<'a> {
         let Some(eip) = eip.filter(|eip| eip.announcement != Announcement::Bgp) else { return Vec::new() };
         let (by_subnet, lengths) = self.subnets.get_or_init(|| {
             let mut all = Subnets::default();
-            for (node, nic) in
-                self.reports().flat_map(|(node, report)| report.interfaces.iter().map(move |nic| (node, nic)))
-            {
+            for (node, nic) in self.reports().flat_map(|(node, report)| {
+                report.interfaces.iter().filter(|nic| report.is_wired(&nic.name, nic.up)).map(move |nic| (node, nic))
+            }) {
                 for subnet in subnets(nic) {
                     all.0.entry(subnet).or_default().push((node, nic));
                     all.1.insert(subnet.prefix_len());
@@ -139,24 +146,24 @@ fn subnets(nic: &ReportedInterface) -> impl Iterator<Item = Prefix> {
     nic.prefixes.iter().filter(|prefix| is_subnet(prefix)).map(Prefix::trunc)
 }
 
-fn is_usable((node, nic): &Nic<'_>) -> bool {
-    node.ready && nic.up
+fn is_usable(snapshot: &Snapshot, (node, nic): &Nic<'_>) -> bool {
+    snapshot.is_alive(node) && nic.up
 }
 
 /// Names the interfaces that have the subnet of a vip, and what is wrong with them.
-fn only_on(nics: &[Nic<'_>]) -> Cause {
+fn only_on(snapshot: &Snapshot, nics: &[Nic<'_>]) -> Cause {
     let named = nics.iter().take(MAX_NODES).map(|(node, nic)| {
-        let state = match (node.ready, nic.up) {
+        let state = match (snapshot.is_alive(node), nic.up) {
             (false, _) => ", which is not Ready",
             (true, false) => ", where it is down or has no carrier",
             (true, true) => "",
         };
         format!("{} of node {}{state}", nic.name, node.name)
     });
-    let reason = if nics.iter().any(is_usable) {
+    let reason = if nics.iter().any(|nic| is_usable(snapshot, nic)) {
         Silent::NotOnSubnet
     } else {
-        let down = nics.iter().find(|(node, _)| node.ready);
+        let down = nics.iter().find(|(node, _)| snapshot.is_alive(node));
         down.map_or(Silent::NodeNotReady, |(_, nic)| Silent::InterfaceDown(nic.name.clone()))
     };
     let more = if nics.len() > MAX_NODES { ", and on more nodes" } else { "" };

@@ -1,4 +1,4 @@
-//! The kept snapshot as bytes. Pure.
+//! The snapshot that a speaker keeps on its node. The next speaker uses it if the API server does not answer.
 //!
 //! ```text
 //! "ironlb snapshot\n" | format, version of ironlb | contents | checksum of all before, 8 bytes, little endian
@@ -13,9 +13,13 @@ use std::sync::Arc;
 
 use ironlb_model::{
     BgpConf, BgpPeer, Eip, EipName, Endpoints, Node, NodeName, Password, Policy, Service, ServiceId, Settings,
-    Snapshot, SpeakerReport,
+    Snapshot, SpeakerReport, fnv, seeded_fnv,
 };
+use ironlb_telemetry::fields;
 use serde::{Deserialize, Serialize};
+use tracing::{info, warn};
+
+use crate::state_directory::{SNAPSHOT, StateDirectory};
 
 const MAGIC: &[u8] = b"ironlb snapshot\n";
 
@@ -84,6 +88,14 @@ impl KeptSnapshot {
         }
     }
 
+    /// Reads the snapshot of the last speaker. Logs why if it cannot be used.
+    pub(crate) fn load(directory: &StateDirectory) -> Option<Self> {
+        let bytes = directory.read(SNAPSHOT);
+        let bytes = bytes.inspect_err(|error| warn!({ fields::ERROR } = %error, "the kept snapshot cannot be read"));
+        let kept = Self::read(&crate::version(), &bytes.ok()??);
+        kept.inspect_err(|unusable| info!({ fields::REASON } = %unusable, "the kept snapshot is not used")).ok()
+    }
+
     /// The snapshot with the present settings.
     pub(crate) fn snapshot(&self, settings: &Settings) -> Snapshot {
         Snapshot {
@@ -110,19 +122,19 @@ impl KeptSnapshot {
     }
 
     pub(crate) fn write(&self, version: &str, out: &mut impl Write) -> io::Result<()> {
-        let mut out = Summing { out, sum: Sum::new() };
+        let mut out = Summing { out, sum: fnv([]) };
         out.write_all(MAGIC)?;
         postcard::to_io(&Header { format: FORMAT, version }, &mut out).map_err(io::Error::other)?;
         postcard::to_io(self, &mut out).map_err(io::Error::other)?;
         let sum = out.sum;
-        out.write_all(&sum.0.to_le_bytes())
+        out.write_all(&sum.to_le_bytes())
     }
 
     /// No bytes cause a panic.
     pub(crate) fn read(version: &str, bytes: &[u8]) -> Result<Self, Unusable> {
         let (body, sum) = bytes.split_last_chunk::<8>().ok_or(Unusable::Damaged)?;
         let rest = body.strip_prefix(MAGIC).ok_or(Unusable::Damaged)?;
-        if Sum::new().over(body).0 != u64::from_le_bytes(*sum) {
+        if fnv(body.iter().copied()) != u64::from_le_bytes(*sum) {
             return Err(Unusable::Damaged);
         }
         let (header, contents) = postcard::take_from_bytes::<Header<'_>>(rest).map_err(|_| Unusable::Damaged)?;
@@ -136,29 +148,16 @@ impl KeptSnapshot {
     }
 }
 
-/// FNV-1a with 64 bits (RFC 9923). It detects damage. An attacker who can write the file already has the rights of this process.
-#[derive(Clone, Copy)]
-struct Sum(u64);
-
-impl Sum {
-    const fn new() -> Self {
-        Self(0xcbf2_9ce4_8422_2325)
-    }
-
-    fn over(self, bytes: &[u8]) -> Self {
-        Self(bytes.iter().fold(self.0, |sum, byte| (sum ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)))
-    }
-}
-
+/// The checksum detects damage. An attacker who can write the file already has the rights of this process.
 struct Summing<'w, W> {
     out: &'w mut W,
-    sum: Sum,
+    sum: u64,
 }
 
 impl<W: Write> Write for Summing<'_, W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.out.write(bytes)?;
-        self.sum = self.sum.over(bytes.get(..written).unwrap_or_default());
+        self.sum = seeded_fnv(self.sum ^ fnv([]), bytes.iter().copied().take(written));
         Ok(written)
     }
 

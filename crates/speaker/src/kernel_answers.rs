@@ -5,6 +5,7 @@
 
 use std::net::IpAddr;
 
+use ironlb_announce::Announcements;
 use ironlb_model::{Interface, InterfaceName, Interfaces};
 
 /// The kernel of this node answers ARP for vips.
@@ -16,8 +17,14 @@ pub(crate) struct KernelAnswers {
     pub(crate) on: InterfaceName,
 }
 
+/// Whether the kernel answers for a vip of this decision.
+pub(crate) fn of(interfaces: &Interfaces, decided: &Announcements) -> Option<KernelAnswers> {
+    let is_vip = |address: &IpAddr| decided.layer2.contains_key(address) || decided.withheld.contains_key(address);
+    find(interfaces, &decided.interfaces, is_vip, arp_ignore)
+}
+
 /// `on`: the interfaces on which this node could answer. `arp_ignore`: the setting of an interface, or of `all`.
-pub(crate) fn find<'i>(
+fn find<'i>(
     interfaces: &Interfaces,
     on: impl IntoIterator<Item = &'i InterfaceName>,
     is_vip: impl Fn(&IpAddr) -> bool,
@@ -34,7 +41,7 @@ pub(crate) fn find<'i>(
 }
 
 /// `net.ipv4.conf.INTERFACE.arp_ignore` of this node. 1 if it cannot be read, so that nothing wrong is reported.
-pub(crate) fn arp_ignore(interface: &str) -> u8 {
+fn arp_ignore(interface: &str) -> u8 {
     let path = format!("/proc/sys/net/ipv4/conf/{interface}/arp_ignore");
     std::fs::read_to_string(path).ok().and_then(|text| text.trim().parse().ok()).unwrap_or(1)
 }
@@ -55,6 +62,7 @@ mod tests {
             controller: None,
             loopback: false,
             no_arp,
+            bridge: false,
         };
         let vip = IpAddr::from([192, 0, 2, 7]);
         let eth0 = interface("eth0", false, "192.0.2.1/24");

@@ -50,10 +50,10 @@ impl Routes {
     }
 
     /// Asks again for new targets and expired answers. Targets without a route are left out.
-    pub(crate) async fn refresh(&mut self, snapshot: &Snapshot, now: Timestamp) {
+    pub(crate) async fn refresh(&mut self, snapshot: Option<&Snapshot>, now: Timestamp) {
         let targets: BTreeSet<IpAddr> = snapshot
-            .eips
-            .values()
+            .iter()
+            .flat_map(|snapshot| snapshot.eips.values())
             .filter_map(|eip| if let InterfaceChoice::CanReach(target) = eip.interface { Some(target) } else { None })
             .collect();
         let is_fresh = self.asked_at.is_some_and(|at| now.since(at) < INTERFACES_VALID);
@@ -99,10 +99,9 @@ impl Aggregates {
     }
 
     /// Sets the aggregates to check.
-    pub(crate) fn want(&mut self, plan: Option<&BgpPlan>) {
-        let aggregates = plan.map(BgpPlan::aggregates).unwrap_or_default();
-        let router = |family| plan.and_then(|plan| plan.router(family));
-        let routers = [router(IpFamily::V4), router(IpFamily::V6)];
+    pub(crate) fn want(&mut self, plan: &BgpPlan) {
+        let aggregates = plan.aggregates();
+        let routers = [plan.router(IpFamily::V4), plan.router(IpFamily::V6)];
         let question = |(of, unused): (Prefix, [IpAddr; 2])| {
             let [v4, v6] = routers;
             (of, (unused, if matches!(of, Prefix::V4(_)) { v4 } else { v6 }))

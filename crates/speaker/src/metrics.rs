@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use ironlb_announce::Announcements;
 use ironlb_layer2::Layer2;
+use ironlb_machine::Report;
 use ironlb_membership::Notice;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric};
@@ -79,16 +80,13 @@ impl SpeakerMetrics {
         self.takeovers.observe(after.as_secs_f64());
     }
 
-    pub(crate) fn members(&self, members: usize) {
-        self.members.set(count(members));
-    }
-
     pub(crate) fn stale(&self, is_stale: bool) {
         self.stale.set(i64::from(is_stale));
     }
 
-    pub(crate) fn decided(&self, announcements: &Announcements, answering: usize) {
-        self.owned.set(count(answering));
+    pub(crate) fn decided(&self, announcements: &Announcements, report: &Report) {
+        self.owned.set(count(report.shared.owned_count));
+        self.members.set(count(report.members.len()));
         self.withheld.clear();
         for reason in announcements.withheld.values() {
             self.withheld.get_or_create(&ReasonLabels { reason: reason.category() }).inc();
@@ -142,6 +140,6 @@ impl Collector for InterfaceCounts {
     }
 }
 
-fn count(number: usize) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
+fn count(number: impl TryInto<i64>) -> i64 {
+    number.try_into().unwrap_or(i64::MAX)
 }

@@ -3,7 +3,7 @@
 //! The speaker that has the lock announces. The lock is on a file in the state directory. The kernel releases the lock of a dead process. The
 //! speaker with the lock listens on a socket beside the file. A new speaker that is ready connects to the
 //! socket. The old speaker ends its BGP sessions so that routers keep the routes. Then it stops answering in Layer 2, releases the lock, and
-//! sends its claims. The new speaker waits for at most [`TAKE_WITHIN`].
+//! sends its claims. Crate `machine` decides when.
 //!
 //! `docs/design/upgrade.md` has the whole course.
 
@@ -12,17 +12,14 @@ use std::io;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::time::Duration;
 
+use ironlb_machine::HandOver;
 use ironlb_telemetry::fields;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::sleep;
 use tracing::{info, warn};
 
-use crate::claims::HandOver;
 use crate::state_directory::{HAND_OVER_SOCKET, SPEAKING, StateDirectory};
-
-/// The longest wait for the old speaker. Chosen: the end of its sessions takes at most 3 s, and BFD 1 s more. Routers keep the routes for 30 s.
-pub(crate) const TAKE_WITHIN: Duration = Duration::from_secs(5);
 
 /// The wait after a failed attempt. Chosen: an attempt costs two system calls.
 const RETRY: Duration = Duration::from_millis(50);
@@ -30,7 +27,7 @@ const RETRY: Duration = Duration::from_millis(50);
 /// The longest time to send the answer. Chosen: thousands of claims are more than the buffer of a socket.
 const SEND_WITHIN: Duration = Duration::from_secs(1);
 
-/// The first line of the answer. The claims follow (`claims.rs`).
+/// The first line of the answer. The claims follow.
 const YOURS: &str = "yours\n";
 
 /// The lock of this node. Dropping the value releases the lock.
@@ -40,50 +37,37 @@ pub(crate) struct NodeLock {
     requests: UnixListener,
 }
 
+/// The lock, and the claims of the speaker that has given it. `None` if the state directory cannot be used.
+pub(crate) type Taken = Option<(NodeLock, Option<HandOver>)>;
+
 /// Another speaker asks for the lock.
 #[derive(Debug)]
 pub(crate) struct Request(UnixStream);
 
 impl NodeLock {
-    /// Takes the lock if no speaker has it.
-    pub(crate) fn take_free(directory: &StateDirectory) -> Option<Self> {
-        let lock = open_lock(directory).ok()?;
-        lock.try_lock().ok()?;
-        Self::begin(directory, lock).ok()
+    /// Waits until the lock is free, and takes it. `asks`: asks the speaker that has the lock, which then also gives its claims.
+    pub(crate) async fn take(directory: Option<StateDirectory>, asks: bool) -> Taken {
+        let taken = Self::take_in(&directory?, asks).await;
+        taken
+            .inspect_err(|error| warn!({ fields::ERROR } = %error, "cannot hand over between speakers of this node"))
+            .ok()
     }
 
-    /// Takes the lock, and the claims of the speaker that had it. `None` if that is not possible or takes too long. Then this speaker
-    /// announces without the lock.
-    pub(crate) async fn take(directory: Option<StateDirectory>) -> Option<(Self, Option<HandOver>)> {
-        let directory = directory?;
-        let taken = Self::take_until(&directory, Instant::now() + TAKE_WITHIN).await;
-        match &taken {
-            Ok(Some(_)) => (),
-            Ok(None) => warn!("the other speaker of this node does not hand over: announcing beside it"),
-            Err(error) => warn!({ fields::ERROR } = %error, "cannot hand over between speakers of this node"),
-        }
-        taken.ok().flatten()
-    }
-
-    async fn take_until(directory: &StateDirectory, limit: Instant) -> io::Result<Option<(Self, Option<HandOver>)>> {
+    async fn take_in(directory: &StateDirectory, asks: bool) -> io::Result<(Self, Option<HandOver>)> {
         let lock = open_lock(directory)?;
-        let mut is_asking = false;
         let mut claims = None;
+        if asks {
+            info!("another speaker has the lock of this node: asking for the lock");
+        }
         loop {
             match lock.try_lock() {
-                Ok(()) => return Self::begin(directory, lock).map(|lock| Some((lock, claims))),
+                Ok(()) => return Ok((Self::begin(directory, lock)?, claims)),
                 Err(TryLockError::WouldBlock) => (),
                 Err(TryLockError::Error(error)) => return Err(error),
             }
-            if Instant::now() >= limit {
-                return Ok(None);
-            }
-            if !std::mem::replace(&mut is_asking, true) {
-                info!("another speaker has the lock of this node: asking for the lock");
-            }
-            match timeout_at(limit, ask(directory)).await {
-                Ok(Ok(given)) => claims = Some(given),
-                _ => sleep(RETRY).await,
+            claims = if asks { ask(directory).await.ok() } else { None };
+            if claims.is_none() {
+                sleep(RETRY).await;
             }
         }
     }
@@ -141,8 +125,8 @@ mod tests {
         StateDirectory::open_on(folder.path(), "boot").expect("a writable folder")
     }
 
-    async fn take(directory: &StateDirectory, limit: Duration) -> Option<(NodeLock, Option<HandOver>)> {
-        NodeLock::take_until(directory, Instant::now() + limit).await.expect("a writable folder")
+    async fn take(directory: StateDirectory, asks: bool) -> (NodeLock, Option<HandOver>) {
+        NodeLock::take(Some(directory), asks).await.expect("a writable folder")
     }
 
     fn some_claims() -> HandOver {
@@ -152,44 +136,29 @@ mod tests {
     #[tokio::test]
     async fn second_speaker_gets_the_lock_when_the_first_gives_it() {
         let folder = Folder::new();
-        let directory = directory(&folder);
-        let (first, given) = take(&directory, TAKE_WITHIN).await.expect("the lock is free");
+        let (first, given) = take(directory(&folder), false).await;
         assert_eq!(given, None);
-        let another = directory.clone();
-        let second = tokio::spawn(async move { take(&another, TAKE_WITHIN).await });
+        let second = tokio::spawn(take(directory(&folder), true));
         let request = first.asked().await;
         assert!(!second.is_finished());
-        assert!(NodeLock::take_free(&directory).is_none());
         first.give(request, &some_claims()).await;
-        let (second, given) = second.await.expect("no panic").expect("it was given");
+        let (second, given) = second.await.expect("no panic");
         assert_eq!(given, Some(some_claims()));
-        // The second speaker can hand over, too.
-        let third = tokio::spawn(async move { take(&directory, TAKE_WITHIN).await });
-        let request = second.asked().await;
-        second.give(request, &HandOver::default()).await;
-        assert!(third.await.expect("no panic").is_some());
-    }
-
-    #[tokio::test]
-    async fn speaker_does_not_wait_for_a_dead_one() {
-        let folder = Folder::new();
-        let directory = directory(&folder);
-        let silent = take(&directory, TAKE_WITHIN).await.expect("the lock is free");
-        assert!(take(&directory, Duration::from_millis(120)).await.is_none());
-        // A dead speaker leaves the unlocked file and a socket without a reader.
-        drop(silent);
-        assert!(directory.file(HAND_OVER_SOCKET).exists());
-        assert!(NodeLock::take_free(&directory).is_some());
+        // The first speaker does not ask, and gets the lock back when the second ends.
+        let first = tokio::spawn(take(directory(&folder), false));
+        assert!(tokio::time::timeout(RETRY * 3, second.asked()).await.is_err());
+        assert!(!first.is_finished());
+        drop(second);
+        assert_eq!(first.await.expect("no panic").1, None);
     }
 
     #[tokio::test]
     async fn speaker_that_dies_during_the_request_releases_the_lock() {
         let folder = Folder::new();
-        let directory = directory(&folder);
-        let (first, _) = take(&directory, TAKE_WITHIN).await.expect("the lock is free");
-        let second = tokio::spawn(async move { take(&directory, TAKE_WITHIN).await });
+        let (first, _) = take(directory(&folder), true).await;
+        let second = tokio::spawn(take(directory(&folder), true));
         let request = first.asked().await;
         drop((first, request));
-        assert!(second.await.expect("no panic").is_some());
+        assert_eq!(second.await.expect("no panic").1, None);
     }
 }

@@ -3,28 +3,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use ironlb_host::incarnation;
+use ironlb_host::{clock, incarnation};
 use ironlb_k8s::{Clients, Holder, Scope, SpeakerLease, Stores, Writer, hello_key};
 use ironlb_layer2::{Config, Layer2, Rate};
+use ironlb_machine::Speaker;
 use ironlb_membership::Timing;
 use ironlb_model::NodeName;
 use ironlb_telemetry::{Liveness, Metrics, Readiness};
-use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
 use crate::args::Args;
-use crate::bgp::{self, BgpSessions};
+use crate::bgp::BgpSessions;
+use crate::kept_snapshot::KeptSnapshot;
 use crate::kube_proxy::KubeProxy;
 use crate::metrics::{InterfaceCounts, SpeakerMetrics};
-use crate::reconcile::{self, Context};
 use crate::state_directory::StateDirectory;
-
-/// The longest time for the shutdown: the time that the BGP sessions need. Other nodes take the vips at the same time. The chart's
-/// grace period is longer (`charts/ironlb/values.yaml`, 30 s).
-const LEAVE_WITHIN: Duration = bgp::LEAVE_WITHIN;
+use crate::writes::{Places, Writes};
+use crate::{COMMIT, machine_loop, worker};
 
 /// Runs the speaker until `shutdown`, and then until its shutdown is complete.
 ///
@@ -60,7 +58,7 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
     let mut tasks = JoinSet::new();
     let readiness = Readiness::new();
     let gate = readiness.gate("speaking");
-    let mut metrics = Metrics::new(env!("CARGO_PKG_VERSION"), option_env!("IRONLB_COMMIT").unwrap_or("unknown"));
+    let mut metrics = Metrics::new(env!("CARGO_PKG_VERSION"), COMMIT);
     let counted = metrics.add(SpeakerMetrics::register);
 
     let (layer2, observations) =
@@ -100,44 +98,52 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
         pod: pod_name.zip(pod_uid),
     };
     let loops = liveness.clone();
-    let context = Context {
-        lease: SpeakerLease::start(
-            clients.ordinary.clone(),
-            holder,
-            move || loops.stuck_loops().is_empty(),
-            &mut tasks,
-        ),
-        bgp,
-        kube_proxy: KubeProxy::start(&mut tasks),
+    let lease =
+        SpeakerLease::start(clients.ordinary.clone(), holder, move || loops.stuck_loops().is_empty(), &mut tasks);
+    let timing = Timing { interval: Duration::from_millis(hello_interval.into()), multiplier: hello_multiplier };
+    let config =
+        ironlb_membership::Config { node: node.clone(), incarnation: seed, boot_time: clock::boot_time(), timing };
+    let hello_keys = hello_key::follow(clients.ordinary.clone(), &cluster.namespace, &mut tasks);
+    let (jobs, to_do) = mpsc::unbounded_channel();
+    // One observation of the worker is two inputs.
+    let (to_machine, from_worker) = mpsc::channel(2);
+    let writer = Writer::new(clients.ordinary.clone());
+    let worker = worker::Context {
+        writes: Writes::new(Places { node: node.clone(), writer, stores: Arc::clone(&stores), state: state.clone() }),
+        lease,
         node,
         incarnation,
-        seed,
-        timing: Timing { interval: Duration::from_millis(hello_interval.into()), multiplier: hello_multiplier },
         settings: cluster.settings(),
-        exclude_label: exclude_label.into(),
         stores,
-        hello_keys: hello_key::follow(clients.ordinary.clone(), &cluster.namespace, &mut tasks),
-        writer: Writer::new(clients.ordinary.clone()),
+        kept: state.as_ref().and_then(KeptSnapshot::load),
+        hello_keys: hello_keys.clone(),
+        layer2: Arc::clone(&layer2),
+        bgp,
+        kube_proxy: KubeProxy::start(&mut tasks),
+        jobs: to_do,
+        to_machine,
+        metrics: counted.clone(),
+        pings: liveness.register("worker"),
+    };
+    let context = machine_loop::Context {
+        machine: Speaker::new(config, exclude_label.into(), restarted, clock::now()),
+        hello_keys,
         layer2,
         observations,
+        jobs,
+        from_worker,
         metrics: counted,
-        version: format!("{} {}", env!("CARGO_PKG_VERSION"), option_env!("IRONLB_COMMIT").unwrap_or("unknown")),
         state,
         gate,
         pings: liveness.register("speaker"),
-        background: Handle::current(),
     };
     let speaking = with_precedence(context, shutdown.clone())?;
-    let leave = async {
-        shutdown.cancelled().await;
-        tokio::time::sleep(LEAVE_WITHIN).await;
-    };
     tokio::select! {
-        ended = speaking => {
+        // The worker runs in the caller's thread, so it delays no BGP session.
+        (ended, ()) = async { tokio::join!(speaking, worker::run(worker)) } => {
             ended.context("the loop has panicked")?;
             info!("shutdown complete");
         }
-        () = leave => info!("shutdown without the end of all sessions"),
         // Watches and servers end with the process. If one ends earlier, it has a fault that needs a restart.
         ended = ended_early(&mut tasks, &shutdown) => anyhow::bail!("the task of {ended} has ended"),
     }
@@ -146,14 +152,17 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
 
 /// Runs the loop in its own thread, which runs before the threads of other programs. Hellos must be on time on a busy node, or other nodes
 /// take the vips.
-fn with_precedence(context: Context, shutdown: CancellationToken) -> anyhow::Result<oneshot::Receiver<()>> {
+fn with_precedence(
+    context: machine_loop::Context,
+    shutdown: CancellationToken,
+) -> anyhow::Result<oneshot::Receiver<()>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let (ended, end) = oneshot::channel();
     std::thread::Builder::new().name("speaker".to_owned()).spawn(move || {
         if let Err(error) = ironlb_host::thread::request_precedence() {
             debug!(%error, "the loop runs at ordinary priority");
         }
-        runtime.block_on(reconcile::run(context, shutdown));
+        runtime.block_on(machine_loop::run(context, shutdown));
         // The receiver is gone if the process ends.
         let _ = ended.send(());
     })?;

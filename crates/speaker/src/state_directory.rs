@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `boot` | the boot on which a speaker ran last |
 //! | `snapshot` | the last snapshot (`kept_snapshot.rs`) |
-//! | `claims` | the vips that the active speaker owns in Layer 2 (`claims.rs`) |
+//! | `claims` | the vips that the active speaker owns in Layer 2 |
 //! | `keys` | the keys with which the active speaker authenticates its hellos |
 //! | `speaking` | locked by the active speaker (`node_lock.rs`) |
 //! | `hand-over.sock` | the active speaker's socket for requests to hand over |

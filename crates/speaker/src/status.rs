@@ -1,56 +1,48 @@
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_announce::{BadReturnPath, Drain};
+use ironlb_announce::BadReturnPath;
 use ironlb_api::{OwnedVip, SpeakerInterface, SpeakerLayer2, SpeakerStatus, VipConflict, WithheldVip};
 use ironlb_k8s::hello_key::NoKey;
-use ironlb_model::{InterfaceName, MacAddr, NodeName, ServiceId, SpeakerReport, WallTime};
+use ironlb_machine::{Report, Staleness};
+use ironlb_model::{Carrier, InterfaceName, MacAddr, NodeName, ReportedConflict, SpeakerReport, WallTime};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::bgp::{BgpFacts, ClockPair};
-use crate::fallback::Staleness;
 use crate::kernel_answers::KernelAnswers;
 
+/// The report of the machine, and what only the kernel, the Secret and the BGP sessions show.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct SpeakerFacts {
-    pub(crate) report: SpeakerReport,
-    pub(crate) macs: BTreeMap<InterfaceName, MacAddr>,
-    /// Including this node.
-    pub(crate) members: BTreeSet<NodeName>,
-    /// For each answered vip: its Service, since when this node answers, and why the node took the vip.
-    pub(crate) owned: BTreeMap<IpAddr, (ServiceId, (WallTime, Option<String>))>,
-    /// Hosts outside the cluster that claim a vip of this node, with the time of their last claim.
-    pub(crate) conflicts: BTreeMap<(IpAddr, MacAddr), WallTime>,
+    pub(crate) report: Report,
     /// Set while the kernel of this node answers for vips.
     pub(crate) kernel_answers: Option<(KernelAnswers, WallTime)>,
     pub(crate) return_path: crate::return_path::Warning,
-    /// The interfaces on which no hello of the other speakers arrives, and since when.
-    pub(crate) missing_hellos: BTreeMap<InterfaceName, WallTime>,
     /// Set if this speaker never had a key, with the time of its start.
     pub(crate) missing_key: Option<(NoKey, WallTime)>,
-    pub(crate) drain: Option<Drain>,
-    pub(crate) bgp: Option<BgpFacts>,
-    /// Set if the speaker uses or used a kept snapshot.
-    pub(crate) staleness: Option<Staleness>,
+    pub(crate) bgp: BgpFacts,
     pub(crate) incarnation: String,
 }
 
 impl SpeakerFacts {
     pub(crate) fn status(&self, version: &str, now: WallTime) -> SpeakerStatus {
-        let Self { report, macs, members, owned, conflicts, drain, bgp, staleness, incarnation, .. } = self;
+        let Self { bgp, incarnation, .. } = self;
+        let Report { shared: report, macs, members, services, missing_hellos, cluster_link, drain, staleness } =
+            &self.report;
         let owned_vip = |(vip, interface): (&IpAddr, &InterfaceName)| OwnedVip {
             vip: vip.to_string(),
             interface: Some(interface.to_string()),
-            service: owned.get(vip).map(|(service, _)| service.to_string()),
-            since: owned.get(vip).map(|(_, (since, _))| ironlb_k8s::time::api_time(*since)),
-            cause: owned.get(vip).and_then(|(_, (_, cause))| cause.clone()),
+            service: services.get(vip).map(ToString::to_string),
+            since: report.taken.get(vip).map(|taken| ironlb_k8s::time::api_time(taken.since)),
+            cause: report.taken.get(vip).and_then(|taken| taken.cause.clone()),
         };
         let conditions = [
             staleness.map(stale),
             self.kernel_answers.as_ref().map(answered_by_kernel),
             self.return_path.as_ref().map(bad_return_path),
-            lack_of_hellos(&self.missing_hellos),
+            lack_of_hellos(missing_hellos),
             self.missing_key.as_ref().map(lack_of_key),
+            cluster_link.as_ref().map(lack_of_carrier),
         ];
         let conditions: Vec<Condition> = conditions.into_iter().flatten().collect();
         SpeakerStatus {
@@ -69,10 +61,10 @@ impl SpeakerFacts {
                 owned_count: Some(i64::try_from(report.owned_count).unwrap_or(i64::MAX)),
                 owned: Some(report.owned.iter().map(owned_vip).collect()),
             }),
-            bgp: bgp.as_ref().map(|bgp| bgp.speaker(&report.bgp, ClockPair::read())),
+            bgp: Some(bgp.speaker(&report.bgp, ClockPair::read())),
             withheld_count: Some(count(report.withheld.len())),
             withheld: Some(report.withheld.iter().map(withheld).collect()),
-            conflicts: Some(conflicts.iter().map(conflict).collect()),
+            conflicts: Some(report.conflicts.iter().map(conflict).collect()),
             drain: drain.map(|drain| drain.to_string()),
             observed_time: Some(ironlb_k8s::time::api_time(now)),
             conditions: Some(conditions).filter(|conditions| !conditions.is_empty()),
@@ -167,6 +159,24 @@ fn lack_of_key((cause, since): &(NoKey, WallTime)) -> Condition {
     }
 }
 
+fn lack_of_carrier((interface, carrier, since): &(InterfaceName, Carrier, WallTime)) -> Condition {
+    let (reason, state) = match carrier {
+        Carrier::Lost => ("NoCarrier", "has no carrier"),
+        Carrier::Recovering | Carrier::Up => ("CarrierReturned", "has had its carrier for less than 30 s"),
+    };
+    Condition {
+        type_: "ClusterLinkDown".to_owned(),
+        status: "True".to_owned(),
+        reason: reason.to_owned(),
+        message: format!(
+            "interface {interface} with the InternalIP of this node {state}, so other nodes take the traffic for pods on other nodes; \
+             check the cable and the switch port"
+        ),
+        observed_generation: None,
+        last_transition_time: ironlb_k8s::time::api_time(*since),
+    }
+}
+
 fn interfaces(report: &SpeakerReport, macs: &BTreeMap<InterfaceName, MacAddr>) -> Vec<SpeakerInterface> {
     let interfaces = report.interfaces.iter().map(|interface| {
         let alternative_names: Vec<String> = interface.alternative_names.iter().map(ToString::to_string).collect();
@@ -186,7 +196,7 @@ fn withheld(vip: &ironlb_model::WithheldVip) -> WithheldVip {
     WithheldVip { vip: vip.vip.to_string(), reason: Some(vip.reason.clone()), message: Some(vip.message.clone()) }
 }
 
-fn conflict(((vip, mac), seen): (&(IpAddr, MacAddr), &WallTime)) -> VipConflict {
+fn conflict(ReportedConflict { vip, mac, last_heard: seen }: &ReportedConflict) -> VipConflict {
     VipConflict { vip: vip.to_string(), mac: Some(mac.to_string()), last_seen: Some(ironlb_k8s::time::api_time(*seen)) }
 }
 

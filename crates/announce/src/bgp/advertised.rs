@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Eip, IpFamily, NodeName, PodKey, ServiceId, Snapshot, Timestamp, TrafficPolicy};
+use ironlb_model::{Carrier, Eip, IpFamily, NodeName, PodKey, ServiceId, Snapshot, Timestamp};
 
 use super::SHUTDOWN_WAIT;
 use super::identity::{default_conf, rack_of};
@@ -32,6 +32,8 @@ pub struct VipRoute {
     pub others: BTreeSet<NodeName>,
     /// True if a better node advertises the vip too, perhaps to other routers.
     pub has_better_node: bool,
+    /// True if this node cannot reach the endpoints on other nodes. Routers then use its route only if they have no other.
+    pub is_last_resort: bool,
     /// Until this time, this node advertises the vip with GRACEFUL_SHUTDOWN. Then it withdraws the vip.
     pub withdraw_at: Option<Timestamp>,
     pub remarks: Vec<Remark>,
@@ -173,7 +175,7 @@ impl<'a> Inputs<'a> {
         } else if candidates.nodes.get(own).is_some_and(|candidate| candidate.node.drain.is_some()) {
             remarks.insert(Remark::DrainRefusedLast);
         }
-        let is_local = vip.served.iter().all(|(service, _)| service.traffic_policy == TrafficPolicy::Local);
+        let is_local = vip.is_local();
         Ok(VipRoute {
             eip: Arc::clone(eip),
             service: vip.service.id.clone(),
@@ -181,6 +183,7 @@ impl<'a> Inputs<'a> {
             weight: (is_local && eip.routes.weighted).then(|| weight(view, vip)),
             others: self.others(own, &nodes),
             has_better_node: nodes.both(&facts.better_with_session).is_some(),
+            is_last_resort: candidates.faults.lowers_preference(vip),
             withdraw_at,
             remarks: remarks.into_iter().collect(),
         })
@@ -224,6 +227,9 @@ fn better(candidates: &Candidates<'_>) -> NodeSet {
         better.unite(&candidates.not_drained);
         better.intersect(&candidates.connected);
     }
+    let has_carrier =
+        |n: usize| candidates.nodes.get(n).is_some_and(|c| candidates.faults.carrier(c.name) == Carrier::Up);
+    better.intersect(&NodeSet::filtered(candidates.nodes.len(), has_carrier));
     better
 }
 

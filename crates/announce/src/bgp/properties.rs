@@ -69,8 +69,6 @@ prop_compose! {
         let exclude_label = if ignores_label { ExcludeLabel::Ignore } else { ExcludeLabel::Prefer };
         let view = |n| LocalView {
             candidates: (0..NODES).map(node_name).collect(),
-            bgp: true,
-            ready: true,
             exclude_label,
             ..LocalView::new(node_name(n))
         };
@@ -136,7 +134,7 @@ fn put_both(snapshot: &mut Snapshot, nodes: &BTreeSet<u32>) {
 fn establish(fabric: &mut Fabric, up: &[(bool, BTreeSet<IpFamily>)]) {
     let mut up = up.iter().cycle();
     for view in &mut fabric.views {
-        let plan = step(&fabric.snapshot, view, &mut fabric.memory.clone(), NOW).announcements.bgp.unwrap();
+        let plan = step(&fabric.snapshot, view, &mut fabric.memory.clone(), NOW).announcements.bgp;
         for (name, spec) in &plan.sessions {
             let Some((true, accepted)) = up.next() else { continue };
             let families = spec.families.keys().copied().filter(|family| accepted.contains(family)).collect();
@@ -154,7 +152,7 @@ fn establish(fabric: &mut Fabric, up: &[(bool, BTreeSet<IpFamily>)]) {
 fn vips_by_router(fabric: &Fabric) -> BTreeMap<String, BTreeSet<IpAddr>> {
     let mut vips_by_router: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();
     for view in &fabric.views {
-        let plan = step(&fabric.snapshot, view, &mut fabric.memory.clone(), NOW).announcements.bgp.unwrap();
+        let plan = step(&fabric.snapshot, view, &mut fabric.memory.clone(), NOW).announcements.bgp;
         assert!(plan.vips.values().all(|route| route.withdraw_at.is_none()), "nothing was advertised before");
         for (name, established) in &view.established {
             let spec = &plan.sessions[name];

@@ -19,6 +19,19 @@ use crate::BgpPlan;
 /// the number of endpoints. Chosen: only the proportion between nodes matters.
 const BANDWIDTH_OF_AN_ENDPOINT: u64 = 125_000;
 
+/// A route of last resort has the own AS number this many times more. Many routers ignore GRACEFUL_SHUTDOWN unless they are configured for
+/// it. Chosen: more than the AS paths to two racks differ.
+const LAST_RESORT_PREPEND: u8 = 3;
+
+/// How much routers should prefer a route.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Standing {
+    Usual,
+    /// The route is withdrawn soon.
+    Leaving,
+    LastResort,
+}
+
 /// Makes the routes of one session.
 pub(super) struct Export<'a> {
     session: &'a SessionSpec,
@@ -26,7 +39,7 @@ pub(super) struct Export<'a> {
     policy: Option<&'a Policy>,
     addresses: policy::SessionAddresses,
     /// The attributes made so far, because 1,000 vips of one Eip share them.
-    attributes: BTreeMap<(*const Eip, bool, Option<u32>, NextHop), Arc<RouteAttributes>>,
+    attributes: BTreeMap<(*const Eip, Standing, Option<u32>, NextHop), Arc<RouteAttributes>>,
 }
 
 impl<'a> Export<'a> {
@@ -57,10 +70,14 @@ impl<'a> Export<'a> {
         next_hop: NextHop,
         weight: Option<u32>,
     ) -> Option<Arc<RouteAttributes>> {
-        let is_leaving = vip.withdraw_at.is_some();
-        let shared = self.attributes.entry((Arc::as_ptr(&vip.eip), is_leaving, weight, next_hop));
+        let standing = match vip {
+            VipRoute { is_last_resort: true, .. } => Standing::LastResort,
+            VipRoute { withdraw_at: Some(_), .. } => Standing::Leaving,
+            _ => Standing::Usual,
+        };
+        let shared = self.attributes.entry((Arc::as_ptr(&vip.eip), standing, weight, next_hop));
         let attributes = Arc::clone(
-            shared.or_insert_with(|| Arc::new(attributes(&vip.eip, self.session, is_leaving, weight, next_hop))),
+            shared.or_insert_with(|| Arc::new(attributes(&vip.eip, self.session, standing, weight, next_hop))),
         );
         let Some(policy) = self.policy else { return Some(attributes) };
         // A policy matches the route that the peer receives.
@@ -151,17 +168,19 @@ fn local_address(session: &SessionSpec, node: Option<&Node>) -> IpAddr {
 fn attributes(
     eip: &Eip,
     session: &SessionSpec,
-    is_leaving: bool,
+    standing: Standing,
     weight: Option<u32>,
     next_hop: NextHop,
 ) -> RouteAttributes {
     let settings = &eip.routes;
     let mut communities = settings.communities.clone();
-    communities.extend(is_leaving.then_some(GRACEFUL_SHUTDOWN));
-    let prepend = if session.is_internal() { 0 } else { settings.prepend };
+    let is_lowered = standing != Standing::Usual;
+    communities.extend(is_lowered.then_some(GRACEFUL_SHUTDOWN));
+    let more = if standing == Standing::LastResort { LAST_RESORT_PREPEND } else { 0 };
+    let prepend = if session.is_internal() { 0 } else { settings.prepend.saturating_add(more) };
     RouteAttributes {
         // RFC 8326 section 3: a low local preference; "The RECOMMENDED value is 0."
-        local_pref: if is_leaving { Some(0) } else { settings.local_pref },
+        local_pref: if is_lowered { Some(0) } else { settings.local_pref },
         med: settings.med,
         as_path: vec![session.local_asn; usize::from(prepend)],
         communities,

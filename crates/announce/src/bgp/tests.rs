@@ -65,8 +65,6 @@ fn up(peer: &str, families: &[IpFamily]) -> (String, Established) {
 fn view(n: u32, nodes: u32) -> LocalView {
     LocalView {
         candidates: (0..nodes).map(node_name).collect(),
-        bgp: true,
-        ready: true,
         established: [up("leaf1", &[IpFamily::V4])].into(),
         ..LocalView::new(node_name(n))
     }
@@ -84,7 +82,7 @@ fn advertisers(snapshot: &Snapshot, nodes: u32) -> BTreeSet<u32> {
     (0..nodes)
         .filter(|n| {
             let outcome = decide_for(snapshot, &view(*n, nodes), &mut Memory::default(), at(100));
-            outcome.bgp.unwrap().vips.contains_key(&vip(0))
+            outcome.bgp.vips.contains_key(&vip(0))
         })
         .collect()
 }
@@ -92,7 +90,7 @@ fn advertisers(snapshot: &Snapshot, nodes: u32) -> BTreeSet<u32> {
 fn reason(snapshot: &Snapshot, nodes: u32) -> Option<&'static str> {
     let outcome = decide_for(snapshot, &view(0, nodes), &mut Memory::default(), at(100));
     let reason = outcome.withheld.get(&vip(0)).map(Reason::category);
-    let is_advertised = outcome.bgp.unwrap().vips.contains_key(&vip(0));
+    let is_advertised = outcome.bgp.vips.contains_key(&vip(0));
     assert_ne!(reason.is_some(), is_advertised, "a vip is advertised or withheld");
     reason
 }
@@ -240,7 +238,7 @@ fn better_node_counts_only_with_the_same_router() {
         let view = LocalView { established: [up("edge", &[edge_family])].into(), ..view(0, 2) };
         let withdraws = |snapshot: &Snapshot| {
             let outcome = decide_for(snapshot, &view, &mut Memory::default(), at(100));
-            !outcome.bgp.unwrap().vips.contains_key(&vip(0))
+            !outcome.bgp.vips.contains_key(&vip(0))
         };
         assert_eq!(withdraws(&snapshot), want, "{:?} {allowed:?}", snapshot.bgp_peers);
         edit_node(&mut snapshot, 0, |node| {
@@ -259,7 +257,7 @@ fn node_withdraws_only_if_each_router_has_a_better_node() {
     let both = [up("leaf1", &[IpFamily::V4]), up("leaf2", &[IpFamily::V4])];
     let withdraws = |snapshot: &Snapshot, established: &[(String, Established)]| {
         let view = LocalView { established: established.iter().cloned().collect(), ..view(0, 2) };
-        !decide_for(snapshot, &view, &mut Memory::default(), at(100)).bgp.unwrap().vips.contains_key(&vip(0))
+        !decide_for(snapshot, &view, &mut Memory::default(), at(100)).bgp.vips.contains_key(&vip(0))
     };
     assert!(!withdraws(&snapshot, &both), "the other node serves only leaf1");
     assert!(withdraws(&snapshot, &both[..1]), "leaf2 has no session");
@@ -285,7 +283,7 @@ fn node_not_ready_for_long_withdraws_unless_most_are_not_ready() {
         let advertises = |n: &u32| {
             let mut memory = Memory::default();
             decide_for(&snapshot, &view(*n, 3), &mut memory, at(100));
-            let later = decide_for(&snapshot, &view(*n, 3), &mut memory, at(now)).bgp.unwrap();
+            let later = decide_for(&snapshot, &view(*n, 3), &mut memory, at(now)).bgp;
             // A node that leaves a vip first advertises GRACEFUL_SHUTDOWN.
             later.vips.get(&vip(0)).is_some_and(|route| route.withdraw_at.is_none())
         };
@@ -297,7 +295,7 @@ fn node_not_ready_for_long_withdraws_unless_most_are_not_ready() {
 fn vip_is_advertised_with_graceful_shutdown_before_withdrawal() {
     let mut snapshot = bgp_site(3, 1);
     let (view, mut memory) = (view(0, 3), Memory::default());
-    let route = |outcome: &Announcements| outcome.bgp.as_ref().unwrap().vips.get(&vip(0)).cloned();
+    let route = |outcome: &Announcements| outcome.bgp.vips.get(&vip(0)).cloned();
     assert_eq!(route(&decide_for(&snapshot, &view, &mut memory, at(10))).unwrap().withdraw_at, None);
 
     edit_node(&mut snapshot, 0, |node| node.drain = Some(DrainCause::Annotation));
@@ -321,7 +319,7 @@ fn vip_is_advertised_with_graceful_shutdown_before_withdrawal() {
 
 /// The routes of the first node for `leaf1`.
 fn routes_for_leaf(snapshot: &Snapshot) -> Vec<(String, RouteAttributes)> {
-    let plan = decide_for(snapshot, &view(0, 3), &mut Memory::default(), at(1)).bgp.unwrap();
+    let plan = decide_for(snapshot, &view(0, 3), &mut Memory::default(), at(1)).bgp;
     let routes = plan.routes("leaf1", Some(ip("10.255.0.1")), snapshot, &node_name(0));
     routes.into_iter().map(|(key, attributes)| (key.prefix.to_string(), Arc::unwrap_or_clone(attributes))).collect()
 }
@@ -333,7 +331,7 @@ fn policy_rejects_a_route_and_missing_policy_rejects_all() {
     snapshot.bgp_confs.insert("default".to_owned(), conf(named));
     let decided = decide_for(&snapshot, &view(0, 3), &mut Memory::default(), at(1));
     assert_eq!(decided.withheld[&vip(0)].category(), "PolicyUnreadable");
-    assert_eq!(decided.bgp.unwrap().sessions.len(), 1, "the session exists and has no routes");
+    assert_eq!(decided.bgp.sessions.len(), 1, "the session exists and has no routes");
     assert_eq!(routes_for_leaf(&snapshot).len(), 0, "the missing policy might reject any route");
     let open = Policy { import: Chain::default(), export: Chain::default() };
     snapshot.policies.insert("export".to_owned(), Arc::new(open));
@@ -354,7 +352,7 @@ fn router_on_the_node_gets_no_loopback_address_as_next_hop() {
         let sets = Statement { name: "s".to_owned(), conditions: Vec::new(), actions, disposition: None };
         let export = Chain { statements: vec![sets], default: Disposition::Accept };
         snapshot.policies.insert("export".to_owned(), Arc::new(Policy { import: Chain::default(), export }));
-        let plan = decide_for(&snapshot, &view(0, 1), &mut Memory::default(), at(1)).bgp.unwrap();
+        let plan = decide_for(&snapshot, &view(0, 1), &mut Memory::default(), at(1)).bgp;
         let routes = plan.routes("leaf1", Some(ip("127.0.0.1")), &snapshot, &node_name(0));
         assert_eq!(routes.values().map(|route| route.next_hop).collect::<Vec<_>>(), [NextHop::Own], "{address:?}");
     }
@@ -442,7 +440,7 @@ fn an_aggregate_without_a_discard_route_is_reported_while_it_is_advertised() {
     let view = LocalView { looping: [of, "10.1.0.0/24".parse().unwrap()].into(), ..view(0, 3) };
     let looping = |snapshot: &Snapshot| {
         let decided = decide_for(snapshot, &view, &mut Memory::default(), at(100));
-        (decided.report.bgp.looping, decided.bgp.unwrap().aggregates())
+        (decided.report.bgp.looping, decided.bgp.aggregates())
     };
     assert_eq!(looping(&snapshot), (BTreeSet::new(), BTreeMap::new()), "host routes");
     edit_eip(&mut snapshot, |eip| eip.routes.aggregation_v4 = Some(24));
@@ -480,7 +478,7 @@ fn route_before_withdrawal_has_graceful_shutdown() {
     let (view, mut memory) = (view(0, 3), Memory::default());
     decide_for(&snapshot, &view, &mut memory, at(1));
     edit_node(&mut snapshot, 0, |node| node.drain = Some(DrainCause::Annotation));
-    let plan = decide_for(&snapshot, &view, &mut memory, at(2)).bgp.unwrap();
+    let plan = decide_for(&snapshot, &view, &mut memory, at(2)).bgp;
     let routes = plan.routes("leaf1", None, &snapshot, &node_name(0));
     let attributes = routes.values().next().unwrap();
     assert_eq!((attributes.local_pref, attributes.communities.clone()), (Some(0), [GRACEFUL_SHUTDOWN].into()));
@@ -567,9 +565,7 @@ fn an_ipv6_route_needs_an_ipv6_address_of_the_node() {
 #[test]
 fn rack_has_its_as_number_and_nodes_have_their_router_ids() {
     let mut snapshot = bgp_site(3, 1);
-    let own = |snapshot: &Snapshot| {
-        decide_for(snapshot, &view(0, 3), &mut Memory::default(), at(1)).bgp.unwrap().own.unwrap()
-    };
+    let own = |snapshot: &Snapshot| decide_for(snapshot, &view(0, 3), &mut Memory::default(), at(1)).bgp.own.unwrap();
     let racks = LocalBgpConfig {
         as_per_rack: Some([("a".to_owned(), Asn::new(65100).unwrap())].into()),
         router_id: Some("192.0.2.9".parse().unwrap()),
@@ -713,7 +709,7 @@ fn a_speaker_that_follows_another_does_not_wait_for_kube_proxy_at_first() {
     make_local(&mut snapshot);
     assert_eq!(reason(&snapshot, 1), Some("KubeProxyNotReady"));
     let mut memory = Memory { follows_another: true, ..Memory::default() };
-    let advertised = decide_for(&snapshot, &view(0, 1), &mut memory, at(100)).bgp.unwrap().vips;
+    let advertised = decide_for(&snapshot, &view(0, 1), &mut memory, at(100)).bgp.vips;
     assert!(advertised.contains_key(&vip(0)));
     assert!(!memory.follows_another);
 }
@@ -740,13 +736,37 @@ proptest! {
                 edit_service(snapshot, "s0", |service| service.traffic_policy = policy);
             }
             let step = step(&asks, &view, &mut memory, now);
-            let is_advertised = step.announcements.bgp.unwrap().vips.contains_key(&vip(0));
-            let may = decide_for(&asks_nothing, &view, &mut other_memory, now).bgp.unwrap().vips.contains_key(&vip(0));
+            let is_advertised = step.announcements.bgp.vips.contains_key(&vip(0));
+            let may = decide_for(&asks_nothing, &view, &mut other_memory, now).bgp.vips.contains_key(&vip(0));
             may_since = if may { may_since.or(Some(now)) } else { None };
             let must = may_since.is_some_and(|since| was_advertised || now.since(since) >= KUBE_PROXY_WAIT);
             prop_assert!(is_advertised >= must && is_advertised <= may, "{is_advertised} {must} {may}");
             was_advertised = is_advertised;
             view.proxy_serves = if is_served { step.questions } else { BTreeSet::new() };
         }
+    }
+}
+
+#[test]
+fn node_without_its_cluster_link_lowers_the_preference_of_routes_to_other_nodes_pods() {
+    use ironlb_model::{Carrier, GRACEFUL_SHUTDOWN, Health, TrafficPolicy};
+    for (carrier, policy, pods, is_lowered) in [
+        (Carrier::Lost, TrafficPolicy::Cluster, &[0, 1][..], true),
+        (Carrier::Recovering, TrafficPolicy::Cluster, &[1], true),
+        (Carrier::Lost, TrafficPolicy::Cluster, &[0], false),
+        (Carrier::Lost, TrafficPolicy::Local, &[0, 1], false),
+    ] {
+        let mut snapshot = bgp_site(2, 1);
+        edit_service(&mut snapshot, "s0", |service| service.traffic_policy = policy);
+        put_endpoints(&mut snapshot, "s0", pods);
+        let view = LocalView { faults: [(node_name(0), Health { carrier, ..Health::default() })].into(), ..view(0, 2) };
+        let plan = decide_for(&snapshot, &view, &mut Memory::default(), at(1)).bgp;
+        let route = plan.routes("leaf1", None, &snapshot, &view.node).into_values().next().unwrap();
+        let found = (route.as_path.len(), route.local_pref, route.communities.contains(&GRACEFUL_SHUTDOWN));
+        assert_eq!(
+            found,
+            if is_lowered { (3, Some(0), true) } else { (0, None, false) },
+            "{carrier:?} {policy:?} {pods:?}"
+        );
     }
 }

@@ -99,7 +99,6 @@ prop_compose! {
                     interfaces: own,
                     candidates: candidates.clone(),
                     owners: owners.clone(),
-                    ready: true,
                     exclude_label,
                     ..LocalView::new(node_name(n))
                 }
@@ -282,6 +281,7 @@ fn candidates_for_a_free_vip_have_an_order(site: &Site, decide: Decide) -> Resul
     let has_owner = |vip: &IpAddr| site.views.iter().any(|view| view.owners.contains_key(vip));
     for vip in vips(site).into_iter().filter(|vip| !has_owner(vip)) {
         let mut ranks: Vec<Candidacy> = found.iter().filter_map(|f| Some(f.candidacies.get(&vip)?.1)).collect();
+        ranks.retain(|candidacy| !matches!(candidacy, Candidacy::LastResort { .. }));
         ranks.sort_unstable_by_key(|candidacy| format!("{candidacy:?}"));
         let wanted: Vec<Candidacy> = (0..).take(ranks.len()).map(|rank| Candidacy::Candidate { rank }).collect();
         if ranks != wanted {
@@ -486,7 +486,7 @@ fn the_next_rank_is_elected_when_the_better_nodes_are_gone() {
         }
         let rank = |n: u32, alive: &[u32]| {
             let candidates = alive.iter().copied().map(node_name).collect();
-            let view = LocalView { interfaces: interfaces(n), candidates, ready: true, ..LocalView::new(node_name(n)) };
+            let view = LocalView { interfaces: interfaces(n), candidates, ..LocalView::new(node_name(n)) };
             match decide(&snapshot, &view, &Memory::default(), NOW).candidacies[&address].1 {
                 Candidacy::Candidate { rank } => rank,
                 other => panic!("{address}, node {n}: {other:?}"),

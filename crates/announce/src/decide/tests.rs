@@ -21,7 +21,6 @@ fn view(n: u32, nodes: u32) -> LocalView {
     LocalView {
         interfaces: interfaces(n),
         candidates: (0..nodes).map(node_name).collect(),
-        ready: true,
         ..LocalView::new(node_name(n))
     }
 }
@@ -83,7 +82,7 @@ fn each_reason_for_no_announcement_is_reported() {
         ("announced", |s| edit_eip(s, |e| e.announcement = Announcement::Vip)),
         ("announced", |s| edit_eip(s, |e| e.disabled = true)),
         ("announced", |s| edit_eip(s, |e| e.deleting = true)),
-        ("ProtocolNotServed", |s| edit_eip(s, |e| e.announcement = Announcement::Bgp)),
+        ("BgpNotConfigured", |s| edit_eip(s, |e| e.announcement = Announcement::Bgp)),
         ("OpenElbRunning", |s| s.openelb.push("Deployment openelb-system/openelb-controller".to_owned())),
         ("NoPool", |s| s.eips.clear()),
         ("NodeAddress", |s| edit_node(s, 0, |n| n.addresses.push(vip(0)))),
@@ -135,28 +134,10 @@ fn service_that_is_not_ours_or_is_deleted_has_no_vip() {
 fn a_speaker_that_is_not_ready_announces_nothing() {
     let mut view = view(0, 2);
     view.candidates.remove(&node_name(0));
-    view.ready = false;
     let found = decide(&site(2, 3), &view, &Memory::default(), NOW);
     assert!(found.layer2.is_empty());
     assert!(found.withheld.values().all(|reason| *reason == Reason::SpeakerNotReady));
     assert!(found.report.withheld.is_empty(), "other nodes report");
-}
-
-#[test]
-fn layer2_can_be_switched_off() {
-    let mut view = view(0, 1);
-    view.layer2.clear();
-    let found = decide(&site(1, 1), &view, &Memory::default(), NOW);
-    assert_eq!(found.withheld.get(&vip(0)), Some(&Reason::Layer2Disabled));
-}
-
-#[test]
-fn a_family_that_is_not_served_is_withheld_and_reported() {
-    let mut view = view(0, 1);
-    view.layer2 = [IpFamily::V6].into();
-    let found = decide(&site(1, 1), &view, &Memory::default(), NOW);
-    assert_eq!(found.withheld.get(&vip(0)), Some(&Reason::FamilyNotServed { family: IpFamily::V4 }));
-    assert!(found.layer2.is_empty() && found.report.withheld.len() == 1);
 }
 
 #[test]
@@ -323,6 +304,7 @@ fn only_nodes_on_the_subnet_are_taken_if_there_are_any() {
         assert_eq!(found.withheld.get(&vip(0)), Some(&Reason::NotOnSubnet));
     }
     // Without other nodes, a node off the subnet announces the vip.
+    site.nodes.retain(|name, _| *name == node_name(1));
     for view in &mut views {
         view.candidates = [node_name(1)].into();
     }
@@ -554,13 +536,8 @@ fn only_addresses_from_ironlb_or_openelb_are_announced() {
 }
 
 #[test]
-fn a_report_lists_what_is_answered_and_counts_exactly() {
-    let site = site(1, 1100);
-    let answering = (0..1050).map(|n| (vip(n), "eth0".into())).collect();
-    let memory = Memory { answering, ..Memory::default() };
-    let found = decide(&site, &view(0, 1), &memory, NOW);
-    assert_eq!(found.layer2.len(), 1100);
-    assert_eq!((found.report.owned_count, found.report.owned.len()), (1050, crate::MAX_OWNED));
+fn a_report_lists_the_interfaces() {
+    let found = decide_at(0, 1, &site(1, 1));
     let nics: Vec<&str> = found.report.interfaces.iter().map(|i| i.name.as_str()).collect();
     assert_eq!(nics, ["cni0", "eth0"], "the loopback is not reported");
 }
@@ -624,4 +601,48 @@ fn each_node_judges_only_its_own_route() {
         view.can_reach.insert(node_address(77), "eth0".into());
     }
     assert_eq!(owners(&site, vip(0), &views).len(), 1);
+}
+
+/// `n0` is dead, and was the only node with the subnet of the vip.
+#[test]
+fn only_a_node_on_the_lan_of_a_subnet_answers_without_it() {
+    let (shared, own) = ("10.255.0.1/8", "192.0.2.1/24");
+    for (what, nics, has_hellos, heard, answers) in [
+        ("another LAN", &[("eth0", true, &[shared][..]), ("eth1", true, &[own])][..], false, None, false),
+        ("no carrier", &[("eth0", true, &[shared]), ("eth1", false, &[own])], true, None, false),
+        ("an unused bridge", &[("eth0", true, &[shared]), ("eth1", false, &[own])], false, None, true),
+        ("a second address", &[("eth0", true, &[shared, own])], false, None, true),
+        ("two subnets on one LAN", &[("eth1", true, &[own])], true, Some(ip("192.0.2.1")), true),
+    ] {
+        let (mut site, address) = (site(2, 1), ip("192.0.2.200"));
+        site.eips.insert("pool".into(), Arc::new(eip("pool", "192.0.2.192/26")));
+        put_service(&mut site, service("s0", &[address]));
+        let hears = has_hellos.then(|| ("eth1".into(), BTreeSet::new())).into_iter().collect();
+        site.speakers.insert(node_name(0), Arc::new(SpeakerReport { hears, ..reports(0, nics) }));
+        let mut view = LocalView { candidates: [node_name(1)].into(), ..view(1, 2) };
+        view.lans = vec![heard.into_iter().chain([node_address(1)]).collect()];
+        // An owner on another LAN stops, because no node there takes an offer.
+        view.owners.insert(address, node_name(1));
+        let found = decide(&site, &view, &Memory::default(), NOW);
+        assert_eq!(found.candidacies.contains_key(&address), answers, "{what}");
+    }
+}
+
+#[test]
+fn a_drained_node_is_the_last_resort_for_a_vip_without_an_owner() {
+    let mut site = site(2, 1);
+    edit_node(&mut site, 0, |node| node.drain = Some(DrainCause::Annotation));
+    assert_eq!(decide_at(0, 2, &site).candidacies[&vip(0)].1, Candidacy::LastResort { rank: 1 });
+}
+
+#[test]
+fn an_interface_without_a_carrier_stays_the_lan_of_its_subnet_unless_it_is_a_bridge() {
+    for bridge in [false, true] {
+        let (mut site, mut view) = (site(1, 0), view(0, 1));
+        site.eips.insert("pool".into(), Arc::new(eip("pool", "192.0.2.192/26")));
+        let eth1 = ironlb_model::Interface { up: false, bridge, ..interface("eth1", &["192.0.2.1/24"]) };
+        Arc::make_mut(site.speakers.get_mut(&node_name(0)).unwrap()).hears.insert(eth1.name.clone(), BTreeSet::new());
+        view.interfaces.by_name.insert(eth1.name.clone(), eth1);
+        assert_eq!(decide(&site, &view, &Memory::default(), NOW).interfaces.contains(&"eth1".into()), !bridge);
+    }
 }

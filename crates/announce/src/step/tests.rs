@@ -13,12 +13,7 @@ fn at(millis: u64) -> Timestamp {
 }
 
 fn view() -> LocalView {
-    LocalView {
-        interfaces: interfaces(0),
-        candidates: [node_name(0)].into(),
-        ready: true,
-        ..LocalView::new(node_name(0))
-    }
+    LocalView { interfaces: interfaces(0), candidates: [node_name(0)].into(), ..LocalView::new(node_name(0)) }
 }
 
 #[test]

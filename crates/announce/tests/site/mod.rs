@@ -114,6 +114,7 @@ pub(crate) fn interface(name: &str, prefixes: &[&str]) -> Interface {
         controller: None,
         loopback: false,
         no_arp: false,
+        bridge: false,
     }
 }
 

@@ -97,6 +97,7 @@ fn ports_of_bridges_and_bonds_name_them_and_members_of_a_vrf_do_not() {
     assert_eq!(of(&interfaces, "eth0").controller, Some("br0".into()));
     assert_eq!(of(&interfaces, "eth1").controller, Some("bond0".into()));
     assert_eq!(of(&interfaces, "eth2").controller, None);
+    assert_eq!(["br0", "bond0"].map(|name| of(&interfaces, name).bridge), [true, false]);
 }
 
 #[test]

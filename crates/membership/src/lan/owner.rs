@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_announce::Candidacy;
+use ironlb_model::Candidacy;
 
 use super::{Lan, Output};
 use crate::probe::{self, Next};
-use crate::timing::{BETWEEN_CANDIDATES, BETWEEN_CANDIDATES_OF_OFFERED, CHANGE_ARRIVES, START, TICK};
+use crate::timing::{
+    BETWEEN_CANDIDATES, BETWEEN_CANDIDATES_OF_OFFERED, CHANGE_ARRIVES, LAST_RESORT_AFTER, START, TICK,
+};
 use crate::watched::{self, Watched};
 use crate::{Cause, Claim, Notice, wins};
 
@@ -45,6 +47,7 @@ impl Lan {
             }
         }
         self.give_up(lost);
+        self.end_offers();
         if !again.is_empty() {
             // The other speakers must hear these claims first.
             let claims = again.iter().filter_map(|vip| Some((*vip, Some(self.own.get(*vip)?)))).collect();
@@ -83,11 +86,22 @@ impl Lan {
         self.change(lost.into_iter().map(|vip| (vip, None)).collect());
     }
 
+    /// Ends each offer that another node has taken, whatever its epoch. Of two nodes that both offer a vip, one stops too, because a
+    /// third node may never take it.
+    pub(super) fn end_offers(&mut self) {
+        let has_ended = |(vip, claim): &(IpAddr, Claim)| {
+            let is_better = |other| wins(*vip, other, (claim.epoch, &self.config.node));
+            let is_taken = self.others.get(vip).map(|(_, node)| self.members.is_heard(node));
+            claim.is_offered && is_taken.unwrap_or_else(|| self.members.offers_of(*vip).any(is_better))
+        };
+        self.give_up(self.own.claims().filter(has_ended).map(|(vip, _)| vip).collect());
+    }
+
     pub(super) fn find_free(&mut self) {
         let mut free = BTreeMap::new();
         for (vip, candidacy) in self.candidacies.iter().flatten() {
-            let has_owner = self.own.get(*vip).is_some() || self.others.contains_key(vip);
-            if !has_owner && matches!(candidacy, Candidacy::Candidate { .. }) {
+            let other = self.others.get(vip).filter(|(_, owner)| self.replaced.get(vip) != Some(owner));
+            if self.own.get(*vip).is_none() && other.is_none() && *candidacy != Candidacy::HandsOver {
                 free.insert(*vip, self.free.get(vip).copied().unwrap_or(self.members.awake()));
             }
         }
@@ -96,6 +110,7 @@ impl Lan {
         self.watched.retain(|vip| self.free.contains_key(&vip));
     }
 
+    /// Claims each free vip whose wait and probe have ended.
     pub(super) fn claim(&mut self) {
         let lacks_hellos = self.lacks_hellos();
         if lacks_hellos {
@@ -103,38 +118,20 @@ impl Lan {
         } else {
             self.watched = Watched::default();
         }
-        let may_claim = self.leaves_at.is_none()
-            && !self.is_starting()
-            && self.now >= self.listens_until
-            && (lacks_hellos || self.now >= self.hears_all_at)
-            && !self.members.is_deaf();
-        if self.free.is_empty() || !may_claim || !self.members.incomplete().is_empty() {
+        if self.free.is_empty() || !self.may_claim(lacks_hellos) {
             return;
         }
+        let awake = self.members.awake();
         let is_due = |(vip, since): (&IpAddr, &Duration)| {
-            let candidacy = self.candidacies.as_ref()?.get(vip)?;
-            let Candidacy::Candidate { rank } = candidacy else { return None };
-            // Further candidates wait until the first one has probed a new vip. A vip that had an owner needs no such wait: each candidate
-            // sends its last question after the claim of the candidate before.
-            let is_probed_long = *rank > 0 && self.new.contains(vip) && (lacks_hellos || self.is_first_use(*vip));
-            let probing = if is_probed_long { probe::LENGTH } else { Duration::ZERO };
-            let (between, change) = match self.causes.get(vip) {
-                Some(Cause::Withdrawn(_)) => (BETWEEN_CANDIDATES, CHANGE_ARRIVES),
-                Some(Cause::HandedOver(owner)) if self.members.offers(owner, *vip) => {
-                    (BETWEEN_CANDIDATES_OF_OFFERED, Duration::ZERO)
-                }
-                _ => (BETWEEN_CANDIDATES, Duration::ZERO),
-            };
-            // On a large LAN, the candidate before this one waits for its next hello.
-            let wait = between.max(self.pause() * 2) * *rank + probing + change;
-            (self.members.awake().saturating_sub(*since) >= wait).then_some(*vip)
+            let has_waited = awake.saturating_sub(*since) >= self.wait_before_claim(*vip, lacks_hellos)?;
+            (has_waited && !self.watched.contains(*vip)).then_some(*vip)
         };
-        let due: Vec<IpAddr> = self.free.iter().filter_map(is_due).filter(|vip| !self.watched.contains(*vip)).collect();
-        let (mut claims, mut questions) = (Vec::new(), BTreeSet::new());
-        match self.watched.next(self.members.awake(), self.between_questions) {
-            Some(watched::Next::Ask(vip)) => _ = questions.insert(vip),
-            // The candidates ask again in their order.
-            Some(watched::Next::Free(vip)) => _ = self.free.insert(vip, self.members.awake()),
+        let due: Vec<IpAddr> = self.free.iter().filter_map(is_due).collect();
+        let (mut claims, mut probed) = (Vec::new(), BTreeSet::new());
+        match self.watched.next(awake, self.between_questions) {
+            Some(watched::Next::Ask(vip)) => _ = probed.insert(vip),
+            // The candidates probe again in their order.
+            Some(watched::Next::Free(vip)) => _ = self.free.insert(vip, awake),
             None => {}
         }
         // A node answers as soon as it claims, but the other nodes learn the claim only from a hello. On a large LAN, hellos are rare.
@@ -142,41 +139,77 @@ impl Lan {
         for vip in due {
             // Without hellos, the answers of other nodes show the owner.
             let is_probed = lacks_hellos || self.is_first_use(vip);
-            if waits_for_hello && (!is_probed || self.probes.has_asked(vip)) {
-                continue;
+            let waits = waits_for_hello && (!is_probed || self.probes.has_asked(vip));
+            if !waits && (!is_probed || self.probe(vip, &mut probed)) {
+                claims.push((vip, Some(self.gain(vip))));
             }
-            let is_new = self.new.contains(&vip);
-            match if is_probed { self.probes.next(vip, is_new, self.members.awake()) } else { Next::Free } {
-                // Only a new vip is left to the other host. This node claims any other vip, even if that host answers for it.
-                Next::UsedBy(host) if is_new => {
-                    self.free.remove(&vip);
-                    self.outputs.push_back(Output::Used(vip, host));
-                    continue;
-                }
-                Next::Free | Next::UsedBy(_) => {}
-                Next::Wait => continue,
-                Next::Ask(addresses) => {
-                    questions.extend(addresses);
-                    continue;
-                }
-                Next::Owned => {
-                    self.watched.add(vip);
-                    continue;
-                }
-            }
-            let epoch = self.epochs.next(vip);
-            let free_for =
-                self.free.remove(&vip).map_or(Duration::ZERO, |since| self.members.awake().saturating_sub(since));
-            self.epochs.note(vip, epoch);
-            let cause = self.causes.remove(&vip).unwrap_or(Cause::New);
-            let free_since = self.now - free_for;
-            self.outputs.push_back(Output::Notice(Notice::Gained { vip, epoch, cause, free_since }));
-            claims.push((vip, Some(Claim { epoch, is_offered: false })));
         }
-        if !questions.is_empty() {
-            self.outputs.push_back(Output::Ask(questions));
+        if !probed.is_empty() {
+            self.outputs.push_back(Output::Ask(probed));
         }
         self.change(claims);
+    }
+
+    /// True if this node knows the claims of all other speakers, as far as it can.
+    fn may_claim(&self, lacks_hellos: bool) -> bool {
+        self.leaves_at.is_none()
+            && !self.is_starting()
+            && self.now >= self.listens_until
+            && (lacks_hellos || self.now >= self.hears_all_at)
+            && !self.members.is_deaf()
+            && self.members.incomplete().is_empty()
+    }
+
+    /// For how long a vip must be free before this node claims it. `None` if this node is no candidate.
+    fn wait_before_claim(&self, vip: IpAddr, lacks_hellos: bool) -> Option<Duration> {
+        let (rank, last) = match *self.candidacies.as_ref()?.get(&vip)? {
+            Candidacy::Candidate { rank } | Candidacy::Replaces { rank } => (rank, Duration::ZERO),
+            Candidacy::LastResort { rank } if self.members.offers_of(vip).next().is_none() => (rank, LAST_RESORT_AFTER),
+            Candidacy::LastResort { .. } | Candidacy::HandsOver => return None,
+        };
+        // Further candidates wait until the first one has probed a new vip. A vip that had an owner needs no such wait: each candidate
+        // sends its last probe after the claim of the candidate before.
+        let is_probed_long = rank > 0 && self.new.contains(&vip) && (lacks_hellos || self.is_first_use(vip));
+        let probing = if is_probed_long { probe::LENGTH } else { Duration::ZERO };
+        let (between, change) = match self.causes.get(&vip) {
+            _ if self.others.contains_key(&vip) => (BETWEEN_CANDIDATES_OF_OFFERED, Duration::ZERO),
+            Some(Cause::Withdrawn(_)) => (BETWEEN_CANDIDATES, CHANGE_ARRIVES),
+            Some(Cause::HandedOver(owner)) if self.members.offers(owner, vip) => {
+                (BETWEEN_CANDIDATES_OF_OFFERED, Duration::ZERO)
+            }
+            _ => (BETWEEN_CANDIDATES, Duration::ZERO),
+        };
+        // On a large LAN, the candidate before this one waits for its next hello.
+        Some(between.max(self.pause() * 2) * rank + probing + change + last)
+    }
+
+    /// Continues the probe of a vip, and adds the addresses to ask for to `probed`. Returns true if this node may claim the vip.
+    fn probe(&mut self, vip: IpAddr, probed: &mut BTreeSet<IpAddr>) -> bool {
+        let is_new = self.new.contains(&vip);
+        match self.probes.next(vip, is_new, self.members.awake()) {
+            // Only a new vip is left to the other host. This node claims any other vip, even if that host answers for it.
+            Next::UsedBy(host) if is_new => {
+                self.free.remove(&vip);
+                self.outputs.push_back(Output::Used(vip, host));
+            }
+            Next::Free | Next::UsedBy(_) => return true,
+            Next::Wait => {}
+            Next::Ask(addresses) => probed.extend(addresses),
+            Next::Owned => self.watched.add(vip),
+        }
+        false
+    }
+
+    /// The claim that wins over all known claims on a free vip.
+    fn gain(&mut self, vip: IpAddr) -> Claim {
+        let epoch = self.epochs.next(vip);
+        self.epochs.note(vip, epoch);
+        let since = self.free.remove(&vip);
+        let free_since = self.now - since.map_or(Duration::ZERO, |since| self.members.awake().saturating_sub(since));
+        let replaced = self.others.get(&vip).map(|(_, owner)| Cause::Replaced(owner.clone()));
+        let cause = replaced.or(self.causes.remove(&vip)).unwrap_or(Cause::New);
+        self.outputs.push_back(Output::Notice(Notice::Gained { vip, epoch, cause, free_since }));
+        Claim { epoch, is_offered: false }
     }
 
     /// True if the snapshot knows no owner of the vip, and this node has heard of none since.

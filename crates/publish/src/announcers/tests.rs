@@ -38,6 +38,10 @@ fn condition_says_that_clients_may_not_reach_an_owner() {
     let (status, reason, message) = announced(&one).unwrap();
     assert_eq!((status, reason.as_str()), (ConditionStatus::False, "NotAnswered"));
     assert!(message.starts_with("node n1 answers on eth0, but node n2 reports: no host answered"), "{message}");
+    report(&mut one, "n1").hears = [("eth0".into(), ["n3".into()].into())].into();
+    assert_eq!(announced(&one).unwrap().1, "Layer2", "the frames of n2 reach no other host");
+    report(&mut one, "n1").hears = [("eth0".into(), ["n2".into()].into())].into();
+    assert_eq!(announced(&one).unwrap().1, "NotAnswered");
     std::sync::Arc::make_mut(one.nodes.get_mut(&NodeName::from("n2")).unwrap()).ready = false;
     assert_eq!(announced(&one).unwrap().1, "Layer2", "a dead node tests no vips");
 }
@@ -71,6 +75,7 @@ fn check_on_two_lans(rows: &[Row]) {
         let mut site = holding(&["10.0.0.1"]);
         add_node(&mut site, "n1", "192.0.2.1", &[("eth0", &["192.0.2.1/24"]), ("eth1", &["10.0.0.201/24"])]);
         add_node(&mut site, "n2", "192.0.2.2", &[("eth0", &["192.0.2.2/24"]), ("eth1", &[])]);
+        report(&mut site, "n1").hears = [("eth1".into(), BTreeSet::new())].into();
         change(&mut site);
         let found = announced(&site).unwrap();
         let status = if *is_announced { ConditionStatus::True } else { ConditionStatus::False };
@@ -82,6 +87,17 @@ fn check_on_two_lans(rows: &[Row]) {
 fn answer_on_another_lan_does_not_count_unless_clients_may_be_there() {
     check_on_two_lans(&[
         (|site| answer(site, "n2", "eth0"), false, "NotOnSubnet", "is on eth1 of node n1"),
+        (
+            |site| {
+                answer(site, "n2", "eth0");
+                // An unused bridge of containers.
+                report(site, "n1").interfaces[1].up = false;
+                report(site, "n1").hears.clear();
+            },
+            true,
+            "OffSubnet",
+            "node n2",
+        ),
         (
             |site| {
                 answer(site, "n2", "eth0");
@@ -346,4 +362,16 @@ fn condition_names_no_node_if_thousands_of_vips_are_advertised() {
     assert!(announced(&many).unwrap().1 != "Bgp", "the list does not contain the vip");
     advertise(&mut many, "n1", &vips[..NAMED_UP_TO], &["leaf1"]);
     assert!(announced(&many).unwrap().2.contains("n1"));
+}
+
+#[test]
+fn a_node_that_is_not_ready_may_still_answer() {
+    let mut site = holding(&["10.0.0.1"]);
+    add_speaker(&mut site, "n1", &[("10.0.0.1", "eth0")], &[]);
+    (node(&mut site, "n1").ready, report(&mut site, "n1").renews_lease) = (false, true);
+    assert_eq!(announced(&site).unwrap().0, ConditionStatus::True, "only its kubelet has failed");
+    report(&mut site, "n1").ready = false;
+    assert_eq!(announced(&site).unwrap().0, ConditionStatus::False);
+    add_speaker(&mut site, "n2", &[], &[("10.0.0.1", "OwnerCutOff", "node n1 still answers")]);
+    assert_eq!(announced(&site).unwrap().0, ConditionStatus::Unknown, "another node hears it");
 }

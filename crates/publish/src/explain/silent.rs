@@ -166,7 +166,7 @@ pub(crate) fn obstacle(snapshot: &Snapshot, node: &Node, eip: &Eip) -> Option<Si
 fn unable(snapshot: &Snapshot, node: &Node, eip: &Eip) -> Option<Silent> {
     match snapshot.speakers.get(&node.name) {
         None => Some(Silent::NoSpeaker),
-        Some(_) if !node.ready => Some(Silent::NodeNotReady),
+        Some(_) if !snapshot.is_alive(node) => Some(Silent::NodeNotReady),
         Some(report) if !report.ready => Some(Silent::SpeakerNotReady),
         Some(_) => (!is_selected(node, eip)).then(|| Silent::NodeNotSelected(eip.name.clone())),
     }

@@ -15,7 +15,7 @@ use ironlb_api::{
 };
 use ironlb_bgp::{Listening, SessionStatus, Status, bfd};
 use ironlb_bgp_proto::codec::MessageKind;
-use ironlb_bgp_proto::{Down, State};
+use ironlb_bgp_proto::{Down, DownReason, State};
 use ironlb_host::clock;
 use ironlb_k8s::time::api_time;
 use ironlb_model::{Asn, BgpReport, IpFamily, Peering, Timestamp, WallTime};
@@ -44,7 +44,7 @@ struct PeerFacts {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct PeerContent {
+struct PeerContent {
     facts: PeerFacts,
     established_at: Option<Timestamp>,
     flaps: u64,
@@ -53,6 +53,19 @@ pub(crate) struct PeerContent {
     ended: Option<Down>,
     advertised: BTreeMap<IpFamily, u64>,
     bfd: Option<(ironlb_bfd_proto::State, Option<ironlb_bfd_proto::State>, u64)>,
+}
+
+/// This node's key in the status of a BgpPeer.
+#[derive(Debug, Clone)]
+pub(crate) struct PeerKey {
+    pub(crate) status: NodePeerStatus,
+    content: PeerContent,
+}
+
+impl PartialEq for PeerKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.content == other.content
+    }
 }
 
 /// Boot clock and wall clock, read together, to convert times.
@@ -113,17 +126,7 @@ impl BgpFacts {
         }
     }
 
-    /// The BgpPeers that select this node.
-    pub(crate) fn peers(&self) -> impl Iterator<Item = &String> {
-        self.peers.keys()
-    }
-
-    /// `None` while this node has no BGP configuration.
-    pub(crate) fn identity(&self) -> Option<(Asn, Ipv4Addr)> {
-        self.own.as_ref().ok().copied()
-    }
-
-    pub(crate) fn content(&self, peer: &str) -> Option<PeerContent> {
+    fn content(&self, peer: &str) -> Option<PeerContent> {
         let facts = self.peers.get(peer)?.clone();
         let status = self.status.sessions.get(peer);
         Some(PeerContent {
@@ -145,10 +148,11 @@ impl BgpFacts {
         }
         let status = self.status.sessions.get(peer)?;
         let down = status.last_down.as_ref().map(describe);
+        let was_connected = status.last_down.as_ref().is_some_and(|down| down.reason != DownReason::ConnectFailed);
         // The present fault is more useful than the reason of the last end.
         let trouble = status.trouble.clone().filter(|_| status.state != State::Established);
         match (trouble, down) {
-            (Some(trouble), Some(down)) if down != trouble && down != "could not connect" => {
+            (Some(trouble), Some(down)) if down != trouble && was_connected => {
                 Some(format!("{trouble}; before that: {down}"))
             }
             (Some(trouble), _) => Some(trouble),
@@ -226,11 +230,11 @@ impl BgpFacts {
 
     /// `None` while this node has no BGP configuration.
     pub(crate) fn conf_key(&self) -> Option<NodeConfStatus> {
-        let (asn, router_id) = self.identity()?;
+        let (asn, router_id) = self.own.as_ref().ok()?;
         Some(NodeConfStatus { router_id: Some(router_id.to_string()), asn: Some(asn.get().into()) })
     }
 
-    pub(crate) fn peer_key(&self, peer: &str, clocks: ClockPair) -> Option<NodePeerStatus> {
+    pub(crate) fn peer_key(&self, peer: &str, clocks: ClockPair) -> Option<PeerKey> {
         let facts = self.peers.get(peer)?;
         let status = self.status.sessions.get(peer);
         let negotiated = status.and_then(|status| status.negotiated.as_ref());
@@ -260,7 +264,8 @@ impl BgpFacts {
             downtime: status.and_then(|status| status.last_end_at).map(time),
             ..TimersState::default()
         };
-        Some(NodePeerStatus { peer_state: Some(peer_state), timers_state: Some(timers_state) })
+        let status = NodePeerStatus { peer_state: Some(peer_state), timers_state: Some(timers_state) };
+        Some(PeerKey { status, content: self.content(peer)? })
     }
 }
 

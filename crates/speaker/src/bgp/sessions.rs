@@ -3,26 +3,17 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use ironlb_announce::{BgpPlan, Established, SHUTDOWN_WAIT};
+use ironlb_announce::{BgpPlan, Established};
 use ironlb_bgp::{Bgp, Leave, SessionStatus, Setup, Status};
 use ironlb_bgp_proto::State;
-use ironlb_model::{NodeName, Routes, Snapshot, Timestamp};
+use ironlb_model::{NodeName, Routes, Snapshot};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::config::{Passwords, Wanted, established, wanted};
 use super::facts::BgpFacts;
 use super::metrics::{OpenElbMetrics, SessionMetrics};
-use super::shutdown::{HandOver, Shutdown, kept};
-
-/// The wait between the last withdrawals and the end of the sessions. Chosen: many times what a router needs to read them.
-const WITHDRAWAL: Duration = Duration::from_secs(1);
-
-/// The longest time that [`BgpSessions::leave`] takes: the wait for other nodes, the withdrawal (1 s), the end of the sessions (3 s) and of
-/// BFD (1 s), and one second for a busy machine.
-pub(crate) const LEAVE_WITHIN: Duration = SHUTDOWN_WAIT.saturating_add(Duration::from_secs(6));
 
 #[derive(Debug)]
 pub(crate) struct BgpSessions {
@@ -31,14 +22,10 @@ pub(crate) struct BgpSessions {
     /// The last setup that the driver received.
     setup: Setup,
     routes: BTreeMap<String, Arc<Routes>>,
-    /// Routes being withdrawn, and the routes left afterwards.
-    hand_over: HandOver,
-    remaining: BTreeMap<String, Arc<Routes>>,
     /// Sessions that cannot be configured, and why.
     unmet: BTreeMap<String, String>,
     /// The last status that [`BgpSessions::changed`] read. No other function may update it, or a change would not wake the caller.
     seen: Arc<Status>,
-    has_left: bool,
 }
 
 impl BgpSessions {
@@ -51,10 +38,7 @@ impl BgpSessions {
             bgp,
             setup: Setup::default(),
             routes: BTreeMap::new(),
-            hand_over: HandOver::default(),
-            remaining: BTreeMap::new(),
             unmet: BTreeMap::new(),
-            has_left: false,
         }
     }
 
@@ -88,9 +72,6 @@ impl BgpSessions {
     }
 
     pub(crate) fn apply(&mut self, plan: &BgpPlan, snapshot: &Snapshot, own: &NodeName, passwords: Passwords<'_>) {
-        if self.has_left {
-            return;
-        }
         let node = snapshot.nodes.get(own).map(Arc::as_ref);
         let Wanted { setup, unmet } = wanted(plan, node, passwords, &self.seen);
         for (name, error) in unmet.iter().filter(|(name, error)| self.unmet.get(*name) != Some(error)) {
@@ -105,15 +86,6 @@ impl BgpSessions {
                 let routes = Arc::new(routes);
                 self.bgp.advertise(name, Arc::clone(&routes));
                 self.routes.insert(name.clone(), routes);
-            }
-        }
-        self.hand_over = HandOver::of(plan);
-        self.remaining.clear();
-        if self.hand_over.until.is_some() {
-            let kept = kept(plan);
-            for name in setup.sessions.keys() {
-                let routes = kept.routes(name, self.local_address(name), snapshot, own);
-                self.remaining.insert(name.clone(), Arc::new(routes));
             }
         }
         if setup != self.setup {
@@ -132,30 +104,10 @@ impl BgpSessions {
         BgpFacts::new(plan, &self.unmet, Arc::clone(&self.seen))
     }
 
-    /// How the sessions would end now.
-    fn shutdown(&self, leave: Leave, now: Timestamp) -> Shutdown {
-        Shutdown::new(leave, &self.hand_over, self.remaining.clone(), now)
-    }
-
-    /// Starts to end all sessions; the returned future completes that. `None` if it started before. Later decisions change nothing.
-    pub(crate) fn leave(&mut self, leave: Leave, now: Timestamp) -> Option<impl Future<Output = ()> + Send + use<>> {
-        if std::mem::replace(&mut self.has_left, true) {
-            return None;
-        }
-        let Shutdown { wait, routes, leave } = self.shutdown(leave, now);
-        let bgp = self.bgp.clone();
-        let has_sessions = !self.established().is_empty();
-        Some(async move {
-            if has_sessions && !routes.is_empty() {
-                info!(seconds = wait.as_secs_f32(), "waiting for routers to switch to other nodes");
-                tokio::time::sleep(wait).await;
-                for (name, routes) in routes {
-                    bgp.advertise(&name, routes);
-                }
-                tokio::time::sleep(WITHDRAWAL).await;
-            }
-            bgp.leave(leave).await;
-        })
+    /// Starts to end all sessions; the returned future completes that. The next [`BgpSessions::apply`] opens them again.
+    pub(crate) fn leave(&mut self, leave: Leave) -> impl Future<Output = ()> + Send + use<> {
+        (self.setup, self.routes) = Default::default();
+        self.bgp.leave(leave)
     }
 }
 

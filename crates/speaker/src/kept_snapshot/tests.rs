@@ -114,7 +114,7 @@ proptest! {
             bytes.truncate(header + keep.index(bytes.len() - header));
             bytes.extend(tail);
         }
-        let sum = Sum::new().over(&bytes).0.to_le_bytes();
+        let sum = fnv(bytes.iter().copied()).to_le_bytes();
         bytes.extend(sum);
         let _ = KeptSnapshot::read(VERSION, &bytes);
     }
@@ -135,16 +135,4 @@ fn another_versions_file_is_not_read() {
 fn no_password_is_shown() {
     let shown = format!("{:?}", kept(1, 1, 1));
     assert!(!shown.contains("sesame") && !shown.contains("s/k"), "{shown}");
-}
-
-/// A checksum that does not look at everything lets damage through, and the property above says so.
-#[test]
-fn a_sum_over_the_half_would_be_found_out() {
-    let given = bytes(&kept(2, 2, 7), VERSION);
-    let mut damaged = given.clone();
-    let last = damaged.len() - 9;
-    damaged[last] ^= 1;
-    let half = |bytes: &[u8]| Sum::new().over(&bytes[..bytes.len() / 2]).0;
-    assert_eq!(half(&given), half(&damaged));
-    assert_ne!(Sum::new().over(&given[..=last]).0, Sum::new().over(&damaged[..=last]).0);
 }

@@ -83,6 +83,7 @@ fn hellos(node: &str, mac: MacAddr, keys: &Keys) -> Result<Vec<Vec<u8>>> {
             // Higher than the number of any process so far, so the hellos are not old.
             sequence: (now() + boot_time()).as_nanos() + u64::from(number),
             state: State::Ready,
+            health: ironlb_model::Health::default(),
             interval: Duration::from_millis(100),
             multiplier: 3,
             ipv4: None,

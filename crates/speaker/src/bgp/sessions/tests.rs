@@ -1,8 +1,7 @@
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use ironlb_announce::{LocalView, Memory, step};
-use ironlb_bgp::Leave;
 use ironlb_bgp_proto::codec::Notification;
 use ironlb_bgp_proto::{BfdUse, Down, DownReason};
 use ironlb_model::{
@@ -12,8 +11,8 @@ use ironlb_model::{
 
 use super::*;
 use crate::bgp::ClockPair;
-use crate::bgp::node_keys::{Due, KeyContent, NodeKeys, Target, Written};
 use crate::testing::{peering, site};
+use crate::writes::{Content, Target};
 
 /// Three nodes, one Service in a pool with protocol bgp, and these BgpPeers.
 fn with_peers(peers: &[(&str, Peering)]) -> Snapshot {
@@ -40,9 +39,9 @@ fn own() -> NodeName {
 
 fn plan(snapshot: &Snapshot) -> BgpPlan {
     let candidates = (0..3).map(site::node_name).collect();
-    let view = LocalView { candidates, bgp: true, ready: true, ..LocalView::new(own()) };
+    let view = LocalView { candidates, ..LocalView::new(own()) };
     let step = step(snapshot, &view, &mut Memory::default(), Timestamp::ZERO + Duration::from_secs(100));
-    step.announcements.bgp.expect("this speaker runs BGP")
+    step.announcements.bgp
 }
 
 fn no_password(name: &str, key: &str) -> Result<Arc<str>, String> {
@@ -182,7 +181,7 @@ fn failed_connection_attempts_do_not_change_the_facts() {
     assert_eq!(idle, connecting);
     assert_ne!(idle, facts(&snapshot, is_up));
     assert_ne!(idle, facts(&snapshot, |session| session.trouble = Some("connection refused".to_owned())));
-    let key = facts(&snapshot, is_up).peer_key("leaf", ClockPair::read()).expect("a key");
+    let key = facts(&snapshot, is_up).peer_key("leaf", ClockPair::read()).expect("a key").status;
     let state = key.peer_state.expect("a state");
     assert_eq!((state.session_state.as_deref(), state.peer_type), (Some("ESTABLISHED"), Some(1)));
     assert_eq!((state.neighbor_address.as_deref(), state.admin_state), (Some("192.0.2.254"), None));
@@ -205,7 +204,7 @@ fn failed_attempts_keep_the_end_of_the_last_session() {
     assert_eq!(session.last_error.as_deref(), Some("connection refused"));
     assert_eq!(session.last_end.as_deref(), Some("BFD is down; sent to the router: Cease/BFD Down"));
     assert_ne!(session.last_end_time, session.last_error_time);
-    let key = facts.peer_key("leaf", clocks).expect("a key").timers_state.expect("timers");
+    let key = facts.peer_key("leaf", clocks).expect("a key").status.timers_state.expect("timers");
     assert_eq!(
         key.downtime,
         session.last_end_time.as_ref().map(|time| time.0.to_string()),
@@ -234,7 +233,7 @@ fn bgp_peer_without_possible_session_has_a_reason() {
     assert!(message.starts_with("BgpPeer leaf has the session with this neighbour"), "{message}");
     let message = "the BgpPeer has IPv6, but spec.families of the BgpConf does not; change one of the two";
     assert_eq!(reported(2), ("six", Some("NoCommonFamily"), message));
-    let state = |peer: &str| facts.peer_key(peer, ClockPair::read())?.peer_state?.session_state;
+    let state = |peer: &str| facts.peer_key(peer, ClockPair::read())?.status.peer_state?.session_state;
     assert_eq!(state("leaf-again").as_deref(), Some("IDLE"));
 }
 
@@ -256,113 +255,21 @@ fn last_error_has_the_notification_of_either_side() {
 }
 
 #[test]
-fn key_is_written_after_a_change_and_not_too_often() {
-    let at = |millis: u64| Timestamp::ZERO + Duration::from_millis(millis);
+fn keys_follow_the_sessions_unless_openelb_runs() {
     let mut snapshot = with_peers(&[("leaf", peering())]);
-    let (down, up) = (facts(&snapshot, |_| ()), facts(&snapshot, is_up));
-    let mut keys = NodeKeys::default();
-    let (due, _) = keys.due(&down, &snapshot, &own(), |_, _| None, at(0));
-    let targets: Vec<&Target> = due.iter().map(|due| &due.target).collect();
+    let keys = |facts: &BgpFacts, snapshot: &Snapshot| Content::of_bgp(facts, snapshot, &own());
+    let down = keys(&facts(&snapshot, |_| ()), &snapshot);
+    let targets: Vec<&Target> = down.iter().map(|(target, _)| target).collect();
     assert_eq!(targets, [&Target::Conf("default".to_owned()), &Target::Peer("leaf".to_owned())]);
-    assert!(matches!(due[0].content, Some(KeyContent::Conf(..))));
-    assert_eq!(keys.due(&down, &snapshot, &own(), |_, _| None, at(1)), (vec![], None), "both are in flight");
-    for due in due {
-        keys.note(due, Written::Yes(None), at(2));
-    }
-    assert_eq!(
-        keys.due(&down, &snapshot, &own(), |_, _| None, at(1_000_000)),
-        (vec![], None),
-        "without a change nothing is written"
-    );
-    assert_eq!(keys.due(&up, &snapshot, &own(), |_, _| None, at(1000)), (vec![], Some(at(2002))));
-    let (due, _) = keys.due(&up, &snapshot, &own(), |_, _| None, at(2002));
-    let [only] = &due[..] else { panic!("{due:?}") };
-    keys.note(only.clone(), Written::No, at(2003));
-    assert_eq!(
-        keys.due(&up, &snapshot, &own(), |_, _| None, at(3000)).1,
-        Some(at(12_003)),
-        "after a refused write the next attempt comes later"
-    );
+    assert_eq!(down, keys(&facts(&snapshot, |session| session.counters.sent = [1; 5]), &snapshot));
+    assert_ne!(down, keys(&facts(&snapshot, is_up), &snapshot));
     // An earlier run of this speaker left a key in a BgpPeer that does not select this node now.
     let mut peer = snapshot.bgp_peers["leaf"].as_ref().clone();
     peer.nodes.insert(own());
     peer.peering = peer.peering.map(|peering| Peering { node_selector: Some(Selector::never()), ..peering });
     snapshot.bgp_peers.insert("leaf".to_owned(), Arc::new(peer));
-    let beside_openelb = Snapshot { openelb: vec!["Deployment a/b".to_owned()], ..snapshot.clone() };
     let none = BgpFacts::new(&plan(&snapshot), &BTreeMap::new(), Arc::default());
-    assert_eq!(
-        NodeKeys::default().due(&none, &beside_openelb, &own(), |_, _| None, at(0)),
-        (vec![], None),
-        "the key is OpenELB's"
-    );
-    let (due, _) = NodeKeys::default().due(&none, &snapshot, &own(), |_, _| None, at(0));
-    assert!(due.contains(&Due { target: Target::Peer("leaf".to_owned()), content: None }), "{due:?}");
-}
-
-#[test]
-fn forged_or_removed_key_is_corrected() {
-    let at = |seconds: u64| Timestamp::ZERO + Duration::from_secs(seconds);
-    let snapshot = with_peers(&[("leaf", peering())]);
-    let facts = facts(&snapshot, is_up);
-    let right = facts.conf_key().map(ironlb_k8s::NodeStatus::Conf);
-    for forged in [None, Some(ironlb_k8s::NodeStatus::Conf(ironlb_api::NodeConfStatus::default()))] {
-        let mut keys = NodeKeys::default();
-        for due in keys.due(&facts, &snapshot, &own(), |_, _| None, at(0)).0 {
-            keys.note(due, Written::Yes(right.clone()), at(0));
-        }
-        let mut due = |stored: &Option<_>, now| {
-            let (due, wake_at) =
-                keys.due(&facts, &snapshot, &own(), |_, sent| sent.correct_at(stored.as_ref()), at(now));
-            (due.len(), wake_at)
-        };
-        assert_eq!([due(&forged, 5), due(&right, 10), due(&forged, 10)], [(0, Some(at(10))), (0, None), (2, None)]);
-    }
-}
-
-/// How a drained node would end its sessions at several times during the drain.
-#[tokio::test]
-async fn drained_node_ends_its_sessions_after_the_hand_over() {
-    let at = |seconds: u64| Timestamp::ZERO + Duration::from_secs(seconds);
-    let other = Peering { neighbor: Neighbor::Address(site::ip("192.0.2.253")), ..peering() };
-    let mut snapshot = with_peers(&[("leaf", peering()), ("other", other)]);
-    for n in 0..3 {
-        let report = Arc::make_mut(snapshot.speakers.get_mut(&site::node_name(n)).expect("it is in the site"));
-        report.bgp.established = [("leaf".to_owned(), [IpFamily::V4].into())].into();
-    }
-    let candidates: BTreeSet<NodeName> = (0..3).map(site::node_name).collect();
-    let up = Established { local_address: site::ip("10.255.0.1"), families: [IpFamily::V4].into() };
-    let established = [("leaf".to_owned(), up)].into();
-    let view = LocalView { candidates, bgp: true, ready: true, established, ..LocalView::new(own()) };
-    let (mut memory, mut sessions) = (Memory::default(), BgpSessions::start(1, false));
-    let mut at_the_end = |snapshot: &Snapshot, now| {
-        let plan = step(snapshot, &view, &mut memory, now).announcements.bgp.expect("this speaker runs BGP");
-        sessions.apply(&plan, snapshot, &own(), &no_password);
-        let Shutdown { wait, routes, leave } = sessions.shutdown(Leave::ForGood, now);
-        let left: Option<usize> = routes.get("leaf").map(|routes| routes.len());
-        (wait.as_secs(), left, leave)
-    };
-    at_the_end(&snapshot, at(10));
-    let drain = |snapshot: &mut Snapshot, n| {
-        site::edit_node(snapshot, n, |node| node.drain = Some(ironlb_model::DrainCause::Annotation));
-    };
-    drain(&mut snapshot, 0);
-    assert_eq!(at_the_end(&snapshot, at(20)), (5, Some(0), Leave::ForGood));
-    assert_eq!(at_the_end(&snapshot, at(23)), (2, Some(0), Leave::ForGood));
-    assert_eq!(at_the_end(&snapshot, at(25)), (0, None, Leave::ForGood), "all routes are withdrawn: there is no wait");
-    (1..3).for_each(|n| drain(&mut snapshot, n));
-    assert_eq!(at_the_end(&snapshot, at(26)), (0, None, Leave::ForRestart), "no other node can take the vip");
-    for n in 1..3 {
-        site::edit_node(&mut snapshot, n, |node| node.drain = None);
-        let report = Arc::make_mut(snapshot.speakers.get_mut(&site::node_name(n)).expect("it is in the site"));
-        report.bgp.established = [("other".to_owned(), [IpFamily::V4].into())].into();
-    }
-    assert_eq!(
-        at_the_end(&snapshot, at(26)),
-        (0, None, Leave::ForGood),
-        "this node's route must not hide the other node's route"
-    );
-    // `leave` was not called before. A peer without a session does not prevent the end.
-    let leaving = sessions.leave(Leave::ForGood, at(27)).expect("for the first time");
-    tokio::time::timeout(Duration::from_secs(120), leaving).await.expect("it has no session");
-    assert!(sessions.leave(Leave::ForGood, at(28)).is_none());
+    assert_eq!(keys(&none, &snapshot)[1].1, Content::Peer("leaf".to_owned(), None));
+    snapshot.openelb.push("Deployment a/b".to_owned());
+    assert_eq!(keys(&none, &snapshot), [], "the keys are OpenELB's");
 }

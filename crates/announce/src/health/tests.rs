@@ -1,0 +1,107 @@
+use std::time::Duration;
+
+use ironlb_model::{Candidacy, DrainCause, Snapshot, WallTime};
+
+use super::*;
+use crate::site::{edit_node, edit_service, interfaces, node_name, put_endpoints, site, vip};
+use crate::step;
+
+const NOW: Timestamp = Timestamp::from_millis(1_000_000);
+
+fn stale(seconds: u64) -> Health {
+    Health { stale_for: Duration::from_secs(seconds), ..Health::default() }
+}
+
+fn carrier(carrier: Carrier) -> Health {
+    Health { carrier, ..Health::default() }
+}
+
+/// The view of one of two nodes, which has had the API server for these seconds. `n0` has this health, and `owner` owns the vip.
+fn view(node: u32, owner: u32, health: Health, current_for: Option<u64>) -> LocalView {
+    LocalView {
+        interfaces: interfaces(node),
+        candidates: [0, 1].map(node_name).into(),
+        faults: [(node_name(0), health)].into(),
+        current_since: current_for.map(|seconds| NOW - Duration::from_secs(seconds)),
+        owners: [(vip(0), node_name(owner))].into(),
+        ..LocalView::new(node_name(node))
+    }
+}
+
+fn candidacy(site: &Snapshot, view: &LocalView, memory: &mut Memory, now: Timestamp) -> Option<Candidacy> {
+    step(site, view, memory, now).announcements.candidacies.get(&vip(0)).map(|(_, candidacy)| *candidacy)
+}
+
+#[test]
+fn a_vip_moves_only_to_a_node_that_reaches_an_endpoint() {
+    use Carrier::{Lost, Recovering};
+    use TrafficPolicy::{Cluster, Local};
+    for (health, policy, pods, owner, moves) in [
+        (carrier(Lost), Cluster, &[1][..], 0, true),
+        (carrier(Lost), Cluster, &[0, 1], 0, true),
+        (carrier(Lost), Cluster, &[0], 0, false),
+        (carrier(Lost), Cluster, &[0], 1, true),
+        (carrier(Lost), Local, &[0, 1], 0, false),
+        (carrier(Recovering), Cluster, &[1], 0, false),
+    ] {
+        let mut site = site(2, 1);
+        edit_service(&mut site, "s0", |service| service.traffic_policy = policy);
+        put_endpoints(&mut site, "s0", pods);
+        let found = candidacy(&site, &view(owner, owner, health, Some(100)), &mut Memory::default(), NOW);
+        assert_eq!(found == Some(Candidacy::HandsOver), moves, "{health:?} {policy:?} {pods:?} n{owner}");
+    }
+}
+
+#[test]
+fn an_owner_without_the_api_server_is_replaced_after_45_seconds_or_if_it_is_drained() {
+    for (stale_for, current_for, pods, is_drained, is_replaced) in [
+        (45, Some(45), &[1][..], false, true),
+        (44, Some(100), &[1], false, false),
+        (100, Some(44), &[1], false, false),
+        (100, None, &[1], true, false),
+        (100, Some(100), &[0], false, false),
+        (10, Some(0), &[1], true, true),
+    ] {
+        let mut site = site(2, 1);
+        put_endpoints(&mut site, "s0", pods);
+        edit_node(&mut site, 0, |node| node.drain = is_drained.then_some(DrainCause::OutOfService));
+        let found = candidacy(&site, &view(1, 0, stale(stale_for), current_for), &mut Memory::default(), NOW);
+        assert_eq!(found == Some(Candidacy::Replaces { rank: 0 }), is_replaced, "{stale_for} {current_for:?} {pods:?}");
+    }
+}
+
+#[test]
+fn an_owner_is_replaced_if_it_cannot_have_seen_the_new_service_of_its_vip() {
+    for (is_new_service, stale_for, is_replaced) in [(true, 25, true), (true, 15, false), (false, 25, false)] {
+        let (mut site, mut memory) = (site(2, 1), Memory::default());
+        let before = view(1, 0, Health::default(), Some(100));
+        candidacy(&site, &before, &mut memory, NOW);
+        edit_service(&mut site, "s0", |service| {
+            service.created = WallTime(service.created.0 + i64::from(is_new_service))
+        });
+        assert_eq!(candidacy(&site, &before, &mut memory, NOW), None);
+        let found =
+            candidacy(&site, &view(1, 0, stale(stale_for), Some(100)), &mut memory, NOW + Duration::from_secs(20));
+        assert_eq!(found.is_some(), is_replaced, "{is_new_service} {stale_for}");
+    }
+}
+
+#[test]
+fn an_owner_without_the_api_server_is_not_replaced_by_a_worse_node() {
+    type Change = fn(&mut Snapshot, &mut LocalView);
+    let rows: [(&str, Change); 3] = [
+        ("drained", |site, _| edit_node(site, 1, |node| node.drain = Some(DrainCause::Annotation))),
+        ("no network", |site, _| edit_node(site, 1, |node| node.network_unavailable = true)),
+        ("no kube-proxy", |site, view| {
+            std::sync::Arc::make_mut(site.speakers.get_mut(&node_name(0)).unwrap()).kube_proxy = Some(true);
+            view.kube_proxy = Some(false);
+        }),
+    ];
+    for (what, change) in rows {
+        let (mut site, mut view) = (site(2, 1), view(1, 0, stale(100), Some(100)));
+        change(&mut site, &mut view);
+        let decided = step(&site, &view, &mut Memory::default(), NOW).announcements;
+        assert!(decided.candidacies.is_empty(), "{what}");
+        assert_eq!(decided.report.withheld[0].reason, "OwnerCutOff", "{what}");
+    }
+}

@@ -1,0 +1,184 @@
+//! What a speaker sees, and what it does.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ironlb_announce::{Drain, Established, ProxyQuestion, Step};
+use ironlb_membership::Notice;
+use ironlb_model::{
+    Carrier, HelloKey, InterfaceName, Interfaces, MacAddr, NodeName, Prefix, ServiceId, Snapshot, SpeakerReport,
+    Timestamp, WallTime,
+};
+
+use crate::HandOver;
+
+/// Facts that the kernel, the watches, the BGP sessions and kube-proxy know.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[expect(missing_docs, reason = "`LocalView` describes the other fields")]
+pub struct Facts {
+    pub can_reach: BTreeMap<IpAddr, InterfaceName>,
+    pub gateways: BTreeSet<IpAddr>,
+    pub established: BTreeMap<String, Established>,
+    pub looping: BTreeSet<Prefix>,
+    pub proxy_serves: BTreeSet<ProxyQuestion>,
+    pub kube_proxy: Option<bool>,
+    /// When the watches were last known to be current. `None` while they are.
+    pub stale_since: Option<Timestamp>,
+    /// The time of day at [`Timestamp::ZERO`]. It changes when the clock is set.
+    pub booted: WallTime,
+}
+
+/// What a speaker sees.
+#[derive(Debug, Clone)]
+pub enum Input<'a> {
+    /// All objects of the cluster that matter, from the watches.
+    Snapshot(Arc<Snapshot>),
+    /// The snapshot that the last speaker of this node kept. It counts if the watches have none after 5 s.
+    KeptSnapshot(Arc<Snapshot>),
+    /// The interfaces of this node.
+    Interfaces(Arc<Interfaces>),
+    /// Other facts about this node.
+    Facts(Facts),
+    /// The keys of the cluster, the newest first: those that the last speaker of this node used, then those of the Secret. An empty list
+    /// changes nothing.
+    Keys(&'a [HelloKey]),
+    /// A hello arrived.
+    Hello {
+        /// The interface.
+        interface: &'a InterfaceName,
+        /// The message.
+        payload: &'a [u8],
+    },
+    /// The last hello on this interface could not be sent.
+    Unsent(&'a InterfaceName),
+    /// The last [`Output::Answer`] failed on some interface.
+    AnswerFailed,
+    /// A host on the LAN sent a frame from this address, for example an answer to [`Output::Probe`].
+    Host {
+        /// The interface.
+        interface: &'a InterfaceName,
+        /// The address of the host.
+        address: IpAddr,
+        /// The Ethernet address of the host.
+        source: MacAddr,
+    },
+    /// Another host announces a vip of this node.
+    Claimed {
+        /// The interface.
+        interface: &'a InterfaceName,
+        /// The vip.
+        vip: IpAddr,
+        /// The Ethernet address of the host.
+        source: MacAddr,
+    },
+    /// The answer to [`Output::TakeLock`] or [`Output::SkipLock`]: announce, and go on with the claims of the last speaker.
+    Adopt {
+        /// The claims.
+        claims: &'a HandOver,
+        /// True if that speaker has stopped in this moment. Otherwise the claims are from the state directory.
+        is_handed_over: bool,
+    },
+    /// Another speaker of this node asks for the lock.
+    LockAsked,
+    /// The answer to [`Output::CloseBgp`].
+    BgpClosed,
+    /// The pod is being deleted. [`Output::Exit`] follows.
+    Terminate,
+}
+
+/// What a speaker does.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Output {
+    /// Answer for these vips on these interfaces, and for no others.
+    Answer(BTreeMap<InterfaceName, BTreeSet<IpAddr>>),
+    /// Announce these vips again.
+    Announce(InterfaceName, BTreeSet<IpAddr>),
+    /// Announce this vip once, because a host outside the cluster uses it (RFC 5227 section 2.4).
+    Defend(InterfaceName, IpAddr),
+    /// Send this hello to all hosts on the LAN.
+    Hello(InterfaceName, Vec<u8>),
+    /// Send an ARP probe or a Neighbour Solicitation for each of these addresses.
+    Probe(InterfaceName, BTreeSet<IpAddr>),
+    /// Apply this decision instead of the last one.
+    Decided(Box<Decision>),
+    /// End the BGP sessions, and forget the last decision.
+    CloseBgp {
+        /// True if routers should keep the routes for a restart (RFC 4724).
+        keeps_routes: bool,
+    },
+    /// Take the lock of this node when it is free. This replaces an earlier attempt.
+    TakeLock {
+        /// True if the speaker that has the lock must be asked for it.
+        asks: bool,
+    },
+    /// Read the claims from the state directory without the lock. The last [`Output::TakeLock`] goes on.
+    SkipLock,
+    /// Give the lock and these claims to the speaker that asked.
+    GiveLock(HandOver),
+    /// The pod is ready: an older pod of this node can end.
+    Ready,
+    /// End the process.
+    Exit,
+    /// A change for the log and the metrics.
+    Event(Event),
+}
+
+/// A change for the log and the metrics.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Event {
+    /// A change on a LAN.
+    Lan(InterfaceName, Notice),
+    /// A host outside the cluster uses this vip.
+    Conflict(InterfaceName, IpAddr, MacAddr),
+    /// The carrier of the interface with the node's InternalIP has changed.
+    Carrier(InterfaceName, Carrier),
+    /// The speaker begins to use the kept snapshot (true), or ends that (false).
+    KeptSnapshot(bool),
+}
+
+/// One decision, with all that must be written because of it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Decision {
+    /// The objects.
+    pub snapshot: Arc<Snapshot>,
+    /// The BGP plan, and the health checks for kube-proxy.
+    pub step: Step,
+    /// False after [`Output::CloseBgp`] in a speaker that ends. Then the plan must not be applied.
+    pub runs_bgp: bool,
+    /// The content of the Speaker object.
+    pub report: Report,
+    /// The claims and the keys for the next speaker of this node. `None` if this speaker ends. Then it writes no file and corrects no
+    /// write of another program, because that may be the next speaker.
+    pub kept: Option<(HandOver, Vec<HelloKey>)>,
+}
+
+/// What the Speaker object shows of the decisions.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Report {
+    /// What the controller and other speakers read.
+    pub shared: SpeakerReport,
+    /// The Ethernet address of each reported interface.
+    pub macs: BTreeMap<InterfaceName, MacAddr>,
+    /// The nodes whose speakers are ready on a LAN of this node, this one included.
+    pub members: BTreeSet<NodeName>,
+    /// The Service of each listed vip of this node.
+    pub services: BTreeMap<IpAddr, ServiceId>,
+    /// The interfaces on which no hello of the other speakers arrives, and since when.
+    pub missing_hellos: BTreeMap<InterfaceName, WallTime>,
+    /// The interface with the node's InternalIP, while the node counts as without it: its state, and since when.
+    pub cluster_link: Option<(InterfaceName, Carrier, WallTime)>,
+    /// Set if the node is drained.
+    pub drain: Option<Drain>,
+    /// Set if the speaker uses or used the kept snapshot.
+    pub staleness: Option<Staleness>,
+}
+
+/// When a speaker used the kept snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Staleness {
+    /// The start.
+    pub since: WallTime,
+    /// The end. `None` if the speaker still uses it.
+    pub until: Option<WallTime>,
+}

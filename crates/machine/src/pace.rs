@@ -1,0 +1,106 @@
+//! When a speaker writes an object or a file: at once after a change, but not too often. Also when it corrects the write of another program.
+
+use std::time::Duration;
+
+use ironlb_model::Timestamp;
+
+/// A correction waits for this time after the speaker's own last write. Chosen: longer than a watch needs to show that write. And two
+/// speakers of one node without the node lock both write for about 10 s, so they do not answer each other's writes.
+const CORRECT_AFTER: Duration = Duration::from_secs(10);
+
+/// The writes of one object or file.
+#[derive(Debug, Clone)]
+pub struct Pace<T> {
+    interval: Duration,
+    /// The content of the last successful write, and the end of that write.
+    written: Option<(T, Timestamp)>,
+    writing: Option<T>,
+    not_before: Timestamp,
+    waits_until: Option<Timestamp>,
+}
+
+impl<T: PartialEq> Pace<T> {
+    /// Nothing is written yet. `interval`: the shortest time between two writes.
+    #[must_use]
+    pub fn new(interval: Duration) -> Self {
+        Self { interval, written: None, writing: None, not_before: Timestamp::ZERO, waits_until: None }
+    }
+
+    /// Returns the content if it must be written now. Call [`Pace::end`] after that write.
+    ///
+    /// `is_falsified`: the target does not have what the last successful write sent.
+    pub fn begin(&mut self, content: T, is_falsified: bool, now: Timestamp) -> Option<&T> {
+        let due = match &self.written {
+            _ if self.writing.is_some() => None,
+            Some((written, at)) if *written == content => is_falsified.then(|| *at + CORRECT_AFTER),
+            _ => Some(now),
+        };
+        let due = due.map(|due| due.max(self.not_before));
+        self.waits_until = due.filter(|due| *due > now);
+        due.filter(|due| *due <= now)?;
+        self.not_before = now + self.interval;
+        Some(self.writing.insert(content))
+    }
+
+    /// The write has ended. The error is the wait before the next attempt. Call [`Pace::begin`] again.
+    pub fn end(&mut self, outcome: Result<(), Duration>, now: Timestamp) {
+        // A write without an answer may have had its effect.
+        self.written = self.writing.take().filter(|_| outcome.is_ok()).map(|content| (content, now));
+        self.not_before = self.not_before.max(now + outcome.err().unwrap_or_default());
+    }
+
+    /// When to call [`Pace::begin`] again if nothing changes.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Timestamp> {
+        self.waits_until
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INTERVAL: Duration = Duration::from_secs(2);
+
+    fn at(seconds: u64) -> Timestamp {
+        Timestamp::from_millis(seconds * 1000)
+    }
+
+    #[test]
+    fn changes_failures_and_false_content_are_written_in_their_time() {
+        let mut pace = Pace::new(INTERVAL);
+        // The time, the content, whether it is falsified, whether a write begins, the next call, and the end of the write.
+        for (now, content, is_falsified, begins, again, end) in [
+            (10, 1, false, true, None, None),
+            (10, 2, false, false, None, Some(Ok(()))),
+            (11, 1, false, false, None, None),
+            (11, 2, false, false, Some(12), None),
+            (12, 2, false, true, None, Some(Err(Duration::from_secs(10)))),
+            (13, 1, false, false, Some(22), None),
+            (22, 1, false, true, None, Some(Ok(()))),
+            (23, 1, true, false, Some(32), None),
+            (32, 1, true, true, None, Some(Ok(()))),
+            (99, 1, false, false, None, None),
+        ] {
+            let found = pace.begin(content, is_falsified, at(now)).is_some();
+            assert_eq!((found, pace.poll_timeout()), (begins, again.map(at)), "{content} after {now} s");
+            end.into_iter().for_each(|outcome| pace.end(outcome, at(now)));
+        }
+    }
+
+    /// Without the node lock, both speakers correct until the old one is stopped.
+    #[test]
+    fn two_speakers_of_one_node_do_not_answer_each_other() {
+        let (mut old, mut new) = (Pace::new(INTERVAL), Pace::new(INTERVAL));
+        let mut writers = Vec::new();
+        for now in 0..200 {
+            for (name, pace, runs) in [("new", &mut new, 100..200), ("old", &mut old, 0..110)] {
+                if runs.contains(&now) && pace.begin((), writers.last() != Some(&name), at(now)).is_some() {
+                    pace.end(Ok(()), at(now));
+                    writers.push(name);
+                }
+            }
+        }
+        assert_eq!(writers, ["old", "new", "old", "new"]);
+    }
+}

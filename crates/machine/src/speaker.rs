@@ -1,0 +1,309 @@
+//! The state machine of a speaker: its inputs, and its decisions.
+
+mod lans;
+mod life;
+mod report;
+mod view;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ironlb_announce::{ExcludeLabel, Memory, step};
+use ironlb_membership::{Config, Keys, Lan};
+use ironlb_model::{InterfaceName, Interfaces, MacAddr, Snapshot, Taken, Timestamp, WallTime};
+
+use self::life::{Life, Sessions};
+use crate::cluster_link::ClusterLink;
+use crate::conflicts::HeardConflicts;
+use crate::{Decision, Event, Facts, Input, Output, Staleness};
+
+/// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user notices the delay.
+const MERGE: Duration = Duration::from_millis(5);
+
+/// Each Service and each node adds this time to [`pause_after`]. Chosen: on a busy node, a decision on 4,000 vips takes 40 ms. Its thread
+/// has a high priority, so the pause limits the thread to a tenth of a core.
+const PAUSE_FOR_EACH: Duration = Duration::from_micros(100);
+
+/// The next decision after a node has claimed new vips. It balances the load with these claims. Chosen: long, because a decision on 10,000
+/// vips is slow, and no vip waits for this one.
+const OWN_CLAIMS_COUNT: Duration = Duration::from_secs(1);
+
+/// A speaker that starts waits for this long for the API server. Then it uses the kept snapshot. Chosen: a working API server has answered
+/// by then, and routers wait for 30 s for a speaker that restarts.
+const STALE_AFTER: Duration = Duration::from_secs(5);
+
+/// The wait after [`Input::AnswerFailed`]. Chosen: short, because vips are unreachable meanwhile.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// The shortest time between two decisions on a cluster of this size. A takeover does not wait. More frequent snapshots would be useless.
+#[must_use]
+pub fn pause_after(snapshot: &Snapshot) -> Duration {
+    PAUSE_FOR_EACH.saturating_mul(u32::try_from(snapshot.services.len() + snapshot.nodes.len()).unwrap_or(u32::MAX))
+}
+
+/// The state machine of a speaker.
+///
+/// After each call, do what [`Speaker::poll_output`] returns until it returns `None`, and pass [`Speaker::valid_until`] to the part that
+/// answers. Call [`Speaker::handle_timeout`] at the time that [`Speaker::poll_timeout`] returns.
+#[derive(Debug, Clone)]
+pub struct Speaker {
+    config: Config,
+    exclude_label: ExcludeLabel,
+    now: Timestamp,
+    started: Timestamp,
+    life: Life,
+    is_ready: bool,
+    /// `None` before the first decision.
+    sessions: Option<Sessions>,
+
+    snapshot: Option<Arc<Snapshot>>,
+    /// The snapshot of the last speaker, until it is used or the watches have one.
+    kept_snapshot: Option<Arc<Snapshot>>,
+    /// True if the watches have had a snapshot.
+    has_listed: bool,
+    /// See [`LocalView::current_since`](ironlb_announce::LocalView::current_since).
+    current_since: Option<Timestamp>,
+    staleness: Option<Staleness>,
+    interfaces: Arc<Interfaces>,
+    /// Since when an interface is down. A short loss of the carrier changes no owner.
+    down_since: BTreeMap<InterfaceName, Timestamp>,
+    cluster_link: ClusterLink,
+    facts: Facts,
+    keys: Keys,
+    memory: Memory,
+
+    lans: BTreeMap<InterfaceName, Lan>,
+    /// Since when and why this node answers for each vip.
+    taken: BTreeMap<IpAddr, Taken>,
+    /// New vips that a host outside the cluster uses, and when to probe them again.
+    used: BTreeMap<IpAddr, (MacAddr, Timestamp)>,
+    conflicts: HeardConflicts,
+    /// The vips for which a node has reported that not exactly one host answers.
+    answered_wrongly: BTreeSet<IpAddr>,
+    /// When each vip was defended.
+    defended: BTreeMap<IpAddr, Timestamp>,
+    /// Since when a LAN seems to drop hellos.
+    missing_hellos: BTreeMap<InterfaceName, Timestamp>,
+
+    decide_at: Option<Timestamp>,
+    /// No decision comes before this time.
+    rests_until: Timestamp,
+    answer_again_at: Option<Timestamp>,
+    outputs: VecDeque<Output>,
+}
+
+impl Speaker {
+    /// A speaker that knows nothing. `follows_another` is true if a speaker ran on this node since the last boot.
+    #[must_use]
+    pub fn new(config: Config, exclude_label: ExcludeLabel, follows_another: bool, now: Timestamp) -> Self {
+        let booted = WallTime(config.boot_time.as_secs().cast_signed());
+        Self {
+            config,
+            exclude_label,
+            now,
+            started: now,
+            life: Life::Starting,
+            is_ready: false,
+            sessions: None,
+            snapshot: None,
+            kept_snapshot: None,
+            has_listed: false,
+            current_since: None,
+            staleness: None,
+            interfaces: Arc::default(),
+            down_since: BTreeMap::new(),
+            cluster_link: ClusterLink::default(),
+            facts: Facts { booted, ..Facts::default() },
+            keys: Keys::default(),
+            memory: Memory { follows_another, ..Memory::default() },
+            lans: BTreeMap::new(),
+            taken: BTreeMap::new(),
+            used: BTreeMap::new(),
+            conflicts: HeardConflicts::default(),
+            answered_wrongly: BTreeSet::new(),
+            defended: BTreeMap::new(),
+            missing_hellos: BTreeMap::new(),
+            decide_at: Some(now),
+            rests_until: now,
+            answer_again_at: None,
+            outputs: [Output::TakeLock { asks: false }].into(),
+        }
+    }
+
+    /// Handles one input.
+    pub fn handle_input(&mut self, now: Timestamp, input: Input<'_>) {
+        self.now = self.now.max(now);
+        match input {
+            Input::Snapshot(snapshot) => {
+                (self.has_listed, self.kept_snapshot) = (true, None);
+                let until = self.wall_time(self.now);
+                if let Some(staleness) = self.staleness.as_mut().filter(|staleness| staleness.until.is_none()) {
+                    staleness.until = Some(until);
+                    self.outputs.push_back(Output::Event(Event::KeptSnapshot(false)));
+                }
+                self.set_snapshot(snapshot);
+            }
+            Input::KeptSnapshot(snapshot) => {
+                self.kept_snapshot = Some(snapshot).filter(|_| self.snapshot.is_none());
+                self.must_decide();
+            }
+            Input::Interfaces(interfaces) => self.set_interfaces(interfaces),
+            Input::Facts(facts) if self.facts == facts => {}
+            Input::Facts(facts) => {
+                self.current_since = self.current_since.filter(|_| facts.stale_since.is_none());
+                self.facts = facts;
+                self.set_links();
+                self.must_decide();
+            }
+            Input::Keys(keys) => {
+                self.keys.offer(keys);
+                self.choose_keys();
+            }
+            Input::Hello { interface, payload } => self.hear_hello(interface, payload),
+            Input::Unsent(interface) => self.lans.get_mut(interface).into_iter().for_each(Lan::note_unsent),
+            Input::AnswerFailed => self.answer_again_at = Some(self.now + RETRY),
+            Input::Host { interface, address, source } => self.hear_host(interface, address, source),
+            Input::Claimed { interface, vip, source } => self.hear_claim(interface, vip, source),
+            Input::Adopt { claims, is_handed_over } => self.adopt(claims, is_handed_over),
+            Input::LockAsked => self.begin_hand_over(),
+            Input::BgpClosed => self.note_closed_sessions(),
+            Input::Terminate => self.terminate(),
+        }
+        self.collect();
+        self.live();
+    }
+
+    /// Does what is due.
+    pub fn handle_timeout(&mut self, now: Timestamp) {
+        self.now = self.now.max(now);
+        self.lans.values_mut().for_each(|lan| lan.handle_timeout(self.now));
+        self.collect();
+        self.find_missing_hellos();
+        if self.decide_at.take_if(|at| *at <= self.now).is_some() {
+            self.observe();
+            let wake_at = self.decide();
+            let deadlines = self.own_deadlines().chain(wake_at).chain(self.decide_at);
+            self.decide_at = deadlines.filter(|at| *at > self.now).min();
+        }
+        if self.answer_again_at.take_if(|at| *at <= self.now).is_some() {
+            self.send_answers();
+        }
+        self.live();
+    }
+
+    /// The next thing to do.
+    pub fn poll_output(&mut self) -> Option<Output> {
+        self.outputs.pop_front()
+    }
+
+    /// When to call [`Speaker::handle_timeout`].
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Timestamp> {
+        let own = [self.decide_at, self.answer_again_at, self.life_deadline()];
+        self.lans.values().filter_map(Lan::poll_timeout).chain(own.into_iter().flatten()).min()
+    }
+
+    /// For each interface: from this time on, no vip may be answered. An interface that is missing must not answer now.
+    #[must_use]
+    pub fn valid_until(&self) -> BTreeMap<InterfaceName, Timestamp> {
+        self.lans.iter().filter_map(|(name, lan)| Some((name.clone(), lan.valid_until()?))).collect()
+    }
+
+    fn set_interfaces(&mut self, mut interfaces: Arc<Interfaces>) {
+        let down = interfaces.by_name.values().filter(|interface| !interface.up);
+        let since = |name: &InterfaceName| self.down_since.get(name).copied().unwrap_or(self.now);
+        self.down_since = down.map(|interface| (interface.name.clone(), since(&interface.name))).collect();
+        // systemd-networkd removes the addresses when the carrier is lost. The LAN still has these subnets.
+        for before in self.lans.keys().filter_map(|name| self.interfaces.by_name.get(name)) {
+            if self.down_since.contains_key(&before.name)
+                && let Some(interface) = Arc::make_mut(&mut interfaces).by_name.get_mut(&before.name)
+            {
+                interface.prefixes.clone_from(&before.prefixes);
+            }
+        }
+        self.interfaces = interfaces;
+        self.set_links();
+        self.must_decide();
+    }
+
+    fn set_snapshot(&mut self, snapshot: Arc<Snapshot>) {
+        self.announce_again(&snapshot);
+        self.snapshot = Some(snapshot);
+        self.forget_removed_nodes();
+        self.choose_keys();
+        self.must_decide();
+    }
+
+    fn must_decide(&mut self) {
+        let soon = (self.now + MERGE).max(self.rests_until);
+        self.decide_at = Some(self.decide_at.map_or(soon, |at| at.min(soon)));
+    }
+
+    fn wall_time(&self, at: Timestamp) -> WallTime {
+        WallTime(self.facts.booted.0.saturating_add(at.since(Timestamp::ZERO).as_secs().cast_signed()))
+    }
+
+    /// When the objects were last known to be current. `None` while they are, and in the first seconds.
+    fn stale_since(&self) -> Option<Timestamp> {
+        let is_late = self.now.since(self.started) >= STALE_AFTER;
+        if self.has_listed { self.facts.stale_since } else { is_late.then_some(self.started) }
+    }
+
+    /// Updates what changes with the time alone.
+    fn observe(&mut self) {
+        if self.stale_since().is_some()
+            && let Some(kept) = self.kept_snapshot.take()
+        {
+            self.staleness = Some(Staleness { since: self.wall_time(self.now), until: None });
+            self.outputs.push_back(Output::Event(Event::KeptSnapshot(true)));
+            self.set_snapshot(kept);
+        }
+        let is_current = self.has_listed && self.stale_since().is_none();
+        self.current_since = is_current.then(|| self.current_since.unwrap_or(self.now));
+        let node = self.snapshot.as_ref().and_then(|snapshot| snapshot.nodes.get(&self.config.node));
+        let (address, has_clients) = (node.and_then(|node| node.addresses.first().copied()), self.has_clients());
+        if self.cluster_link.update(address, &self.interfaces, has_clients, self.now) {
+            let ClusterLink { interface, carrier, .. } = self.cluster_link.clone();
+            self.outputs.extend(interface.map(|interface| Output::Event(Event::Carrier(interface, carrier))));
+        }
+        self.set_links();
+        self.used.retain(|_, (_, until)| *until > self.now);
+        self.conflicts.forget_old(self.now);
+        self.collect();
+    }
+
+    /// The times at which [`Speaker::observe`] or the report changes. Some may have passed.
+    fn own_deadlines(&self) -> impl Iterator<Item = Timestamp> {
+        let short_losses = self.down_since.values().map(|since| *since + self.config.timing.silence());
+        let probes = self.used.values().map(|(_, until)| *until);
+        let reports = self.missing_hellos.values().map(|since| *since + report::MISSING_HELLOS_AFTER);
+        let start = (!self.has_listed).then(|| self.started + STALE_AFTER);
+        let single = [start, self.cluster_link.deadline(), self.conflicts.due()];
+        short_losses.chain(probes).chain(reports).chain(single.into_iter().flatten())
+    }
+
+    /// Decides, if this speaker announces. Returns when the decision may change without an input.
+    fn decide(&mut self) -> Option<Timestamp> {
+        let snapshot = self.snapshot.clone().filter(|_| self.life.announces())?;
+        let view = self.view(&snapshot);
+        let mut step = step(&snapshot, &view, &mut self.memory, self.now);
+        self.rests_until = self.now + pause_after(&snapshot);
+        self.sessions = Some(Sessions::of(&step.announcements.bgp, &self.facts));
+        self.decide_at = None;
+        self.elect(&snapshot, &step.announcements);
+        self.collect();
+        self.answer();
+        // The claims that follow from a decision seldom change the next one.
+        self.decide_at = self.decide_at.map(|_| self.now + OWN_CLAIMS_COUNT);
+        let wake_at = step.wake_at;
+        if self.life.reports() {
+            let report = self.report(&snapshot, &mut step.announcements);
+            let kept = matches!(self.life, Life::Announcing { .. }).then(|| (self.claims(), self.keys.used()));
+            let decision = Decision { snapshot, step, runs_bgp: self.life.runs_bgp(), report, kept };
+            self.outputs.push_back(Output::Decided(Box::new(decision)));
+        }
+        wake_at
+    }
+}

@@ -1,0 +1,243 @@
+//! Layer 2 on all LANs of the node: passes decisions and frames to each [`Lan`], and collects what they do.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ironlb_announce::{Announcements, Reason};
+use ironlb_membership::{Cause, Hello, Lan, Link, Notice, Output as LanOutput};
+use ironlb_model::{InterfaceName, MacAddr, NodeName, Prefix, Snapshot, Taken};
+
+use super::{Life, Speaker};
+use crate::{Event, HandOver, Output};
+
+/// The shortest time between two defences of a vip against a host outside the cluster (`DEFEND_INTERVAL`, RFC 5227 section 1.1).
+const BETWEEN_DEFENCES: Duration = Duration::from_secs(10);
+
+/// The wait before a new vip that another host uses is probed again. Chosen: the host may have gone, and the LAN gets few frames.
+const PROBE_AGAIN: Duration = Duration::from_mins(1);
+
+impl Speaker {
+    /// The claims of this node. Another node may have a better claim that has not arrived yet.
+    pub(super) fn claims(&self) -> HandOver {
+        let claims = self.lans.iter().map(|(name, lan)| (name.clone(), lan.claims())).collect();
+        HandOver { claims, taken: self.taken.clone() }
+    }
+
+    pub(super) fn adopt_claims(&mut self, HandOver { claims, taken }: &HandOver, is_handed_over: bool) {
+        self.taken.clone_from(taken);
+        for (interface, claims) in claims {
+            self.add_lan(interface);
+            self.lans.get_mut(interface).into_iter().for_each(|lan| lan.adopt(self.now, claims, is_handed_over));
+        }
+    }
+
+    pub(super) fn hear_hello(&mut self, interface: &InterfaceName, payload: &[u8]) {
+        let hello = self.keys.verify(payload).and_then(Hello::parse);
+        if let Some(hello) = hello.filter(|hello| hello.node != self.config.node && self.may_be_node(&hello.node))
+            && let Some(lan) = self.lans.get_mut(interface)
+        {
+            lan.hear(self.now, &hello);
+        }
+    }
+
+    pub(super) fn forget_removed_nodes(&mut self) {
+        let mut lans = std::mem::take(&mut self.lans);
+        lans.values_mut().for_each(|lan| lan.retain(|node| self.may_be_node(node)));
+        self.lans = lans;
+    }
+
+    /// False for a node that was removed from the cluster. It still has the key, but must not keep its vips. Old objects do not show new
+    /// nodes.
+    fn may_be_node(&self, node: &NodeName) -> bool {
+        self.stale_since().is_some() || self.snapshot.as_ref().is_none_or(|snapshot| snapshot.nodes.contains_key(node))
+    }
+
+    fn node_with(&self, mac: MacAddr) -> Option<&NodeName> {
+        self.snapshot.as_ref()?.speakers.values().find(|report| report.macs.contains(&mac)).map(|report| &report.node)
+    }
+
+    pub(super) fn hear_host(&mut self, interface: &InterfaceName, address: IpAddr, source: MacAddr) {
+        let is_node = self.node_with(source).is_some();
+        self.lans.get_mut(interface).into_iter().for_each(|lan| lan.hear_host(self.now, address, source, is_node));
+    }
+
+    /// Another host announces a vip of this node. If the host is a node, the LAN decides which node keeps the vip. Otherwise this node
+    /// announces the vip, so that hosts with the Ethernet address of the other host correct it.
+    pub(super) fn hear_claim(&mut self, interface: &InterfaceName, vip: IpAddr, source: MacAddr) {
+        match self.node_with(source).cloned() {
+            Some(node) if node != self.config.node => {
+                return self.lans.get_mut(interface).into_iter().for_each(|lan| lan.hear_claim(self.now, vip, &node));
+            }
+            Some(_) => {}
+            None => self.note_conflict(interface, vip, source),
+        }
+        let is_due = self.defended.get(&vip).is_none_or(|at| *at + BETWEEN_DEFENCES <= self.now);
+        if is_due && self.memory.answering.get(&vip) == Some(interface) {
+            self.defended.insert(vip, self.now);
+            self.outputs.push_back(Output::Defend(interface.clone(), vip));
+        }
+    }
+
+    fn note_conflict(&mut self, interface: &InterfaceName, vip: IpAddr, host: MacAddr) {
+        if self.conflicts.heard(vip, host, self.wall_time(self.now), self.now) {
+            self.outputs.push_back(Output::Event(Event::Conflict(interface.clone(), vip, host)));
+        }
+        self.must_decide();
+    }
+
+    /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a wrong Ethernet address.
+    pub(super) fn announce_again(&mut self, snapshot: &Snapshot) {
+        let withheld = snapshot.speakers.values().flat_map(|report| &report.withheld);
+        let wrong = withheld.filter(|withheld| Reason::is_wrong_answer(&withheld.reason)).map(|withheld| withheld.vip);
+        let wrong: BTreeSet<IpAddr> = wrong.collect();
+        for vip in wrong.difference(&self.answered_wrongly) {
+            if let Some(interface) = self.memory.answering.get(vip) {
+                self.outputs.push_back(Output::Announce(interface.clone(), [*vip].into()));
+            }
+        }
+        self.answered_wrongly = wrong;
+    }
+
+    fn add_lan(&mut self, interface: &InterfaceName) {
+        if !self.lans.contains_key(interface) && !matches!(self.life, Life::Leaving { .. }) {
+            let others = self.snapshot.as_ref().map_or(0, |snapshot| self.others_on(interface, snapshot).count());
+            let mut lan = Lan::new(self.config.clone(), others, self.now);
+            lan.set_link(self.now, self.link(interface));
+            self.lans.insert(interface.clone(), lan);
+        }
+    }
+
+    pub(super) fn set_links(&mut self) {
+        let links: Vec<Link> = self.lans.keys().map(|interface| self.link(interface)).collect();
+        self.lans.values_mut().zip(links).for_each(|(lan, link)| lan.set_link(self.now, link));
+    }
+
+    fn link(&self, interface: &InterfaceName) -> Link {
+        let Some(interface) = self.interfaces.by_name.get(interface) else { return Link::default() };
+        let is_on_link = |address: &&IpAddr| interface.prefixes.iter().any(|prefix| prefix.contains(*address));
+        Link {
+            is_up: interface.up,
+            index: interface.index,
+            ipv4: interface.ipv4(),
+            ipv6: interface.link_local(),
+            gateways: self.facts.gateways.iter().filter(is_on_link).copied().collect(),
+            cluster_carrier: self.cluster_link.carrier,
+            stale_since: self.stale_since(),
+        }
+    }
+
+    /// True if a LAN with vips or the link of a BGP session is up.
+    pub(super) fn has_clients(&self) -> bool {
+        let is_session = |own: &Prefix| self.facts.established.values().any(|up| up.local_address == own.addr());
+        let mut up = self.interfaces.by_name.values().filter(|interface| interface.up);
+        up.any(|interface| self.lans.contains_key(&interface.name) || interface.prefixes.iter().any(is_session))
+    }
+
+    /// Passes a decision to the LANs.
+    pub(super) fn elect(&mut self, snapshot: &Snapshot, decided: &Announcements) {
+        let Announcements { layer2, withheld, new, interfaces, candidacies, .. } = decided;
+        interfaces.iter().for_each(|interface| self.add_lan(interface));
+        self.expect_others(snapshot);
+        let mut elected: BTreeMap<&InterfaceName, BTreeMap<IpAddr, _>> = BTreeMap::new();
+        for (vip, (interface, candidacy)) in candidacies {
+            elected.entry(interface).or_default().insert(*vip, *candidacy);
+        }
+        let exists = |vip: IpAddr| layer2.contains_key(&vip) || withheld.contains_key(&vip);
+        let lans = self.lans.len();
+        for (interface, lan) in &mut self.lans {
+            let mut candidacies = elected.remove(interface).unwrap_or_default();
+            // The last owner answers until kube-proxy on this node serves the vip. A new vip has no owner.
+            let waits = |vip: &IpAddr| self.memory.waits_for_kube_proxy(*vip) && !new.contains(vip);
+            candidacies.retain(|vip, _| lan.owns(*vip) || !waits(vip));
+            // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the vip free.
+            if lan.lacks_hellos() {
+                candidacies.retain(|vip, _| !matches!(withheld.get(vip), Some(Reason::NoLocalEndpoint { .. })));
+            }
+            let new = new.iter().filter(|vip| candidacies.contains_key(vip)).copied().collect();
+            lan.set_needed(interfaces.contains(interface));
+            lan.elect(self.now, candidacies, new);
+            lan.forget_epochs(exists);
+            lan.share_questions(lans);
+        }
+        self.defended.retain(|vip, _| exists(*vip));
+    }
+
+    /// Takes the outputs of all LANs.
+    pub(super) fn collect(&mut self) {
+        let mut found = Vec::new();
+        for (interface, lan) in &mut self.lans {
+            found.extend(std::iter::from_fn(|| lan.poll_output()).map(|output| (interface.clone(), output)));
+        }
+        let mut has_changed = self.lans.extract_if(.., |_, lan| lan.has_left()).count() > 0;
+        let is_takeover = is_takeover(found.iter().map(|(_, output)| output));
+        let mut outputs = VecDeque::new();
+        for (interface, output) in found {
+            match output {
+                LanOutput::Hello(hello) => {
+                    // The first answer may need a new thread and a new socket. The next candidate must hear the claim meanwhile.
+                    let queue = if is_takeover { &mut self.outputs } else { &mut outputs };
+                    queue.push_back(Output::Hello(interface, self.keys.sign(&hello.encode())));
+                }
+                LanOutput::Ask(addresses) => outputs.push_back(Output::Probe(interface, addresses)),
+                LanOutput::Announce(vips) => outputs.push_back(Output::Announce(interface, vips)),
+                LanOutput::Notice(notice) => {
+                    self.note(&notice);
+                    outputs.push_back(Output::Event(Event::Lan(interface, notice)));
+                }
+                LanOutput::Used(vip, host) => {
+                    self.used.insert(vip, (host, self.now + PROBE_AGAIN));
+                    self.note_conflict(&interface, vip, host);
+                }
+                LanOutput::Changed => has_changed = true,
+            }
+        }
+        // A node that yields is silent before it says so. A node that takes an offered vip answers before it says so.
+        if has_changed {
+            self.must_decide();
+            self.answer();
+        }
+        self.outputs.append(&mut outputs);
+    }
+
+    fn note(&mut self, notice: &Notice) {
+        match notice {
+            Notice::Gone { .. } => self.rests_until = self.now,
+            Notice::Gained { vip, cause, .. } => {
+                self.taken.insert(*vip, Taken { since: self.wall_time(self.now), cause: Some(cause.to_string()) });
+            }
+            _ => {}
+        }
+    }
+
+    /// Finds out for which vips this node answers now.
+    pub(super) fn answer(&mut self) {
+        let waits = |vip: &IpAddr| self.memory.waits_for_kube_proxy(*vip);
+        let answers = self.lans.iter().flat_map(|(name, lan)| lan.answers().map(|vip| (vip, name.clone())));
+        let answering: BTreeMap<IpAddr, InterfaceName> = answers.filter(|(vip, _)| !waits(vip)).collect();
+        if answering != self.memory.answering {
+            self.taken.retain(|vip, _| self.lans.values().any(|lan| lan.owns(*vip)));
+            self.memory.answering = answering;
+            self.send_answers();
+        }
+    }
+
+    pub(super) fn send_answers(&mut self) {
+        let mut by_interface: BTreeMap<InterfaceName, BTreeSet<IpAddr>> = BTreeMap::new();
+        for (vip, interface) in &self.memory.answering {
+            by_interface.entry(interface.clone()).or_default().insert(*vip);
+        }
+        self.answer_again_at = None;
+        self.outputs.push_back(Output::Answer(by_interface));
+    }
+}
+
+/// True if this node claims vips of dead nodes, and neither gains nor yields another vip.
+fn is_takeover<'o>(outputs: impl Iterator<Item = &'o LanOutput>) -> bool {
+    let mut changes = outputs.filter_map(|output| match output {
+        LanOutput::Notice(Notice::Gained { cause, .. }) => Some(matches!(cause, Cause::Dead(_))),
+        LanOutput::Notice(Notice::Yielded { .. }) => Some(false),
+        _ => None,
+    });
+    changes.next() == Some(true) && changes.all(|is_of_dead_node| is_of_dead_node)
+}

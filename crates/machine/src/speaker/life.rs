@@ -1,0 +1,221 @@
+//! The life cycle of a speaker: the lock of its node, readiness, and the end. `docs/design/upgrade.md` has the whole course.
+
+use std::time::Duration;
+
+use ironlb_announce::{BgpPlan, Memory, SHUTDOWN_WAIT};
+use ironlb_model::Timestamp;
+
+use super::Speaker;
+use crate::{Facts, HandOver, Output};
+
+/// The longest wait for the end of the BGP sessions. They need at most 3 s, and BFD 1 s more.
+const CLOSE_WITHIN: Duration = Duration::from_millis(4500);
+
+/// The longest wait for the speaker that has the lock. Chosen: longer than [`CLOSE_WITHIN`]. Routers keep the routes for 30 s.
+const TAKE_WITHIN: Duration = Duration::from_secs(5);
+
+/// A speaker that has released the lock does not take it for this long. Chosen: the other speaker needs microseconds, and other nodes wait
+/// for 2 s before they take the vips.
+const LEFT_TO_OTHER: Duration = Duration::from_millis(500);
+
+/// An older speaker of this node stays for this long until the sessions with routers are up again. Chosen: a session that needs longer was
+/// down before.
+const SESSIONS_WITHIN: Duration = Duration::from_secs(10);
+
+/// The wait between the last withdrawals and the end of the sessions. Chosen: many times what a router needs to read them.
+const WITHDRAWAL: Duration = Duration::from_secs(1);
+
+/// ```text
+/// Starting -> Asking -> Announcing -> Leaving -> Ended
+///                        ^      v
+///                   Standby <- HandingOver
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Life {
+    /// There is no snapshot yet. The speaker takes the lock only if it is free.
+    Starting,
+    /// It has asked another speaker for the lock. At the deadline it announces without the lock.
+    Asking(Option<Timestamp>),
+    Announcing {
+        since: Timestamp,
+    },
+    /// Another speaker has asked for the lock. This one answers until its BGP sessions have ended.
+    HandingOver {
+        until: Timestamp,
+        is_terminated: bool,
+    },
+    /// Another speaker announces. From the deadline on, this one takes the lock when it is free: the other may crash or be rolled back.
+    /// It does not end by itself, because the kubelet would start it again.
+    Standby(Option<Timestamp>),
+    /// The pod is being deleted. Other nodes take the vips.
+    Leaving {
+        is_drained: bool,
+        bgp: Closing,
+    },
+    Ended,
+}
+
+/// The end of the BGP sessions of a speaker that leaves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Closing {
+    At(Timestamp),
+    Until(Timestamp),
+    Done,
+}
+
+impl Life {
+    pub(super) fn announces(self) -> bool {
+        matches!(self, Self::Announcing { .. } | Self::HandingOver { .. } | Self::Leaving { .. })
+    }
+
+    /// A speaker that hands over would report sessions as down that the next one opens at once.
+    pub(super) fn reports(self) -> bool {
+        matches!(self, Self::Announcing { .. } | Self::Leaving { .. })
+    }
+
+    pub(super) fn runs_bgp(self) -> bool {
+        matches!(self, Self::Announcing { .. } | Self::Leaving { bgp: Closing::At(_), .. })
+    }
+}
+
+/// What the life cycle needs of the last BGP plan.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Sessions {
+    are_all_up: bool,
+    /// When the last route is withdrawn that other nodes take over. `None` if no router has such a route.
+    withdrawn_at: Option<Timestamp>,
+    /// True if no better node advertises some vip of this node.
+    keeps_routes: bool,
+}
+
+impl Sessions {
+    pub(super) fn of(plan: &BgpPlan, facts: &Facts) -> Self {
+        let routes = || plan.vips.values();
+        let withdrawn_at = routes().filter_map(|route| route.withdraw_at).max();
+        Self {
+            are_all_up: plan.sessions.keys().all(|peer| facts.established.contains_key(peer)),
+            withdrawn_at: withdrawn_at.filter(|_| !facts.established.is_empty()),
+            keeps_routes: routes().any(|route| route.withdraw_at.is_none() && !route.has_better_node),
+        }
+    }
+}
+
+impl Speaker {
+    pub(super) fn adopt(&mut self, claims: &HandOver, is_handed_over: bool) {
+        if matches!(self.life, Life::Starting | Life::Asking(_) | Life::Standby(_)) {
+            self.life = Life::Announcing { since: self.now };
+            self.adopt_claims(claims, is_handed_over);
+            (self.decide_at, self.rests_until) = (Some(self.now), self.now);
+        }
+    }
+
+    /// A speaker that leaves gives no answer. Its lock is free in a few seconds.
+    pub(super) fn begin_hand_over(&mut self) {
+        if matches!(self.life, Life::Announcing { .. }) {
+            self.life = Life::HandingOver { until: self.now + CLOSE_WITHIN, is_terminated: false };
+            self.outputs.push_back(Output::CloseBgp { keeps_routes: true });
+        }
+    }
+
+    pub(super) fn note_closed_sessions(&mut self) {
+        if let Life::HandingOver { until, .. } | Life::Leaving { bgp: Closing::Until(until), .. } = &mut self.life {
+            *until = self.now;
+        }
+    }
+
+    pub(super) fn terminate(&mut self) {
+        match &mut self.life {
+            Life::Starting | Life::Asking(_) | Life::Standby(_) => self.exit(),
+            Life::HandingOver { is_terminated, .. } => *is_terminated = true,
+            Life::Announcing { .. } => {
+                let node = self.snapshot.as_ref().and_then(|snapshot| snapshot.nodes.get(&self.config.node));
+                let is_drained = node.is_some_and(|node| node.drain.is_some());
+                // A drained node first withdraws the routes that other nodes take over. A restart changes no route.
+                let withdrawn_at = self.sessions.and_then(|sessions| sessions.withdrawn_at).filter(|_| is_drained);
+                let at = withdrawn_at.map_or(self.now, |at| at.min(self.now + SHUTDOWN_WAIT) + WITHDRAWAL);
+                self.life = Life::Leaving { is_drained, bgp: Closing::At(at) };
+                self.lans.values_mut().for_each(|lan| lan.leave(self.now));
+            }
+            Life::Leaving { .. } | Life::Ended => {}
+        }
+    }
+
+    /// When [`Speaker::live`] has something to do.
+    pub(super) fn life_deadline(&self) -> Option<Timestamp> {
+        match self.life {
+            // Each LAN ends by itself.
+            Life::Starting | Life::Leaving { bgp: Closing::Done, .. } | Life::Ended => None,
+            Life::Asking(deadline) | Life::Standby(deadline) => deadline,
+            Life::Announcing { since } => (!self.is_ready && self.sessions.is_some()).then(|| since + SESSIONS_WITHIN),
+            Life::HandingOver { until, .. } => Some(until),
+            Life::Leaving { bgp: Closing::At(at) | Closing::Until(at), .. } => Some(at),
+        }
+    }
+
+    /// Takes the steps of the life cycle that are due.
+    pub(super) fn live(&mut self) {
+        let is_due = self.life_deadline().is_some_and(|at| at <= self.now);
+        match self.life {
+            Life::Starting if self.snapshot.is_some() => {
+                self.life = Life::Asking(Some(self.now + TAKE_WITHIN));
+                self.outputs.push_back(Output::TakeLock { asks: true });
+            }
+            Life::Asking(_) if is_due => {
+                self.life = Life::Asking(None);
+                self.outputs.push_back(Output::SkipLock);
+            }
+            Life::Announcing { .. } if is_due || self.sessions.is_some_and(|sessions| sessions.are_all_up) => {
+                self.become_ready();
+            }
+            Life::HandingOver { is_terminated, .. } if is_due => self.hand_over(is_terminated),
+            Life::Standby(_) if is_due => {
+                self.life = Life::Standby(None);
+                self.outputs.push_back(Output::TakeLock { asks: false });
+            }
+            Life::Leaving { is_drained, bgp } => self.leave(is_drained, bgp),
+            _ => {}
+        }
+    }
+
+    fn become_ready(&mut self) {
+        if !std::mem::replace(&mut self.is_ready, true) {
+            self.outputs.push_back(Output::Ready);
+        }
+    }
+
+    fn hand_over(&mut self, is_terminated: bool) {
+        let claims = self.claims();
+        self.lans.clear();
+        self.answer();
+        self.memory = Memory { follows_another: true, ..Memory::default() };
+        self.life = Life::Standby(Some(self.now + LEFT_TO_OTHER));
+        self.outputs.push_back(Output::GiveLock(claims));
+        // The container of the old pod may have restarted and asked. Kubernetes stops that pod only when this one is ready.
+        self.become_ready();
+        if is_terminated {
+            self.exit();
+        }
+    }
+
+    fn leave(&mut self, is_drained: bool, bgp: Closing) {
+        let bgp = match bgp {
+            Closing::At(at) if at <= self.now => {
+                // Routers keep a route that no other node has, as at any restart.
+                let keeps_routes = !is_drained || self.sessions.is_some_and(|sessions| sessions.keeps_routes);
+                self.outputs.push_back(Output::CloseBgp { keeps_routes });
+                Closing::Until(self.now + CLOSE_WITHIN)
+            }
+            Closing::Until(until) if until <= self.now => Closing::Done,
+            waiting => waiting,
+        };
+        self.life = Life::Leaving { is_drained, bgp };
+        if bgp == Closing::Done && self.lans.is_empty() {
+            self.exit();
+        }
+    }
+
+    fn exit(&mut self) {
+        self.life = Life::Ended;
+        self.outputs.push_back(Output::Exit);
+    }
+}

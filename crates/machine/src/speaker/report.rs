@@ -1,0 +1,62 @@
+//! What the Speaker object shows.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ironlb_announce::{Announcements, MAX_OWNED, drain};
+use ironlb_model::{Carrier, InterfaceName, Snapshot, SpeakerReport, Timestamp};
+
+use super::Speaker;
+use crate::Report;
+
+/// Hellos that are missing for a shorter time are not reported. Chosen: longer than a speaker needs for its restart.
+pub(super) const MISSING_HELLOS_AFTER: Duration = Duration::from_secs(10);
+
+impl Speaker {
+    /// Completes the report of a decision with what this node does on its LANs.
+    pub(super) fn report(&self, snapshot: &Snapshot, decided: &mut Announcements) -> Report {
+        let interface = |name| self.interfaces.by_name.get(name);
+        let answering = || self.memory.answering.iter().filter(|(_, name)| interface(*name).is_some_and(|own| own.up));
+        let owned: BTreeMap<_, _> = answering().take(MAX_OWNED).map(|(vip, name)| (*vip, name.clone())).collect();
+        let shared = SpeakerReport {
+            owned_count: u64::try_from(answering().count()).unwrap_or(u64::MAX),
+            taken: owned.keys().filter_map(|vip| Some((*vip, self.taken.get(vip)?.clone()))).collect(),
+            owned,
+            hears: self.lans.iter().map(|(name, lan)| (name.clone(), lan.heard().cloned().collect())).collect(),
+            key_id: self.keys.newest_id().map(str::to_owned),
+            conflicts: self.conflicts.counted(),
+            ..std::mem::take(&mut decided.report)
+        };
+        let mac = |name: &InterfaceName| Some((name.clone(), self.interfaces.by_name.get(name)?.mac?));
+        let missing = self.missing_hellos.iter().filter(|(_, since)| **since + MISSING_HELLOS_AFTER <= self.now);
+        let link = &self.cluster_link;
+        let lost = link.interface.clone().filter(|_| link.carrier != Carrier::Up);
+        Report {
+            macs: shared.interfaces.iter().filter_map(|interface| mac(&interface.name)).collect(),
+            members: self.members().map(|(node, _)| node).chain([&self.config.node]).cloned().collect(),
+            services: shared
+                .owned
+                .keys()
+                .filter_map(|vip| Some((*vip, decided.layer2.get(vip)?.service.clone())))
+                .collect(),
+            missing_hellos: missing.map(|(name, since)| (name.clone(), self.wall_time(*since))).collect(),
+            cluster_link: lost.map(|interface| (interface, link.carrier, self.wall_time(link.since))),
+            drain: drain(snapshot, &self.config.node, decided),
+            staleness: self.staleness,
+            shared,
+        }
+    }
+
+    /// Finds the LANs on which no hello arrives, although the report of another speaker says that it sends hellos there.
+    pub(super) fn find_missing_hellos(&mut self) {
+        let has_sender = |name| self.snapshot.as_ref().is_some_and(|snapshot| self.has_sender_on(name, snapshot));
+        let missing = self.lans.iter().filter(|(name, lan)| lan.drops_hellos() && has_sender(*name));
+        let since = |name: &InterfaceName| self.missing_hellos.get(name).copied().unwrap_or(self.now);
+        let missing: BTreeMap<InterfaceName, Timestamp> =
+            missing.map(|(name, _)| (name.clone(), since(name))).collect();
+        if self.missing_hellos != missing {
+            self.missing_hellos = missing;
+            self.must_decide();
+        }
+    }
+}

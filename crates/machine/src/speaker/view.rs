@@ -1,0 +1,148 @@
+//! What a speaker knows when it decides: the state of its node, and which other nodes are alive.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ironlb_announce::LocalView;
+use ironlb_membership::{Expected, Lan};
+use ironlb_model::{Health, InterfaceName, NodeName, Prefix, ReportedInterface, Snapshot, SpeakerReport, is_subnet};
+
+use super::Speaker;
+use crate::Facts;
+
+impl Speaker {
+    pub(super) fn view(&self, snapshot: &Snapshot) -> LocalView {
+        let Facts { can_reach, gateways, established, looping, proxy_serves, kube_proxy, .. } = self.facts.clone();
+        let mut interfaces = self.interfaces.as_ref().clone();
+        for (name, since) in &self.down_since {
+            if self.now.since(*since) < self.config.timing.silence()
+                && let Some(interface) = interfaces.by_name.get_mut(name)
+            {
+                interface.up = true;
+            }
+        }
+        // A claim on another LAN says nothing against the claim of this node.
+        let own = self.memory.answering.keys().map(|vip| (*vip, &self.config.node));
+        let owners = self.lans.values().flat_map(Lan::owners).chain(own).map(|(vip, node)| (vip, node.clone()));
+        let stale_for = self.stale_since().map(|since| self.now.since(since)).unwrap_or_default();
+        let health =
+            self.members().chain([(&self.config.node, Health { carrier: self.cluster_link.carrier, stale_for })]);
+        let faults = health.filter(|(_, health)| *health != Health::default());
+        LocalView {
+            interfaces,
+            can_reach,
+            gateways,
+            candidates: self.candidates(snapshot),
+            faults: faults.map(|(node, health)| (node.clone(), health)).collect(),
+            current_since: self.current_since,
+            lans: self.lans.values().map(|lan| lan.addresses().collect()).collect(),
+            owners: owners.collect(),
+            used: self.used.iter().map(|(vip, (host, _))| (*vip, *host)).collect(),
+            wrong_answers: self
+                .lans
+                .values()
+                .flat_map(Lan::wrong_answers)
+                .map(|(vip, hosts)| (*vip, hosts.clone()))
+                .collect(),
+            established,
+            looping,
+            proxy_serves,
+            kube_proxy,
+            exclude_label: self.exclude_label,
+            ..LocalView::new(self.config.node.clone())
+        }
+    }
+
+    /// The other nodes whose speakers are ready on a LAN of this node. A node may appear for each LAN.
+    pub(super) fn members(&self) -> impl Iterator<Item = (&NodeName, Health)> {
+        self.lans.values().flat_map(Lan::ready)
+    }
+
+    /// The nodes that are alive: by their hellos if they send them on a LAN of this node, or else by Kubernetes. During its start, a speaker
+    /// has not heard all others.
+    fn candidates(&self, snapshot: &Snapshot) -> BTreeSet<NodeName> {
+        let heard = self.lans.iter().filter(|(_, lan)| !lan.is_starting() && !lan.lacks_hellos());
+        let own: BTreeSet<Prefix> = heard.flat_map(|(name, _)| self.subnets(name)).collect();
+        let elsewhere =
+            snapshot.speakers.values().filter(|report| is_alive(report, snapshot) && !sends_on(report, &own));
+        let members = self.members().map(|(node, _)| node);
+        members.chain([&self.config.node]).chain(elsewhere.map(|report| &report.node)).cloned().collect()
+    }
+
+    /// Sets for each LAN which other speakers may be there.
+    pub(super) fn expect_others(&mut self, snapshot: &Snapshot) {
+        let on = |name| {
+            let own = self.subnets(name);
+            let expected = |other: &SpeakerReport| {
+                let mut prefixes = other.interfaces.iter().flat_map(|interface| &interface.prefixes);
+                Expected {
+                    node: other.node.clone(),
+                    address: prefixes.find(|prefix| own.contains(&prefix.trunc())).map(Prefix::addr),
+                    is_alive: is_alive(other, snapshot),
+                    has_key: other.key_id.as_ref().is_some_and(|id| self.keys.has(id)),
+                    sends_hellos: sends_on(other, &own),
+                }
+            };
+            self.others_on(name, snapshot).map(expected).collect()
+        };
+        let found: Vec<Vec<Expected>> = self.lans.keys().map(on).collect();
+        self.lans.values_mut().zip(found).for_each(|(lan, others)| lan.expect(others));
+    }
+
+    /// True if the report of another living speaker says that it sends hellos on the LAN of this interface.
+    pub(super) fn has_sender_on(&self, interface: &InterfaceName, snapshot: &Snapshot) -> bool {
+        let own = self.subnets(interface);
+        let sends = |report: &SpeakerReport| lans_on(report, &own).any(|interface| interface.up);
+        self.others_on(interface, snapshot).any(|other| is_alive(other, snapshot) && sends(other))
+    }
+
+    /// The Speaker objects of the other nodes on a subnet of this interface.
+    pub(super) fn others_on<'a>(
+        &'a self,
+        interface: &InterfaceName,
+        snapshot: &'a Snapshot,
+    ) -> impl Iterator<Item = &'a SpeakerReport> + use<'a> {
+        let own = self.subnets(interface);
+        let others = snapshot.speakers.values().map(Arc::as_ref).filter(|report| report.node != self.config.node);
+        others.filter(move |report| report.interfaces.iter().any(|interface| has_subnet(interface, &own)))
+    }
+
+    fn subnets(&self, interface: &InterfaceName) -> BTreeSet<Prefix> {
+        let prefixes = self.interfaces.by_name.get(interface).into_iter().flat_map(|own| &own.prefixes);
+        prefixes.filter(|prefix| is_subnet(prefix)).map(Prefix::trunc).collect()
+    }
+
+    /// Uses the newest key, and each earlier key that a Speaker object shows: that node may have no API server. Without a snapshot, all
+    /// keys stay.
+    pub(super) fn choose_keys(&mut self) {
+        let before = self.keys.clone();
+        let is_needed = |id: &str| match &self.snapshot {
+            Some(snapshot) => snapshot.speakers.values().any(|report| report.key_id.as_deref() == Some(id)),
+            None => before.newest_id().is_none() || before.has(id),
+        };
+        if self.keys.choose(is_needed) {
+            self.must_decide();
+        }
+    }
+}
+
+/// True if Kubernetes shows that the speaker runs.
+fn is_alive(report: &SpeakerReport, snapshot: &Snapshot) -> bool {
+    report.ready && snapshot.nodes.get(&report.node).is_some_and(|node| node.ready)
+}
+
+/// The interfaces on one of these subnets on which the speaker sends hellos.
+fn lans_on<'r>(report: &'r SpeakerReport, own: &'r BTreeSet<Prefix>) -> impl Iterator<Item = &'r ReportedInterface> {
+    report
+        .interfaces
+        .iter()
+        .filter(|interface| report.hears.contains_key(&interface.name) && has_subnet(interface, own))
+}
+
+fn sends_on(report: &SpeakerReport, own: &BTreeSet<Prefix>) -> bool {
+    lans_on(report, own).next().is_some()
+}
+
+fn has_subnet(interface: &ReportedInterface, own: &BTreeSet<Prefix>) -> bool {
+    interface.prefixes.iter().any(|prefix| own.contains(&prefix.trunc()))
+}

@@ -1,0 +1,654 @@
+//! A cluster in virtual time: the real state machine of each speaker, and what the program does with its outputs.
+
+mod faults;
+mod frames;
+mod kubernetes;
+mod router;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ironlb_announce::{ExcludeLabel, Reason};
+use ironlb_machine::{Decision, Facts, HandOver, Input, Output, Pace, Speaker};
+use ironlb_membership::{Config, Hello, Keys, Timing};
+use ironlb_model::{HelloKey, Interfaces, MacAddr, NodeName, Snapshot, SpeakerReport, SplitMix64, Timestamp};
+
+pub(crate) use self::faults::Fault;
+pub(crate) use self::frames::{CLUSTER, FRONT, Lan, lan_of};
+use self::frames::{gateway, interface_name};
+use self::router::Routes;
+use crate::network::Network;
+use crate::random::Random;
+use crate::site;
+use crate::watcher::Watcher;
+
+/// What is wrong with every speaker, to show that the scenarios find it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Bug {
+    None,
+    /// Answers frames after `valid_until`.
+    NoFence,
+    /// Stops its answers half a second too late.
+    StopsLate,
+    /// Does not ask the kernel of a silent node.
+    IgnoresKernels,
+    /// Counts the time in which the process did not run.
+    TrustsTheClock,
+    /// Thinks that the claims of others are offers.
+    TakesWhatItLikes,
+    /// Starts without the claims of the speaker before.
+    AdoptsNothing,
+    /// Does not hand over before it ends.
+    LeavesAtOnce,
+    /// Ignores all hellos.
+    IgnoresHellos,
+    /// Answers for new vips at once.
+    NeverProbes,
+    /// Uses only the newest key.
+    ForgetsEarlierKeys,
+    /// Does not see that the cluster interface has no carrier.
+    IgnoresCarrier,
+    /// Does not know the second LAN of other nodes.
+    IgnoresOtherLans,
+    /// Takes its objects for current without the API server.
+    NeverStale,
+    /// Does not take the lock again after a hand-over.
+    StaysInStandby,
+    /// Believes the reports of speakers that have ended.
+    TrustsOldReports,
+}
+
+pub(crate) type Pid = usize;
+
+#[derive(Debug, Clone)]
+enum Event {
+    For(Pid, Message),
+    Fault(Fault),
+    /// Kubernetes and the router do their periodic work.
+    Tick,
+}
+
+/// What a process handles when it runs.
+#[derive(Debug, Clone)]
+enum Message {
+    Input(Input<'static>),
+    Timer,
+    Hello(Lan, Vec<u8>),
+    Host(Lan, IpAddr, MacAddr),
+    /// The speaker announces a vip.
+    Announcement(Lan, IpAddr),
+    /// The announcement of another owner arrives.
+    Claimed(Lan, IpAddr, MacAddr),
+    Keys(Vec<HelloKey>),
+    Snapshot(Arc<Snapshot>),
+    Facts,
+    Interfaces,
+    /// An attempt to take the lock, with the claims if the other speaker has given them.
+    TryLock(Option<HandOver>),
+    Silence(BTreeSet<(Lan, IpAddr)>),
+}
+
+#[derive(Debug)]
+pub(crate) struct Process {
+    pub(crate) node: u32,
+    /// The first process of its pod.
+    pub(crate) pod: Pid,
+    /// True if the readiness probe of its pod never succeeds.
+    pub(crate) is_broken: bool,
+    machine: Speaker,
+    pub(crate) is_running: bool,
+    pub(crate) is_stopped: bool,
+    pub(crate) is_stalled: bool,
+    /// True if the kubelet will not start it again.
+    pub(crate) is_terminated: bool,
+    inbox: VecDeque<Message>,
+    timer: Option<Timestamp>,
+    answers: BTreeSet<(Lan, IpAddr)>,
+    valid_until: [Option<Timestamp>; 2],
+    decision: Option<Box<Decision>>,
+    facts: Facts,
+    /// Set while it waits for the lock. True if it asks for it.
+    taking: Option<bool>,
+    has_given_lock: bool,
+    report: Pace<SpeakerReport>,
+    is_connected: bool,
+    /// When it last reached the API server, by its own clock.
+    contact_at: Timestamp,
+    /// True if it has not been sent the present objects.
+    lags: bool,
+    /// When the last snapshot arrives that was sent to it.
+    snapshot_at: Timestamp,
+    pub(crate) has_snapshot: bool,
+}
+
+impl Process {
+    /// True if it runs, and its liveness probe succeeds.
+    pub(crate) fn works(&self) -> bool {
+        self.is_running && !self.is_stopped && !self.is_stalled
+    }
+}
+
+/// What outlives a speaker.
+#[derive(Debug, Default)]
+pub(crate) struct Node {
+    pub(crate) is_off: bool,
+    pub(crate) has_front: bool,
+    pub(crate) is_unplugged: [bool; 2],
+    /// True if a firewall drops its connections to the API server.
+    is_blocked: bool,
+    /// The time for which its clock stood still, and since when it stands still now.
+    paused: (Duration, Option<Timestamp>),
+    /// The speaker with the lock, and the one that has asked for it.
+    lock: Option<(Pid, Option<Pid>)>,
+    kept: (HandOver, Vec<HelloKey>),
+    kept_snapshot: Option<Arc<Snapshot>>,
+    /// The objects that its kubelet and kube-proxy know.
+    pub(crate) view: Arc<Snapshot>,
+    /// For how long the API server has not heard its kubelet, and its speaker.
+    silent: [Duration; 2],
+    /// Its Speaker object with all fields.
+    pub(crate) report: Option<SpeakerReport>,
+    pub(crate) routes: Routes,
+}
+
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    pub(crate) now: Timestamp,
+    bug: Bug,
+    /// The LAN of the nodes' own addresses, the pods and the API server.
+    pub(crate) network: Network,
+    /// A second LAN, only for clients and the router.
+    pub(crate) front: Network,
+    /// The longest delay until a process runs, in milliseconds.
+    pub(crate) schedule: u64,
+    pub(crate) random: Random,
+    queue: BTreeMap<(Timestamp, u64), Event>,
+    sequence: u64,
+    pub(crate) processes: Vec<Process>,
+    pub(crate) nodes: Vec<Node>,
+    /// The objects in the API server.
+    pub(crate) site: Arc<Snapshot>,
+    /// True if `site` has a change that the watches have not sent.
+    has_changed: bool,
+    pub(crate) has_api_server: bool,
+    pub(crate) has_router: bool,
+    /// The keys in the Secret.
+    secret: Vec<HelloKey>,
+    pub(crate) vips: Vec<IpAddr>,
+    /// The vips that a host outside the cluster uses.
+    pub(crate) used: BTreeSet<IpAddr>,
+    /// The shortest time between two calls of the watcher. Watching each moment is slow in a large cluster.
+    pub(crate) watch_every: Duration,
+    watched_until: Timestamp,
+    pub(crate) watcher: Watcher,
+    /// When each hello was sent.
+    pub(crate) hellos: Vec<Timestamp>,
+    /// While this is set, each hello is added.
+    pub(crate) recorded: Option<Vec<Vec<u8>>>,
+    /// The nodes that have said in a hello that they leave.
+    pub(crate) left: BTreeSet<u32>,
+    pub(crate) log: Vec<String>,
+}
+
+pub(crate) fn key(number: u8) -> HelloKey {
+    [number; 32].into()
+}
+
+/// The hello with the MAC of the first key of each cluster.
+pub(crate) fn signed(hello: &Hello) -> Vec<u8> {
+    Keys::new(&[key(1)]).sign(&hello.encode())
+}
+
+/// All Speaker objects show the first key.
+pub(crate) fn with_first_key(mut site: Snapshot) -> Snapshot {
+    let id = Keys::new(&[key(1)]).newest_id().map(str::to_owned);
+    site.speakers.values_mut().for_each(|report| Arc::make_mut(report).key_id.clone_from(&id));
+    site
+}
+
+/// The same hello with all claims offered.
+fn offering(payload: &[u8]) -> Vec<u8> {
+    let mut hello = Hello::parse(payload).unwrap();
+    hello.part.claims.iter_mut().for_each(|(_, claim)| claim.is_offered = true);
+    signed(&hello)
+}
+
+impl Cluster {
+    /// `nodes` nodes on one LAN, whose speakers start within a second.
+    pub(crate) fn new(nodes: u32, vips: u32, seed: u64, bug: Bug) -> Self {
+        Self::of(site::site(nodes, vips), seed, bug)
+    }
+
+    pub(crate) fn of(site: Snapshot, seed: u64, bug: Bug) -> Self {
+        let site = Arc::new(with_first_key(site));
+        let start = Timestamp::from_millis(1_000_000);
+        let mut cluster = Self {
+            now: start,
+            bug,
+            network: Network::default(),
+            front: Network::default(),
+            schedule: 3,
+            random: Random(SplitMix64::new(seed)),
+            queue: BTreeMap::new(),
+            sequence: 0,
+            processes: Vec::new(),
+            nodes: site.nodes.keys().map(|_| Node { view: Arc::clone(&site), ..Node::default() }).collect(),
+            has_changed: false,
+            has_api_server: true,
+            has_router: true,
+            secret: vec![key(1)],
+            vips: site
+                .services
+                .values()
+                .flat_map(|service| service.addresses())
+                .collect::<BTreeSet<_>>()
+                .into_iter()
+                .collect(),
+            site,
+            used: BTreeSet::new(),
+            watch_every: Duration::ZERO,
+            watched_until: start,
+            watcher: Watcher::default(),
+            hellos: Vec::new(),
+            recorded: None,
+            left: BTreeSet::new(),
+            log: Vec::new(),
+        };
+        for n in cluster.all() {
+            let after = cluster.random.between(0, 1000);
+            cluster.fault_after(after, Fault::Start(n));
+        }
+        cluster.after(0, Event::Tick);
+        cluster
+    }
+
+    /// The numbers of the nodes.
+    pub(crate) fn all(&self) -> std::ops::Range<u32> {
+        0..u32::try_from(self.nodes.len()).unwrap()
+    }
+
+    pub(crate) fn node(&self, node: u32) -> &Node {
+        &self.nodes[node as usize]
+    }
+
+    pub(crate) fn node_mut(&mut self, node: u32) -> &mut Node {
+        &mut self.nodes[node as usize]
+    }
+
+    /// No node has announced any vip yet. Call it before the speakers start.
+    pub(crate) fn forget_announcements(&mut self) {
+        if self.bug != Bug::NeverProbes {
+            for service in Arc::make_mut(&mut self.site).services.values_mut().map(Arc::make_mut) {
+                service.unannounced = service.addresses().collect();
+            }
+        }
+    }
+
+    /// Milliseconds since the beginning.
+    pub(crate) fn millis(&self) -> u64 {
+        self.now.as_nanos() / 1_000_000 - 1_000_000
+    }
+
+    pub(crate) fn fault_after(&mut self, millis: u64, fault: Fault) {
+        self.after(millis, Event::Fault(fault));
+    }
+
+    pub(crate) fn run(&mut self, millis: u64) {
+        let end = self.now + Duration::from_millis(millis);
+        while let Some(first) = self.queue.first_entry().filter(|first| first.key().0 <= end) {
+            let ((at, _), event) = first.remove_entry();
+            self.pass(at);
+            match event {
+                Event::For(pid, message) => self.deliver(pid, message),
+                Event::Fault(fault) => self.fault(fault),
+                Event::Tick => {
+                    self.tick_kubernetes();
+                    self.tick_router();
+                    self.at(self.now + kubernetes::TICK, Event::Tick);
+                }
+            }
+        }
+        self.pass(end);
+    }
+
+    /// The nodes that answer for each vip now.
+    pub(crate) fn owners(&self) -> BTreeMap<IpAddr, BTreeSet<NodeName>> {
+        let of = |vip: IpAddr| self.answering(lan_of(vip), vip).filter(|node| !self.is_away(*node));
+        self.vips.iter().map(|vip| (*vip, of(*vip).map(site::node_name).collect())).collect()
+    }
+
+    /// The nodes that would answer a request for this vip on this LAN now.
+    pub(crate) fn answering(&self, lan: Lan, vip: IpAddr) -> impl Iterator<Item = u32> {
+        let answers = move |process: &&Process| {
+            process.answers.contains(&(lan, vip)) && self.answers_until(process, lan).is_some_and(|end| end > self.now)
+        };
+        self.processes.iter().filter(answers).map(|process| process.node)
+    }
+
+    /// True if no client on the first LAN gets an answer of this node.
+    fn is_away(&self, node: u32) -> bool {
+        self.network.is_off(node) || self.node(node).is_unplugged[CLUSTER]
+    }
+
+    fn answers_until(&self, process: &Process, lan: Lan) -> Option<Timestamp> {
+        let until = process.valid_until[lan].map(|until| self.global(process.node, until));
+        let until = if self.bug == Bug::NoFence { Some(Timestamp::from_nanos(u64::MAX)) } else { until };
+        until.filter(|_| process.is_running && !process.is_stopped && !self.is_paused(process.node))
+    }
+
+    /// The highest number of hellos in any second so far.
+    pub(crate) fn most_hellos(&self) -> usize {
+        let before = |end: Timestamp| self.hellos.partition_point(|at| *at < end);
+        self.hellos.iter().map(|from| before(*from + Duration::from_secs(1)) - before(*from)).max().unwrap_or(0)
+    }
+
+    /// The speakers of this node that run, the oldest first.
+    pub(crate) fn running(&self, node: u32) -> Vec<Pid> {
+        (0..self.processes.len())
+            .filter(|pid| self.processes[*pid].node == node && self.processes[*pid].is_running)
+            .collect()
+    }
+
+    pub(crate) fn is_running(&self, node: u32) -> bool {
+        !self.running(node).is_empty()
+    }
+
+    pub(crate) fn is_paused(&self, node: u32) -> bool {
+        self.node(node).paused.1.is_some()
+    }
+
+    /// The last decision of each speaker that announces.
+    fn decisions(&self) -> impl Iterator<Item = (u32, &Decision)> {
+        let running = self.processes.iter().filter(|process| process.is_running);
+        running.filter_map(|process| Some((process.node, process.decision.as_deref()?)))
+    }
+
+    /// The vips for which a speaker has found no answer, or several.
+    pub(crate) fn answered_wrongly(&self) -> BTreeSet<IpAddr> {
+        let withheld = self.decisions().flat_map(|(_, decision)| &decision.report.shared.withheld);
+        withheld.filter(|withheld| Reason::is_wrong_answer(&withheld.reason)).map(|withheld| withheld.vip).collect()
+    }
+
+    /// The nodes that each running speaker hears, its own included.
+    pub(crate) fn members(&self) -> BTreeMap<NodeName, BTreeSet<NodeName>> {
+        self.decisions().map(|(node, decision)| (site::node_name(node), decision.report.members.clone())).collect()
+    }
+
+    /// The nodes that report missing hellos.
+    pub(crate) fn missing_hellos(&self) -> BTreeSet<u32> {
+        self.decisions()
+            .filter(|(_, decision)| !decision.report.missing_hellos.is_empty())
+            .map(|(node, _)| node)
+            .collect()
+    }
+
+    /// The nodes whose speakers announce.
+    pub(crate) fn announcing(&self) -> Vec<u32> {
+        self.decisions().map(|(node, _)| node).collect()
+    }
+
+    /// The keys that the running speakers use.
+    pub(crate) fn keys(&self) -> Vec<Vec<HelloKey>> {
+        self.decisions().map(|(node, _)| self.node(node).kept.1.clone()).collect()
+    }
+
+    /// The time by the clock of a node.
+    fn local(&self, node: u32) -> Timestamp {
+        let (total, since) = self.node(node).paused;
+        since.unwrap_or(self.now) - total
+    }
+
+    fn global(&self, node: u32, local: Timestamp) -> Timestamp {
+        local + self.node(node).paused.0
+    }
+
+    fn pass(&mut self, to: Timestamp) {
+        if to.since(self.watched_until) >= self.watch_every {
+            let mut answering = Vec::new();
+            for process in self.processes.iter().filter(|process| !self.is_away(process.node)) {
+                let Some(until) = self.answers_until(process, CLUSTER) else { continue };
+                answering.extend(process.answers.iter().map(|(_, vip)| (*vip, site::node_name(process.node), until)));
+            }
+            self.watcher.see(self.watched_until, to, &self.vips, &answering);
+            self.watched_until = to;
+        }
+        self.now = to;
+    }
+
+    fn after(&mut self, millis: u64, event: Event) {
+        self.at(self.now + Duration::from_millis(millis), event);
+    }
+
+    fn at(&mut self, at: Timestamp, event: Event) {
+        self.sequence += 1;
+        self.queue.insert((at.max(self.now), self.sequence), event);
+    }
+
+    fn tell(&mut self, pid: Pid, millis: u64, message: Message) {
+        self.after(millis, Event::For(pid, message));
+    }
+
+    /// Up to this many milliseconds, to a hundredth of one.
+    fn up_to(&mut self, millis: u64) -> Duration {
+        Duration::from_micros(10 * self.random.between(1, 100 * millis.max(1)))
+    }
+
+    fn deliver(&mut self, pid: Pid, message: Message) {
+        let node = self.processes[pid].node;
+        let (is_paused, now) = (self.is_paused(node), self.local(node));
+        let process = &mut self.processes[pid];
+        if !process.is_running {
+            return;
+        }
+        if process.is_stopped || process.is_stalled || is_paused {
+            // The network card of a paused node drops frames. The kernel keeps them for a stopped process.
+            if !is_paused || !matches!(message, Message::Hello(..) | Message::Host(..)) {
+                process.inbox.push_back(message);
+            }
+            return;
+        }
+        match message {
+            Message::Input(input) => self.input(pid, input),
+            Message::Timer if process.timer.take_if(|at| *at <= now).is_some() => {
+                while let Some(at) =
+                    process.machine.poll_timeout().filter(|at| self.bug == Bug::TrustsTheClock && *at < now)
+                {
+                    process.machine.handle_timeout(at);
+                }
+                process.machine.handle_timeout(now);
+                self.apply_outputs(pid);
+            }
+            Message::Timer => {}
+            Message::Hello(..) if self.bug == Bug::IgnoresHellos => {}
+            Message::Hello(lan, payload) => {
+                let payload = if self.bug == Bug::TakesWhatItLikes { offering(&payload) } else { payload };
+                self.input(pid, Input::Hello { interface: &interface_name(lan), payload: &payload });
+            }
+            Message::Host(lan, address, source) => {
+                self.input(pid, Input::Host { interface: &interface_name(lan), address, source });
+            }
+            Message::Announcement(lan, vip) => self.announce(pid, lan, vip),
+            Message::Claimed(lan, vip, source) => {
+                self.input(pid, Input::Claimed { interface: &interface_name(lan), vip, source });
+            }
+            Message::Keys(keys) => self.input(pid, Input::Keys(&keys)),
+            Message::Snapshot(snapshot) => {
+                process.has_snapshot = true;
+                let snapshot = self.as_seen(node, snapshot);
+                self.input(pid, Input::Snapshot(snapshot));
+            }
+            Message::Facts => {
+                let stale_since = process.facts.stale_since.filter(|_| self.bug != Bug::NeverStale);
+                let facts = Facts { stale_since, ..process.facts.clone() };
+                self.input(pid, Input::Facts(facts));
+            }
+            Message::Interfaces => {
+                let interfaces: Interfaces = self.interfaces(node);
+                self.input(pid, Input::Interfaces(Arc::new(interfaces)));
+            }
+            Message::TryLock(given) => self.try_lock(pid, given),
+            Message::Silence(vips) => process.answers.retain(|vip| !vips.contains(vip)),
+        }
+    }
+
+    fn input(&mut self, pid: Pid, input: Input<'_>) {
+        let now = self.local(self.processes[pid].node);
+        self.processes[pid].machine.handle_input(now, input);
+        self.apply_outputs(pid);
+    }
+
+    /// What the loop of the speaker does after each call.
+    fn apply_outputs(&mut self, pid: Pid) {
+        while let Some(output) = self.processes[pid].machine.poll_output() {
+            self.apply(pid, output);
+        }
+        let process = &mut self.processes[pid];
+        let valid_until = process.machine.valid_until();
+        process.valid_until = [CLUSTER, FRONT].map(|lan| valid_until.get(&interface_name(lan)).copied());
+        let (node, timer) = (process.node, process.machine.poll_timeout());
+        if let Some(at) = timer.filter(|at| process.timer != Some(*at)) {
+            process.timer = timer;
+            let at = self.global(node, at) + self.up_to(self.schedule);
+            self.at(at, Event::For(pid, Message::Timer));
+        }
+    }
+
+    fn apply(&mut self, pid: Pid, output: Output) {
+        let node = self.processes[pid].node;
+        if !matches!(output, Output::Hello(..) | Output::Probe(..) | Output::Decided(_) | Output::Answer(_)) {
+            self.log.push(format!("{} p{pid} n{node}: {output:?}", self.millis()));
+        }
+        match output {
+            Output::Answer(vips) => self.answer(pid, &vips),
+            Output::Hello(interface, payload) => self.broadcast(node, frames::lan_at(&interface), &payload),
+            Output::Probe(interface, addresses) => self.probe(pid, frames::lan_at(&interface), &addresses),
+            Output::Announce(interface, vips) => {
+                vips.into_iter()
+                    .for_each(|vip| self.tell(pid, 0, Message::Announcement(frames::lan_at(&interface), vip)));
+            }
+            Output::Defend(interface, vip) => self.tell(pid, 0, Message::Announcement(frames::lan_at(&interface), vip)),
+            Output::Decided(decision) => {
+                if let Some(kept) = decision.kept.clone() {
+                    let node = self.node_mut(node);
+                    (node.kept, node.kept_snapshot) = (kept, Some(Arc::clone(&decision.snapshot)));
+                }
+                self.processes[pid].decision = Some(decision);
+                self.write_report(pid);
+            }
+            Output::CloseBgp { keeps_routes } => {
+                self.processes[pid].decision = None;
+                self.close_session(pid, keeps_routes);
+            }
+            Output::TakeLock { .. } if self.bug == Bug::StaysInStandby && self.processes[pid].has_given_lock => {}
+            Output::TakeLock { asks } => {
+                if self.processes[pid].taking.replace(asks).is_none() {
+                    self.tell(pid, 0, Message::TryLock(None));
+                } else {
+                    self.ask_for_lock(pid);
+                }
+            }
+            Output::SkipLock => self.adopt(pid, None),
+            Output::GiveLock(claims) => {
+                self.processes[pid].has_given_lock = true;
+                if let Some((_, Some(asker))) = self.node_mut(node).lock.take() {
+                    self.tell(asker, 0, Message::TryLock(Some(claims)));
+                }
+            }
+            Output::Ready if !self.processes[pid].is_broken && !self.processes[pid].is_terminated => {
+                let is_older =
+                    |other: &Process| other.node == node && !other.is_terminated && other.pod < self.processes[pid].pod;
+                let older: Vec<Pid> =
+                    (0..self.processes.len()).filter(|other| is_older(&self.processes[*other])).collect();
+                older.into_iter().for_each(|older| self.fault_after(100, Fault::DeletePod(older)));
+            }
+            Output::Exit => {
+                if self.node(node).lock.is_some_and(|(holder, _)| holder == pid) {
+                    self.node_mut(node).kept.0 = HandOver::default();
+                }
+                self.end(pid);
+            }
+            Output::Ready | Output::Event(_) => {}
+        }
+    }
+
+    /// Starts a speaker in a new pod, or again in the pod of an earlier process.
+    fn start(&mut self, node: u32, pod: Option<Pid>, is_broken: bool) {
+        let (pid, now) = (self.processes.len(), self.local(node));
+        let config = Config {
+            node: site::node_name(node),
+            incarnation: 1000 + pid as u64,
+            boot_time: Duration::ZERO,
+            timing: Timing::default(),
+        };
+        let kept_snapshot = self.node(node).kept_snapshot.clone();
+        self.processes.push(Process {
+            node,
+            pod: pod.unwrap_or(pid),
+            is_broken,
+            machine: Speaker::new(config, ExcludeLabel::Prefer, kept_snapshot.is_some(), now),
+            is_running: true,
+            is_stopped: false,
+            is_stalled: false,
+            is_terminated: false,
+            inbox: VecDeque::new(),
+            timer: None,
+            answers: BTreeSet::new(),
+            valid_until: [None; 2],
+            decision: None,
+            facts: Facts { gateways: [CLUSTER, FRONT].map(gateway).into(), ..Facts::default() },
+            taking: None,
+            has_given_lock: false,
+            report: Pace::new(Duration::from_secs(2)),
+            is_connected: false,
+            contact_at: now,
+            lags: true,
+            snapshot_at: self.now,
+            has_snapshot: kept_snapshot.is_some(),
+        });
+        let kept = kept_snapshot.map(|kept| Message::Input(Input::KeptSnapshot(kept)));
+        let keys = Message::Keys(self.node(node).kept.1.clone());
+        [Message::Interfaces, Message::Facts, keys]
+            .into_iter()
+            .chain(kept)
+            .for_each(|message| self.deliver(pid, message));
+        self.watch(pid, 0);
+    }
+
+    /// The process has ended, and the kernel closes its files.
+    fn end(&mut self, pid: Pid) {
+        self.processes[pid].is_running = false;
+        self.close_session(pid, true);
+        let node = self.processes[pid].node;
+        self.node_mut(node).lock.take_if(|(holder, _)| *holder == pid);
+    }
+
+    fn try_lock(&mut self, pid: Pid, given: Option<HandOver>) {
+        let node = self.processes[pid].node;
+        if self.processes[pid].taking.is_some() && self.node(node).lock.is_none() {
+            (self.node_mut(node).lock, self.processes[pid].taking) = (Some((pid, None)), None);
+            self.adopt(pid, given);
+        } else if self.processes[pid].taking.is_some() && given.is_none() {
+            self.ask_for_lock(pid);
+            self.tell(pid, 50, Message::TryLock(None));
+        }
+    }
+
+    fn ask_for_lock(&mut self, pid: Pid) {
+        let Process { node, taking, .. } = self.processes[pid];
+        if let (Some(true), Some((holder, asker @ None))) = (taking, &mut self.node_mut(node).lock) {
+            let holder = *holder;
+            *asker = Some(pid);
+            self.tell(holder, 0, Message::Input(Input::LockAsked));
+        }
+    }
+
+    fn adopt(&mut self, pid: Pid, given: Option<HandOver>) {
+        let is_handed_over = given.is_some();
+        let claims = given.unwrap_or_else(|| self.node(self.processes[pid].node).kept.0.clone());
+        let claims =
+            if self.bug == Bug::AdoptsNothing { HandOver::default() } else { HandOver::parse(&claims.encode()) };
+        self.input(pid, Input::Adopt { claims: &claims, is_handed_over });
+    }
+}

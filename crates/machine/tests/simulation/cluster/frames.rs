@@ -1,0 +1,172 @@
+//! The interfaces of the nodes, and the frames on the two LANs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_membership::{Hello, State};
+use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr};
+
+use super::{Bug, Cluster, Event, Message, Pid};
+use crate::network::{GATEWAY, Network};
+use crate::site;
+
+pub(crate) type Lan = usize;
+
+/// [`Cluster::network`], on `eth0`.
+pub(crate) const CLUSTER: Lan = 0;
+/// [`Cluster::front`], on `eth1`.
+pub(crate) const FRONT: Lan = 1;
+
+/// A host outside the cluster, and a switch that does proxy ARP.
+const OUTSIDER: MacAddr = MacAddr([2, 0, 0, 9, 0, 1]);
+const PROXY: MacAddr = MacAddr([2, 0, 0, 9, 0, 2]);
+
+pub(super) fn interface_name(lan: Lan) -> InterfaceName {
+    ["eth0", "eth1"][lan].into()
+}
+
+pub(super) fn lan_at(interface: &InterfaceName) -> Lan {
+    usize::from(interface.as_str() == "eth1")
+}
+
+/// The LAN with the subnet of this vip.
+pub(crate) fn lan_of(vip: IpAddr) -> Lan {
+    usize::from(matches!(vip, IpAddr::V4(vip) if vip.octets()[0] == 192))
+}
+
+pub(super) fn gateway(lan: Lan) -> IpAddr {
+    [[10, 254, 0, 1], [192, 168, 0, 254]][lan].into()
+}
+
+pub(super) fn address(node: u32, lan: Lan) -> IpAddr {
+    if lan == CLUSTER { site::node_address(node) } else { (0xc0a8_0001 + node).to_be_bytes().into() }
+}
+
+fn mac(node: u32, lan: Lan) -> MacAddr {
+    let [_, _, high, low] = (0x100 + node).to_be_bytes();
+    MacAddr([2, 0, 0, u8::from(lan == FRONT), high, low])
+}
+
+impl Cluster {
+    pub(crate) fn lan(&self, lan: Lan) -> &Network {
+        if lan == CLUSTER { &self.network } else { &self.front }
+    }
+
+    pub(crate) fn lan_mut(&mut self, lan: Lan) -> &mut Network {
+        if lan == CLUSTER { &mut self.network } else { &mut self.front }
+    }
+
+    /// True if a frame of one host reaches the other.
+    pub(crate) fn passes(&self, lan: Lan, from: u32, to: u32) -> bool {
+        let is_wired = |host: u32| {
+            let node = self.nodes.get(host as usize);
+            node.is_none_or(|node| !node.is_off && !node.is_unplugged[lan] && (lan == CLUSTER || node.has_front))
+        };
+        is_wired(from) && is_wired(to) && self.lan(lan).passes(from, to)
+    }
+
+    /// True if the kernels of two hosts reach each other.
+    pub(crate) fn connects(&self, lan: Lan, one: u32, other: u32) -> bool {
+        let runs = |host| host == GATEWAY || !self.is_paused(host);
+        self.passes(lan, one, other) && self.passes(lan, other, one) && runs(one) && runs(other)
+    }
+
+    pub(super) fn interfaces(&self, node: u32) -> Interfaces {
+        let mut all = site::interfaces(node);
+        let is_unplugged = self.node(node).is_unplugged;
+        all.by_name.get_mut(&interface_name(CLUSTER)).unwrap().up =
+            !is_unplugged[CLUSTER] || self.bug == Bug::IgnoresCarrier;
+        if self.node(node).has_front {
+            let eth1 = site::interface("eth1", &[&format!("{}/16", address(node, FRONT))]);
+            let eth1 = Interface { index: 3, mac: Some(mac(node, FRONT)), up: !is_unplugged[FRONT], ..eth1 };
+            // On every second node, the address goes with the carrier.
+            let eth1 = Interface {
+                prefixes: if eth1.up || node.is_multiple_of(2) { eth1.prefixes.clone() } else { Vec::new() },
+                ..eth1
+            };
+            all.by_name.insert(eth1.name.clone(), eth1);
+        }
+        all
+    }
+
+    pub(super) fn answer(&mut self, pid: Pid, by_interface: &BTreeMap<InterfaceName, BTreeSet<IpAddr>>) {
+        let all = by_interface.iter().flat_map(|(interface, vips)| vips.iter().map(|vip| (lan_at(interface), *vip)));
+        let before = std::mem::replace(&mut self.processes[pid].answers, all.collect());
+        let answers = self.processes[pid].answers.clone();
+        for (lan, vip) in answers.difference(&before) {
+            [0, 100, 1100].into_iter().for_each(|after| self.tell(pid, after, Message::Announcement(*lan, *vip)));
+        }
+        if self.bug == Bug::StopsLate {
+            self.tell(pid, 500, Message::Silence(&before - &answers));
+            self.processes[pid].answers.extend(before);
+        }
+    }
+
+    pub(super) fn broadcast(&mut self, from: u32, lan: Lan, payload: &[u8]) {
+        self.hellos.push(self.now);
+        self.recorded.iter_mut().for_each(|recorded| recorded.push(payload.to_vec()));
+        self.left.extend((Hello::parse(payload).unwrap().state == State::Leaving).then_some(from));
+        for pid in 0..self.processes.len() {
+            let to = &self.processes[pid];
+            if to.is_running && self.passes(lan, from, to.node) && !self.lan(lan).lacks_hellos {
+                self.receive(pid, lan, Message::Hello(lan, payload.to_vec()));
+            }
+        }
+    }
+
+    /// The other owners of a vip hear its announcement.
+    pub(super) fn announce(&mut self, pid: Pid, lan: Lan, vip: IpAddr) {
+        let from = self.processes[pid].node;
+        let is_owner = |pid: Pid| self.processes[pid].is_running && self.processes[pid].answers.contains(&(lan, vip));
+        let hears =
+            |other: &Pid| is_owner(pid) && is_owner(*other) && self.passes(lan, from, self.processes[*other].node);
+        for other in (0..self.processes.len()).filter(hears).collect::<Vec<_>>() {
+            self.tell(other, 1, Message::Claimed(lan, vip, mac(from, lan)));
+        }
+    }
+
+    /// The kernels of the probed hosts answer, whatever their processes do.
+    pub(super) fn probe(&mut self, pid: Pid, lan: Lan, addresses: &BTreeSet<IpAddr>) {
+        let from = self.processes[pid].node;
+        for probed in addresses {
+            let node = self.all().find(|node| address(*node, lan) == *probed);
+            if node.is_some() && self.bug == Bug::IgnoresKernels {
+                continue;
+            }
+            let is_outside = *probed == gateway(lan) || self.used.contains(probed);
+            let host = node.or(is_outside.then_some(GATEWAY)).filter(|host| self.connects(lan, from, *host));
+            let is_proxied = self.lan(lan).has_proxy && self.passes(lan, GATEWAY, from);
+            let is_heard =
+                |owner: &u32| self.connects(lan, from, *owner) && self.lan(lan).drops_answers_of != Some(*owner);
+            let owners = self.answering(lan, *probed).filter(is_heard).map(|owner| mac(owner, lan));
+            let kernel = host.map(|_| node.map_or(OUTSIDER, |node| mac(node, lan)));
+            for source in owners.chain(kernel).chain(is_proxied.then_some(PROXY)).collect::<Vec<_>>() {
+                self.receive(pid, lan, Message::Host(lan, *probed, source));
+            }
+        }
+    }
+
+    fn receive(&mut self, pid: Pid, lan: Lan, frame: Message) {
+        let loss = self.lan(lan).loss;
+        if loss == 0 || self.random.between(1, 1000) > loss {
+            let late = self.up_to(1) + self.up_to(self.schedule);
+            self.at(self.now + late, Event::For(pid, frame));
+        }
+    }
+
+    /// A host sends a hello. Only the nodes for which `reaches` is true receive it.
+    pub(crate) fn host_sends(&mut self, payload: &[u8], reaches: impl Fn(u32) -> bool) {
+        for pid in 0..self.processes.len() {
+            if reaches(self.processes[pid].node) {
+                self.tell(pid, 1, Message::Hello(CLUSTER, payload.to_vec()));
+            }
+        }
+    }
+
+    /// A client asks all nodes for a vip, by ARP.
+    pub(crate) fn client_asks(&mut self) {
+        for pid in 0..self.processes.len() {
+            self.tell(pid, 1, Message::Host(CLUSTER, site::ip("10.254.0.99"), OUTSIDER));
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! The API server with its watches, and the controllers that notice silent nodes and speakers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ironlb_model::{Endpoint, Endpoints, Snapshot};
+
+use super::{Bug, CLUSTER, Cluster, Event, Message, Pid};
+use crate::network::GATEWAY;
+use crate::site;
+
+/// The time between two rounds of Kubernetes and the router.
+pub(super) const TICK: Duration = Duration::from_millis(250);
+
+/// A speaker notices a lost API server after this time (crate `k8s`).
+const STALE_AFTER: Duration = Duration::from_secs(10);
+
+/// Kubernetes marks a silent node NotReady, and the controller lets the report of a silent speaker expire.
+const NOT_READY_AFTER: Duration = Duration::from_secs(50);
+const EXPIRES_AFTER: Duration = Duration::from_secs(30);
+
+impl Cluster {
+    pub(crate) fn reaches_api_server(&self, node: u32) -> bool {
+        self.has_api_server && !self.node(node).is_blocked && self.connects(CLUSTER, node, GATEWAY)
+    }
+
+    /// Changes the objects. The watches send them within `latest` milliseconds.
+    pub(crate) fn edit(&mut self, latest: u64, change: impl FnOnce(&mut Snapshot)) {
+        let site = Arc::make_mut(&mut self.site);
+        change(site);
+        let is_ready = |endpoint: &Endpoint| endpoint.node.as_ref().is_none_or(|node| site.nodes[node].ready);
+        for endpoints in site.endpoints.values_mut() {
+            let all = endpoints.all().iter().map(|one| Endpoint { ready: is_ready(one), ..one.clone() });
+            *endpoints = Arc::new(Endpoints::new(all.collect()));
+        }
+        self.has_changed = false;
+        for pid in 0..self.processes.len() {
+            self.processes[pid].lags = true;
+            self.watch(pid, latest);
+        }
+    }
+
+    /// Sends the objects to a speaker that reaches the API server, or tells it that its objects are old.
+    pub(super) fn watch(&mut self, pid: Pid, latest: u64) {
+        let node = self.processes[pid].node;
+        let (is_reached, now) = (self.reaches_api_server(node), self.local(node));
+        let late = if latest > 0 { self.up_to(latest) } else { Duration::ZERO };
+        let process = &mut self.processes[pid];
+        if !process.is_running || process.is_stopped {
+            return;
+        }
+        process.contact_at = if is_reached { now } else { process.contact_at };
+        let stale_since = Some(process.contact_at).filter(|at| now.since(*at) >= STALE_AFTER);
+        let has_new_facts = std::mem::replace(&mut process.facts.stale_since, stale_since) != stale_since;
+        if !std::mem::replace(&mut process.is_connected, is_reached) && is_reached {
+            self.tell(pid, 0, Message::Keys(self.secret.clone()));
+        }
+        let process = &mut self.processes[pid];
+        if is_reached && std::mem::take(&mut process.lags) {
+            process.snapshot_at = process.snapshot_at.max(self.now + late);
+            let at = process.snapshot_at;
+            self.at(at, Event::For(pid, Message::Snapshot(Arc::clone(&self.site))));
+        }
+        if has_new_facts {
+            self.at(self.processes[pid].snapshot_at, Event::For(pid, Message::Facts));
+        }
+    }
+
+    /// The objects as a speaker with [`Cluster::bug`] sees them.
+    pub(super) fn as_seen(&self, node: u32, mut snapshot: Arc<Snapshot>) -> Arc<Snapshot> {
+        match self.bug {
+            Bug::ForgetsEarlierKeys => Arc::make_mut(&mut snapshot).speakers.clear(),
+            Bug::IgnoresOtherLans | Bug::TrustsOldReports => {
+                for report in Arc::make_mut(&mut snapshot).speakers.values_mut().map(Arc::make_mut) {
+                    let is_hidden = self.bug == Bug::IgnoresOtherLans && report.node != site::node_name(node);
+                    report.interfaces.retain(|interface| !is_hidden || interface.name.as_str() != "eth1");
+                    report.ready |= self.bug == Bug::TrustsOldReports;
+                }
+            }
+            _ => {}
+        }
+        snapshot
+    }
+
+    pub(super) fn write_report(&mut self, pid: Pid) {
+        let node = self.processes[pid].node;
+        let (is_reached, now, name) = (self.reaches_api_server(node), self.local(node), site::node_name(node));
+        let (process, stored) = (&mut self.processes[pid], &mut self.nodes[node as usize].report);
+        let Some(decision) = process.decision.as_ref().filter(|_| process.works()) else { return };
+        let is_falsified = decision.kept.is_some() && stored.as_ref() != Some(&decision.report.shared);
+        let Some(report) = process.report.begin(decision.report.shared.clone(), is_falsified, now).cloned() else {
+            return;
+        };
+        process.report.end(if is_reached { Ok(()) } else { Err(Duration::ZERO) }, now);
+        if is_reached {
+            let trimmed = stored.insert(report).clone().trimmed();
+            if self.site.speakers.get(&name).is_none_or(|before| **before != trimmed) {
+                Arc::make_mut(&mut self.site).speakers.insert(name, Arc::new(trimmed));
+                self.has_changed = true;
+            }
+        }
+    }
+
+    pub(super) fn tick_kubernetes(&mut self) {
+        for pid in 0..self.processes.len() {
+            self.watch(pid, 0);
+            self.write_report(pid);
+        }
+        for node in self.all() {
+            self.notice_silence(node);
+        }
+        if self.has_changed {
+            self.edit(100, |_| ());
+        }
+        for node in self.all().filter(|node| self.reaches_api_server(*node)).collect::<Vec<_>>() {
+            self.node_mut(node).view = Arc::clone(&self.site);
+        }
+    }
+
+    fn notice_silence(&mut self, node: u32) {
+        let (is_reached, name) = (self.reaches_api_server(node), site::node_name(node));
+        let renews = |process: &super::Process| process.node == node && process.works() && process.decision.is_some();
+        let are_heard = [is_reached, is_reached && self.processes.iter().any(renews)];
+        let has_api_server = self.has_api_server;
+        let state = self.node_mut(node);
+        for (silent, is_heard) in state.silent.iter_mut().zip(are_heard) {
+            *silent = if is_heard || !has_api_server { Duration::ZERO } else { *silent + TICK };
+        }
+        let [kubelet, speaker] = state.silent;
+        state.report.iter_mut().for_each(|report| report.ready &= speaker < EXPIRES_AFTER);
+        let was_ready = self.site.nodes[&name].ready;
+        let is_ready = is_reached || was_ready && kubelet < NOT_READY_AFTER;
+        let expires = speaker >= EXPIRES_AFTER && self.site.speakers.get(&name).is_some_and(|report| report.ready);
+        if is_ready != was_ready || expires {
+            self.log.push(format!("{} n{node}: Ready is {is_ready}, the report expires: {expires}", self.millis()));
+            let site = Arc::make_mut(&mut self.site);
+            site::edit_node(site, node, |node| node.ready = is_ready);
+            site.speakers.get_mut(&name).into_iter().for_each(|report| Arc::make_mut(report).ready &= !expires);
+            self.has_changed = true;
+        }
+    }
+}

@@ -1,0 +1,511 @@
+//! Clusters in virtual time. The state machine of each speaker is the one that ships.
+//!
+//! Each scenario has a bound for the longest time in which no node answers for a vip, and for the longest time in which two nodes do. Each
+//! fault that is put into the speakers on purpose must break a scenario. `random_faults.rs` combines faults at random.
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed step is a failed test")]
+
+mod cluster;
+mod hostile;
+mod keys;
+mod large_lan;
+mod network;
+mod promise;
+mod random;
+mod random_faults;
+#[expect(dead_code, reason = "this test uses a part of the module")]
+#[path = "../../../announce/tests/site/mod.rs"]
+mod site;
+mod speakers;
+mod watcher;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_model::{NodeName, TrafficPolicy};
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+use cluster::{Bug, CLUSTER, Cluster, Fault};
+
+type Verdict = Result<(), String>;
+
+/// The takeover after a power cut: silence, the questions to the kernel, the decision, and late processes.
+const TAKEOVER: f64 = 420.0;
+
+/// The same if one node has most vips. Then the nodes may spread them in different ways, and a vip waits for its second candidate.
+const UNEVEN_TAKEOVER: f64 = TAKEOVER + 150.0;
+
+/// The takeover if the kernel of the node answers. If the speaker of the node goes on just before, it listens first.
+const SPEAKER_SILENT: f64 = 2650.0;
+
+/// Between the lengths of these silences, in milliseconds, other nodes take over.
+const SPEAKER_FOUND_SILENT: (u64, u64) = (2000, 2500);
+
+/// Two nodes answer until the first hello after a partition or a pause.
+const FIRST_HELLO: f64 = 130.0;
+
+/// The time from a claim to its arrival.
+const WIRE: f64 = 25.0;
+
+fn fail(cluster: &Cluster, what: &str) -> Verdict {
+    Err(format!(
+        "{what}\ndoubles {:?}\ngaps {:?}\n{}",
+        cluster.watcher.doubles,
+        cluster.watcher.gaps,
+        cluster.log.join("\n")
+    ))
+}
+
+/// A cluster whose vips all have an owner.
+fn started(seed: u64, bug: Bug) -> Cluster {
+    let nodes = u32::try_from(2 + seed % 4).unwrap();
+    let mut cluster = Cluster::new(nodes, 6, seed, bug);
+    cluster.run(4000);
+    measure(&mut cluster);
+    cluster
+}
+
+/// Forgets what was measured so far.
+fn measure(cluster: &mut Cluster) {
+    let now = cluster.now;
+    cluster.watcher.finish(now);
+    (cluster.watcher.gaps, cluster.watcher.doubles, cluster.watcher.moves) = (Vec::new(), Vec::new(), Vec::new());
+}
+
+fn has_one_owner_each(cluster: &Cluster) -> bool {
+    cluster.owners().values().all(|nodes| nodes.len() == 1)
+}
+
+fn judge(cluster: &mut Cluster, longest_gap: f64, longest_double: f64) -> Verdict {
+    let is_whole = has_one_owner_each(cluster);
+    let now = cluster.now;
+    cluster.watcher.finish(now);
+    if !is_whole {
+        fail(cluster, &format!("not every vip has one owner: {:?}", cluster.owners()))
+    } else if cluster.watcher.longest_double() > longest_double {
+        fail(cluster, "two nodes answered for too long")
+    } else if cluster.watcher.longest_gap(0) > longest_gap {
+        fail(cluster, "no node answered for too long")
+    } else {
+        Ok(())
+    }
+}
+
+type Owners = BTreeMap<IpAddr, BTreeSet<NodeName>>;
+
+fn nothing_moved(cluster: &Cluster, before: &Owners) -> Verdict {
+    if cluster.owners() == *before { Ok(()) } else { fail(cluster, &format!("a vip moved; before {before:?}")) }
+}
+
+/// A node that owns a vip.
+fn owner(cluster: &mut Cluster) -> u32 {
+    let owners: Vec<NodeName> = cluster.owners().into_values().flatten().collect();
+    let n = cluster.random.between(0, owners.len().max(1) as u64 - 1);
+    owners.get(usize::try_from(n).unwrap()).map_or(0, |node| node.as_str()[1..].parse().unwrap())
+}
+
+/// Only the vips of one node have moved.
+fn only_its_vips_moved(cluster: &Cluster, before: &Owners, node: u32) -> Verdict {
+    let lost = BTreeSet::from([site::node_name(node)]);
+    let after = cluster.owners();
+    let has_moved = before.iter().any(|(vip, owners)| *owners != lost && after[vip] != *owners);
+    if has_moved { fail(cluster, "a vip of another node moved") } else { Ok(()) }
+}
+
+/// A node loses its power. It takes nothing back when it returns.
+fn power_cut(seed: u64, bug: Bug) -> Verdict {
+    power_cut_in(&mut started(seed, bug), TAKEOVER)
+}
+
+fn power_cut_in(cluster: &mut Cluster, takeover: f64) -> Verdict {
+    let (node, before) = (owner(cluster), cluster.owners());
+    cluster.fault_after(0, Fault::Power(node, false));
+    cluster.run(3000);
+    judge(cluster, takeover, WIRE)?;
+    only_its_vips_moved(cluster, &before, node)?;
+    let after = cluster.owners();
+    measure(cluster);
+    cluster.fault_after(0, Fault::Power(node, true));
+    cluster.run(5000);
+    judge(cluster, 0.0, 0.0)?;
+    nothing_moved(cluster, &after)
+}
+
+/// The same while one of a hundred frames is lost.
+fn power_cut_with_lost_frames(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    cluster.network.loss = 10;
+    let (node, before) = (owner(&mut cluster), cluster.owners());
+    cluster.fault_after(0, Fault::Power(node, false));
+    cluster.run(3000);
+    judge(&mut cluster, TAKEOVER, FIRST_HELLO)?;
+    only_its_vips_moved(&cluster, &before, node)
+}
+
+/// A host outside the cluster uses a new vip. No node answers for this vip, and one for each other vip.
+fn new_vips(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = Cluster::new(3, 6, seed, bug);
+    cluster.forget_announcements();
+    cluster.network.has_proxy = cluster.random.one_in(2);
+    let used = cluster.vips[0];
+    cluster.used.insert(used);
+    cluster.run(10_000);
+    let owners = cluster.owners();
+    let is_right = |(vip, nodes): (&IpAddr, &BTreeSet<NodeName>)| nodes.len() == usize::from(*vip != used);
+    if !owners.iter().all(is_right) || cluster.watcher.moves.iter().any(|(_, vip, _)| *vip == used) {
+        return fail(&cluster, &format!("{used} is used by another host: {owners:?}"));
+    }
+    Ok(())
+}
+
+/// The LAN passes ARP and no hellos. Each vip still has one owner, also after a power cut.
+fn without_hellos(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = Cluster::new(3, 6, seed, bug);
+    cluster.network.lacks_hellos = true;
+    cluster.run(8000);
+    if !has_one_owner_each(&cluster) {
+        return fail(&cluster, &format!("not every vip has one owner: {:?}", cluster.owners()));
+    }
+    power_cut_without_hellos(&mut cluster)
+}
+
+/// The only pod of a `Local` Service moves on such a LAN, where no node hears an offer.
+fn pod_moves_without_hellos(seed: u64, bug: Bug) -> Verdict {
+    let (mut cluster, vip) = (Cluster::new(3, 0, seed, bug), site::vip(0));
+    (cluster.network.lacks_hellos, cluster.vips) = (true, vec![vip]);
+    for (node, change) in [(0, Fault::Allocate(vip, TrafficPolicy::Local, vec![0])), (1, Fault::MovePods(vip, vec![1]))]
+    {
+        cluster.fault(change);
+        cluster.run(5000);
+        nothing_moved(&cluster, &[(vip, [site::node_name(node)].into())].into())?;
+    }
+    Ok(())
+}
+
+/// The LAN begins to drop hellos. Nothing moves.
+fn hellos_end(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let before = cluster.owners();
+    cluster.network.lacks_hellos = true;
+    cluster.run(8000);
+    judge(&mut cluster, 0.0, 0.0)?;
+    nothing_moved(&cluster, &before)?;
+    power_cut_without_hellos(&mut cluster)
+}
+
+fn power_cut_without_hellos(cluster: &mut Cluster) -> Verdict {
+    measure(cluster);
+    let (node, before) = (owner(cluster), cluster.owners());
+    cluster.fault_after(0, Fault::Power(node, false));
+    cluster.run(12_000);
+    judge(cluster, 9000.0, WIRE)?;
+    only_its_vips_moved(cluster, &before, node)
+}
+
+/// The same behind a switch that answers ARP for the dead node.
+fn power_cut_behind_a_proxy(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    cluster.network.has_proxy = true;
+    let node = owner(&mut cluster);
+    cluster.fault_after(0, Fault::Power(node, false));
+    cluster.run(5000);
+    judge(&mut cluster, SPEAKER_SILENT, WIRE)
+}
+
+/// One of two nodes loses its power. No other host is there but a client, which asks for the vip about once a second.
+fn power_cut_on_a_quiet_lan(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = Cluster::new(2, 6, seed, bug);
+    cluster.run(4000);
+    cluster.network.mute(network::GATEWAY, true);
+    measure(&mut cluster);
+    let node = owner(&mut cluster);
+    cluster.fault_after(0, Fault::Power(node, false));
+    for _ in 0..4 {
+        cluster.run(1050);
+        cluster.client_asks();
+    }
+    judge(&mut cluster, 1050.0 + TAKEOVER, WIRE)
+}
+
+/// The cable of a node is pulled, or its switch port dies. The node takes nothing back.
+fn cut_off(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let node = owner(&mut cluster);
+    let has_carrier = cluster.random.one_in(2);
+    let cut = |cluster: &mut Cluster, is_cut: bool| {
+        if has_carrier {
+            cluster.network.mute(node, is_cut);
+            cluster.network.deafen(node, is_cut);
+        } else {
+            cluster.fault_after(0, Fault::Cable(node, CLUSTER, !is_cut));
+        }
+    };
+    cut(&mut cluster, true);
+    let length = cluster.random.between(1000, 8000);
+    cluster.run(length);
+    judge(&mut cluster, TAKEOVER, WIRE)?;
+    let after = cluster.owners();
+    measure(&mut cluster);
+    cut(&mut cluster, false);
+    cluster.run(4000);
+    judge(&mut cluster, 0.0, FIRST_HELLO)?;
+    nothing_moved(&cluster, &after)
+}
+
+/// The carrier is lost for a moment.
+fn short_cut(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let (node, before) = (owner(&mut cluster), cluster.owners());
+    cluster.fault_after(0, Fault::Cable(node, CLUSTER, false));
+    cluster.fault_after(100, Fault::Cable(node, CLUSTER, true));
+    cluster.run(4000);
+    judge(&mut cluster, 400.0, 0.0)?;
+    nothing_moved(&cluster, &before)
+}
+
+/// A process or one of its threads is stopped for a while and goes on.
+fn stopped(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let node = owner(&mut cluster);
+    let (shortest, longest) = if cluster.random.one_in(2) { (200, 8000) } else { SPEAKER_FOUND_SILENT };
+    let length = cluster.random.between(shortest, longest);
+    let fault = if cluster.random.one_in(2) { Fault::Stop } else { Fault::Stall };
+    cluster.fault_after(0, fault(node, true));
+    cluster.fault_after(length, fault(node, false));
+    cluster.run(12_000);
+    judge(&mut cluster, SPEAKER_SILENT, WIRE)
+}
+
+/// A hypervisor pauses a node together with its clocks.
+fn paused(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let node = owner(&mut cluster);
+    let length = cluster.random.between(50, 8000);
+    cluster.fault_after(0, Fault::Pause(node, true));
+    cluster.fault_after(length, Fault::Pause(node, false));
+    cluster.run(12_000);
+    judge(&mut cluster, TAKEOVER, FIRST_HELLO)
+}
+
+/// A speaker is killed and starts again.
+fn killed(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let (node, before) = (owner(&mut cluster), cluster.owners());
+    let length = cluster.random.between(50, 1500);
+    cluster.fault_after(0, Fault::Kill(node));
+    cluster.fault_after(length, Fault::Start(node));
+    cluster.run(8000);
+    judge(&mut cluster, 1500.0 + 200.0, 0.0)?;
+    nothing_moved(&cluster, &before)
+}
+
+/// Every speaker is replaced by a new one on its node.
+fn upgrade(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let before = cluster.owners();
+    for node in 0..6 {
+        cluster.fault_after(0, Fault::Start(node));
+        let pause = cluster.random.between(10, 2000);
+        cluster.run(pause);
+    }
+    cluster.run(3000);
+    judge(&mut cluster, 0.0, 0.0)?;
+    nothing_moved(&cluster, &before)
+}
+
+/// A node is drained, or its pod is deleted. The others take over before it stops.
+fn planned(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let node = owner(&mut cluster);
+    let is_drained = cluster.random.one_in(2);
+    cluster.fault_after(0, if is_drained { Fault::Drain(node, true) } else { Fault::Terminate(node) });
+    cluster.run(4000);
+    judge(&mut cluster, 0.0, WIRE)?;
+    let name = site::node_name(node);
+    if cluster.owners().values().any(|nodes| nodes.contains(&name)) || is_drained != cluster.is_running(node) {
+        return fail(&cluster, "the node has not left");
+    }
+    Ok(())
+}
+
+/// A Service is deleted. The other nodes learn of it later than the owner, and none of them answers.
+fn deleted(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let (vip, before) = (cluster.vips[0], cluster.owners());
+    cluster.fault_after(0, Fault::Delete(0));
+    cluster.run(22_000);
+    let is_new_owner = |(_, moved, node): &(u64, IpAddr, NodeName)| *moved == vip && !before[&vip].contains(node);
+    if cluster.watcher.moves.iter().any(is_new_owner) || !cluster.owners()[&vip].is_empty() {
+        return fail(&cluster, &format!("a node answers for {vip} after its Service was deleted"));
+    }
+    Ok(())
+}
+
+/// Frames pass in one direction only.
+fn one_way(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let node = owner(&mut cluster);
+    match cluster.random.between(0, 2) {
+        0 => cluster.network.mute(node, true),
+        1 => cluster.network.deafen(node, true),
+        _ => cluster.network.cut(node, (node + 1) % 2, true),
+    }
+    cluster.run(6000);
+    // A node that hears no other node notices that after a second.
+    judge(&mut cluster, 1600.0, FIRST_HELLO + 200.0)?;
+    cluster.network.mute(node, false);
+    cluster.network.deafen(node, false);
+    cluster.network.cut(node, (node + 1) % 2, false);
+    measure(&mut cluster);
+    cluster.run(4000);
+    judge(&mut cluster, 0.0, FIRST_HELLO)
+}
+
+/// The LAN is parted and healed. In each part, at most one node answers for a vip. In the part with the gateway, one node does.
+fn partition(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let nodes = u32::try_from(2 + seed % 4).unwrap();
+    let mut part = BTreeSet::from([owner(&mut cluster)]);
+    part.extend((0..nodes).filter(|_| cluster.random.one_in(2)));
+    if part.len() == usize::try_from(nodes).unwrap() {
+        part.pop_first();
+    }
+    cluster.network.part(&part, 6, true);
+    cluster.run(4000);
+    let part_names: BTreeSet<NodeName> = part.iter().map(|node| site::node_name(*node)).collect();
+    let is_right = |owners: &BTreeSet<NodeName>| {
+        owners.intersection(&part_names).count() <= 1 && owners.difference(&part_names).count() == 1
+    };
+    if !cluster.owners().values().all(is_right) {
+        return fail(&cluster, &format!("{part_names:?} are parted from the others: {:?}", cluster.owners()));
+    }
+    cluster.network.part(&part, 6, false);
+    measure(&mut cluster);
+    cluster.run(4000);
+    judge(&mut cluster, 0.0, FIRST_HELLO)
+}
+
+/// Processes are late again and again, and frames are lost. Nothing moves.
+fn noise(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let before = cluster.owners();
+    (cluster.network.loss, cluster.schedule) = (10, 20);
+    for _ in 0..30 {
+        let (at, length) = (cluster.random.between(0, 60_000), cluster.random.between(50, 900));
+        let nodes: Vec<u32> = if cluster.random.one_in(3) {
+            (0..6).collect()
+        } else {
+            vec![u32::try_from(cluster.random.between(0, 5)).unwrap()]
+        };
+        for node in nodes {
+            cluster.fault_after(at, Fault::Stop(node, true));
+            cluster.fault_after(at + length, Fault::Stop(node, false));
+        }
+    }
+    cluster.run(62_000);
+    (cluster.network.loss, cluster.schedule) = (0, 3);
+    cluster.run(1000);
+    nothing_moved(&cluster, &before)
+}
+
+/// A switch drops the answers of a node. Another node finds each of its vips within 30 s, and nothing moves.
+fn answers_dropped(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let (node, before) = (owner(&mut cluster), cluster.owners());
+    let is_own = |owners: &BTreeSet<NodeName>| owners.contains(&site::node_name(node));
+    let own = before.iter().filter(|(_, owners)| is_own(owners)).map(|(vip, _)| *vip).collect();
+    for (dropped, time, wanted) in
+        [(None, 12_000, BTreeSet::new()), (Some(node), 30_000, own), (None, 30_000, BTreeSet::new())]
+    {
+        cluster.network.drops_answers_of = dropped;
+        cluster.run(time);
+        let found = cluster.answered_wrongly();
+        if found != wanted {
+            return fail(&cluster, &format!("{dropped:?}: found {found:?} instead of {wanted:?}"));
+        }
+    }
+    nothing_moved(&cluster, &before)
+}
+
+/// Without a fault, each vip has one owner.
+fn calm(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    cluster.run(1000);
+    judge(&mut cluster, 0.0, 0.0)
+}
+
+/// The number of cases of proptest without PROPTEST_CASES.
+const USUAL: u32 = 256;
+
+/// proptest reads PROPTEST_CASES, which `make soak` sets, and then tries new seeds. `make test` tries the same seeds each time, so that a commit
+/// passes everywhere or nowhere. Chosen: 32 cases take less than a minute on a busy machine.
+fn config() -> ProptestConfig {
+    // A smaller seed is no simpler case.
+    let asked = ProptestConfig { max_shrink_iters: 0, ..ProptestConfig::default() };
+    if asked.cases == USUAL { ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..asked } } else { asked }
+}
+
+type Scenario = fn(u64, Bug) -> Verdict;
+
+const SCENARIOS: [(&str, Scenario); 28] = [
+    ("key replaced", keys::replaced),
+    ("Secret deleted", keys::deleted),
+    ("one speaker without a key", keys::one_speaker_without),
+    ("all speakers without a key", keys::all_speakers_without),
+    ("replay beside running speakers", hostile::replay_beside_running_speakers),
+    ("replay of a speaker that has ended", hostile::replay_of_a_speaker_that_has_ended),
+    ("false hellos", hostile::false_hellos),
+    ("answers dropped", answers_dropped),
+    ("pod moves without hellos", pod_moves_without_hellos),
+    ("hellos end", hellos_end),
+    ("without hellos", without_hellos),
+    ("new vips", new_vips),
+    ("power cut", power_cut),
+    ("power cut with lost frames", power_cut_with_lost_frames),
+    ("power cut behind a proxy", power_cut_behind_a_proxy),
+    ("power cut on a quiet LAN", power_cut_on_a_quiet_lan),
+    ("cut off", cut_off),
+    ("short cut", short_cut),
+    ("stopped", stopped),
+    ("paused", paused),
+    ("killed", killed),
+    ("upgrade", upgrade),
+    ("planned", planned),
+    ("deleted", deleted),
+    ("one way", one_way),
+    ("partition", partition),
+    ("noise", noise),
+    ("calm", calm),
+];
+
+proptest! {
+    #![proptest_config(config())]
+
+    #[test]
+    fn every_scenario_keeps_its_bounds(seed: u64) {
+        for (name, scenario) in SCENARIOS {
+            if let Err(found) = scenario(seed, Bug::None) {
+                return Err(TestCaseError::fail(format!("{name}, seed {seed}: {found}")));
+            }
+        }
+    }
+}
+
+#[test]
+fn every_fault_in_the_speakers_is_found() {
+    let faults: [(Bug, Scenario); 10] = [
+        (Bug::ForgetsEarlierKeys, keys::replaced),
+        (Bug::NeverProbes, new_vips),
+        (Bug::NoFence, stopped),
+        (Bug::StopsLate, partition),
+        (Bug::IgnoresKernels, noise),
+        (Bug::TrustsTheClock, noise),
+        (Bug::AdoptsNothing, upgrade),
+        (Bug::LeavesAtOnce, planned),
+        (Bug::IgnoresHellos, power_cut),
+        (Bug::TakesWhatItLikes, calm),
+    ];
+    for (bug, scenario) in faults {
+        assert!((0..100).any(|seed| scenario(seed, bug).is_err()), "{bug:?} is not found");
+    }
+}

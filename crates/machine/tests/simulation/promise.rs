@@ -1,0 +1,212 @@
+//! The promise of `docs/high-availability.md`: what must hold in a cluster with faults, and how long it may be broken.
+
+use std::net::IpAddr;
+
+use ironlb_model::{Announcement, IpFamily, Service, Snapshot, TrafficPolicy};
+
+use crate::cluster::{CLUSTER, Cluster, FRONT, Lan, lan_of};
+use crate::network::GATEWAY;
+use crate::site;
+
+/// The times of the table, in milliseconds, with room for a second fault.
+const AT_ONCE: u64 = 6_000;
+/// A speaker notices that it has no API server, or a node waits before it claims a withdrawn vip.
+const NOTICED: u64 = 25_000;
+/// An upgrade with a router that does not answer.
+const UPGRADE: u64 = 30_000;
+/// The hold time or restart time of BGP, or the end of a report.
+const EXPIRED: u64 = 45_000;
+/// 45 s without the API server, or the end of the routes of a speaker after that of its report.
+const CUT_OFF: u64 = 60_000;
+
+/// What is wrong now, and for how many milliseconds after the last fault that is allowed.
+pub(crate) type Breach = (String, u64);
+
+/// What has happened in the last minute.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Past {
+    /// A speaker had old objects.
+    pub(crate) had_old_objects: bool,
+    /// The API server was down.
+    pub(crate) had_api_outage: bool,
+}
+
+pub(crate) fn breaches(cluster: &Cluster, past: Past) -> Vec<Breach> {
+    let of_vip = |vip: &IpAddr| {
+        let is_routed =
+            cluster.site.eips.values().any(|eip| eip.announcement == Announcement::Bgp && eip.span.contains(*vip));
+        let found = if is_routed {
+            vec![routed(cluster, *vip)]
+        } else {
+            vec![answered(cluster, *vip, past), single(cluster, *vip)]
+        };
+        let found = found.into_iter().chain([reported(cluster, *vip)]).flatten();
+        found.map(|(what, limit)| (format!("{vip}: {what}"), limit)).collect::<Vec<_>>()
+    };
+    let of_nodes = cluster.all().filter_map(|node| upgraded(cluster, node).or_else(|| hellos_reported(cluster, node)));
+    cluster.vips.iter().flat_map(of_vip).chain(of_nodes).collect()
+}
+
+fn service(objects: &Snapshot, vip: IpAddr) -> Option<&Service> {
+    objects.services.values().find(|service| service.addresses().any(|own| own == vip)).map(|service| &**service)
+}
+
+fn is_local(cluster: &Cluster, vip: IpAddr) -> bool {
+    service(&cluster.site, vip).is_some_and(|service| service.traffic_policy == TrafficPolicy::Local)
+}
+
+/// The nodes to which the kube-proxy of this node sends the connections to the present Service of the vip.
+fn backends(cluster: &Cluster, node: u32, vip: IpAddr) -> Vec<u32> {
+    let view = &cluster.node(node).view;
+    let known = service(view, vip).filter(|known| service(&cluster.site, vip) == Some(known));
+    let endpoints = known.and_then(|service| view.endpoints.get(&service.id));
+    let has_pod = |to: &u32| endpoints.is_some_and(|all| all.usable_on(&site::node_name(*to), IpFamily::V4));
+    cluster.all().filter(has_pod).filter(|to| *to == node || !is_local(cluster, vip)).collect()
+}
+
+/// True if some connections through this node reach a pod. That the others go to a dead pod is a matter of Kubernetes.
+fn serves(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
+    let runs_pod = |to: u32| {
+        let view = &cluster.node(to).view;
+        let endpoints = service(view, vip).and_then(|service| view.endpoints.get(&service.id));
+        endpoints.is_some_and(|all| all.all().iter().any(|pod| pod.node == Some(site::node_name(to))))
+    };
+    backends(cluster, node, vip)
+        .into_iter()
+        .any(|to| runs_pod(to) && (to == node || cluster.connects(CLUSTER, node, to)))
+}
+
+/// True if a speaker of this node runs and can decide.
+fn has_speaker(cluster: &Cluster, node: u32) -> bool {
+    let all: Vec<_> = cluster.running(node).into_iter().map(|pid| &cluster.processes[pid]).collect();
+    let is_stuck = cluster.is_paused(node) || all.iter().any(|process| !process.works());
+    !is_stuck && all.iter().any(|process| process.has_snapshot && !process.is_terminated)
+}
+
+/// True if the node has no fault. Without any API server, that needs the last objects, and a node that is not told to step back.
+fn is_healthy(cluster: &Cluster, node: u32, lan: Lan) -> bool {
+    let object = &cluster.site.nodes[&site::node_name(node)];
+    let has_objects = cluster.reaches_api_server(node)
+        || !cluster.has_api_server
+            && cluster.node(node).view == cluster.site
+            && object.ready
+            && object.drain.is_none()
+            && !object.cordoned;
+    let is_connected = |lan| cluster.connects(lan, node, GATEWAY) && !cluster.lan(lan).has_cut(node);
+    has_objects && has_speaker(cluster, node) && is_connected(lan) && is_connected(CLUSTER)
+}
+
+/// True if a healthy node could serve the vip from a pod on a healthy node.
+fn is_servable(cluster: &Cluster, vip: IpAddr, lan_of: impl Fn(u32) -> Lan, may_be_drained: bool) -> bool {
+    let has_backend = |node: u32| backends(cluster, node, vip).into_iter().any(|to| is_healthy(cluster, to, CLUSTER));
+    let is_allowed = |node: &u32| may_be_drained || cluster.site.nodes[&site::node_name(*node)].drain.is_none();
+    cluster
+        .all()
+        .filter(is_allowed)
+        .any(|node| is_healthy(cluster, node, lan_of(node)) && has_backend(node) && serves(cluster, node, vip))
+}
+
+/// True if the node sees that it cannot reach the pods on other nodes.
+fn sees_lost_carrier(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
+    cluster.node(node).is_unplugged[CLUSTER] && !is_local(cluster, vip)
+}
+
+/// Layer 2: a client gets an answer, and only from nodes that serve it.
+fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
+    let lan = lan_of(vip);
+    // A cut between two hosts that both hear all others is a fault that no speaker can see.
+    if !is_servable(cluster, vip, |_| lan, true)
+        || cluster.all().any(|node| !cluster.connects(lan, node, GATEWAY) && cluster.lan(lan).has_cut(node))
+    {
+        return None;
+    }
+    let owners: Vec<u32> = cluster.answering(lan, vip).filter(|node| cluster.connects(lan, *node, GATEWAY)).collect();
+    let is_behind = |node: u32| cluster.node(node).view != cluster.site && cluster.is_running(node);
+    if owners.is_empty() {
+        let has_old_objects = cluster.all().any(is_behind);
+        let limit = if has_old_objects {
+            CUT_OFF
+        } else if past.had_old_objects {
+            NOTICED
+        } else {
+            AT_ONCE
+        };
+        return (cluster.has_api_server || !has_old_objects).then(|| ("no node answers".to_owned(), limit));
+    }
+    let limit = |node: u32| match () {
+        // The owner may not hear the node that replaces it.
+        () if cluster.lan(lan).has_cut(node) => None,
+        () if !cluster.has_api_server => {
+            (sees_lost_carrier(cluster, node, vip) && !cluster.all().any(is_behind)).then_some(AT_ONCE)
+        }
+        () if sees_lost_carrier(cluster, node, vip) && !past.had_api_outage => Some(NOTICED),
+        // Such an owner may still serve, so no drained node replaces it.
+        () if !cluster.reaches_api_server(node) => is_servable(cluster, vip, |_| lan, false).then_some(CUT_OFF),
+        () => (!cluster.network.has_cut(node)).then_some(AT_ONCE),
+    };
+    let mut failing = owners.into_iter().filter(|node| !serves(cluster, *node, vip));
+    failing.find_map(|node| Some((format!("n{node} answers and does not serve"), limit(node)?)))
+}
+
+/// Layer 2: no two owners between which frames pass, and none on the other LAN.
+fn single(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
+    let lan = lan_of(vip);
+    let owners: Vec<u32> = cluster.answering(lan, vip).collect();
+    let is_double = owners.iter().any(|one| owners.iter().any(|other| cluster.connects(lan, *one, *other)));
+    let elsewhere = cluster.answering(if lan == FRONT { CLUSTER } else { FRONT }, vip).next();
+    let elsewhere = elsewhere.map(|node| (format!("n{node} answers on the other LAN"), AT_ONCE));
+    is_double.then(|| (format!("{owners:?} answer"), AT_ONCE)).or(elsewhere)
+}
+
+/// BGP: the router has a route, and its best routes lead to nodes that serve. A speaker without the API server keeps its routes.
+fn routed(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
+    if !cluster.has_router
+        || !cluster.has_api_server
+        || !is_servable(cluster, vip, |node| cluster.lan_of_session(node), true)
+    {
+        return None;
+    }
+    let path = |node: u32| cluster.node(node).routes.paths.get(&vip);
+    let Some(best) = cluster.all().filter_map(path).min() else { return Some(("no route".to_owned(), CUT_OFF)) };
+    let limit = |node: u32| match cluster.connects(cluster.lan_of_session(node), node, GATEWAY) {
+        false => Some(EXPIRED),
+        true if sees_lost_carrier(cluster, node, vip) && backends(cluster, node, vip).iter().any(|to| *to != node) => {
+            Some(CUT_OFF)
+        }
+        true => (cluster.reaches_api_server(node) && !cluster.network.has_cut(node)).then_some(EXPIRED),
+    };
+    let mut failing = cluster.all().filter(|node| path(*node) == Some(best) && has_speaker(cluster, *node));
+    let is_failing =
+        |node: u32| !cluster.connects(cluster.lan_of_session(node), node, GATEWAY) || !serves(cluster, node, vip);
+    failing.find_map(|node| {
+        Some((format!("the route to n{node} does not serve"), limit(node).filter(|_| is_failing(node))?))
+    })
+}
+
+/// While the API server runs, no report that counts names a node that does not announce the vip.
+fn reported(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
+    let is_false = |node: &u32| {
+        let Some(report) = cluster.node(*node).report.as_ref().filter(|report| report.ready) else { return false };
+        report.owned.contains_key(&vip) && !cluster.answering(lan_of(vip), vip).any(|owner| owner == *node)
+            || report.bgp.advertised.contains(&vip) && !cluster.node(*node).routes.paths.contains_key(&vip)
+    };
+    let node = cluster.all().find(is_false).filter(|_| cluster.has_api_server)?;
+    Some((format!("the report of n{node} is false"), CUT_OFF))
+}
+
+/// Each upgrade and each rollback ends, and exactly one speaker of the node announces.
+fn upgraded(cluster: &Cluster, node: u32) -> Option<Breach> {
+    let running: Vec<_> = cluster.running(node).into_iter().map(|pid| &cluster.processes[pid]).collect();
+    let is_waiting = running.iter().any(|process| process.is_broken || !process.has_snapshot);
+    let announcing = cluster.announcing().into_iter().filter(|own| *own == node).count();
+    let is_wrong = announcing != 1 || running.len() > 1 && !is_waiting;
+    (has_speaker(cluster, node) && is_wrong)
+        .then(|| (format!("n{node}: {} speakers run, {announcing} announce", running.len()), UPGRADE))
+}
+
+/// No speaker says that hellos are missing on a LAN that passes them.
+fn hellos_reported(cluster: &Cluster, node: u32) -> Option<Breach> {
+    let is_whole = |node: u32| is_healthy(cluster, node, cluster.lan_of_session(node)) && cluster.has_api_server;
+    let is_false = cluster.missing_hellos().contains(&node) && cluster.all().all(is_whole);
+    is_false.then(|| (format!("n{node} reports missing hellos"), AT_ONCE))
+}

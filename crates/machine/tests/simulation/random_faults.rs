@@ -1,0 +1,236 @@
+//! Random faults in a cluster with two LANs and a router. Each breach of the promise (`promise.rs`) must end in its time.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ironlb_model::{
+    Announcement, Asn, BgpConf, BgpPeer, Eip, IpFamily, LocalBgpConfig, Neighbor, Peering, SplitMix64, TrafficPolicy,
+};
+use proptest::prelude::*;
+
+use crate::cluster::{Bug, CLUSTER, Cluster, FRONT, Fault};
+use crate::promise::{Past, breaches};
+use crate::random::Random;
+use crate::{Verdict, config, site};
+
+/// The number of attempts to begin a fault in one run.
+const FAULTS: usize = 20;
+
+/// The time between two checks, in milliseconds.
+const STEP: u64 = 250;
+
+/// Two to four nodes, of which some have a second LAN. Some of three Eips: on each LAN, and in BGP. Each Eip has a Service of each policy.
+fn cluster(seed: u64, bug: Bug) -> Cluster {
+    let mut random = Random(SplitMix64::new(seed));
+    let mut site = site::site(random.one_of(&[2, 3, 3, 4]), 0);
+    let eip = |name, prefix, announcement| Eip { announcement, ..site::eip(name, prefix) };
+    let eips = [
+        eip("cluster", "10.0.0.0/30", Announcement::Layer2),
+        eip("front", "192.168.9.0/30", Announcement::Layer2),
+        eip("routed", "172.16.0.0/30", Announcement::Bgp),
+    ];
+    let chosen: &[usize] = random.one_of(&[&[1][..], &[2], &[0, 1], &[1, 2], &[0, 1, 2]]);
+    site.eips = chosen.iter().map(|n| (eips[*n].name.clone(), Arc::new(eips[*n].clone()))).collect();
+    site.speakers.clear();
+    let families = [IpFamily::V4].into();
+    let local_config = Some(LocalBgpConfig { asn: Asn::new(64_512), families, ..LocalBgpConfig::default() });
+    let peering = Some(Peering::new(Neighbor::Address(site::ip("192.168.0.254")), Asn::new(65_000).unwrap()));
+    site.bgp_confs
+        .insert("default".into(), Arc::new(BgpConf { name: "default".into(), local_config, ..BgpConf::default() }));
+    site.bgp_peers.insert("router".into(), Arc::new(BgpPeer { name: "router".into(), peering, ..BgpPeer::default() }));
+    let mut cluster = Cluster::of(site, seed, bug);
+    cluster.watch_every = Duration::MAX;
+    for node in cluster.all() {
+        cluster.node_mut(node).has_front = node == 0 || !random.one_in(4);
+    }
+    for range in chosen.iter().flat_map(|n| eips[*n].span.ranges()) {
+        for (vip, policy) in [(range.first(), TrafficPolicy::Cluster), (range.last(), TrafficPolicy::Local)] {
+            let pods = pods(&mut cluster);
+            cluster.vips.push(vip);
+            cluster.fault(Fault::Allocate(vip, policy, pods));
+        }
+    }
+    cluster
+}
+
+fn any_node(cluster: &mut Cluster) -> u32 {
+    let all: Vec<u32> = cluster.all().collect();
+    cluster.random.one_of(&all)
+}
+
+/// The nodes of one or two pods.
+fn pods(cluster: &mut Cluster) -> Vec<u32> {
+    (0..cluster.random.between(1, 2)).map(|_| any_node(cluster)).collect()
+}
+
+/// A fault of one of these kinds, and the step that ends it.
+fn any_fault(cluster: &mut Cluster, kinds: &[u64]) -> Option<(Fault, Option<Fault>)> {
+    let (node, other) = (any_node(cluster), any_node(cluster));
+    let lan = cluster.random.one_of(&[CLUSTER, FRONT]);
+    let vip: IpAddr = cluster.random.one_of(&cluster.vips);
+    let (sends, receives) = cluster.random.one_of(&[(false, false), (false, true), (true, false)]);
+    let policy = cluster.random.one_of(&[TrafficPolicy::Cluster, TrafficPolicy::Local]);
+    let running = cluster.running(node);
+    let pair = |fault: &dyn Fn(bool) -> Fault, is_begin| Some((fault(is_begin), Some(fault(!is_begin))));
+    let has_api_server = cluster.has_api_server;
+    // Only a kubelet with the API server starts and deletes pods.
+    let has_kubelet = cluster.reaches_api_server(node) && !running.is_empty();
+    match cluster.random.one_of(kinds) {
+        0 => pair(&|on| Fault::Power(node, on), false),
+        1 => pair(&|is_in| Fault::Cable(node, lan, is_in), false),
+        2 => pair(&|is_in| Fault::Cable(node, CLUSTER, is_in), false),
+        3 => Some((
+            Fault::Port { node, lan, sends, receives },
+            Some(Fault::Port { node, lan, sends: true, receives: true }),
+        )),
+        4 if node != other => pair(&|passes| Fault::Path(lan, node, other, passes), false),
+        5 | 6 => pair(&|has_it| Fault::ApiServer(node, has_it), false),
+        7 => pair(&Fault::ControlPlane, false),
+        8 => pair(&Fault::Router, false),
+        9 => {
+            let stop = cluster.random.one_of(&[Fault::Stop as fn(u32, bool) -> Fault, Fault::Stall, Fault::Pause]);
+            pair(&|is_stopped| stop(node, is_stopped), true)
+        }
+        10 if !running.is_empty() => {
+            Some((Fault::Crash(cluster.random.one_of(&running), cluster.random.between(50, 10_000)), None))
+        }
+        11 if has_kubelet => Some((Fault::Start(node), None)),
+        12 if has_kubelet => {
+            let start =
+                cluster.random.one_of(&[Fault::Start(node), Fault::StartBroken(node), Fault::StartBroken(node)]);
+            Some((start, Some(Fault::DeletePod(cluster.processes.len()))))
+        }
+        13 | 14 if has_kubelet => Some((Fault::Terminate(node), Some(Fault::Start(node)))),
+        15 if has_api_server => pair(&|is_drained| Fault::Drain(node, is_drained), true),
+        16 | 17 if has_api_server => pair(&|is_cordoned| Fault::Cordon(node, is_cordoned), true),
+        18 if has_api_server => Some((Fault::MovePods(vip, pods(cluster)), None)),
+        19 if has_api_server => Some((Fault::Allocate(vip, policy, pods(cluster)), None)),
+        _ => None,
+    }
+}
+
+struct Run {
+    cluster: Cluster,
+    /// The steps that end the present faults.
+    mends: Vec<Fault>,
+    /// Since when each breach lasts, or since the last fault if that is later.
+    open: BTreeMap<String, u64>,
+    /// The last times at which a speaker had old objects, and at which the API server was down.
+    old_objects_at: Option<u64>,
+    outage_at: Option<u64>,
+}
+
+impl Run {
+    /// Lets time pass. `is_patient`: waits longer, until the promise holds.
+    fn wait(&mut self, millis: u64, is_patient: bool) -> Verdict {
+        let end = self.cluster.millis() + millis;
+        self.cluster.run(millis % STEP);
+        while self.cluster.millis() < end || is_patient && !self.open.is_empty() {
+            self.cluster.run(STEP);
+            let (cluster, now) = (&self.cluster, self.cluster.millis());
+            let is_behind = |node| !cluster.reaches_api_server(node) && !cluster.node(node).is_off;
+            let is_stuck = cluster.processes.iter().any(|process| process.is_running && !process.works());
+            self.old_objects_at = (is_stuck || cluster.all().any(is_behind)).then_some(now).or(self.old_objects_at);
+            self.outage_at = (!cluster.has_api_server).then_some(now).or(self.outage_at);
+            let is_recent = |at: Option<u64>| at.is_some_and(|at| now - at < 60_000);
+            let past =
+                Past { had_old_objects: is_recent(self.old_objects_at), had_api_outage: is_recent(self.outage_at) };
+            let before = std::mem::take(&mut self.open);
+            for (what, limit) in breaches(cluster, past) {
+                let since = before.get(&what).copied().unwrap_or(now);
+                if now - since > limit {
+                    return Err(format!("from {since} ms to {now} ms: {what}"));
+                }
+                self.open.insert(what, since);
+            }
+        }
+        Ok(())
+    }
+
+    fn inject(&mut self, fault: Fault) {
+        // Speakers learn of a change at different times.
+        if matches!(fault, Fault::Allocate(..) | Fault::MovePods(..)) {
+            self.old_objects_at = Some(self.cluster.millis());
+        }
+        self.cluster.fault(fault);
+        self.open.clear();
+    }
+
+    fn mend(&mut self, index: usize) {
+        match self.mends.remove(index) {
+            // A rollback: the older pod stays, or starts again if it was deleted already.
+            Fault::DeletePod(pid) => {
+                let node = self.cluster.processes[pid].node;
+                self.inject(Fault::DeletePod(pid));
+                let stays = self.cluster.processes.iter().any(|process| process.node == node && !process.is_terminated);
+                if !stays && !self.mends.contains(&Fault::Start(node)) {
+                    self.inject(Fault::Start(node));
+                }
+            }
+            mend => self.inject(mend),
+        }
+    }
+
+    fn run(&mut self) -> Verdict {
+        self.wait(4000, true)?;
+        // With few kinds in a run, the same ones meet more often.
+        let count = self.cluster.random.one_of(&[3, 5, 10, 40]);
+        let kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 19)).collect();
+        let mut left = FAULTS;
+        while left > 0 || !self.mends.is_empty() {
+            let open = self.mends.len() as u64;
+            if left == 0 || self.cluster.random.between(1, 6) <= open {
+                let index = usize::try_from(self.cluster.random.between(1, open) - 1).unwrap();
+                self.mend(index);
+            } else if let Some((fault, mend)) = any_fault(&mut self.cluster, &kinds)
+                && mend.as_ref().is_none_or(|mend| !self.mends.contains(mend))
+            {
+                left -= 1;
+                self.mends.extend(mend);
+                self.inject(fault);
+            } else {
+                left -= 1;
+                continue;
+            }
+            let longest = self.cluster.random.one_of(&[50, 1000, 1000, 5000, 5000, 15_000, 90_000]);
+            let (millis, is_patient) = (self.cluster.random.between(0, longest), !self.cluster.random.one_in(3));
+            self.wait(millis, is_patient)?;
+        }
+        self.wait(10_000, true)
+    }
+}
+
+pub(crate) fn random_faults(seed: u64, bug: Bug) -> Verdict {
+    let mut run = Run {
+        cluster: cluster(seed, bug),
+        mends: Vec::new(),
+        open: BTreeMap::new(),
+        old_objects_at: None,
+        outage_at: None,
+    };
+    run.run().map_err(|breach| {
+        let fronts: Vec<bool> = run.cluster.nodes.iter().map(|node| node.has_front).collect();
+        let (log, open) = (run.cluster.log.join("\n"), &run.mends);
+        format!("{log}\nseed {seed}, second LAN {fronts:?}, not yet {open:?}: {breach}")
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 8 * config().cases, ..config() })]
+
+    #[test]
+    fn random_faults_do_not_break_the_promise(seed: u64) {
+        random_faults(seed, Bug::None).map_err(TestCaseError::fail)?;
+    }
+}
+
+#[test]
+fn random_faults_find_half_dead_nodes() {
+    use Bug::{IgnoresCarrier, IgnoresOtherLans, NeverStale, StaysInStandby, TrustsOldReports};
+    for bug in [IgnoresCarrier, IgnoresOtherLans, NeverStale, StaysInStandby, TrustsOldReports] {
+        let is_found = |seed: u64| random_faults(seed, bug).is_err() && random_faults(seed, Bug::None).is_ok();
+        assert!((0..1000).any(is_found), "{bug:?} is not found");
+    }
+}

@@ -1,0 +1,293 @@
+//! The loop around the state machine: passes its inputs, and applies its outputs. It runs in the thread of the hellos, and gives all slow
+//! work to `worker.rs`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use ironlb_host::clock;
+use ironlb_k8s::hello_key;
+use ironlb_layer2::{Heard, Lans, Layer2, Observation};
+use ironlb_machine::{Event, HandOver, Input, Output, Speaker};
+use ironlb_membership::{Cause, Notice};
+use ironlb_model::{Carrier, HelloKey, InterfaceName, Timestamp};
+use ironlb_telemetry::{Gate, Pings, fields};
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, info, warn};
+
+use crate::metrics::SpeakerMetrics;
+use crate::node_lock::{NodeLock, Request, Taken};
+use crate::state_directory::{CLAIMS, KEYS, StateDirectory};
+use crate::worker::Job;
+
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub(crate) machine: Speaker,
+    pub(crate) hello_keys: watch::Receiver<hello_key::Reading>,
+    pub(crate) layer2: Arc<Layer2>,
+    pub(crate) observations: mpsc::Receiver<Observation>,
+    pub(crate) jobs: mpsc::UnboundedSender<Job>,
+    pub(crate) from_worker: mpsc::Receiver<Input<'static>>,
+    pub(crate) metrics: SpeakerMetrics,
+    pub(crate) state: Option<StateDirectory>,
+    /// Opens when an older speaker of this node can end.
+    pub(crate) gate: Gate,
+    pub(crate) pings: Pings,
+}
+
+/// The lock of this node.
+enum Lock {
+    /// This speaker has none: it has given the lock away, or there is no state directory.
+    None,
+    Taking(Pin<Box<dyn Future<Output = Taken>>>),
+    Held(NodeLock),
+    Asked(NodeLock, Request),
+}
+
+enum LockChange {
+    Taken(Taken),
+    Asked(Request),
+}
+
+impl Lock {
+    /// Cancel safe.
+    async fn changed(&mut self) -> LockChange {
+        match self {
+            Self::Taking(taking) => LockChange::Taken(taking.await),
+            Self::Held(lock) => LockChange::Asked(lock.asked().await),
+            Self::None | Self::Asked(..) => std::future::pending().await,
+        }
+    }
+}
+
+struct Loop {
+    context: Context,
+    lans: Lans,
+    lock: Lock,
+    /// For the log.
+    answered: BTreeSet<IpAddr>,
+    /// For the metrics: the vips that this node took over and has not announced yet, and since when they had no owner.
+    taken_over: BTreeMap<IpAddr, Timestamp>,
+}
+
+/// Runs until the machine says that the process ends.
+pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
+    let mut interfaces = context.layer2.interfaces();
+    let lans = Lans::new(interfaces.clone());
+    let mut this = Loop { context, lans, lock: Lock::None, answered: BTreeSet::new(), taken_over: BTreeMap::new() };
+    this.input(Input::Interfaces(Arc::clone(&interfaces.borrow_and_update())));
+    this.input(Input::Keys(&HelloKey::parse_all(&this.read(KEYS))));
+    let mut is_terminated = false;
+    loop {
+        // On a busy node, frames wait. They may show that a silent node is alive, or that a vip has an owner.
+        while let Some(heard) = this.lans.heard_already() {
+            this.hear(heard);
+        }
+        let now = clock::now();
+        if this.context.machine.poll_timeout().is_some_and(|at| at <= now) {
+            this.context.machine.handle_timeout(now);
+        }
+        while let Some(output) = this.context.machine.poll_output() {
+            if output == Output::Exit {
+                return this.end();
+            }
+            this.apply(output).await;
+        }
+        let Loop { context, lans, lock, .. } = &mut this;
+        context.layer2.set_valid_until(Some(context.machine.valid_until()));
+        tokio::select! {
+            () = shutdown.cancelled(), if !is_terminated => {
+                is_terminated = true;
+                this.input(Input::Terminate);
+            }
+            Some(input) = context.from_worker.recv() => this.input(input),
+            Ok(()) = interfaces.changed() => this.input(Input::Interfaces(Arc::clone(&interfaces.borrow_and_update()))),
+            Ok(()) = context.hello_keys.changed() => {
+                let keys = context.hello_keys.borrow_and_update().clone().unwrap_or_default();
+                this.input(Input::Keys(&keys));
+            }
+            change = lock.changed() => this.change_lock(change),
+            heard = lans.heard() => this.hear(heard),
+            Some(observation) = context.observations.recv() => this.observe(observation),
+            () = context.pings.answer() => (),
+            () = clock::sleep_until(context.machine.poll_timeout()) => (),
+        }
+    }
+}
+
+impl Loop {
+    fn input(&mut self, input: Input<'_>) {
+        self.context.machine.handle_input(clock::now(), input);
+    }
+
+    /// A file of the last speaker. Empty if it is missing.
+    fn read(&self, name: &str) -> Vec<u8> {
+        self.context.state.as_ref().and_then(|state| state.read(name).ok()?).unwrap_or_default()
+    }
+
+    async fn apply(&mut self, output: Output) {
+        match output {
+            Output::Answer(vips) => self.answer(vips).await,
+            Output::Announce(interface, vips) => self.context.layer2.announce(&interface, &vips),
+            Output::Defend(interface, vip) => self.context.layer2.defend(&interface, vip),
+            Output::Hello(interface, payload) => {
+                if let Err(error) = self.lans.send(&interface, &payload) {
+                    debug!({ fields::IFACE } = %interface, { fields::ERROR } = %error, "cannot send a hello");
+                    self.input(Input::Unsent(&interface));
+                }
+            }
+            Output::Probe(interface, addresses) => self.lans.ask(&interface, &addresses),
+            // The worker ends only with the process.
+            Output::Decided(decision) => _ = self.context.jobs.send(Job::Apply(decision)),
+            Output::CloseBgp { keeps_routes } => _ = self.context.jobs.send(Job::CloseBgp { keeps_routes }),
+            Output::TakeLock { asks } => {
+                self.lock = Lock::Taking(Box::pin(NodeLock::take(self.context.state.clone(), asks)));
+            }
+            Output::SkipLock => {
+                warn!("the other speaker of this node does not hand over: announcing beside it");
+                self.adopt(None);
+            }
+            Output::GiveLock(claims) => {
+                if let Lock::Asked(lock, request) = std::mem::replace(&mut self.lock, Lock::None) {
+                    lock.give(request, &claims).await;
+                }
+            }
+            Output::Ready => self.context.gate.open(),
+            Output::Event(event) => self.note(event),
+            Output::Exit => {}
+        }
+    }
+
+    fn end(self) {
+        if let (Some(state), Lock::Held(_) | Lock::Asked(..)) = (&self.context.state, &self.lock) {
+            // If the file stays, its claims lose to the claims of the new owners.
+            let _ = state.remove(CLAIMS);
+        }
+    }
+
+    fn change_lock(&mut self, change: LockChange) {
+        match (change, std::mem::replace(&mut self.lock, Lock::None)) {
+            (LockChange::Taken(taken), _) => {
+                let (lock, handed_over) = taken.unzip();
+                self.lock = lock.map_or(Lock::None, Lock::Held);
+                self.adopt(handed_over.flatten());
+            }
+            (LockChange::Asked(request), Lock::Held(lock)) => {
+                info!("another speaker of this node takes over");
+                self.lock = Lock::Asked(lock, request);
+                self.input(Input::LockAsked);
+            }
+            (LockChange::Asked(_), lock) => self.lock = lock,
+        }
+    }
+
+    fn adopt(&mut self, handed_over: Option<HandOver>) {
+        let is_handed_over = handed_over.is_some();
+        let claims = handed_over.unwrap_or_else(|| HandOver::parse(&String::from_utf8_lossy(&self.read(CLAIMS))));
+        self.input(Input::Adopt { claims: &claims, is_handed_over });
+    }
+
+    fn hear(&mut self, heard: Heard) {
+        match heard {
+            Heard::Hello { interface, payload } => {
+                self.input(Input::Hello { interface: &interface, payload: &payload })
+            }
+            Heard::Host { interface, address, source } => {
+                self.input(Input::Host { interface: &interface, address, source })
+            }
+        }
+    }
+
+    fn observe(&mut self, observation: Observation) {
+        match observation {
+            Observation::ForeignClaim { interface, vip, mac, .. } => {
+                self.input(Input::Claimed { interface: &interface, vip, source: mac });
+            }
+            Observation::Announced { vip, at } => {
+                if let Some(free_since) = self.taken_over.remove(&vip) {
+                    self.context.metrics.took_over(at.since(free_since));
+                }
+            }
+        }
+    }
+
+    /// Answers for exactly these vips.
+    async fn answer(&mut self, wanted: BTreeMap<InterfaceName, BTreeSet<IpAddr>>) {
+        if let Err(error) = self.context.layer2.set(wanted.clone()).await {
+            warn!({ fields::ERROR } = %error, "cannot answer on some interfaces; trying again");
+            self.input(Input::AnswerFailed);
+        }
+        let before = std::mem::replace(&mut self.answered, wanted.values().flatten().copied().collect());
+        before.difference(&self.answered).for_each(|vip| info!({ fields::VIP } = %vip, "stopped answering"));
+        for (interface, vips) in &wanted {
+            vips.difference(&before)
+                .for_each(|vip| info!({ fields::VIP } = %vip, { fields::IFACE } = %interface, "answering"));
+        }
+        self.taken_over.retain(|vip, _| self.answered.contains(vip));
+    }
+
+    fn note(&mut self, event: Event) {
+        match event {
+            Event::Lan(interface, notice) => {
+                self.context.metrics.noticed(&notice);
+                log_notice(&interface, &notice);
+                // A withdrawn vip is unused for a while on purpose, see `CHANGE_ARRIVES` in crate `membership`.
+                if let Notice::Gained { vip, cause, free_since, .. } = notice
+                    && !matches!(cause, Cause::New | Cause::Withdrawn(_))
+                {
+                    self.taken_over.insert(vip, free_since);
+                }
+            }
+            Event::Conflict(interface, vip, mac) => warn!(
+                { fields::VIP } = %vip, { fields::MAC } = %mac, { fields::IFACE } = %interface,
+                "a host outside the cluster uses this vip: find the host by its Ethernet address, or add the vip to spec.exclude of the Eip"
+            ),
+            Event::Carrier(interface, Carrier::Lost) => warn!(
+                { fields::IFACE } = %interface,
+                "the interface with the InternalIP of this node has no carrier: other nodes take the traffic for pods on other nodes"
+            ),
+            Event::Carrier(interface, Carrier::Recovering) => {
+                info!({ fields::IFACE } = %interface, "the carrier is back: this node counts as healthy after 30 s");
+            }
+            Event::Carrier(interface, Carrier::Up) => {
+                info!({ fields::IFACE } = %interface, "this node is healthy again")
+            }
+            Event::KeptSnapshot(is_used) => {
+                self.context.metrics.stale(is_used);
+                if is_used {
+                    warn!("the API server does not answer: using the snapshot kept on this node");
+                } else {
+                    info!("the API server has answered: the kept snapshot is no longer used");
+                }
+            }
+        }
+    }
+}
+
+fn log_notice(interface: &InterfaceName, notice: &Notice) {
+    match notice {
+        Notice::Joined { node } => {
+            info!({ fields::NODE } = %node, { fields::IFACE } = %interface, "heard another speaker");
+        }
+        Notice::Left { node } => {
+            info!({ fields::NODE } = %node, { fields::IFACE } = %interface, "another speaker has ended")
+        }
+        Notice::Gone { node, silent } => {
+            warn!({ fields::NODE } = %node, { fields::IFACE } = %interface, ?silent, "a node sends no hellos any more: other nodes take its vips");
+        }
+        Notice::Gained { vip, epoch, cause, .. } => {
+            info!({ fields::VIP } = %vip, { fields::IFACE } = %interface, epoch = epoch.0, %cause, "this node owns the vip");
+        }
+        Notice::Yielded { vip, to, epoch } => {
+            info!({ fields::VIP } = %vip, { fields::IFACE } = %interface, to = %to, epoch = epoch.0, "another node owns the vip");
+        }
+        Notice::Late { silent } => {
+            warn!({ fields::IFACE } = %interface, ?silent, "this speaker sent no hello for too long: it listens before it answers again");
+        }
+        Notice::MissedHellos => {
+            warn!({ fields::IFACE } = %interface, "this speaker missed hellos of many nodes: it listens before it answers again");
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! The slow work of the speaker, outside the thread of the hellos: it makes snapshots, looks up routes, exports the routes of each BGP
+//! session, and builds and writes statuses and files.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use ironlb_bgp::Leave;
+use ironlb_host::clock;
+use ironlb_k8s::{SpeakerLease, Stores, hello_key};
+use ironlb_layer2::Layer2;
+use ironlb_machine::{Decision, Facts, Input, pause_after};
+use ironlb_model::{NodeName, Settings, Timestamp, WallTime};
+use ironlb_telemetry::{Pings, fields};
+use tokio::sync::{mpsc, watch};
+use tracing::warn;
+
+use crate::bgp::BgpSessions;
+use crate::kept_snapshot::KeptSnapshot;
+use crate::kernel_answers::{self, KernelAnswers};
+use crate::kernel_routes::{Aggregates, Routes};
+use crate::kube_proxy::KubeProxy;
+use crate::metrics::SpeakerMetrics;
+use crate::return_path;
+use crate::status::SpeakerFacts;
+use crate::writes::{Content, Target, Writes};
+
+/// The outputs of the machine that are slow.
+#[derive(Debug)]
+pub(crate) enum Job {
+    Apply(Box<Decision>),
+    CloseBgp { keeps_routes: bool },
+}
+
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub(crate) node: NodeName,
+    pub(crate) incarnation: String,
+    pub(crate) settings: Settings,
+    pub(crate) stores: Arc<Stores>,
+    /// The snapshot of the last speaker, until all lists are complete.
+    pub(crate) kept: Option<KeptSnapshot>,
+    pub(crate) hello_keys: watch::Receiver<hello_key::Reading>,
+    pub(crate) layer2: Arc<Layer2>,
+    pub(crate) bgp: BgpSessions,
+    pub(crate) kube_proxy: KubeProxy,
+    pub(crate) writes: Writes,
+    pub(crate) lease: SpeakerLease,
+    pub(crate) jobs: mpsc::UnboundedReceiver<Job>,
+    pub(crate) to_machine: mpsc::Sender<Input<'static>>,
+    pub(crate) metrics: SpeakerMetrics,
+    pub(crate) pings: Pings,
+}
+
+struct Worker {
+    context: Context,
+    started: WallTime,
+    routes: Routes,
+    aggregates: Aggregates,
+    /// `None` while this speaker does not announce.
+    decision: Option<Box<Decision>>,
+    /// Set while the kernel of this node answers for vips, with the time of its discovery.
+    kernel_answers: Option<(KernelAnswers, WallTime)>,
+    return_path: return_path::Warning,
+}
+
+/// Runs until the loop of the machine has ended.
+pub(crate) async fn run(context: Context) {
+    let mut interfaces = context.layer2.interfaces();
+    let mut this = Worker {
+        context,
+        started: clock::wall_time(),
+        routes: Routes::default(),
+        aggregates: Aggregates::default(),
+        decision: None,
+        kernel_answers: None,
+        return_path: None,
+    };
+    let mut return_path = pin!(this.check_return_path());
+    let (mut has_changed, mut rests_until) = (true, Timestamp::ZERO);
+    loop {
+        this.context.lease.hold(this.decision.is_some());
+        let changed = has_changed.then_some(Timestamp::ZERO);
+        let observe_at = [changed, this.routes.due(), this.aggregates.due()].into_iter().flatten().min();
+        let context = &mut this.context;
+        tokio::select! {
+            job = context.jobs.recv() => match job {
+                // Only the last decision matters.
+                Some(Job::Apply(_)) if !context.jobs.is_empty() => (),
+                Some(Job::Apply(decision)) => this.apply(decision),
+                Some(Job::CloseBgp { keeps_routes }) => this.close_bgp(keeps_routes),
+                None => return,
+            },
+            () = clock::sleep_until(observe_at.map(|at| at.max(rests_until))) => {
+                (has_changed, rests_until) = (false, this.observe().await);
+            }
+            () = context.stores.signal.raised(), if !has_changed => has_changed = true,
+            Ok(()) = interfaces.changed() => {
+                this.routes.expire();
+                has_changed = true;
+            }
+            () = context.bgp.changed() => has_changed = true,
+            () = context.kube_proxy.changed() => has_changed = true,
+            warning = &mut return_path => {
+                if std::mem::replace(&mut this.return_path, warning.clone()) != warning {
+                    this.write();
+                }
+                return_path.set(this.check_return_path());
+            }
+            Ok(()) = context.hello_keys.changed() => this.write(),
+            () = context.writes.changed() => this.write(),
+            () = context.pings.answer() => (),
+        }
+    }
+}
+
+impl Worker {
+    /// Gives the machine the snapshot and the facts about this node. Returns the earliest time for the next call.
+    async fn observe(&mut self) -> Timestamp {
+        let (now, context) = (clock::now(), &mut self.context);
+        // Before the snapshot, so that old objects never count as current.
+        let stale_since = context.stores.out_of_date_since();
+        let listed = context.stores.snapshot(&context.settings);
+        context.kept.take_if(|_| listed.is_some());
+        let input = if listed.is_some() { Input::Snapshot } else { Input::KeptSnapshot };
+        let snapshot = listed.or_else(|| Some(context.kept.as_ref()?.snapshot(&context.settings))).map(Arc::new);
+        self.routes.refresh(snapshot.as_deref(), now).await;
+        self.aggregates.refresh(now).await;
+        context.layer2.set_gateways(self.routes.gateways());
+        let facts = Facts {
+            can_reach: self.routes.known().clone(),
+            gateways: self.routes.gateways().clone(),
+            established: context.bgp.established(),
+            looping: self.aggregates.looping().clone(),
+            proxy_serves: context.kube_proxy.serves(),
+            kube_proxy: context.kube_proxy.works(),
+            stale_since,
+            booted: WallTime(clock::boot_time().as_secs().cast_signed()),
+        };
+        let pause = snapshot.as_deref().map(pause_after).unwrap_or_default();
+        for input in snapshot.map(input).into_iter().chain([Input::Facts(facts)]) {
+            // If the loop has ended, `run` learns that from the jobs.
+            let _ = context.to_machine.send(input).await;
+        }
+        now + pause
+    }
+
+    /// Applies a decision, except for its answers in Layer 2.
+    fn apply(&mut self, decision: Box<Decision>) {
+        let Context { node, stores, kept, bgp, kube_proxy, metrics, .. } = &mut self.context;
+        let Decision { snapshot, step, runs_bgp, report, .. } = &*decision;
+        if *runs_bgp {
+            let kept =
+                |name: &str, key: &str, error| kept.as_ref().and_then(|kept| kept.password(name, key)).ok_or(error);
+            let passwords = |name: &str, key: &str| stores.password(name, key).or_else(|error| kept(name, key, error));
+            bgp.apply(&step.announcements.bgp, snapshot, node, &passwords);
+        }
+        kube_proxy.ask(step.questions.clone());
+        metrics.decided(&step.announcements, report);
+        self.aggregates.want(&step.announcements.bgp);
+        let found = kernel_answers::of(&self.context.layer2.interfaces().borrow(), &step.announcements);
+        if found.as_ref() != self.kernel_answers.as_ref().map(|(known, _)| known) {
+            if let Some(KernelAnswers { bound_to, on }) = &found {
+                warn!({ fields::IFACE } = %on, bound_to = %bound_to, "the kernel of this node answers for vips: set ipvs.strictARP in the configuration of kube-proxy");
+            }
+            self.kernel_answers = found.map(|found| (found, clock::wall_time()));
+        }
+        self.decision = Some(decision);
+        self.write();
+    }
+
+    fn check_return_path(&self) -> impl Future<Output = return_path::Warning> + use<> {
+        let arrivals = self.decision.as_ref().map(|decision| decision.step.announcements.arrivals.clone());
+        let interfaces = Arc::clone(&self.context.layer2.interfaces().borrow());
+        return_path::check(arrivals.unwrap_or_default(), interfaces, self.return_path.clone())
+    }
+
+    fn close_bgp(&mut self, keeps_routes: bool) {
+        self.decision = None;
+        self.write();
+        let closing = self.context.bgp.leave(if keeps_routes { Leave::ForRestart } else { Leave::ForGood });
+        let to_machine = self.context.to_machine.clone();
+        tokio::spawn(async move {
+            closing.await;
+            to_machine.send(Input::BgpClosed).await.is_ok()
+        });
+    }
+
+    /// Writes what differs from the last writes.
+    fn write(&mut self) {
+        let Context { node, incarnation, stores, hello_keys, bgp, writes, .. } = &mut self.context;
+        let Some(decision) = &self.decision else { return writes.want(Vec::new(), false) };
+        let Decision { snapshot, step, report, .. } = &**decision;
+        let bgp = bgp.facts(&step.announcements.bgp);
+        let mut wanted = Content::of_bgp(&bgp, snapshot, node);
+        let no_key = hello_keys.borrow().clone().err().filter(|_| report.shared.key_id.is_none());
+        let facts = SpeakerFacts {
+            report: report.clone(),
+            kernel_answers: self.kernel_answers.clone(),
+            return_path: self.return_path.clone(),
+            missing_key: no_key.map(|cause| (cause, self.started)),
+            bgp,
+            incarnation: incarnation.clone(),
+        };
+        wanted.push((Target::Speaker, Content::Speaker(Box::new(facts))));
+        if let Some((claims, keys)) = &decision.kept {
+            wanted.extend([
+                (Target::Claims, Content::Claims(claims.clone())),
+                (Target::Keys, Content::Keys(keys.clone())),
+            ]);
+            // Until the watches have a snapshot, the file is better than anything that this speaker knows.
+            if report.staleness.is_none_or(|staleness| staleness.until.is_some()) {
+                let snapshot = KeptSnapshot::of(snapshot, |name, key| stores.password(name, key).ok());
+                wanted.push((Target::Snapshot, Content::Snapshot(Arc::new(snapshot))));
+            }
+        }
+        writes.want(wanted, decision.kept.is_some());
+    }
+}
