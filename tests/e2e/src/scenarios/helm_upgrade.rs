@@ -1,14 +1,15 @@
-//! `helm upgrade` with other values.
+//! `helm upgrade` with other values, and the rollback of an upgrade that does not end.
 
 use std::net::Ipv4Addr;
 use std::sync::mpsc::{self, Receiver, TryRecvError};
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use ironlb_lab::arp::{self, ArpQuery};
 use ironlb_lab::netns::{NIC, Netns};
+use ironlb_lab::{Node, wait_for};
 
-use crate::cluster::ASKER;
+use crate::cluster::{ASKER, PATIENCE};
 use crate::long_connection::LongConnection;
 use crate::namespace::TestNamespace;
 use crate::row::{self, row};
@@ -18,7 +19,7 @@ use crate::{handover, owner, release, web};
 /// The values change all pods, and the selection of Services.
 pub const SCENARIO: Scenario = Scenario {
     name: "helm-upgrade",
-    shows: "an upgrade that replaces every pod of ironlb moves no address to another node, fails no connection, ends no long connection, and applies serviceSelection",
+    shows: "an upgrade that replaces every pod of ironlb moves no address to another node, fails no connection, ends no long connection, and applies serviceSelection; after a rollback, the old speaker announces again",
     first_address: 163,
     run: |ns| Box::pin(run(ns)),
 };
@@ -73,7 +74,42 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     // With the other changed value, ironlb serves every Service of type LoadBalancer, except those with another
     // annotation.
     let other = row("other").opt_in("metallb").eip(ns.name()).is_unchanged();
-    row::apply_and_check(ns, &[plain.gets(&ns.vip(2).to_string()), other]).await
+    row::apply_and_check(ns, &[plain.gets(&ns.vip(2).to_string()), other]).await?;
+    rollback(ns, vips[0]).await
+}
+
+/// A new speaker takes over on one node and is removed again. Then all other nodes are drained, so the old speaker must take the vip.
+async fn rollback(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
+    let cluster = ns.cluster();
+    let old = release::pods(cluster, "speaker").await?;
+    release::set_stuck_upgrade(cluster, true).await?;
+    let name = wait_for(PATIENCE, "a new speaker to take over", || async {
+        let mut new = release::pods(cluster, "speaker").await?;
+        new.retain(|name, _| !old.contains_key(name));
+        // The startup probe succeeds when the speaker has the node lock.
+        Ok(new.into_values().find_map(|pod| {
+            pod.status?.container_statuses?.first()?.started.filter(|started| *started)?;
+            pod.spec?.node_name
+        }))
+    })
+    .await;
+    release::set_stuck_upgrade(cluster, false).await?;
+    let node = cluster.site.node_named(&name?)?;
+    wait_for(PATIENCE, "only the old pods to be left", || async {
+        Ok(release::pods(cluster, "speaker").await?.keys().eq(old.keys()).then_some(()))
+    })
+    .await?;
+
+    let others: Vec<&str> = cluster.site.nodes().iter().map(Node::name).filter(|name| *name != node.name()).collect();
+    let annotate = async |change| ns.kubectl(&[&["annotate", "node"], others.as_slice(), &[change]].concat()).await;
+    annotate("ironlb.io/drain=true").await?;
+    let taken = wait_for(PATIENCE, &format!("{} to answer for {vip}", node.name()), || async {
+        Ok((owner::first_answer(cluster, vip).await? == owner::mac_of(node)?).then_some(()))
+    })
+    .await;
+    annotate("ironlb.io/drain-").await?;
+    taken.context("after the rollback")?;
+    release::wait_until_ready(cluster).await
 }
 
 /// Asks for the vip by ARP until `ended` is disconnected. Returns the longest time from a request without an answer to the next answer.
