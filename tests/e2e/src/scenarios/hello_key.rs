@@ -74,9 +74,9 @@ async fn common_key(cluster: &TestCluster) -> Result<String> {
     .await
 }
 
-/// Changes the name in the speakers' right to read the key. The rule is the second one of their Role.
+/// Changes the name in the speakers' right to read the key. The rule is the third one of their Role.
 async fn let_speakers_read(cluster: &TestCluster, secret: &str) -> Result<()> {
-    let patch = json!([{"op": "replace", "path": "/rules/1/resourceNames/0", "value": secret}]).to_string();
+    let patch = json!([{"op": "replace", "path": "/rules/2/resourceNames/0", "value": secret}]).to_string();
     let command = ["--namespace", NAMESPACE, "patch", "role", "ironlb-speaker", "--type=json", "--patch", &patch];
     cluster.site.kubectl(&command).await.map(drop)
 }
