@@ -122,7 +122,10 @@ mod tests {
         let here = |boot| StateDirectory::open_on(&folder.path().join("state"), boot).expect("a writable folder");
         assert!(!here("one").was_here_before());
         assert!(here("one").was_here_before());
+        here("one").write(SNAPSHOT, |file| file.write_all(b"old")).expect("a writable folder");
+        assert!(here("one").read(SNAPSHOT).expect("readable").is_some());
         assert!(!here("two").was_here_before());
+        assert_eq!(here("two").read(SNAPSHOT).expect("readable"), None, "a snapshot of an earlier boot");
         assert!(here("two").was_here_before());
     }
 

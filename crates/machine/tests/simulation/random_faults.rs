@@ -175,7 +175,7 @@ impl Run {
 
     fn run(&mut self) -> Verdict {
         self.wait(4000, true)?;
-        // With few kinds in a run, the same ones meet more often.
+        // A run with few kinds of faults combines these kinds more often.
         let count = self.cluster.random.one_of(&[3, 5, 10, 40]);
         let kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 19)).collect();
         let mut left = FAULTS;
@@ -223,6 +223,29 @@ proptest! {
     #[test]
     fn random_faults_do_not_break_the_promise(seed: u64) {
         random_faults(seed, Bug::None).map_err(TestCaseError::fail)?;
+    }
+}
+
+/// A restart changes no route. A drained node first withdraws the routes that other nodes have, and leaves the others in the router.
+#[test]
+fn a_speaker_that_ends_leaves_its_routes_unless_it_is_drained_and_other_nodes_have_them() {
+    let vip = site::ip("172.16.0.0");
+    for (is_drained, is_last, closes_after, keeps_routes) in
+        [(false, false, 0..1, true), (true, false, 5000..6001, false), (true, true, 0..1, true)]
+    {
+        let mut cluster = (0..).map(|seed| cluster(seed, Bug::None)).find(|one| one.vips.contains(&vip)).unwrap();
+        cluster.run(6000);
+        for node in cluster.all() {
+            cluster.fault(Fault::Drain(node, if node == 0 { is_drained } else { is_last }));
+        }
+        cluster.run(if is_last { 8000 } else { 500 });
+        let end = cluster.millis();
+        cluster.fault(Fault::Terminate(0));
+        cluster.run(12_000);
+        let closed = cluster.log.iter().find(|line| line.contains("n0: CloseBgp")).unwrap();
+        let after = closed.split(' ').next().unwrap().parse::<u64>().unwrap() - end;
+        assert!(closes_after.contains(&after) && !cluster.is_running(0), "{is_drained} {is_last}: {after} ms");
+        assert_eq!(cluster.node(0).routes.paths.contains_key(&vip), keeps_routes, "{is_drained} {is_last}");
     }
 }
 

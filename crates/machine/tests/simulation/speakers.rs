@@ -355,3 +355,23 @@ fn a_report_lists_some_vips_and_counts_all() {
     let report = &lan.speakers[0].decision.as_ref().unwrap().report.shared;
     assert_eq!((report.owned_count, report.owned.len(), report.taken.len()), (1050, MAX_OWNED, MAX_OWNED));
 }
+
+#[test]
+fn the_kept_snapshot_counts_after_five_seconds_and_until_the_watches_have_one() {
+    let mut lan = Lan::new(0, Timing::default(), &site(1, 0));
+    lan.speakers.push(Speaker::new(0, Timing::default(), ExcludeLabel::Prefer, "", lan.now));
+    let kept = Input::KeptSnapshot(Arc::new(site(1, 1)));
+    let seen = |lan: &Lan| {
+        let decision = lan.speakers[0].decision.as_ref()?;
+        Some((decision.snapshot.services.len(), decision.report.staleness?.until.is_some()))
+    };
+    lan.speakers[0].handle_input(lan.now, kept.clone());
+    lan.run(Duration::from_millis(4990), |lan| assert_eq!(lan.decisions, 0));
+    lan.run(Duration::from_millis(100), |_| {});
+    assert_eq!(seen(&lan), Some((1, false)));
+    lan.show(&site(1, 2));
+    lan.speakers[0].handle_input(lan.now, Input::Facts(Facts { stale_since: Some(lan.now), ..Facts::default() }));
+    lan.speakers[0].handle_input(lan.now, kept);
+    lan.run(Duration::from_secs(1), |_| {});
+    assert_eq!(seen(&lan), Some((2, true)), "also if the API server is lost again");
+}
