@@ -13,10 +13,14 @@ MAKEFLAGS += --no-print-directory
 CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ironlb
 
 # Programs that scripts/prerequisites.sh installed.
-export PATH := $(CACHE)/go/bin:$(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH):/usr/local/sbin:/usr/sbin:/sbin
+export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH):/usr/local/sbin:/usr/sbin:/sbin
 export CARGO_TERM_PROGRESS_WHEN ?= auto
-# The lab's Kubernetes is written in Go. By default it needs a third of its CPU time for garbage collection.
-export GOGC ?= 400
+# `make test KUBERNETES=1.31` chooses another version than the default (scripts/programs.sh).
+export KUBERNETES
+# After `sudo make`, root must own no build files in the clone of a user.
+ifdef SUDO_UID
+export CARGO_TARGET_DIR ?= $(CACHE)/target$(subst /,-,$(CURDIR))
+endif
 # `make demo KEEP=1` does not remove the cluster.
 export KEEP
 
@@ -28,16 +32,18 @@ help: ## list all commands
 
 # --- prerequisites ---------------------------------------------------------------------------------------------------
 
-.PHONY: prerequisites prerequisites-build prerequisites-image prerequisites-lab prerequisites-fuzz
-prerequisites: prerequisites-build prerequisites-image prerequisites-lab ## install missing Debian packages, Rust and Go
+.PHONY: root prerequisites prerequisites-build prerequisites-image prerequisites-lab prerequisites-fuzz
+prerequisites: root prerequisites-build prerequisites-image prerequisites-lab ## install missing Debian packages and Rust
 prerequisites-build:
 	@scripts/prerequisites.sh build
 prerequisites-image:
 	@scripts/prerequisites.sh image
-prerequisites-lab:
+prerequisites-lab: root
 	@scripts/prerequisites.sh lab
 prerequisites-fuzz:
 	@scripts/prerequisites.sh fuzz
+root:
+	@$(if $(filter 0,$(shell id -u)),,$(error This needs root, because it makes network namespaces. Run `sudo make $(strip $(MAKECMDGOALS) $(MAKEOVERRIDES))`))
 
 # --- check: needs neither root nor a network ---------------------------------------------------------------------------
 
@@ -96,10 +102,10 @@ test-e2e: lab-bin lab-images ## only the scenarios; ONLY=text runs those with te
 	@$(PART) 'scenarios in the lab' scripts/with-lab.sh $(if $(ONLY),scripts/cargo-test.sh --package ironlb-e2e --test '*' -- $(ONLY),scripts/parallel_tests.py tests/e2e)
 
 .PHONY: lab-bin lab-images
-lab-bin: prerequisites-lab ## build the lab's Kubernetes, containerd and Helm, once for each version
-	@$(PART) 'Kubernetes for the lab' tests/controlplane/build.sh
+lab-bin: ## download Kubernetes, etcd and Helm for the lab; KUBERNETES=1.31 or 1.36 chooses another version
+	@$(PART) 'Kubernetes, etcd and Helm' scripts/programs.sh kubernetes etcd helm
 
-lab-images: prerequisites-build prerequisites-image ## build the images of the lab
+lab-images: prerequisites ## install what a site needs, and build the images of the lab
 	@$(PART) 'images for the lab' scripts/images.sh lab image/lab ironlb backend pause
 
 .PHONY: fuzz
@@ -126,13 +132,16 @@ chaos: prerequisites lab-bin lab-images ## random faults on a site with clients;
 
 # --- demo -----------------------------------------------------------------------------------------------------------------
 
-.PHONY: demo demo-down
-demo: prerequisites lab-bin lab-images ## a cluster with ironlb on this machine, step by step; KEEP=1 does not remove it
-	@$(PART) 'the demo itself' cargo build --locked --package ironlb-e2e --bin demo
-	@scripts/with-lab.sh cargo run --quiet --locked --package ironlb-e2e --bin demo
+.PHONY: demo prerequisites-demo demo-down
+demo: root prerequisites-demo lab-bin ## a cluster with ironlb on this machine, step by step; KEEP=1 does not remove it
+	@$(PART) 'build ironlb and the demo' scripts/images.sh demo $(CACHE)/demo ironlb backend pause demo
+	@IRONLB_IMAGES=$(CACHE)/demo scripts/with-lab.sh $(CACHE)/demo/demo
 
-demo-down: prerequisites-build ## remove the cluster of `make demo KEEP=1`
-	@scripts/with-lab.sh cargo run --quiet --locked --package ironlb-e2e --bin demo -- down
+prerequisites-demo:
+	@scripts/prerequisites.sh demo
+
+demo-down: root ## remove the cluster of `make demo KEEP=1`
+	@$(CACHE)/demo/demo down
 
 # --- benchmarks and releases ------------------------------------------------------------------------------------------------
 

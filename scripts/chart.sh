@@ -10,9 +10,9 @@ if [[ -z $helm ]]; then
     done
 fi
 if [[ -z $helm ]]; then
-    [[ ${1:-} != --required ]] || { echo 'no helm in PATH; make lab-bin builds one' >&2 && exit 1; }
-    # `make test` builds Helm and runs this script again.
-    echo '  skipped: no helm in PATH; make lab-bin builds one'
+    [[ ${1:-} != --required ]] || { echo 'no helm in PATH; make lab-bin downloads one' >&2 && exit 1; }
+    # `make test` downloads Helm and runs this script again.
+    echo '  skipped: no helm in PATH; make lab-bin downloads one'
     exit 0
 fi
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # images.sh PROFILE DIRECTORY IMAGE...: builds static binaries with cargo's PROFILE and writes each IMAGE (ironlb,
-# backend, pause) to DIRECTORY/IMAGE.tar, an OCI archive. Needs no container daemon.
+# backend, pause) to DIRECTORY/IMAGE.tar, an OCI archive. Needs no container daemon. The IMAGE `demo` is the program
+# DIRECTORY/demo. It is built here, so that `make demo` compiles each dependency once.
 #
 # ARCHITECTURES lists the architectures of the images: amd64, arm64. By default it is that of this machine.
 set -euo pipefail
@@ -26,8 +27,9 @@ exec 9>"$target_directory/.ironlb-images.lock"
 flock 9
 
 packages=()
-[[ " ${images[*]} " != *' ironlb '* ]] || packages+=(ironlb)
-[[ " ${images[*]} " != *' backend '* && " ${images[*]} " != *' pause '* ]] || packages+=(ironlb-backend)
+[[ " ${images[*]} " != *' ironlb '* ]] || packages+=(--package ironlb --bin ironlb)
+[[ " ${images[*]} " != *' backend '* && " ${images[*]} " != *' pause '* ]] || packages+=(--package ironlb-backend --bin ironlb-backend)
+[[ " ${images[*]} " != *' demo '* ]] || packages+=(--package ironlb-e2e --bin demo)
 
 # Sets `targets` for cargo, and `built` to the folders of the binaries. ring contains C and assembly, so each target
 # needs a C compiler.
@@ -40,24 +42,21 @@ for machine in "${wanted[@]}"; do
         # linker.
         linker=CARGO_TARGET_${target//-/_}_LINKER
         export "CC_${target//-/_}=$machine-linux-gnu-gcc" "AR_${target//-/_}=$machine-linux-gnu-ar" "${linker^^}=rust-lld"
-        targets+=(--target "$target")
     elif [[ $has_target ]] && command -v musl-gcc >/dev/null; then
         export "CC_${target//-/_}=musl-gcc"
-        targets+=(--target "$target")
     elif [[ $machine == "$own" ]]; then
-        # Without musl: link glibc statically. `cargo rustc` sets the flag only for the binary. RUSTFLAGS would build
-        # every dependency a second time.
+        # Without musl: link glibc statically.
         target=$machine-unknown-linux-gnu
-        for package in "${packages[@]}"; do
-            cargo rustc --locked --profile "$profile" --target "$target" --package "$package" -- -C target-feature=+crt-static
-        done
+        flags=CARGO_TARGET_${target//-/_}_RUSTFLAGS
+        export "${flags^^}=-C target-feature=+crt-static"
     else
         echo "no Rust target $target: install Rust by rustup, or build on a machine of that architecture" >&2
         exit 1
     fi
+    targets+=(--target "$target")
     built+=("$target_directory/$target/$profile")
 done
-((${#targets[@]} == 0)) || cargo build --locked --profile "$profile" "${targets[@]}" "${packages[@]/#/--package=}"
+cargo build --locked --profile "$profile" "${targets[@]}" "${packages[@]}"
 
 # A release is small, the lab's images are quick to build (20 s faster for a binary with debug information).
 level=1
@@ -84,6 +83,7 @@ for image in "${images[@]}"; do
         ;;
     backend) pack backend localhost/ironlb/backend:1 ironlb-backend --cmd serve ;;
     pause) pack pause localhost/lab/pause:1 ironlb-backend --cmd pause ;;
+    demo) install "${built[0]}/demo" "$directory/demo" ;;
     *) echo "no such image: $image" >&2 && exit 1 ;;
     esac
 done

@@ -1,7 +1,5 @@
-// Command controlplane is the Kubernetes of the lab: etcd, the control plane and the parts of a node in one
-// binary, built from the published modules. The first argument chooses the part, the rest are that part's own flags:
-//
-//	controlplane etcd|apiserver|controller-manager|scheduler|proxy|kubelet [flags]
+// Command controlplane is the newest Kubernetes for the lab: etcd, the control plane and the parts of a node in one
+// binary, built from the published modules. The name by which it is called chooses the part.
 //
 // One binary instead of six, because they share nearly all of their code: one link instead of six, a sixth of
 // the disk, and pages of the text shared in memory by every process of a site.
@@ -11,8 +9,7 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"sort"
-	"strings"
+	"path/filepath"
 
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/server/v3/etcdmain"
@@ -28,37 +25,23 @@ import (
 
 // Each part's own command. They are made only when asked for: making one registers flags and metrics globally.
 var parts = map[string]func() *cobra.Command{
-	"apiserver":          apiserver.NewAPIServerCommand,
-	"controller-manager": controllers.NewControllerManagerCommand,
-	"scheduler":          func() *cobra.Command { return scheduler.NewSchedulerCommand() },
-	"proxy":              proxy.NewProxyCommand,
-	"kubelet":            func() *cobra.Command { return kubelet.NewKubeletCommand(context.Background()) },
-}
-
-func usage() {
-	names := []string{"etcd"}
-	for name := range parts {
-		names = append(names, name)
-	}
-	sort.Strings(names)
-	fmt.Fprintf(os.Stderr, "usage: controlplane %s [flags]\n", strings.Join(names, "|"))
-	os.Exit(2)
+	"kube-apiserver":          apiserver.NewAPIServerCommand,
+	"kube-controller-manager": controllers.NewControllerManagerCommand,
+	"kube-scheduler":          func() *cobra.Command { return scheduler.NewSchedulerCommand() },
+	"kube-proxy":              proxy.NewProxyCommand,
+	"kubelet":                 func() *cobra.Command { return kubelet.NewKubeletCommand(context.Background()) },
 }
 
 func main() {
-	if len(os.Args) < 2 {
-		usage()
-	}
-	name := os.Args[1]
-	// The parts read os.Args themselves.
-	os.Args = append([]string{name}, os.Args[2:]...)
+	name := filepath.Base(os.Args[0])
 	if name == "etcd" {
 		etcdmain.Main(os.Args)
 		return
 	}
 	part, known := parts[name]
 	if !known {
-		usage()
+		fmt.Fprintln(os.Stderr, "call this program by a link with the name of a part, such as etcd or kubelet")
+		os.Exit(2)
 	}
 	os.Exit(cli.Run(part()))
 }

@@ -42,9 +42,9 @@ impl ApiServer {
     /// Starts both and waits until the API server is ready. `flags` are additional flags of the API server.
     ///
     /// # Errors
-    /// The lab's Kubernetes is not built, or does not start.
+    /// The lab's Kubernetes is missing, or does not start.
     pub async fn start(flags: &[&str]) -> Result<Self> {
-        let program = program("controlplane")?;
+        let (etcd_program, apiserver_program) = (program("etcd")?, program("kube-apiserver")?);
         // Process ids are not unique: each sandbox counts its own.
         let folder = tempfile::Builder::new().prefix("ironlb-apiserver-").tempdir()?.keep();
         let (client, peer, api) = (free_port()?, free_port()?, free_port()?);
@@ -57,7 +57,7 @@ impl ApiServer {
             fs::write(folder.join(file), kubeconfig(&folder, api, token).to_string())?;
         }
         let etcd = format!(
-            "--data-dir {0}/etcd --unsafe-no-fsync --log-level error --listen-client-urls http://127.0.0.1:{client} \
+            "--data-dir {0}/etcd --unsafe-no-fsync --logger zap --log-level error --listen-client-urls http://127.0.0.1:{client} \
              --advertise-client-urls http://127.0.0.1:{client} --listen-peer-urls http://127.0.0.1:{peer} \
              --initial-advertise-peer-urls http://127.0.0.1:{peer} --initial-cluster default=http://127.0.0.1:{peer}",
             folder.display()
@@ -74,12 +74,13 @@ impl ApiServer {
         // Both run in a loop, so that they start again after a test killed them.
         let script = format!(
             "set -m
-             (while :; do {program} etcd {etcd} >>{folder}/etcd.log 2>&1 & echo $! >{folder}/etcd.pid; wait $!; sleep 1; done) & etcd=$!
-             (while :; do {program} apiserver {apiserver} >>{folder}/apiserver.log 2>&1 & echo $! >{folder}/apiserver.pid; wait $!; sleep 1; done) & loop=$!
+             (while :; do {etcd_program} {etcd} >>{folder}/etcd.log 2>&1 & echo $! >{folder}/etcd.pid; wait $!; sleep 1; done) & etcd=$!
+             (while :; do {apiserver_program} {apiserver} >>{folder}/apiserver.log 2>&1 & echo $! >{folder}/apiserver.pid; wait $!; sleep 1; done) & loop=$!
              cat >/dev/null
              kill -9 -$loop -$etcd $(cat {folder}/apiserver.pid) 2>/dev/null
              rm -rf {folder}",
-            program = program.display(),
+            etcd_program = etcd_program.display(),
+            apiserver_program = apiserver_program.display(),
             folder = folder.display()
         );
         let shell = Command::new("bash")
@@ -270,27 +271,14 @@ impl ApiServer {
     }
 }
 
-/// The path of one of the lab's programs: `controlplane`, which contains etcd and the API server, `kubectl` or `helm`.
+/// The path of a program in the folder that `scripts/programs.sh` fills.
 fn program(name: &str) -> Result<PathBuf> {
-    let missing =
-        "no Kubernetes to test against: `make test` builds it, or set IRONLB_LAB_BIN to the folder with `controlplane`";
-    if let Some(folder) = env::var_os("IRONLB_LAB_BIN") {
-        let path = Path::new(&folder).join(name);
-        ensure!(path.is_file(), "{missing} ({} is not there)", path.display());
-        return Ok(path);
-    }
-    let cache = env::var_os("XDG_CACHE_HOME")
-        .map(PathBuf::from)
-        .or_else(|| Some(PathBuf::from(env::var_os("HOME")?).join(".cache")));
-    let folder = cache.context(missing)?.join("ironlb/bin");
-    let mut built: Vec<PathBuf> = fs::read_dir(&folder)
-        .with_context(|| format!("{missing} ({} cannot be read)", folder.display()))?
-        .filter_map(|entry| Some(entry.ok()?.path().join(name)))
-        .filter(|path| path.is_file())
-        .collect();
-    // The newest one. Older ones belong to older commits.
-    built.sort_by_key(|path| path.metadata().and_then(|meta| meta.modified()).ok());
-    built.pop().with_context(|| format!("{missing} (none in {})", folder.display()))
+    let variable = |name: &str| env::var_os(name).map(PathBuf::from);
+    let cache = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
+    let folder = variable("IRONLB_LAB_BIN").or_else(|| Some(cache?.join("ironlb/bin/default")));
+    let path = folder.context("neither IRONLB_LAB_BIN nor HOME is set")?.join(name);
+    ensure!(path.is_file(), "{} is missing (`make lab-bin` downloads it)", path.display());
+    Ok(path)
 }
 
 /// A free TCP port, below the ports that the kernel gives to clients. This process also binds the UDP port of the same number

@@ -79,7 +79,7 @@ impl TestCluster {
         records: &Path,
     ) -> Result<Self> {
         let cluster = Self::without_ironlb(sandbox, spec, values, records).await?;
-        if let Err(error) = release::install(&cluster).await {
+        if let Err(error) = cluster.site.watch(release::install(&cluster)).await {
             crate::evidence::print(&cluster, None).await;
             cluster.site.down().await?;
             return Err(error);

@@ -88,7 +88,7 @@ pub fn main(plan: &SitePlan, records: &str) -> Result<ExitCode> {
                 let outcome = runtime.block_on(async {
                     let outcome = run_scenario(cluster, &scenario).await;
                     if outcome.is_err() && threads == 1 {
-                        cluster.repair().await?;
+                        cluster.site.watch(cluster.repair()).await?;
                     }
                     outcome
                 });
@@ -108,13 +108,13 @@ pub fn main(plan: &SitePlan, records: &str) -> Result<ExitCode> {
 pub async fn run_scenario(cluster: &TestCluster, scenario: &Scenario) -> Result<Vec<(String, Duration)>> {
     println!("\n{}: {}", scenario.name, scenario.shows);
     let start = Instant::now();
-    let ns = TestNamespace::create(cluster, scenario.name, scenario.first_address).await?;
-    let outcome = (scenario.run)(&ns).await;
+    let ns = cluster.site.watch(TestNamespace::create(cluster, scenario.name, scenario.first_address)).await?;
+    let outcome = cluster.site.watch((scenario.run)(&ns)).await;
     if let Err(error) = &outcome {
         ns.print(&format!("{error:#}"));
         evidence::print(cluster, Some(ns.name())).await;
     }
-    let cleared = ns.clear().await;
+    let cleared = cluster.site.watch(ns.clear()).await;
     ns.print(&format!("{:.1} s", start.elapsed().as_secs_f64()));
     outcome.and(cleared).map(|()| ns.into_times())
 }

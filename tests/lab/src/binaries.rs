@@ -1,52 +1,47 @@
 //! The folder of the site's programs.
 
-use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::path::PathBuf;
+use std::process::Command;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 
 use crate::owner::cache_folder;
 
-/// The folder that `tests/controlplane/build.sh` fills.
+/// The folder that `scripts/programs.sh` fills.
 #[derive(Debug, Clone)]
 pub(crate) struct Binaries {
     folder: PathBuf,
 }
 
 impl Binaries {
-    /// The folder `IRONLB_LAB_BIN`, or the newest folder in the user's cache.
+    /// The folder `IRONLB_LAB_BIN`, or the one with the default version in the user's cache.
     pub(crate) fn find() -> Result<Self> {
         let folder = match std::env::var_os("IRONLB_LAB_BIN") {
             Some(folder) => PathBuf::from(folder),
-            None => newest(&cache_folder()?.join("bin"))
-                .context("the lab's Kubernetes is not built yet (`make lab-bin`, or tests/controlplane/build.sh)")?,
+            None => cache_folder()?.join("bin/default"),
         };
-        for name in ["controlplane", "kubectl", "containerd", "containerd-shim-runc-v2", "ctr", "helm"] {
-            if !folder.join(name).is_file() {
-                bail!("{} is missing (`make lab-bin` builds it)", folder.join(name).display());
-            }
+        for path in ["kube-apiserver", "kubelet", "kubectl", "etcd", "helm"].map(|name| folder.join(name)) {
+            ensure!(path.is_file(), "{} is missing (`make lab-bin` downloads it)", path.display());
         }
         Ok(Self { folder })
     }
 
-    /// The path of a program.
+    /// The path of a program: in this folder, or else in the folders of the distribution.
     pub(crate) fn path(&self, name: &str) -> String {
-        self.folder.join(name).display().to_string()
+        let found =
+            std::env::split_paths(&self.search_path()).map(|folder| folder.join(name)).find(|path| path.is_file());
+        found.map_or_else(|| name.to_owned(), |path| path.display().to_string())
     }
 
-    /// PATH for the site's processes: this folder, then Debian's folders (runc, CNI plugins, nft, iptables, conntrack).
+    /// PATH for the site's processes: this folder, then the distribution's folders (containerd, runc, nft, iptables).
     pub(crate) fn search_path(&self) -> String {
         format!("{}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", self.folder.display())
     }
-}
 
-fn newest(root: &Path) -> Option<PathBuf> {
-    let entries = std::fs::read_dir(root).ok()?.flatten();
-    let built = entries.filter(|entry| {
-        let hidden = entry.file_name().to_string_lossy().starts_with('.');
-        !hidden && entry.path().join("controlplane").is_file()
-    });
-    let age =
-        |entry: &std::fs::DirEntry| entry.metadata().and_then(|data| data.modified()).unwrap_or(SystemTime::UNIX_EPOCH);
-    built.max_by_key(age).map(|entry| entry.path())
+    /// The minor version of Kubernetes: 34 for 1.34.3.
+    pub(crate) fn minor_version(&self) -> Result<u32> {
+        let output = Command::new(self.path("kubectl")).args(["version", "--client"]).output().context("kubectl")?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        text.split('.').nth(1).and_then(|minor| minor.parse().ok()).with_context(|| format!("kubectl version: {text}"))
+    }
 }

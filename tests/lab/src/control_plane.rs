@@ -43,7 +43,7 @@ impl ControlPlane {
         let authority = Authority::create(&pki_folder())?;
         certify(spec, &authority)?;
         let program = |name: &str, arguments: String| {
-            let mut argv = vec![binaries.path("controlplane"), name.to_owned()];
+            let mut argv = vec![binaries.path(name)];
             argv.extend(arguments.split_whitespace().map(str::to_owned));
             let log = log_folder().join(format!("{name}.log"));
             Daemon::new(name, Place::Sandbox, argv, &binaries.search_path(), log)
@@ -54,7 +54,7 @@ impl ControlPlane {
             etcd: program(
                 "etcd",
                 format!(
-                    "--data-dir {SITE_FOLDER}/etcd --unsafe-no-fsync --log-level warn
+                    "--data-dir {SITE_FOLDER}/etcd --unsafe-no-fsync --logger zap --log-level warn
                      --listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379
                      --listen-peer-urls http://127.0.0.1:2380 --initial-advertise-peer-urls http://127.0.0.1:2380
                      --initial-cluster default=http://127.0.0.1:2380
@@ -62,7 +62,7 @@ impl ControlPlane {
                 ),
             ),
             api_server: program(
-                "apiserver",
+                "kube-apiserver",
                 format!(
                     "--etcd-servers https://127.0.0.1:2379 --etcd-cafile {pki}/ca.crt
                      --etcd-certfile {pki}/etcd-client.crt --etcd-keyfile {pki}/etcd-client.key
@@ -82,7 +82,7 @@ impl ControlPlane {
             // A restart of the API server on a busy machine can exceed the default grace period of 50 s. Then all nodes become NotReady,
             // and kube-proxy forwards no connection. Chosen: 5 min is longer than such a restart, and shorter than `PATIENCE`.
             controller_manager: program(
-                "controller-manager",
+                "kube-controller-manager",
                 format!(
                     "--kubeconfig {pki}/controller-manager.conf --root-ca-file {pki}/ca.crt
                      --service-account-private-key-file {pki}/tokens.key --use-service-account-credentials
@@ -91,7 +91,7 @@ impl ControlPlane {
                 ),
             ),
             scheduler: program(
-                "scheduler",
+                "kube-scheduler",
                 format!("--kubeconfig {pki}/scheduler.conf --leader-elect=false --secure-port 0 --profiling=false"),
             ),
         })

@@ -2,11 +2,12 @@
 
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ExitStatus, Stdio};
+use std::process::{Child, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -25,11 +26,21 @@ pub struct Daemon {
     path: String,
     log: PathBuf,
     running: Mutex<Option<Child>>,
+    /// True from the start until the lab asks the program to end.
+    should_run: AtomicBool,
 }
 
 impl Daemon {
     pub(crate) fn new(name: &str, place: Place, argv: Vec<String>, path: &str, log: PathBuf) -> Self {
-        Self { name: name.to_owned(), place, argv, path: path.to_owned(), log, running: Mutex::new(None) }
+        Self {
+            name: name.to_owned(),
+            place,
+            argv,
+            path: path.to_owned(),
+            log,
+            running: Mutex::new(None),
+            should_run: AtomicBool::new(false),
+        }
     }
 
     /// The name of the program and of its log file.
@@ -55,11 +66,13 @@ impl Daemon {
         let mut command = self.place.command(&self.argv)?;
         command.env("PATH", &self.path).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         *running = Some(self.place.spawn(&mut command).with_context(|| format!("starting {}", self.name))?);
+        self.should_run.store(true, Ordering::SeqCst);
         Ok(())
     }
 
     /// Sends SIGTERM. Kills the program if it does not end in time.
     pub async fn stop(&self) -> Result<()> {
+        self.expect_end();
         self.signal(Signal::SIGTERM)?;
         let deadline = Instant::now() + GRACE;
         while self.pid().is_some() {
@@ -73,6 +86,7 @@ impl Daemon {
 
     /// Kills the program (SIGKILL) and waits for its end.
     pub fn kill(&self) -> Result<()> {
+        self.expect_end();
         if let Some(child) = self.running().as_mut() {
             child.kill()?;
             child.wait()?;
@@ -97,9 +111,17 @@ impl Daemon {
         matches!(child.try_wait(), Ok(None)).then(|| child.id())
     }
 
-    /// The exit status. None before the end of the program.
-    pub fn ended(&self) -> Option<ExitStatus> {
-        self.running().as_mut()?.try_wait().ok()?
+    /// Fails if the program has ended and the lab did not end it. The message contains the end of the log.
+    pub fn check(&self) -> Result<()> {
+        let status = self.running().as_mut().and_then(|child| child.try_wait().ok()?);
+        if let Some(status) = status.filter(|_| self.should_run.load(Ordering::SeqCst)) {
+            bail!("{} ended ({status}). The end of its log:\n{}", self.name, crate::site::tail(&self.log));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn expect_end(&self) {
+        self.should_run.store(false, Ordering::SeqCst);
     }
 
     fn signal(&self, signal: Signal) -> Result<()> {

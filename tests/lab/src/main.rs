@@ -100,7 +100,7 @@ fn bring_up(up: &Up) -> Result<ExitCode> {
             println!("lab down takes it down");
         } else {
             println!("Ctrl-C takes it down");
-            tokio::signal::ctrl_c().await?;
+            site.watch(async { Ok(tokio::signal::ctrl_c().await?) }).await?;
         }
         Ok(ExitCode::SUCCESS)
     })

@@ -64,7 +64,7 @@ impl Network {
     /// Prints the routers' programs that have ended, and the last lines of all logs.
     pub fn dump_logs(&self) {
         for router in &self.routers {
-            router.ended().iter().for_each(|line| eprintln!("--- {line}"));
+            router.check().unwrap_or_else(|error| eprintln!("--- {error}"));
             router.log_tails().iter().for_each(|(name, end)| eprintln!("--- {name}:\n{end}"));
         }
     }

@@ -40,32 +40,35 @@ pub struct Node {
 
 impl Node {
     /// Describes the node and writes the configuration of its programs. Starts no program.
-    pub(crate) fn prepare(spec: &SiteSpec, address: &Address, hosts: &[Address], binaries: &Binaries) -> Result<Self> {
-        config::write(address)?;
+    pub(crate) fn prepare(
+        spec: &SiteSpec,
+        address: &Address,
+        hosts: &[Address],
+        binaries: &Binaries,
+        minor_version: u32,
+    ) -> Result<Self> {
+        config::write(address, minor_version)?;
         let name = &address.name;
         let logs = log_folder().join(name);
         std::fs::create_dir_all(&logs)?;
         let (folder, pki) = (node_folder(name).display().to_string(), pki_folder().display().to_string());
         let program = |program: &str, arguments: String| {
-            let argv = arguments.split_whitespace().map(str::to_owned).collect();
+            let mut argv = vec![binaries.path(program)];
+            argv.extend(arguments.split_whitespace().map(str::to_owned));
             let log = logs.join(format!("{program}.log"));
             Daemon::new(&format!("{name}/{program}"), Place::Node(name.clone()), argv, &binaries.search_path(), log)
         };
-        let controlplane = binaries.path("controlplane");
         Ok(Self {
-            containerd: program(
-                "containerd",
-                format!("{} --config {folder}/containerd.toml", binaries.path("containerd")),
-            ),
+            containerd: program("containerd", format!("--config {folder}/containerd.toml")),
             kubelet: program(
                 "kubelet",
                 format!(
-                    "{controlplane} kubelet --config {folder}/kubelet.json --kubeconfig {pki}/{name}.conf
+                    "--config {folder}/kubelet.json --kubeconfig {pki}/{name}.conf
                      --hostname-override {name} --node-ip {},{}",
                     address.v4, address.v6
                 ),
             ),
-            proxy: program("proxy", config::proxy_command(spec, address, &controlplane, &pki)),
+            proxy: program("kube-proxy", config::proxy_arguments(spec, address, &pki)),
             address: address.clone(),
             hosts: hosts.to_vec(),
             binaries: binaries.clone(),
@@ -145,12 +148,9 @@ impl Node {
     async fn runtime_answers(&self) -> Result<()> {
         let socket = self.runtime_socket();
         wait_for(PATIENCE, &format!("the runtime of {}", self.name()), || async {
-            if let Some(status) = self.containerd.ended() {
-                return Ok(Some(Err(anyhow::anyhow!("containerd of {} ended: {status}", self.name()))));
-            }
-            Ok(std::os::unix::net::UnixStream::connect(&socket).is_ok().then_some(Ok(())))
+            Ok(std::os::unix::net::UnixStream::connect(&socket).map(drop).ok())
         })
-        .await?
+        .await
     }
 
     pub(crate) fn start_kubelet(&self) -> Result<()> {

@@ -232,14 +232,9 @@ impl Router {
         Ok(routes)
     }
 
-    /// The programs that have ended.
-    pub(crate) fn ended(&self) -> Vec<String> {
-        let running = self.lock().clone();
-        let ended = running.iter().flat_map(|running| &running.daemons).filter_map(|daemon| {
-            let status = daemon.ended()?;
-            Some(format!("{} ended ({status}); its log is {}", daemon.name(), daemon.log().display()))
-        });
-        ended.collect()
+    /// Fails if a program has ended by itself.
+    pub(crate) fn check(&self) -> Result<()> {
+        self.lock().clone().iter().flat_map(|running| &running.daemons).try_for_each(Daemon::check)
     }
 
     /// The last lines of the programs' logs, by name.
@@ -272,9 +267,8 @@ impl Router {
     async fn answers(&self, daemon: &Daemon) -> Result<()> {
         let what = format!("{} to answer", daemon.name());
         wait_for(PATIENCE, &what, || async {
-            if let Some(status) = daemon.ended() {
-                let log = fs::read_to_string(daemon.log()).unwrap_or_default();
-                return Ok(Some(Err(anyhow::anyhow!("{} ended ({status}):\n{log}", daemon.name()))));
+            if let Err(error) = daemon.check() {
+                return Ok(Some(Err(error)));
             }
             match self.software {
                 // The socket files exist before the daemon listens.

@@ -33,6 +33,8 @@ use crate::{Sandbox, lan};
 /// The API server's Service: the first address of the Service network.
 const API_SERVICE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 96, 0, 1)), 443);
 
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
+
 /// A running site. [`Site::down`] or the end of the sandbox ends the site.
 pub struct Site {
     spec: SiteSpec,
@@ -70,12 +72,26 @@ impl Site {
             step("all nodes Ready");
             tokio::try_join!(site.account_exists(), site.services_work()).map(drop)
         };
-        if let Err(error) = brought_up.await {
+        if let Err(error) = site.watch(brought_up).await {
             site.dump_logs().await;
             return Err(error);
         }
         step("default ServiceAccount exists, Services work on every node");
         Ok(site)
+    }
+
+    /// Runs `work`. Fails at once if a program of the site ends by itself. The message contains the end of its log.
+    pub async fn watch<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        let mut work = std::pin::pin!(work);
+        loop {
+            let outcome = tokio::time::timeout(WATCH_INTERVAL, &mut work).await;
+            // Also after a failure of `work`: a program that ended is the more likely cause.
+            self.daemons().try_for_each(Daemon::check)?;
+            self.routers.iter().try_for_each(Router::check)?;
+            if let Ok(outcome) = outcome {
+                return outcome;
+            }
+        }
     }
 
     /// Waits for the API server, then starts the programs that need it.
@@ -103,16 +119,13 @@ impl Site {
         Ok(())
     }
 
-    /// Waits until the API server is ready. Fails if the API server ends.
+    /// Waits until the API server is ready.
     pub async fn api_ready(&self) -> Result<()> {
         wait_for(PATIENCE, "the API server", || async {
-            if let Some(status) = self.control_plane.api_server.ended() {
-                return Ok(Some(Err(anyhow::anyhow!("the API server ended: {status}"))));
-            }
             let request = http::Request::get("/readyz").body(Vec::new())?;
-            Ok((self.client.request_text(request).await? == "ok").then_some(Ok(())))
+            Ok((self.client.request_text(request).await? == "ok").then_some(()))
         })
-        .await?
+        .await
     }
 
     /// Waits until the nodes with power have recovered from an outage of the API server.
@@ -287,8 +300,9 @@ fn describe(spec: &SiteSpec, binaries: &Binaries) -> Result<(ControlPlane, Vec<N
     let mut hosts = spec.hosts();
     hosts.push(Address::control_plane());
     let control_plane = ControlPlane::prepare(spec, binaries)?;
+    let minor_version = binaries.minor_version()?;
     let nodes = hosts.iter().filter(|host| host.node.is_some());
-    let nodes = nodes.map(|host| Node::prepare(spec, host, &hosts, binaries)).collect::<Result<_>>()?;
+    let nodes = nodes.map(|host| Node::prepare(spec, host, &hosts, binaries, minor_version)).collect::<Result<_>>()?;
     Ok((control_plane, nodes, hosts))
 }
 

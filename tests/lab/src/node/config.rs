@@ -14,13 +14,13 @@ use crate::spec::{Address, POD_NETWORKS, ProxyMode, SANDBOX_IMAGE, SiteSpec};
 const PLUGINS: &str = "/usr/lib/cni";
 
 /// Writes the configuration files into the node's folder.
-pub(super) fn write(address: &Address) -> Result<()> {
+pub(super) fn write(address: &Address, minor_version: u32) -> Result<()> {
     let folder = node_folder(&address.name);
     fs::create_dir_all(folder.join("cni"))?;
     fs::write(folder.join("cni/10-pods.conflist"), pod_network(address)?)?;
     fs::write(folder.join("containerd.toml"), containerd(&folder.display().to_string()))?;
     realtime::write_runc(&folder.join("runc"))?;
-    fs::write(folder.join("kubelet.json"), kubelet(address)?)?;
+    fs::write(folder.join("kubelet.json"), kubelet(address, minor_version)?)?;
     Ok(())
 }
 
@@ -46,33 +46,35 @@ fn pod_network(address: &Address) -> Result<String> {
 fn containerd(folder: &str) -> String {
     // NRI uses one socket for the whole machine. "opt" writes into the machine's own /opt. The other plugins only delay
     // the start: they look for file systems that do not exist. Without privileges, a container cannot lower OOM scores.
+    // containerd 1.6 needs version 2 of this file, and containerd 2 converts it.
     format!(
-        r#"version = 3
+        r#"version = 2
 disabled_plugins = [
   "io.containerd.nri.v1.nri", "io.containerd.internal.v1.opt",
-  "io.containerd.snapshotter.v1.blockfile", "io.containerd.snapshotter.v1.btrfs",
+  "io.containerd.snapshotter.v1.aufs", "io.containerd.snapshotter.v1.blockfile", "io.containerd.snapshotter.v1.btrfs",
   "io.containerd.snapshotter.v1.devmapper", "io.containerd.snapshotter.v1.erofs", "io.containerd.snapshotter.v1.zfs",
   "io.containerd.tracing.processor.v1.otlp", "io.containerd.internal.v1.tracing",
 ]
-[plugins.'io.containerd.cri.v1.images']
-  snapshotter = "overlayfs"
-[plugins.'io.containerd.cri.v1.images'.pinned_images]
-  sandbox = "{SANDBOX_IMAGE}"
-[plugins.'io.containerd.cri.v1.runtime']
+[plugins.'io.containerd.grpc.v1.cri']
+  sandbox_image = "{SANDBOX_IMAGE}"
   restrict_oom_score_adj = true
-[plugins.'io.containerd.cri.v1.runtime'.cni]
-  bin_dirs = ["{PLUGINS}"]
+  # The pods of a site do not need the machine's AppArmor, and loading its profile would change the machine.
+  disable_apparmor = true
+[plugins.'io.containerd.grpc.v1.cri'.cni]
+  bin_dir = "{PLUGINS}"
   conf_dir = "{folder}/cni"
-[plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc]
+[plugins.'io.containerd.grpc.v1.cri'.containerd]
+  snapshotter = "overlayfs"
+[plugins.'io.containerd.grpc.v1.cri'.containerd.runtimes.runc]
   runtime_type = "io.containerd.runc.v2"
   options.BinaryName = "{folder}/runc"
 "#
     )
 }
 
-fn kubelet(address: &Address) -> Result<String> {
+fn kubelet(address: &Address, minor_version: u32) -> Result<String> {
     let pki = pki_folder();
-    Ok(serde_json::to_string_pretty(&json!({
+    let mut config = json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
         "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
@@ -97,22 +99,26 @@ fn kubelet(address: &Address) -> Result<String> {
         // The disk belongs to the whole machine. The kubelet must not delete images: the lab cannot pull them again.
         "evictionHard": {},
         "imageGCHighThresholdPercent": 100,
-        // Scenarios kill containers again and again. By default the delay before a restart grows to 5 min.
-        "crashLoopBackOff": {"maxContainerRestartPeriod": "2s"},
         // kube-proxy writes these chains.
         "makeIPTablesUtilChains": false,
         "volumePluginDir": "/var/lib/kubelet/volume-plugins",
-    }))?)
+    });
+    // Scenarios kill containers again and again. By default the delay before a restart grows to 5 min. 1.31 has no such setting.
+    if minor_version > 31 {
+        config["featureGates"] = json!({"KubeletCrashLoopBackOffMax": true});
+        config["crashLoopBackOff"] = json!({"maxContainerRestartPeriod": "2s"});
+    }
+    Ok(serde_json::to_string_pretty(&config)?)
 }
 
-/// The command line of kube-proxy. In a namespace it cannot change the machine's connection tracking limits.
-pub(super) fn proxy_command(spec: &SiteSpec, address: &Address, controlplane: &str, pki: &str) -> String {
+/// The arguments of kube-proxy. In a namespace it cannot change the machine's connection tracking limits.
+pub(super) fn proxy_arguments(spec: &SiteSpec, address: &Address, pki: &str) -> String {
     let mode = match spec.proxy_mode {
         ProxyMode::Nftables => "nftables",
         ProxyMode::Iptables => "iptables",
     };
     format!(
-        "{controlplane} proxy --kubeconfig {pki}/proxy.conf --hostname-override {} --proxy-mode {mode}
+        "--kubeconfig {pki}/proxy.conf --hostname-override {} --proxy-mode {mode}
          --cluster-cidr {POD_NETWORKS} --conntrack-max-per-core 0
          --conntrack-tcp-timeout-established 0s --conntrack-tcp-timeout-close-wait 0s",
         address.name

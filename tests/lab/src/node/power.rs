@@ -8,6 +8,7 @@ use anyhow::{Context, Result, bail};
 
 use super::Node;
 use crate::cgroups::Cgroups;
+use crate::daemon::Daemon;
 use crate::lan;
 use crate::place::{self, node_folder};
 
@@ -50,6 +51,7 @@ impl Node {
         let first = self.power.lock().unwrap_or_else(PoisonError::into_inner).take();
         let Some((mut first, _)) = first else { bail!("{} has no power", self.name()) };
         fs::remove_file(node_folder(self.name()).join("first"))?;
+        self.components().into_iter().for_each(Daemon::expect_end);
         first.kill()?;
         // They are dead, but they are children of this process. The first process ends only after they are reaped.
         for daemon in self.components() {

@@ -42,7 +42,7 @@ impl RouteWatch {
     /// The changes of the route to `destination` so far. A host route has no prefix length. Repeated lines are skipped.
     /// Fails if the recording program has ended.
     pub fn changes(&self, destination: &str) -> Result<Vec<RouteChange>> {
-        anyhow::ensure!(self.0.ended().is_none(), "{} has ended", self.0.name());
+        self.0.check()?;
         let output = fs::read_to_string(self.0.log()).with_context(|| self.0.log().display().to_string())?;
         changes(&output, destination)
     }

@@ -68,21 +68,9 @@ impl Site {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    /// Prints facts about a failure to standard error: programs that ended, pods, Events, and logs of pods that are not
+    /// Prints facts about a failure to standard error: pods, Events, and logs of pods that are not
     /// ready. If `IRONLB_LAB_LOGS` is set, all logs are copied to that folder.
     pub async fn dump_logs(&self) {
-        // A power cut kills all programs of a node, so their end explains nothing.
-        let is_without_power = |name: &str| {
-            self.nodes().iter().any(|node| !node.has_power() && name.starts_with(&format!("{}/", node.name())))
-        };
-        for daemon in self.daemons().filter(|daemon| !is_without_power(daemon.name())) {
-            if let Some(status) = daemon.ended() {
-                eprintln!("--- {} ended ({status}); its last lines:\n{}", daemon.name(), tail(daemon.log()));
-            }
-        }
-        for line in self.routers().iter().flat_map(crate::Router::ended) {
-            eprintln!("--- {line}");
-        }
         for arguments in [
             ["get", "nodes", "-o", "wide"].as_slice(),
             &["get", "pods", "-A", "-o", "wide"],

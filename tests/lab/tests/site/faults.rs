@@ -24,6 +24,20 @@ pub(crate) async fn have_their_effect(site: &Site) -> Result<()> {
     timed("power cut", power_cut(site)).await
 }
 
+/// A kubelet that ends by itself ends each wait, and the message has the end of its log.
+pub(crate) async fn ended_program_is_reported(site: &Site) -> Result<()> {
+    let kubelet = site.node(1).kubelet();
+    let processes = site.node(1).processes()?;
+    let process = processes.iter().find(|process| process.command.contains("/kubelet --config"));
+    site.node(1).kill(process.context("no kubelet")?.lab_pid)?;
+    let waited = site.watch(wait_for(PATIENCE, "nothing", || async { Ok(None::<()>) })).await;
+    let message = format!("{:#}", waited.err().context("the wait has ended well")?);
+    ensure!(message.starts_with("n1/kubelet ended"), "{message}");
+    let log = std::fs::read_to_string(kubelet.log())?;
+    ensure!(log.lines().last().is_some_and(|line| message.contains(line)), "the log is missing in: {message}");
+    Ok(())
+}
+
 async fn timed(what: &'static str, step: impl Future<Output = Result<()>>) -> Result<()> {
     let begin = Instant::now();
     step.await.context(what)?;

@@ -62,12 +62,13 @@ async fn one_after_another(sandbox: &Sandbox) -> Result<()> {
         cluster::is_real(site).await?;
         faults::have_their_effect(site).await
     };
-    on_site(sandbox, SiteSpec::new(3).clients(2), with_nodes).await.map(drop)
+    let site = on_site(sandbox, SiteSpec::new(3).clients(2), with_nodes).await?;
+    faults::ended_program_is_reported(&site).await
 }
 
 async fn on_site(sandbox: &Sandbox, spec: SiteSpec, test: impl AsyncFnOnce(&Site) -> Result<()>) -> Result<Site> {
     let site = Site::up(sandbox, spec).await?;
-    let outcome = test(&site).await;
+    let outcome = site.watch(test(&site)).await;
     if outcome.is_err() {
         site.dump_logs().await;
     }

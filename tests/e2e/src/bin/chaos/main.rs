@@ -131,7 +131,7 @@ async fn round(
     let seen = RefCell::new(<[Seen; 4]>::default());
     let (faults, recovered) = tokio::select! {
         never = watch(ns, begun, &seen) => match never? {},
-        done = async { anyhow::Ok((try_join_all(inject).await?, recover(ns, clients, plan::RECOVERY).await)) } => done?,
+        done = ns.cluster().site.watch(async { Ok((try_join_all(inject).await?, recover(ns, clients, plan::RECOVERY).await)) }) => done?,
     };
 
     let mut seen = seen.into_inner();

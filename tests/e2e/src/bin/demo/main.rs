@@ -65,7 +65,7 @@ fn show() -> Result<ExitCode> {
     runtime.block_on(async {
         let mut console = Console::stdout();
         let cluster = site(&mut console, &sandbox).await?;
-        if let Err(error) = on_site(&mut console, &cluster).await {
+        if let Err(error) = cluster.site.watch(on_site(&mut console, &cluster)).await {
             evidence::print(&cluster, Some("default")).await;
             console.fault(&format!("{error:#}"));
             return Ok(ExitCode::FAILURE);

@@ -1,0 +1,84 @@
+#!/usr/bin/env bash
+# programs.sh NAME...: downloads ready-made programs from conda-forge into the user's cache, once. Prints the folder that has
+# them. Needs no root and no conda. Progress goes to standard error.
+#
+# KUBERNETES chooses the version of `kubernetes`, and the folder. The newest version is built from source.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+default_kubernetes=1.34
+source_kubernetes=$(sed -n 's|^\tk8s.io/kubernetes v\(1\.[0-9]*\)\..*|\1|p' tests/controlplane/go.mod)
+
+# NAME  PACKAGE  SHA256  PROGRAM...
+packages='
+kubernetes-1.34 kubernetes-server-1.34.3-h6950dcc_0.conda 631a0431adb3dde7c9599b4dc0f8b8b2c53d2c7bb3b1dc558f66adef0024c907 kube-apiserver kube-controller-manager kube-scheduler
+kubernetes-1.34 kubernetes-node-1.34.3-h6950dcc_0.conda   d1f62e267993e810823d9feecd9937b0295115d285a703e345630a9df4131c16 kubelet kube-proxy
+kubernetes-1.34 kubernetes-client-1.34.3-h6950dcc_0.conda 1d64241b9bc5bd6513094543b98e19ce80918b9df392cee6e001aebaafadcc8e kubectl
+kubernetes-1.31 kubernetes-server-1.31.4-h6d84b8b_0.conda ff4ff75dcfa1b8642d89129c31eca5b10898364553d1e4a8815766a5e8a636f8 kube-apiserver kube-controller-manager kube-scheduler
+kubernetes-1.31 kubernetes-node-1.31.4-h6d84b8b_0.conda   9e274292d2ea18eafc4901e1343a4efd36bb8ed441d2cdd24498a3ec4d421006 kubelet kube-proxy
+kubernetes-1.31 kubernetes-client-1.31.4-h6d84b8b_0.conda 88cc0f8eec6115f9139d5d30ebad3f3e1c67480bb327ace3e45e1853258b5a56 kubectl
+etcd            etcd-3.4.16-ha8f183a_0.tar.bz2            0ecaf7feef2caa0eb0d9f7fb5054c40a54d269167020ec870f8697617361e8a4 etcd
+helm            kubernetes-helm-4.2.0-h519d9b9_0.conda    3ffe57d53a8e727ac8c896efad0c2cd334bda2aa9d79332a0b63beccbbff693b helm
+'
+channel=${CONDA_FORGE:-https://conda.anaconda.org/conda-forge}/linux-64
+
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb
+# The lab and tests/apiserver use `default` if IRONLB_LAB_BIN is not set.
+folder=$cache/bin/${KUBERNETES:-default}
+kubernetes=${KUBERNETES:-$default_kubernetes}
+
+say() { printf 'programs: %s\n' "$*" >&2; }
+fail() { say "$*" && exit 1; }
+
+# download PACKAGE SHA256 PROGRAM...: unpacks these programs into $cache/packages/PACKAGE.
+download() {
+    local package=$1 sha256=$2 work=$cache/packages/.new meter=--silent
+    local programs=("${@:3}")
+    [[ $(uname -m) == x86_64 ]] || fail "$package is for amd64. On this machine use KUBERNETES=$source_kubernetes, and install Helm yourself."
+    [[ ! -t 2 ]] || meter=--progress-bar
+    scripts/prerequisites.sh unpack >&2
+    say "downloading $package from conda-forge"
+    rm -rf "$work" && mkdir -p "$work"
+    # A download that stands still for 30 s is tried again.
+    curl --fail --location --show-error "$meter" --retry 3 --connect-timeout 30 --speed-limit 1000 --speed-time 30 \
+        --output "$work/archive" "$channel/$package" || fail "$channel/$package could not be downloaded. CONDA_FORGE=URL names a mirror."
+    sha256sum --check --status <<<"$sha256  $work/archive" || fail "$channel/$package does not have the SHA-256 $sha256"
+    if [[ $package == *.conda ]]; then
+        python3 -m zipfile --extract "$work/archive" "$work"
+        mv "$work"/pkg-*.tar.zst "$work/archive"
+    fi
+    tar --extract --no-same-owner --file "$work/archive" --directory "$work" "${programs[@]/#/bin/}"
+    mv -T "$work/bin" "$cache/packages/$package"
+    rm -rf "$work"
+}
+
+# link PATH...: a running site may use the links, so correct ones are not written again.
+link() {
+    local path
+    for path; do
+        [[ $(readlink "$folder/${path##*/}") == "$path" ]] || ln -sfn "$path" "$folder/"
+    done
+}
+
+[[ $kubernetes == "$source_kubernetes" || $packages == *$'\n'"kubernetes-$kubernetes "* ]] \
+    || fail "KUBERNETES=$kubernetes is not known. Choose $(sed -n 's/^kubernetes-\([^ ]*\).*/\1/p' <<<"$packages" | sort -uV | xargs) or $source_kubernetes."
+mkdir -p "$folder" "$cache/packages"
+exec 9>"$cache/packages/.lock"
+flock --nonblock 9 || { say 'waiting for another download or build' && flock 9; }
+
+for name; do
+    if [[ $kubernetes == "$source_kubernetes" && ($name == kubernetes || $name == etcd) ]]; then
+        built=$(tests/controlplane/build.sh "$cache/packages")
+        link "$built"/*
+    elif [[ $(uname -m) != x86_64 ]] && own=$(command -v "$name"); then
+        link "$own"
+    else
+        [[ $name != kubernetes ]] || name=kubernetes-$kubernetes
+        rows=$(grep "^$name " <<<"$packages") || fail "there is no program $name"
+        while read -ra row; do
+            [[ -d $cache/packages/${row[1]} ]] || download "${row[@]:1}"
+            link "$cache/packages/${row[1]}"/*
+        done <<<"$rows"
+    fi
+done
+printf '%s\n' "$folder"
