@@ -141,7 +141,7 @@ prerequisites-demo:
 	@scripts/prerequisites.sh demo
 
 demo-down: root ## remove the cluster of `make demo KEEP=1`
-	@$(CACHE)/demo/demo down
+	@[[ ! -e $(CACHE)/demo/demo ]] || $(CACHE)/demo/demo down
 
 # --- benchmarks and releases ------------------------------------------------------------------------------------------------
 

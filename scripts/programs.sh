@@ -30,6 +30,11 @@ kubernetes=${KUBERNETES:-$default_kubernetes}
 say() { printf 'programs: %s\n' "$*" >&2; }
 fail() { say "$*" && exit 1; }
 
+# One download or build at a time. A run that finds all its programs waits for none.
+lock() {
+    flock --nonblock 9 || { say 'waiting for another download or build' && flock 9; }
+}
+
 # download PACKAGE SHA256 PROGRAM...: unpacks these programs into $cache/packages/PACKAGE.
 download() {
     local package=$1 sha256=$2 work=$cache/packages/.new meter=--silent
@@ -64,10 +69,10 @@ link() {
     || fail "KUBERNETES=$kubernetes is not known. Choose $(sed -n 's/^kubernetes-\([^ ]*\).*/\1/p' <<<"$packages" | sort -uV | xargs) or $source_kubernetes."
 mkdir -p "$folder" "$cache/packages"
 exec 9>"$cache/packages/.lock"
-flock --nonblock 9 || { say 'waiting for another download or build' && flock 9; }
 
 for name; do
     if [[ $kubernetes == "$source_kubernetes" && ($name == kubernetes || $name == etcd) ]]; then
+        lock
         built=$(tests/controlplane/build.sh "$cache/packages")
         link "$built"/*
     elif [[ $(uname -m) != x86_64 ]] && own=$(command -v "$name"); then
@@ -76,6 +81,7 @@ for name; do
         [[ $name != kubernetes ]] || name=kubernetes-$kubernetes
         rows=$(grep "^$name " <<<"$packages") || fail "there is no program $name"
         while read -ra row; do
+            [[ -d $cache/packages/${row[1]} ]] || lock
             [[ -d $cache/packages/${row[1]} ]] || download "${row[@]:1}"
             link "$cache/packages/${row[1]}"/*
         done <<<"$rows"

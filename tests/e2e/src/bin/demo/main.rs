@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use ironlb_api::names::condition;
-use ironlb_e2e::cluster::{ASKER, CLIENT, PATIENCE, TestCluster};
+use ironlb_e2e::cluster::{CLIENT, PATIENCE, TestCluster};
 use ironlb_e2e::console::Console;
 use ironlb_e2e::namespace::TestNamespace;
 use ironlb_e2e::release::{self, NAMESPACE, checkout};
@@ -48,18 +48,29 @@ fn within(work: impl FnOnce() -> Result<ExitCode>) -> Result<ExitCode> {
     if sandbox::is_inside() {
         return work();
     }
-    Ok(visit::exit_code(State::choose(None)?.run_again_inside()?))
+    Ok(visit::exit_code(kept_site()?.context("no demo runs; `make demo KEEP=1` starts one")?.run_again_inside()?))
+}
+
+/// The site of an earlier `make demo KEEP=1`. Sites of the program `lab` do not count.
+fn kept_site() -> Result<Option<State>> {
+    let is_demo = |site: &State| site.command.first().is_some_and(|program| Path::new(program).ends_with("demo"));
+    Ok(State::all()?.into_iter().find(|site| site.kept && is_demo(site)))
 }
 
 fn down() -> Result<ExitCode> {
-    let site = State::choose(None)?;
-    site.end()?;
-    println!("{} is down", site.id);
+    while let Some(site) = kept_site()? {
+        site.end()?;
+    }
+    println!("no demo runs now");
     Ok(ExitCode::SUCCESS)
 }
 
 fn show() -> Result<ExitCode> {
     let keep = std::env::var_os("KEEP").is_some_and(|value| value == "1");
+    ensure!(
+        !keep || sandbox::is_inside() || kept_site()?.is_none(),
+        "a demo runs already; `make demo-down` removes it"
+    );
     let sandbox = sandbox::enter(if keep { Lifetime::UntilTakenDown } else { Lifetime::OfTheCommand })?;
     let runtime = tokio::runtime::Runtime::new().context("a runtime")?;
     runtime.block_on(async {
@@ -85,9 +96,8 @@ fn show() -> Result<ExitCode> {
 /// Starts the site without ironlb.
 async fn site(console: &mut Console, sandbox: &Sandbox) -> Result<TestCluster> {
     console.step("A site on this machine");
-    console.print("Three nodes, two clients and two routers on one LAN, in network namespaces. Each router has a client behind it.");
-    console.print("Kubernetes is real: etcd, API server,");
-    console.print("controller manager and scheduler; kubelet, containerd and kube-proxy (nftables) on each.");
+    console.print("Three nodes, two clients and two routers on one LAN, in network namespaces.");
+    console.print("Kubernetes is real. Each node runs a kubelet, containerd and kube-proxy.");
     // In the site's folder, which is removed with the site.
     let records = Path::new(sandbox::SITE_FOLDER).join("demo");
     let routers = |spec: SiteSpec| spec.router_with_client(Software::Frr).router_with_client(Software::Frr);
@@ -323,10 +333,11 @@ fn kept(console: &mut Console, sandbox: &Sandbox) -> Result<()> {
     sandbox.keep()?;
     let program = std::env::current_exe()?;
     let program = program.display();
-    console.print(&format!("{program} kubectl get services,eips,speakers -A"));
-    console.print(&format!("{program} exec {CLIENT} curl http://192.168.0.100/"));
-    console.print(&format!("{program} exec {ASKER} arping -c 3 -I eth0 192.168.0.100"));
-    console.print("make demo-down takes it down.");
+    console.print("Try these commands, as root:");
+    console.print(&format!("  {program} kubectl get services,eips,speakers -A"));
+    console.print(&format!("  {program} exec {CLIENT} curl http://192.168.0.100/"));
+    console.print("The address does not answer ping, because kube-proxy forwards only the ports of a Service.");
+    console.print("`make demo-down` removes the site.");
     Ok(())
 }
 
