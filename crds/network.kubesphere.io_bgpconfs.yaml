@@ -121,7 +121,10 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - message: "invalid router id: spec.routerId must be an IPv4 address (192.0.2.1), or empty for each node's own address"
-                  rule: self == '' || (isIP(self) && ip(self).family() == 4)
+                  optionalOldSelf: true
+                  rule: >-
+                    (oldSelf.hasValue() && oldSelf.value() == self) || (self == '' || (isIP(self)
+                    && ip(self).family() == 4))
               useMultiplePaths:
                 description: "Accepted and without effect: ironlb imports no routes, so that there is nothing to choose among."
                 type: boolean
@@ -309,7 +312,10 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - message: "invalid router id: spec.routerId must be an IPv4 address (192.0.2.1), or empty for each node's own address"
-                  rule: self == '' || (isIP(self) && ip(self).family() == 4)
+                  optionalOldSelf: true
+                  rule: >-
+                    (oldSelf.hasValue() && oldSelf.value() == self) || (self == '' || (isIP(self)
+                    && ip(self).family() == 4))
               useMultiplePaths:
                 description: "Accepted and without effect: ironlb imports no routes, so that there is nothing to choose among."
                 type: boolean

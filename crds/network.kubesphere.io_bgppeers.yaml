@@ -156,9 +156,11 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: "invalid neighbor address: spec.conf.neighborAddress must be an IPv4 or IPv6 address (192.0.2.1, 2001:db8::1, fe80::1%eth0)"
+                      optionalOldSelf: true
                       rule: >-
-                        isIP(self) || (self.contains('%') && isIP(self.split('%', 2)[0]) &&
-                        self.split('%', 2)[1].matches('^[^%/\\s]+$'))
+                        (oldSelf.hasValue() && oldSelf.value() == self) || (isIP(self) ||
+                        (self.contains('%') && isIP(self.split('%', 2)[0]) && self.split('%',
+                        2)[1].matches('^[^%/\\s]+$')))
                   neighborInterface:
                     description: The interface to an unnumbered or link-local peer.
                     type: string
@@ -744,9 +746,11 @@ spec:
                     type: string
                     x-kubernetes-validations:
                     - message: "invalid neighbor address: spec.conf.neighborAddress must be an IPv4 or IPv6 address (192.0.2.1, 2001:db8::1, fe80::1%eth0)"
+                      optionalOldSelf: true
                       rule: >-
-                        isIP(self) || (self.contains('%') && isIP(self.split('%', 2)[0]) &&
-                        self.split('%', 2)[1].matches('^[^%/\\s]+$'))
+                        (oldSelf.hasValue() && oldSelf.value() == self) || (isIP(self) ||
+                        (self.contains('%') && isIP(self.split('%', 2)[0]) && self.split('%',
+                        2)[1].matches('^[^%/\\s]+$')))
                   neighborInterface:
                     description: The interface to an unnumbered or link-local peer.
                     type: string

@@ -54,9 +54,10 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - message: "invalid eip address format: spec.address must be an address (192.0.2.10), a CIDR (192.0.2.0/24), a range (192.0.2.10-192.0.2.20), or a comma-separated list of these"
+                  optionalOldSelf: true
                   rule: >-
-                    self.split(',', 512).all(p, isCIDR(p.trim()) || p.trim().split('-', 2).all(q,
-                    isIP(q.trim())))
+                    (oldSelf.hasValue() && oldSelf.value() == self) || (self.split(',', 512).all(p,
+                    isCIDR(p.trim()) || p.trim().split('-', 2).all(q, isIP(q.trim()))))
               autoAssign:
                 description: "False: only Services that ask for this Eip, or for an address in it, get one. Absent is true."
                 type: boolean
@@ -470,9 +471,10 @@ spec:
                 type: string
                 x-kubernetes-validations:
                 - message: "invalid eip address format: spec.address must be an address (192.0.2.10), a CIDR (192.0.2.0/24), a range (192.0.2.10-192.0.2.20), or a comma-separated list of these"
+                  optionalOldSelf: true
                   rule: >-
-                    self.split(',', 512).all(p, isCIDR(p.trim()) || p.trim().split('-', 2).all(q,
-                    isIP(q.trim())))
+                    (oldSelf.hasValue() && oldSelf.value() == self) || (self.split(',', 512).all(p,
+                    isCIDR(p.trim()) || p.trim().split('-', 2).all(q, isIP(q.trim()))))
               autoAssign:
                 description: "False: only Services that ask for this Eip, or for an address in it, get one. Absent is true."
                 type: boolean
@@ -760,7 +762,8 @@ spec:
             x-kubernetes-validations:
             - fieldPath: .interface
               message: "invalid interface: spec.interface must be the name of a network interface (eth0), or can_reach:<address> (can_reach:192.0.2.1) for the interface of the route to that address"
-              rule: "!has(self.protocol) || !(self.protocol in ['layer2', 'vip']) || !has(self.interface) || self.interface == '' || (self.interface.startsWith('can_reach:') ? isIP(self.interface.substring(10)) : self.interface.matches('^[^:/\\\\s]+$'))"
+              optionalOldSelf: true
+              rule: "(oldSelf.hasValue() && oldSelf.value() == self) || (!has(self.protocol) || !(self.protocol in ['layer2', 'vip']) || !has(self.interface) || self.interface == '' || (self.interface.startsWith('can_reach:') ? isIP(self.interface.substring(10)) : self.interface.matches('^[^:/\\\\s]+$')))"
           status:
             description: What is in use of a pool, in OpenELB's form, and conditions.
             properties:

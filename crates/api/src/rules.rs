@@ -3,7 +3,7 @@
 //! The rules refuse the same objects as OpenELB's webhook. The schema itself limits only AS numbers ([`crate::Asn`]), the protocol and the
 //! length of `address`.
 //!
-//! If possible, a rule belongs to a single field. The API server does not check a field that did not change. So users can still edit and
+//! If possible, a rule belongs to a single field. A rule accepts a field that did not change. So users can still edit and
 //! delete an object that is older than the rule.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::ValidationRule;
@@ -37,7 +37,10 @@ pub struct CrdRule {
 impl CrdRule {
     pub(crate) fn to_validation(self) -> ValidationRule {
         ValidationRule {
-            rule: self.rule.to_owned(),
+            // Kubernetes before 1.33 checks unchanged fields of the spec in each write of the status (kubernetes/kubernetes#129503). An
+            // object that is older than the rule could then get no condition that names its fault.
+            rule: format!("(oldSelf.hasValue() && oldSelf.value() == self) || ({})", self.rule),
+            optional_old_self: Some(true),
             message: Some(self.message.to_owned()),
             field_path: self.field.map(str::to_owned),
             ..ValidationRule::default()

@@ -74,7 +74,11 @@ fn every_rule_stands_where_it_says() {
             let (name, path) = (format!("{}/{version}", rule.kind), format!(".{}", rule.path.join(".")));
             let found = schemas().into_iter().any(|(kind, at, schema)| {
                 let rules = schema["x-kubernetes-validations"].as_array();
-                kind == name && at == path && rules.is_some_and(|list| list.iter().any(|one| one["rule"] == rule.rule))
+                kind == name
+                    && at == path
+                    && rules.is_some_and(|list| {
+                        list.iter().any(|one| one["rule"].as_str().is_some_and(|text| text.contains(rule.rule)))
+                    })
             });
             assert_eq!(found, version == STORED_VERSION || rule.versions == Versions::All, "{name} {path}");
         }

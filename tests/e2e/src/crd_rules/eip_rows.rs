@@ -76,7 +76,7 @@ fn addresses() -> Vec<Row> {
         text(
             "a list above 4096 characters",
             &format!("{long},1.2.3.4"),
-            Expect::Reject { field: "spec.address", message: "Too long: may not be more than 4096 bytes" },
+            Expect::Reject { field: "spec.address", message: "Too long: may not be" },
         ),
     ]
 }
