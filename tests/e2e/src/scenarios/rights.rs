@@ -4,6 +4,10 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
+use ironlb_api::BgpPeer;
+use kube::Config;
+use kube::api::{Api, Patch, PatchParams};
+use kube::config::{KubeConfigOptions, Kubeconfig};
 use serde_json::{Value, json};
 
 use crate::cluster::TestCluster;
@@ -130,10 +134,14 @@ async fn speaker_token_is_limited(ns: &TestNamespace<'_>) -> Result<()> {
     let config = ns.folder()?.join("speaker.json");
     fs::write(&config, ns.kubeconfig_of(&token).await?)?;
     let config_flag = format!("--kubeconfig={}", config.display());
-    let ask = async |arguments: &[&str], input: &str| -> String {
+    let ask = async |arguments: &[&str]| -> String {
         let command = [&[config_flag.as_str(), "--namespace", NAMESPACE], arguments].concat();
-        site.kubectl_with(&command, input).await.unwrap_or_else(|error| format!("{error:#}"))
+        site.kubectl(&command).await.unwrap_or_else(|error| format!("{error:#}"))
     };
+
+    // `kubectl patch` reads the status first, which a speaker may not. `kubectl apply` of 1.31 cannot write a status.
+    let client = Config::from_custom_kubeconfig(Kubeconfig::read_from(&config)?, &KubeConfigOptions::default()).await?;
+    let peers: Api<BgpPeer> = Api::all(client.try_into()?);
 
     // No node has a session with this peer.
     let unused = json!({"conf": {"peerAs": 65001, "neighborAddress": "192.0.2.1"},
@@ -145,12 +153,11 @@ async fn speaker_token_is_limited(ns: &TestNamespace<'_>) -> Result<()> {
         let key = json!({"apiVersion": format!("{OURS}/v1alpha2"), "kind": "BgpPeer", "metadata": {"name": ns.name()},
                          "status": {"nodesPeerStatus": {node: {"peerState": {"sessionState": "IDLE"}}}}});
         let patch = ["patch", "--dry-run=server", "--type=merge"];
-        // `kubectl patch` reads the status first, which a speaker may not.
-        let apply =
-            ["apply", "--server-side", "--dry-run=server", "--subresource=status", "--validate=false", "-f", "-"];
+        let options = PatchParams::apply("e2e").dry_run();
+        let applied = peers.patch_status(ns.name(), &options, &Patch::Apply(key)).await;
         for (answer, allowed) in [
-            (ask(&[patch.as_slice(), &["speaker", node, "--patch", &label]].concat(), "").await, "patched"),
-            (ask(&apply, &key.to_string()).await, "serverside-applied"),
+            (ask(&[patch.as_slice(), &["speaker", node, "--patch", &label]].concat()).await, "patched"),
+            (applied.map_or_else(|error| error.to_string(), |_| "was applied".to_owned()), "was applied"),
         ] {
             let want = if may { allowed } else { "may only write" };
             ensure!(answer.contains(want), "of node {node}: {answer:?} lacks {want:?}");
@@ -158,9 +165,9 @@ async fn speaker_token_is_limited(ns: &TestNamespace<'_>) -> Result<()> {
     }
     let helm = format!("sh.helm.release.v1.{}.v1", release::RELEASE);
     for (answer, want) in [
-        (ask(&["get", "lease", release::LEADER], "").await, "Forbidden"),
-        (ask(&["get", "secret", &helm], "").await, "Forbidden"),
-        (ask(&["get", "secret", "ironlb-bgp"], "").await, "not found"),
+        (ask(&["get", "lease", release::LEADER]).await, "Forbidden"),
+        (ask(&["get", "secret", &helm]).await, "Forbidden"),
+        (ask(&["get", "secret", "ironlb-bgp"]).await, "not found"),
     ] {
         ensure!(answer.contains(want), "{answer:?} lacks {want:?}");
     }
