@@ -1,6 +1,7 @@
 # The commands for developers and users. The scripts in scripts/ do the work.
 #
 #   make demo     start a Kubernetes cluster with ironlb on this machine, and stop a node
+#   cargo test    run the tests that need neither root nor the lab
 #   make test     run every test
 #   make help     list all commands
 
@@ -55,6 +56,7 @@ fmt:
 
 clippy:
 	@$(PART) 'clippy' cargo clippy --quiet --workspace --all-targets --locked -- -D warnings
+	@$(PART) 'clippy: the tests with `test = false`' cargo clippy --quiet --workspace --test '*' --locked -- -D warnings
 
 purity:
 	@$(PART) 'dependencies and purity of crates' scripts/purity.py
@@ -93,10 +95,10 @@ test-chart: lab-bin
 	@$(PART) 'chart, with Helm' scripts/with-lab.sh scripts/chart.sh --required
 
 test-lab: lab-bin lab-images
-	@$(PART) 'the lab itself' scripts/with-lab.sh scripts/cargo-test.sh --package ironlb-lab
+	@$(PART) 'the lab itself' scripts/with-lab.sh scripts/parallel_tests.py tests/lab
 
 test-interop: prerequisites-lab ## BGP and BFD with FRR, BIRD, GoBGP and OpenBGPD, without a cluster
-	@$(PART) 'BGP and BFD with other routers' scripts/cargo-test.sh --package ironlb-interop
+	@$(PART) 'BGP and BFD with other routers' scripts/cargo-test.sh --workspace --test matrix
 
 test-e2e: lab-bin lab-images ## only the scenarios; ONLY=text runs those with text in their name
 	@$(PART) 'scenarios in the lab' scripts/with-lab.sh $(if $(ONLY),scripts/cargo-test.sh --package ironlb-e2e --test '*' -- $(ONLY),scripts/parallel_tests.py tests/e2e)
@@ -119,10 +121,10 @@ RUNS ?= 3
 soak: prerequisites lab-bin lab-images ## repeated and larger tests, for hours; RUNS=1 is shorter
 	@$(MAKE) fuzz FUZZ_SECONDS=600
 	@IRONLB_SOAK=1 PROPTEST_CASES=20000 $(PART) 'property tests, searches and simulations, many cases' \
-	    scripts/cargo-test.sh --profile lab --workspace --exclude ironlb-lab --exclude ironlb-interop --exclude ironlb-e2e
+	    scripts/cargo-test.sh --profile lab --lib --bins --test '*' --workspace --exclude ironlb-lab --exclude ironlb-interop --exclude ironlb-e2e
 	@for run in $$(seq $(RUNS)); do \
-	    IRONLB_SOAK=1 $(PART) "the lab itself, run $$run" scripts/with-lab.sh scripts/cargo-test.sh --package ironlb-lab; \
-	    IRONLB_SOAK=1 $(PART) "BGP and BFD with other routers, run $$run" scripts/cargo-test.sh --package ironlb-interop; \
+	    IRONLB_SOAK=1 $(PART) "the lab itself, run $$run" scripts/with-lab.sh scripts/parallel_tests.py tests/lab; \
+	    IRONLB_SOAK=1 $(PART) "BGP and BFD with other routers, run $$run" scripts/cargo-test.sh --workspace --test matrix; \
 	    IRONLB_SOAK=1 $(PART) "scenarios in the lab, large, run $$run" scripts/with-lab.sh scripts/parallel_tests.py tests/e2e; \
 	done
 

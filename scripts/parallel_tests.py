@@ -4,10 +4,12 @@
 Without a folder: all test programs, and the doc tests. Four programs with lab sites run at the same time. They often wait for a timer or for
 Kubernetes, so the other programs run beside them. PROGRAMS says how many of those; the default is half the number of processors.
 
+`cargo test` leaves out the programs with `test = false`, which need root or the lab. This script runs them too.
+
 This script always builds the whole workspace, because cargo builds dependencies again for each other set of packages.
 
 This script prints the output of a program when it ends. The last lines have the messages of failed tests again, and the total numbers of tests.
-An ignored test, or no test at all, is a failure.
+An ignored test is a failure. So is a program that is not built or prints no result, and a run without any test.
 """
 
 import json
@@ -31,6 +33,9 @@ SLOTS = 4
 
 # The programs that start only an API server. With a low priority on a busy machine, that server ends requests with a timeout.
 API_SERVERS = ["lagging", "real"]
+
+# `--tests` and `--all-targets` leave out a program with `test = false`. A name or a pattern selects it.
+EVERY_PROGRAM = ["--workspace", "--lib", "--bins", "--examples", "--test", "*"]
 
 
 def cargo_test(*arguments, **options):
@@ -63,13 +68,23 @@ def is_wanted(artifact, folders):
     return not folders or any(package.is_relative_to(folder) for folder in folders)
 
 
+def not_built(artifacts):
+    """The sources of the workspace's programs for which cargo built no tests, for example because of `required-features`."""
+    metadata = json.loads(subprocess.check_output(["cargo", "metadata", "--locked", "--no-deps", "--format-version=1"]))
+    targets = [target for package in metadata["packages"] for target in package["targets"]]
+    sources = {target["src_path"] for target in targets if target["kind"] not in (["bench"], ["custom-build"])}
+    return sorted(sources - {artifact["target"]["src_path"] for artifact in artifacts})
+
+
 def main():
     wanted = sys.argv[1:]
-    built = cargo_test("--workspace", "--no-run", "--message-format=json-render-diagnostics")
+    built = cargo_test(*EVERY_PROGRAM, "--no-run", "--message-format=json-render-diagnostics")
     if built.returncode != 0:
         sys.exit(built.returncode)
     artifacts = [json.loads(line) for line in built.stdout.splitlines()]
     artifacts = [artifact for artifact in artifacts if artifact.get("executable") and artifact["profile"]["test"]]
+    if missing := not_built(artifacts):
+        sys.exit(f"cargo did not build the tests of: {', '.join(missing)}")
     artifacts = [artifact for artifact in artifacts if is_wanted(artifact, wanted)]
     artifacts.sort(key=lambda artifact: (SITES + [artifact["target"]["name"]]).index(artifact["target"]["name"]))
     output, failed = [], []
@@ -86,7 +101,7 @@ def main():
             text, code, seconds = future.result()
             print(f"\n     Running {runs[future]}\n{text.rstrip()}\n     {runs[future]}: {seconds:.1f} s", flush=True)
             output.append(text)
-            failed += [runs[future]] if code else []
+            failed += [runs[future]] if code or not COUNTS.search(text) else []
     for name, message in (found for text in output for found in MESSAGE.findall(text)):
         print(f"{name}: {message[:1000]}")
     results = [tuple(map(int, counts)) for text in output for counts in COUNTS.findall(text)]

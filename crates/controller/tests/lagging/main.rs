@@ -4,6 +4,7 @@
 //! No two Services ever show one address, and every other Service gets an address. `IRONLB_SOAK=1` uses 10,000 Services.
 
 mod relay;
+mod seen;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -27,6 +28,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use relay::Relay;
+use seen::{LASTING, Seen};
 
 /// How late the controller receives a change. Chosen: many times longer than a write, so the controller decides a dozen times on old
 /// data.
@@ -39,8 +41,6 @@ const AT_ONCE: usize = 16;
 const EARLY: usize = 10;
 
 const NAMESPACE: &str = "crowd";
-/// The prefix of the names of Services that stay.
-const LASTING: &str = "lasting-";
 const POLICY: &str = "refused.tests.ironlb.io";
 
 /// How many Services stay, how many are created and deleted, and how many addresses there are for all of them.
@@ -249,18 +249,6 @@ struct ServiceHistory {
     stop: CancellationToken,
 }
 
-#[derive(Debug, Default)]
-struct Seen {
-    /// The number of Services that stay and have an address.
-    lasting: watch::Sender<usize>,
-    states: usize,
-    given: usize,
-    holders: BTreeMap<String, String>,
-    held: BTreeMap<String, String>,
-    doubles: Vec<String>,
-    moved: Vec<String>,
-}
-
 impl ServiceHistory {
     async fn open(services: Api<Service>) -> Result<Self> {
         let version = services.list(&ListParams::default()).await?.metadata.resource_version.unwrap_or_default();
@@ -311,50 +299,4 @@ async fn follow(services: Api<Service>, mut version: String, mut seen: Seen, sto
             }
         }
     }
-}
-
-impl Seen {
-    fn shows(&mut self, name: &str, address: Option<String>) {
-        self.states += 1;
-        if self.held.get(name) == address.as_ref() {
-            return;
-        }
-        if let Some(old) = self.held.remove(name) {
-            self.moved.push(format!("{name}: {old} became {address:?}"));
-            self.holders.remove(&old);
-            self.count(name, -1);
-        }
-        let Some(address) = address else { return };
-        self.given += 1;
-        if let Some(other) = self.holders.insert(address.clone(), name.to_owned()) {
-            self.doubles.push(format!("{address}: {other} and {name}"));
-        }
-        self.held.insert(name.to_owned(), address);
-        self.count(name, 1);
-    }
-
-    fn gone(&mut self, name: &str) {
-        self.states += 1;
-        if let Some(old) = self.held.remove(name) {
-            self.holders.remove(&old);
-            self.count(name, -1);
-        }
-    }
-
-    fn count(&self, name: &str, more: isize) {
-        if name.starts_with(LASTING) {
-            self.lasting.send_modify(|lasting| *lasting = lasting.saturating_add_signed(more));
-        }
-    }
-}
-
-#[test]
-fn double_address_is_found() {
-    let mut seen = Seen::default();
-    seen.shows("a", Some("10.0.0.1".to_owned()));
-    seen.gone("a");
-    seen.shows("b", Some("10.0.0.1".to_owned()));
-    assert!(seen.doubles.is_empty());
-    seen.shows("c", Some("10.0.0.1".to_owned()));
-    assert_eq!(seen.doubles, ["10.0.0.1: b and c"]);
 }

@@ -1,6 +1,6 @@
 //! Tests of the lab on real sites: its features, the removal of all remains, and two sites at once.
 //!
-//! `cargo test -p ironlb-lab --test site [-- TEXT]`, as root, with `IRONLB_IMAGES` set. `make test-lab` does all that.
+//! `cargo test --workspace --test site [-- TEXT]`, as root, with `IRONLB_IMAGES` set. `make test-lab` does all that.
 //! Each test starts this program again with a part that runs inside a sandbox.
 
 mod cluster;
