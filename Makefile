@@ -145,6 +145,11 @@ prerequisites-demo:
 demo-down: root ## remove the cluster of `make demo KEEP=1`
 	@[[ ! -e $(CACHE)/demo/demo ]] || $(CACHE)/demo/demo down
 
+.PHONY: demo-recording
+demo-recording: root ## run the demo, and write its recording for the README; use an idle machine
+	@scripts/prerequisites.sh recording
+	@scripts/record-demo.py docs/pictures/demo.svg make demo KEEP=
+
 # --- benchmarks and releases ------------------------------------------------------------------------------------------------
 
 .PHONY: bench image deny

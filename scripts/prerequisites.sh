@@ -8,6 +8,7 @@
 #   demo   all that `make demo` needs, and no more
 #   lab    network tools and routing daemons for a site with a real Kubernetes, and for its tests
 #   fuzz   a C++ compiler
+#   recording  the program that records the demo
 #
 # The script never removes a package. If a new package would replace an installed one, the script reports this.
 set -euo pipefail
@@ -224,6 +225,9 @@ image)
 fuzz)
     debian_packages "${build_needs[@]}" "${fuzz_needs[@]}"
     rust
+    ;;
+recording)
+    debian_packages python3=python3 termtosvg=termtosvg
     ;;
 lab)
     debian_packages "${lab_needs[@]}"
