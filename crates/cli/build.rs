@@ -3,6 +3,7 @@
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     if std::env::var("CARGO_CFG_TARGET_ENV").is_ok_and(|environment| environment == "musl") {
-        println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
+        // No `-Wl,`, because a build for another architecture calls lld directly.
+        println!("cargo::rustc-link-arg-bins=-zpack-relative-relocs");
     }
 }
