@@ -20,9 +20,12 @@ use ironlb_telemetry::Endpoint;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+/// The first 12 digits of the commit, or `unknown`. From `build.rs`.
+const COMMIT: &str = env!("IRONLB_COMMIT");
+
 /// A bare-metal load balancer for Kubernetes: addresses for Services of type LoadBalancer, announced by ARP, NDP and BGP.
 #[derive(Debug, Parser)]
-#[command(name = "ironlb", version)]
+#[command(name = "ironlb", version = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("IRONLB_COMMIT"), ")"))]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -69,8 +72,10 @@ fn run(command: Command) -> anyhow::Result<()> {
     match command {
         // Without a runtime, because a probe runs every few seconds on every node.
         Command::Probe { endpoint, admin_socket } => Ok(ironlb_telemetry::probe(&admin_socket, endpoint)?),
-        Command::Controller(args) => runtime()?.block_on(async { ironlb_controller::run(args, shutdown()?).await }),
-        Command::Speaker(args) => runtime()?.block_on(async { ironlb_speaker::run(args, shutdown()?).await }),
+        Command::Controller(args) => {
+            runtime()?.block_on(async { ironlb_controller::run(args, COMMIT, shutdown()?).await })
+        }
+        Command::Speaker(args) => runtime()?.block_on(async { ironlb_speaker::run(args, COMMIT, shutdown()?).await }),
         Command::Explain(command) => runtime()?.block_on(explain::run(command)),
         Command::Status(args) => runtime()?.block_on(status::run(args)),
         Command::Rebalance(args) => runtime()?.block_on(rebalance::run(args)),

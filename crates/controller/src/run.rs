@@ -25,20 +25,21 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// After this time, the log names the watches that have not listed their objects.
 const LOG_AFTER: Duration = Duration::from_secs(5);
 
-/// Runs the controller until `shutdown`, and stops it in order.
+/// Runs the controller until `shutdown`, and stops it in order. `commit` is the commit of this build.
 ///
 /// # Errors
 /// Problems that the operator has to solve: missing credentials, or a socket that cannot be opened. For other problems the controller
 /// waits.
-pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> {
+pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) -> anyhow::Result<()> {
     let Args { cluster, pod_name, conflict_quarantine, telemetry } = args;
     telemetry.start_logging()?;
-    info!(version = env!("CARGO_PKG_VERSION"), pod = pod_name, namespace = cluster.namespace, "controller starts");
+    let version = env!("CARGO_PKG_VERSION");
+    info!(version, commit, pod = pod_name, namespace = cluster.namespace, "controller starts");
 
     let mut tasks = JoinSet::new();
     let readiness = Readiness::new();
     let gate = readiness.gate("watches");
-    let mut metrics = Metrics::new(env!("CARGO_PKG_VERSION"), option_env!("IRONLB_COMMIT").unwrap_or("unknown"));
+    let mut metrics = Metrics::new(version, commit);
     let counted = metrics.add(ControllerMetrics::register);
 
     let clients = Clients::connect(&cluster.source()).await?;

@@ -89,10 +89,10 @@ impl KeptSnapshot {
     }
 
     /// Reads the snapshot of the last speaker. Logs why if it cannot be used.
-    pub(crate) fn load(directory: &StateDirectory) -> Option<Self> {
+    pub(crate) fn load(directory: &StateDirectory, commit: &str) -> Option<Self> {
         let bytes = directory.read(SNAPSHOT);
         let bytes = bytes.inspect_err(|error| warn!({ fields::ERROR } = %error, "the kept snapshot cannot be read"));
-        let kept = Self::read(&crate::version(), &bytes.ok()??);
+        let kept = Self::read(&crate::version(commit), &bytes.ok()??);
         kept.inspect_err(|unusable| info!({ fields::REASON } = %unusable, "the kept snapshot is not used")).ok()
     }
 

@@ -34,12 +34,7 @@ mod writes;
 pub use args::Args;
 pub use run::run;
 
-const COMMIT: &str = match option_env!("IRONLB_COMMIT") {
-    Some(commit) => commit,
-    None => "unknown",
-};
-
 /// The version and the commit.
-fn version() -> String {
-    format!("{} {COMMIT}", env!("CARGO_PKG_VERSION"))
+fn version(commit: &str) -> String {
+    format!("{} {commit}", env!("CARGO_PKG_VERSION"))
 }

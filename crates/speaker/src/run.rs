@@ -22,14 +22,14 @@ use crate::kube_proxy::KubeProxy;
 use crate::metrics::{InterfaceCounts, SpeakerMetrics};
 use crate::state_directory::StateDirectory;
 use crate::writes::{Places, Writes};
-use crate::{COMMIT, machine_loop, worker};
+use crate::{machine_loop, worker};
 
-/// Runs the speaker until `shutdown`, and then until its shutdown is complete.
+/// Runs the speaker until `shutdown`, and then until its shutdown is complete. `commit` is the commit of this build.
 ///
 /// # Errors
 /// Faults that the administrator must correct: no credentials, a socket that cannot be opened, a missing capability. The speaker retries
 /// after all other errors.
-pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> {
+pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) -> anyhow::Result<()> {
     let Args {
         cluster,
         node_name,
@@ -45,20 +45,19 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
     } = args;
     telemetry.start_logging()?;
     let incarnation = incarnation()?;
+    let version = env!("CARGO_PKG_VERSION");
+    // Before all steps that can log a warning, so that it is the first line.
+    info!(version, commit, node = node_name, incarnation, namespace = cluster.namespace, "speaker starts");
     let state = StateDirectory::open(&state_directory);
-    info!(
-        version = env!("CARGO_PKG_VERSION"),
-        node = node_name,
-        incarnation,
-        namespace = cluster.namespace,
-        was_here_before = state.as_ref().is_some_and(StateDirectory::was_here_before),
-        "speaker starts"
-    );
+    let restarted = state.as_ref().is_some_and(StateDirectory::was_here_before);
+    if restarted {
+        info!("a speaker has run on this node since its boot");
+    }
 
     let mut tasks = JoinSet::new();
     let readiness = Readiness::new();
     let gate = readiness.gate("speaking");
-    let mut metrics = Metrics::new(env!("CARGO_PKG_VERSION"), COMMIT);
+    let mut metrics = Metrics::new(version, commit);
     let counted = metrics.add(SpeakerMetrics::register);
 
     let (layer2, observations) =
@@ -72,7 +71,6 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
     });
 
     let node = NodeName::from(node_name);
-    let restarted = state.as_ref().is_some_and(StateDirectory::was_here_before);
     let seed = seed(&incarnation);
     let bgp = BgpSessions::start(seed, restarted);
     metrics.add(|registry| {
@@ -109,13 +107,19 @@ pub async fn run(args: Args, shutdown: CancellationToken) -> anyhow::Result<()> 
     let (to_machine, from_worker) = mpsc::channel(2);
     let writer = Writer::new(clients.ordinary.clone());
     let worker = worker::Context {
-        writes: Writes::new(Places { node: node.clone(), writer, stores: Arc::clone(&stores), state: state.clone() }),
+        writes: Writes::new(Places {
+            node: node.clone(),
+            writer,
+            stores: Arc::clone(&stores),
+            state: state.clone(),
+            commit,
+        }),
         lease,
         node,
         incarnation,
         settings: cluster.settings(),
         stores,
-        kept: state.as_ref().and_then(KeptSnapshot::load),
+        kept: state.as_ref().and_then(|state| KeptSnapshot::load(state, commit)),
         hello_keys: hello_keys.clone(),
         layer2: Arc::clone(&layer2),
         bgp,

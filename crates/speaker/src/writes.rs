@@ -85,6 +85,8 @@ pub(crate) struct Places {
     pub(crate) writer: Writer,
     pub(crate) stores: Arc<Stores>,
     pub(crate) state: Option<StateDirectory>,
+    /// Only a speaker of the same commit reads the kept snapshot.
+    pub(crate) commit: &'static str,
 }
 
 #[derive(Debug)]
@@ -164,7 +166,10 @@ impl Places {
             Content::Keys(keys) => {
                 self.write_file(KEYS, move |file| file.write_all(HelloKey::text_of(&keys).as_bytes())).await
             }
-            Content::Snapshot(kept) => self.write_file(SNAPSHOT, move |file| kept.write(&crate::version(), file)).await,
+            Content::Snapshot(kept) => {
+                let version = crate::version(self.commit);
+                self.write_file(SNAPSHOT, move |file| kept.write(&version, file)).await
+            }
         }
     }
 

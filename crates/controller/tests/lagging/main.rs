@@ -90,7 +90,8 @@ async fn no_address_is_given_twice_on_a_lagging_watch() -> Result<()> {
         socket.as_os_str(),
     ];
     let shutdown = CancellationToken::new();
-    let controller = tokio::spawn(ironlb_controller::run(Arguments::parse_from(line).controller, shutdown.clone()));
+    let controller =
+        tokio::spawn(ironlb_controller::run(Arguments::parse_from(line).controller, "test", shutdown.clone()));
     let mut history = ServiceHistory::open(services.clone()).await?;
 
     create_one(&services, "refused").await?;
