@@ -55,8 +55,7 @@ fmt:
 	@$(PART) 'format' cargo fmt --all --check
 
 clippy:
-	@$(PART) 'clippy' cargo clippy --quiet --workspace --all-targets --locked -- -D warnings
-	@$(PART) 'clippy: the tests with `test = false`' cargo clippy --quiet --workspace --test '*' --locked -- -D warnings
+	@$(PART) 'clippy' scripts/lint.sh clippy
 
 purity:
 	@$(PART) 'dependencies and purity of crates' scripts/purity.py
@@ -66,7 +65,7 @@ tidy:
 	@$(PART) 'house rules' scripts/tidy.py
 
 docs:
-	@RUSTDOCFLAGS='-D warnings' $(PART) 'docs' cargo doc --quiet --workspace --no-deps --document-private-items --locked
+	@$(PART) 'docs' scripts/lint.sh docs
 
 # `make crds` writes the files in crds/. This target only compares them.
 crds-diff:
@@ -74,6 +73,13 @@ crds-diff:
 
 chart:
 	@$(PART) 'chart' scripts/chart.sh
+
+RUST = $(shell sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+
+.PHONY: toolchain
+toolchain: ## use the Rust version of CI in this clone; needs rustup
+	@rustup toolchain install $(RUST) --profile minimal --component clippy,rustfmt --no-self-update
+	@rustup override set $(RUST)
 
 .PHONY: crds
 crds: prerequisites-build ## write crds/*.yaml from the types in crates/api
