@@ -167,7 +167,7 @@ ARCH = amd64 arm64
 
 image: prerequisites-build ## build image/ironlb.tar, the image to install, for amd64 and arm64; ARCH=amd64 builds one
 	@scripts/prerequisites.sh image $(ARCH)
-	@ARCHITECTURES='$(ARCH)' $(PART) 'image' scripts/images.sh release image ironlb
+	@ARCHITECTURES='$(ARCH)' $(PART) 'image' scripts/images.sh release image ironlb plugin
 
 deny: prerequisites-build ## check licences, sources and security advisories of the dependencies
 	@$(PART) 'dependencies' scripts/deny.sh

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # images.sh PROFILE DIRECTORY IMAGE...: builds static binaries with cargo's PROFILE and writes each IMAGE (ironlb,
 # backend, pause) to DIRECTORY/IMAGE.tar, an OCI archive. Needs no container daemon. The IMAGE `demo` is the program
-# DIRECTORY/demo. It is built here, so that `make demo` compiles each dependency once.
+# DIRECTORY/demo. It is built here, so that `make demo` compiles each dependency once. The IMAGE `plugin` is the
+# binary of `ironlb` as the file DIRECTORY/ARCHITECTURE/kubectl-ironlb.
 #
 # ARCHITECTURES lists the architectures of the images: amd64, arm64. By default it is that of this machine.
 set -euo pipefail
@@ -56,7 +57,9 @@ for machine in "${wanted[@]}"; do
     targets+=(--target "$target")
     built+=("$target_directory/$target/$profile")
 done
-cargo build --locked --profile "$profile" "${targets[@]}" "${packages[@]}"
+cargo=cargo
+[[ $profile != release ]] || cargo=scripts/auditable.sh
+$cargo build --locked --profile "$profile" "${targets[@]}" "${packages[@]}"
 
 # A release is small, the lab's images are quick to build (20 s faster for a binary with debug information).
 level=1
@@ -84,6 +87,14 @@ for image in "${images[@]}"; do
     backend) pack backend localhost/ironlb/backend:1 ironlb-backend --cmd serve ;;
     pause) pack pause localhost/lab/pause:1 ironlb-backend --cmd pause ;;
     demo) install "${built[0]}/demo" "$directory/demo" ;;
+    plugin)
+        for architecture in "${!machines[@]}"; do
+            rm -f "$directory/$architecture/kubectl-ironlb"
+            for folder in "${built[@]}"; do
+                [[ $folder != */${machines[$architecture]}-unknown-* ]] || install -D "$folder/ironlb" "$directory/$architecture/kubectl-ironlb"
+            done
+        done
+        ;;
     *) echo "no such image: $image" >&2 && exit 1 ;;
     esac
 done

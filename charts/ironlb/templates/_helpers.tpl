@@ -11,8 +11,10 @@
 
 ironlb has no public image yet. Build the image and set its name:
 
-  1. In a checkout of ironlb, run: make image
-     It writes image/ironlb.tar for amd64 and arm64.
+  1. In a checkout of ironlb, run:
+       docker build --tag localhost/ironlb/ironlb:{{ .Chart.AppVersion }} .
+       docker save --output ironlb.tar localhost/ironlb/ironlb:{{ .Chart.AppVersion }}
+     Without Docker or Podman, make image writes image/ironlb.tar.
   2. Load the file on every node, for example with kubeadm:
        ctr -n k8s.io images import ironlb.tar
      README.md has the commands for k3s, RKE2, kind, Talos and your own registry.
