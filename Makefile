@@ -169,5 +169,18 @@ image: prerequisites-build ## build image/ironlb.tar, the image to install, for 
 	@scripts/prerequisites.sh image $(ARCH)
 	@ARCHITECTURES='$(ARCH)' $(PART) 'image' scripts/images.sh release image ironlb plugin
 
+VERSION = $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+IMAGE = localhost/ironlb/ironlb:$(VERSION)
+SET =
+VALUES =
+export DIST = dist
+
+.PHONY: manifests
+manifests: ## write dist/ironlb.yaml for `kubectl apply -f`; IMAGE=name:tag, SET=value=1,other=2 and VALUES=file change it
+	@mkdir -p '$(DIST)'
+	@scripts/manifests.sh '$(IMAGE)' $(if $(VALUES),--values '$(VALUES)') $(if $(SET),--set '$(SET)') >'$(DIST)/.ironlb.yaml.new'
+	@mv '$(DIST)/.ironlb.yaml.new' '$(DIST)/ironlb.yaml'
+	@echo '$(DIST)/ironlb.yaml installs $(IMAGE)'
+
 deny: prerequisites-build ## check licences, sources and security advisories of the dependencies
 	@$(PART) 'dependencies' scripts/deny.sh

@@ -38,6 +38,7 @@ pub mod no_eip_fits;
 pub mod objects_with_faults;
 pub mod other_load_balancer;
 pub mod owner_cut_off;
+pub mod plain_manifest;
 pub mod power_cut;
 pub mod processes_in_pods;
 pub mod quick_start;
@@ -164,6 +165,7 @@ pub fn two_nodes() -> SitePlan {
             with_metallb::SCENARIO,
             helm_uninstall::SCENARIO,
             Scenario { name: "power-cut-two-nodes", ..power_cut::SCENARIO },
+            plain_manifest::SCENARIO,
         ],
     }
 }

@@ -1,0 +1,21 @@
+#!/usr/bin/env bash
+# manifests.sh IMAGE [HELM_OPTION...]: prints ironlb as one YAML file for `kubectl apply -f`. IMAGE is NAME:TAG. The options, such as
+# `--set` and `--values`, go to Helm. docs/design/chart.md says why the file differs from the chart.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+image=$1
+shift
+[[ ${image##*/} == *:?* && $image != *@* ]] || { echo "the image $image is not of the form NAME:TAG" >&2 && exit 1; }
+helm=$(command -v helm) || helm=$(scripts/programs.sh helm)/helm
+
+# The CRDs are in the file, so the hook is not needed. Helm does not manage these objects, so its labels would be false.
+chart=$("$helm" template ironlb charts/ironlb --namespace ironlb-system \
+    --set-string "image.repository=${image%:*},image.tag=${image##*:}" "$@" --set crds.apply=false \
+    | sed -e '/^ *helm\.sh\/chart: /d' -e '/^ *app\.kubernetes\.io\/managed-by: Helm$/d')
+
+echo '# ironlb. `make manifests` wrote this file. Install and upgrade with `kubectl apply -f`.'
+for file in crds/*.yaml scripts/manifests.yaml; do
+    echo ---
+    sed '/^#/d' "$file"
+done
+printf '%s\n' "$chart"
