@@ -48,8 +48,8 @@ root:
 
 # --- check: needs neither root nor a network ---------------------------------------------------------------------------
 
-.PHONY: check fmt clippy purity tidy docs crds-diff chart
-check: prerequisites-build fmt clippy purity tidy docs crds-diff chart ## format, lints, dependencies between crates, docs, generated files, chart
+.PHONY: check fmt clippy purity tidy docs crds-diff chart workflows
+check: prerequisites-build fmt clippy purity tidy docs crds-diff chart workflows ## format, lints, dependencies between crates, docs, generated files, chart, workflows
 
 fmt:
 	@$(PART) 'format' cargo fmt --all --check
@@ -74,9 +74,15 @@ crds-diff:
 chart:
 	@$(PART) 'chart' scripts/chart.sh
 
+workflows:
+	@$(PART) 'workflows' scripts/workflows.sh
+
 RUST = $(shell sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 
-.PHONY: toolchain
+.PHONY: check-programs toolchain
+check-programs: ## download Helm and actionlint, so that `make check` skips nothing
+	@scripts/programs.sh helm actionlint >/dev/null
+
 toolchain: ## use the Rust version of CI in this clone; needs rustup
 	@rustup toolchain install $(RUST) --profile minimal --component clippy,rustfmt --no-self-update
 	@rustup override set $(RUST)
@@ -175,12 +181,22 @@ SET =
 VALUES =
 export DIST = dist
 
-.PHONY: manifests
+.PHONY: manifests release-check release publish
 manifests: ## write dist/ironlb.yaml for `kubectl apply -f`; IMAGE=name:tag, SET=value=1,other=2 and VALUES=file change it
 	@mkdir -p '$(DIST)'
 	@scripts/manifests.sh '$(IMAGE)' $(if $(VALUES),--values '$(VALUES)') $(if $(SET),--set '$(SET)') >'$(DIST)/.ironlb.yaml.new'
 	@mv '$(DIST)/.ironlb.yaml.new' '$(DIST)/ironlb.yaml'
 	@echo '$(DIST)/ironlb.yaml installs $(IMAGE)'
+
+release-check:
+	@scripts/release.sh check
+
+release: release-check image ## on the tag of a version: write all files of the release to dist/
+	@$(PART) 'files of the release' scripts/release.sh pack
+
+publish: ## sign and publish the files of `make release`; the workflow does this
+	@scripts/prerequisites.sh publish
+	@$(PART) 'publish' scripts/release.sh publish
 
 deny: prerequisites-build ## check licences, sources and security advisories of the dependencies
 	@$(PART) 'dependencies' scripts/deny.sh

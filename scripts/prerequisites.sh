@@ -9,6 +9,7 @@
 #   lab    network tools and routing daemons for a site with a real Kubernetes, and for its tests
 #   fuzz   a C++ compiler
 #   recording  the program that records the demo
+#   publish  the clients of registries and of GitHub
 #
 # The script never removes a package. If a new package would replace an installed one, the script reports this.
 set -euo pipefail
@@ -199,6 +200,9 @@ build)
     debian_packages "${build_needs[@]}"
     rust
     rust_checkers
+    ;;
+publish)
+    debian_packages skopeo=skopeo gh=gh
     ;;
 unpack)
     debian_packages "${unpack_needs[@]}"

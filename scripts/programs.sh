@@ -19,6 +19,8 @@ kubernetes-1.31 kubernetes-node-1.31.4-h6d84b8b_0.conda   9e274292d2ea18eafc4901
 kubernetes-1.31 kubernetes-client-1.31.4-h6d84b8b_0.conda 88cc0f8eec6115f9139d5d30ebad3f3e1c67480bb327ace3e45e1853258b5a56 kubectl
 etcd            etcd-3.4.16-ha8f183a_0.tar.bz2            0ecaf7feef2caa0eb0d9f7fb5054c40a54d269167020ec870f8697617361e8a4 etcd
 helm            kubernetes-helm-4.2.0-h519d9b9_0.conda    3ffe57d53a8e727ac8c896efad0c2cd334bda2aa9d79332a0b63beccbbff693b helm
+actionlint      actionlint-1.7.12-h8bc977c_0.conda        1fff5ee0d83045ef90104ca83f52b4c44feb4ab2036fc7903fe9733f50721209 actionlint
+cosign          cosign-3.0.4-ha1ccbab_0.conda             047e710de2ebe65c847d811f9f9d8cc39fec1ecca160ef2d38522bd5e825793b cosign
 '
 channel=${CONDA_FORGE:-https://conda.anaconda.org/conda-forge}/linux-64
 

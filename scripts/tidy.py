@@ -79,10 +79,20 @@ def version_faults():
         found = re.search(rf'^{key}: "?([^"\n]+)"?$', chart, re.MULTILINE)
         if not found or found.group(1) != version:
             yield f"charts/ironlb/Chart.yaml: {key} is not {version}, the workspace's"
+    rust = tomllib.loads((REPO / "Cargo.toml").read_text())["workspace"]["package"]["rust-version"]
+    if f"/rust:{rust}-" not in (REPO / "Dockerfile").read_text():
+        yield f"Dockerfile: the base image does not have Rust {rust}, the workspace's"
+
+
+def workflow_faults():
+    for path, relative in files(".github/workflows/*"):
+        for action in re.findall(r"uses: *(\S+)", path.read_text()):
+            if not re.fullmatch(r"\./\S+|\S+@[0-9a-f]{40}", action):
+                yield f"{relative}: {action}: name the commit, because the owner of an action can move a tag"
 
 
 def main():
-    faults = [*source_faults(), *document_faults(), *version_faults()]
+    faults = [*source_faults(), *document_faults(), *version_faults(), *workflow_faults()]
     for fault in faults:
         print(fault)
     sys.exit(1 if faults else 0)

@@ -7,6 +7,3 @@ version: 0.1.0
 appVersion: "0.1.0"
 kubeVersion: ">=1.31.0-0"
 keywords: [loadbalancer, bare-metal, arp, layer2, openelb]
-home: https://github.com/ironlb/ironlb
-sources:
-  - https://github.com/ironlb/ironlb

@@ -1,0 +1,98 @@
+#!/usr/bin/env bash
+# release.sh check|pack|publish: the steps of a release. CONTRIBUTING.md says how to make one.
+#
+#   check    fails unless the checkout is exactly the tag of its version, and CHANGELOG.md has this version
+#   pack     writes the files of the release to DIST, from the files of `make image`
+#   publish  pushes and signs image and chart, and creates the release on GitHub with the files in DIST. Compiles nothing.
+#
+# GitHub sets GITHUB_REPOSITORY (owner/name) and GITHUB_ACTOR. `publish` also needs GH_TOKEN. REGISTRY is ghcr.io by default.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+fail() { echo "release: $*" >&2 && exit 1; }
+
+dist=${DIST:-dist}
+version=$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Cargo.toml)
+repository=${GITHUB_REPOSITORY:-}
+[[ $repository =~ ^[A-Za-z0-9_-]+/[A-Za-z0-9._-]+$ ]] || fail 'set GITHUB_REPOSITORY to owner/name of the repository'
+registry=${REGISTRY:-ghcr.io}
+# Registries accept only lower case.
+image=$registry/${repository,,}
+files=(ironlb.tar ironlb.yaml "ironlb-$version.tgz" kubectl-ironlb-linux-{amd64,arm64}.tar.gz)
+
+notes() { awk -v version="$version" '/^## / { inside = ($2 == version); next } inside' CHANGELOG.md; }
+
+check() {
+    [[ $(git rev-parse --quiet --verify "refs/tags/v$version^{commit}") == "$(git rev-parse HEAD)" ]] \
+        || fail "Cargo.toml has version $version, but this commit does not have the tag v$version"
+    [[ -z $(git status --porcelain) ]] || fail 'the checkout has changes that are not committed'
+    [[ -n $(notes) ]] || fail "CHANGELOG.md has no section \"## $version\""
+}
+
+pack() {
+    local architecture plugin
+    PATH=$(scripts/programs.sh helm):$PATH
+    mkdir -p "$dist"
+    cp image/ironlb.tar "$dist/"
+    scripts/manifests.sh "$image:$version" >"$dist/ironlb.yaml"
+
+    # The published chart knows its image.
+    cp -r charts/ironlb "$work/chart"
+    rm -r "$work/chart/ci"
+    sed -i -e '/^# You must set image.repository/s/You must set image.repository. The other/The/' \
+        -e "/^  # Required: ironlb has no public image/,/^  repository:/c\\  repository: $image" "$work/chart/values.yaml"
+    printf 'home: %s\nsources:\n  - %s\n' "https://github.com/$repository"{,} >>"$work/chart/Chart.yaml"
+    helm package --destination "$dist" "$work/chart"
+    [[ $(helm template "$dist/ironlb-$version.tgz") == *"image: $image:$version"$'\n'* ]] || fail "the chart does not use $image:$version"
+
+    for architecture in amd64 arm64; do
+        plugin=image/$architecture/kubectl-ironlb
+        grep -qF .dep-v0 "$plugin" || fail "$plugin has no list of its dependencies"
+        tar --create --gzip --owner=0 --group=0 --numeric-owner --file "$dist/kubectl-ironlb-linux-$architecture.tar.gz" \
+            LICENSE --directory "${plugin%/*}" kubectl-ironlb
+    done
+    (cd "$dist" && sha256sum "${files[@]}" | tee SHA256SUMS)
+}
+
+# Prints the digest of an image or chart.
+digest() { skopeo inspect --raw "$1" | sha256sum | sed 's/^\([0-9a-f]*\).*/sha256:\1/'; }
+
+publish() {
+    local ours published pushed
+    PATH=$(scripts/programs.sh helm cosign):$PATH
+    (cd "$dist" && sha256sum --check --quiet SHA256SUMS)
+
+    # One login for skopeo, Helm and cosign. It ends with this script.
+    export DOCKER_CONFIG=$work REGISTRY_AUTH_FILE=$work/config.json HELM_REGISTRY_CONFIG=$work/config.json
+    skopeo login --username "$GITHUB_ACTOR" --password-stdin "$registry" <<<"$GH_TOKEN"
+
+    # Nodes do not pull a tag again, so a version must keep its image. A run that failed halfway can be repeated.
+    ours=$(digest "oci-archive:$dist/ironlb.tar")
+    if published=$(digest "docker://$image:$version" 2>/dev/null) && [[ $published != "$ours" ]]; then
+        fail "$image:$version exists with other content: release a new version"
+    fi
+    skopeo copy --all --preserve-digests "oci-archive:$dist/ironlb.tar" "docker://$image:$version"
+    pushed=$(helm push "$dist/ironlb-$version.tgz" "oci://$image/charts" 2>&1) || fail "$pushed"
+    pushed=$(sed -n 's/^Digest: //p' <<<"$pushed")
+
+    # By digest, so that the signatures are for the files that this run pushed.
+    cosign sign --yes --recursive "$image@$ours"
+    cosign sign --yes "$image/charts/ironlb@$pushed"
+    cosign sign-blob --yes --bundle "$dist/SHA256SUMS.sigstore.json" "$dist/SHA256SUMS"
+
+    local options=(--repo "$repository" --verify-tag --title "ironlb $version" --notes-file -)
+    [[ $version != *-* ]] || options+=(--prerelease)
+    { notes && printf '\nImage: `%s`\n\nChart: `%s`\n' "$image:$version@$ours" "oci://$image/charts/ironlb"; } \
+        | gh release create "v$version" "${options[@]}" "${files[@]/#/$dist/}" "$dist"/SHA256SUMS{,.sigstore.json}
+}
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+case ${1:-} in
+check) check ;;
+pack) pack ;;
+publish)
+    check
+    publish
+    ;;
+*) fail 'usage: release.sh check|pack|publish' ;;
+esac
