@@ -10,11 +10,27 @@ use serde_json::Value;
 use crate::Cli;
 
 /// The files that users and developers read: pages, manifests, the chart, and the messages and comments of the code.
-const PLACES: [&str; 6] = ["README.md", "ARCHITECTURE.md", "docs", "examples", "charts", "crates"];
+const PLACES: [&str; 8] =
+    ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "ARCHITECTURE.md", "docs", "examples", "charts", "crates"];
 
 /// Other programs in our pages: their flags and fields are not ours.
-const OTHER_PROGRAMS: [&str; 11] =
-    ["apt-get", "cargo", "ctr", "curl", "git", "gobgp", "helm", "k3s", "kind", "kubectl", "skopeo"];
+const OTHER_PROGRAMS: [&str; 15] = [
+    "apt-get",
+    "cargo",
+    "cosign",
+    "ctr",
+    "curl",
+    "docker",
+    "git",
+    "gobgp",
+    "helm",
+    "k3s",
+    "kind",
+    "kubectl",
+    "podman",
+    "sha256sum",
+    "skopeo",
+];
 /// Flags of other programs that pages name without the program.
 const FLAGS_OF_OTHERS: [&str; 4] = ["disable", "lb-class", "no-deploy", "set"];
 
