@@ -9,8 +9,8 @@ use socket2::SockFilter;
 
 /// Which frames a socket receives.
 ///
-/// A packet socket is for one Ethernet type or for all. For all, the kernel would run the filter on every frame of the interface, also on
-/// the frames of its VLANs. So each protocol has its own socket.
+/// A packet socket is for one Ethernet type or for all. For all, the kernel would run the filter on every frame of the interface. So each
+/// protocol has its own socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Protocol {
     /// ARP for IPv4 over Ethernet.
@@ -40,7 +40,7 @@ impl Protocol {
         }
     }
 
-    /// The first part of [`program`]. Only frames of this protocol that this host did not send reach the next part.
+    /// A part of [`program`]. Only frames of this protocol that this host did not send reach the next part.
     ///
     /// No other frame needs an answer, and copies of this node's answers would double the work.
     fn filter(self) -> Vec<SockFilter> {
@@ -101,10 +101,18 @@ const JUMP_IF_EQUAL: u16 = 0x15;
 const RETURN: u16 = 0x06;
 
 /// A classic BPF program. The kernel runs it on each frame of the Ethernet type before the frame is queued.
-pub(crate) fn program(protocol: Protocol, flooders: &BTreeSet<MacAddr>) -> Vec<SockFilter> {
+pub(crate) fn program(index: u32, protocol: Protocol, flooders: &BTreeSet<MacAddr>) -> Vec<SockFilter> {
+    // SKF_AD_OFF (-0x1000) + SKF_AD_IFINDEX (8).
+    const INTERFACE: u32 = 0xffff_f008;
     // SKF_AD_OFF (-0x1000) + SKF_AD_RANDOM (56).
     const RANDOM: u32 = 0xffff_f038;
-    let mut program = protocol.filter();
+    // A socket on a card also gets the frames of the card's VLANs, without their tags. They have the index of the VLAN's interface.
+    let mut program = vec![
+        SockFilter::new(LOAD_WORD, 0, 0, INTERFACE),
+        SockFilter::new(JUMP_IF_EQUAL, 1, 0, index),
+        SockFilter::new(RETURN, 0, 0, 0),
+    ];
+    program.extend(protocol.filter());
     for &MacAddr([a, b, c, d, e, f]) in flooders {
         program.extend([
             SockFilter::new(LOAD_WORD, 0, 0, 8), // the source address, bytes 2 to 5

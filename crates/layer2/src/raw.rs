@@ -35,6 +35,7 @@ pub struct Binding {
 #[derive(Debug)]
 pub struct PacketSocket {
     socket: Socket,
+    index: u32,
     protocol: Protocol,
 }
 
@@ -47,19 +48,18 @@ impl PacketSocket {
         let socket = Self::unbound()?;
         socket.set_nonblocking(true)?;
         socket.set_recv_buffer_size(RECEIVE_BUFFER)?;
-        socket.attach_filter(&filter::program(protocol, &BTreeSet::new()))?;
-        let index = i32::try_from(index).map_err(io::Error::other)?;
+        socket.attach_filter(&filter::program(index, protocol, &BTreeSet::new()))?;
         let mut storage = SockAddrStorage::zeroed();
         // SAFETY: sockaddr_ll is one of the platform's sockaddr types, and smaller than the storage.
         let link: &mut libc::sockaddr_ll = unsafe { storage.view_as() };
         link.sll_family = u16::try_from(libc::AF_PACKET).map_err(io::Error::other)?;
         link.sll_protocol = protocol.ether_type().to_be();
-        link.sll_ifindex = index;
+        link.sll_ifindex = i32::try_from(index).map_err(io::Error::other)?;
         let length = socket_length::<libc::sockaddr_ll>()?;
         // SAFETY: the storage holds a sockaddr_ll of that length with its family set.
         let address = unsafe { SockAddr::new(storage, length) };
         socket.bind(&address)?;
-        Ok(Self { socket, protocol })
+        Ok(Self { socket, index, protocol })
     }
 
     /// The same as [`PacketSocket::open`], for a task.
@@ -74,7 +74,7 @@ impl PacketSocket {
     /// # Errors
     /// The filter is larger than `net.core.optmem_max` allows. The old filter stays.
     pub fn set_filter(&self, flooders: &BTreeSet<MacAddr>) -> io::Result<()> {
-        self.socket.attach_filter(&filter::program(self.protocol, flooders))
+        self.socket.attach_filter(&filter::program(self.index, self.protocol, flooders))
     }
 
     /// Checks that this process may open packet sockets.

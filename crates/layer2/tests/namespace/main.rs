@@ -519,6 +519,53 @@ fn speakers_and_answers_of_other_hosts_are_heard() {
     });
 }
 
+/// A frame to this address, also for a packet that would be multicast. `tag` is empty or an 802.1Q tag.
+fn unicast(packet: &Packet, to: MacAddr, tag: &[u8]) -> Vec<u8> {
+    let frame = packet.frame_to(to);
+    [to.0.as_slice(), &STATION.0, tag, &frame.as_bytes()[12..]].concat()
+}
+
+/// The kernel gives a socket on a card also the frames of the card's VLANs. This kernel may have no VLANs, but it treats a macvlan alike.
+#[test]
+fn frames_for_an_interface_on_top_of_the_card_are_not_answered() {
+    in_namespace("frames_for_an_interface_on_top_of_the_card_are_not_answered", |site| {
+        ip(&format!("link add link {NIC} name upper0 address {NEW_MAC} up type macvlan"));
+        let (layer2, _observations) = site.start();
+        let station = site.station();
+        site.set(&layer2, &VIPS);
+        for vip in VIPS {
+            station.answers_to_all(vip, 1);
+            let before = layer2.metrics()[&nic()].frames_received;
+            station.send_bytes(&unicast(&site::question(vip), NEW_MAC, &[]));
+            station.answers_to_all(vip, 1);
+            assert_eq!(layer2.metrics()[&nic()].frames_received - before, 1);
+        }
+    });
+}
+
+/// A host in another VLAN may use the same address.
+#[test]
+fn hosts_of_other_vlans_are_not_heard() {
+    in_namespace("hosts_of_other_vlans_are_not_heard", |site| {
+        ip(&format!("link add link {NIC} name upper0 address {NEW_MAC} up type macvlan"));
+        let (layer2, _observations) = site.start();
+        let station = site.station();
+        let mut lans = Lans::new(layer2.interfaces());
+        site.runtime.block_on(async {
+            for (vip, other) in VIPS.into_iter().zip(OTHERS) {
+                lans.ask(&nic(), &[vip].into());
+                let answer = Packet::probe(NIC_MAC, other).answer(STATION);
+                // A VLAN that the node has, and VLAN 300, which it does not have.
+                station.send_bytes(&unicast(&answer, NEW_MAC, &[]));
+                station.send_bytes(&unicast(&answer, NIC_MAC, &[0x81, 0x00, 0x01, 0x2c]));
+
+                station.send(&Packet::probe(NIC_MAC, vip).answer(STATION));
+                assert_eq!(lans.heard().await, Heard::Host { interface: nic(), address: vip, source: STATION });
+            }
+        });
+    });
+}
+
 /// The client is a Linux host. An announcement updates its neighbour entry, even if the entry changed a moment ago.
 #[test]
 fn linux_client_resolves_the_vip_and_updates_its_neighbour_entry() {
