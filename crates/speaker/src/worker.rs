@@ -101,7 +101,9 @@ pub(crate) async fn run(context: Context) {
             () = context.bgp.changed() => has_changed = true,
             () = context.kube_proxy.changed() => has_changed = true,
             warning = &mut return_path => {
-                if std::mem::replace(&mut this.return_path, warning.clone()) != warning {
+                let is_new = std::mem::replace(&mut this.return_path, warning.clone()) != warning;
+                // A change of `arp_ignore` causes no decision, so this periodic check reads it too.
+                if this.check_kernel_answers() || is_new {
                     this.write();
                 }
                 return_path.set(this.check_return_path());
@@ -157,15 +159,23 @@ impl Worker {
         kube_proxy.ask(step.questions.clone());
         metrics.decided(&step.announcements, report);
         self.aggregates.want(&step.announcements.bgp);
-        let found = kernel_answers::of(&self.context.layer2.interfaces().borrow(), &step.announcements);
-        if found.as_ref() != self.kernel_answers.as_ref().map(|(known, _)| known) {
-            if let Some(KernelAnswers { bound_to, on }) = &found {
-                warn!({ fields::IFACE } = %on, bound_to = %bound_to, "the kernel of this node answers for vips: set ipvs.strictARP in the configuration of kube-proxy");
-            }
-            self.kernel_answers = found.map(|found| (found, clock::wall_time()));
-        }
         self.decision = Some(decision);
+        self.check_kernel_answers();
         self.write();
+    }
+
+    /// True if the warning has changed.
+    fn check_kernel_answers(&mut self) -> bool {
+        let Some(decision) = &self.decision else { return false };
+        let found = kernel_answers::of(&self.context.layer2.interfaces().borrow(), &decision.step.announcements);
+        if found.as_ref() == self.kernel_answers.as_ref().map(|(known, _)| known) {
+            return false;
+        }
+        if let Some(KernelAnswers { bound_to, on }) = &found {
+            warn!({ fields::IFACE } = %on, bound_to = %bound_to, "the kernel of this node answers for vips: set ipvs.strictARP in the configuration of kube-proxy");
+        }
+        self.kernel_answers = found.map(|found| (found, clock::wall_time()));
+        true
     }
 
     fn check_return_path(&self) -> impl Future<Output = return_path::Warning> + use<> {

@@ -9,7 +9,7 @@ use crate::namespace::TestNamespace;
 use crate::owner;
 use crate::runner::Scenario;
 
-/// The lab's kernel has no IPVS. So this test creates the interface that kube-proxy would create.
+/// The lab's kernel may have no IPVS. So this test creates the interface that kube-proxy would create. `make test-kernel` uses real IPVS.
 pub const SCENARIO: Scenario = Scenario {
     name: "kernel-answers",
     shows: "if the kernel of a node answers for a vip itself, or its rp_filter drops clients, the Speaker of this node says so, until that ends",
@@ -25,7 +25,16 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     host.exec(&["ip", "link", "add", "kube-ipvs0", "type", "bridge"]).await?;
     host.exec(&["ip", "link", "set", "kube-ipvs0", "arp", "off"]).await?;
     host.exec(&["ip", "address", "add", &format!("{vip}/32"), "dev", "kube-ipvs0"]).await?;
-    let reported = owner::wait_for_condition(cluster, "KernelAnswers", &[node.name()]).await;
+    let reported = async {
+        owner::wait_for_condition(cluster, "KernelAnswers", &[node.name()]).await?;
+        // `strictARP` changes only this setting. No object and no interface changes with it.
+        for (value, nodes) in [(1, [].as_slice()), (0, &[node.name()])] {
+            host.exec(&["sysctl", "-w", &format!("net.ipv4.conf.all.arp_ignore={value}")]).await?;
+            owner::wait_for_condition(cluster, "KernelAnswers", nodes).await?;
+        }
+        anyhow::Ok(())
+    };
+    let reported = reported.await;
     host.exec(&["ip", "link", "delete", "kube-ipvs0"]).await?;
     reported?;
     owner::wait_for_condition(cluster, "KernelAnswers", &[]).await?;
