@@ -1,7 +1,7 @@
 //! Control groups of a site: created with one name in every hierarchy, mounted inside, and removed at the end.
 //!
-//! Control groups outlive their processes and namespaces. So their name contains their owner. Version 1 (one mount for
-//! each controller) is tested. Version 2 (one mount) is not tested.
+//! Control groups outlive their processes and namespaces. So their name contains their owner. Version 1 has one mount for
+//! each controller, version 2 has one mount. `make test-kernel SITE=1` tests version 2 on any machine.
 
 use std::fs;
 use std::io;
@@ -105,6 +105,13 @@ impl Cgroups {
     /// Moves the calling process into `group`.
     pub(crate) fn join(&self, group: &str) -> Result<()> {
         self.hierarchies.iter().try_for_each(|hierarchy| move_here(&hierarchy.leaf(group)))
+    }
+
+    /// Moves the calling process into the group of a site, before it enters the site's cgroup namespace from outside.
+    ///
+    /// systemd mounts version 2 with `nsdelegate`. Then a process in the namespace cannot move from a group outside to that of a node.
+    pub(crate) fn visit(&self, site: &str) -> Result<()> {
+        if self.hierarchies.iter().all(Hierarchy::is_unified) { self.join(site) } else { Ok(()) }
     }
 
     /// Mounts the hierarchies below `/sys/fs/cgroup`, as the current cgroup namespace shows them.

@@ -12,6 +12,7 @@ use nix::sys::signal::{SigSet, Signal, kill};
 use nix::unistd::Pid;
 
 use crate::binaries::Binaries;
+use crate::cgroups::Cgroups;
 use crate::netns::{CONTROL_PLANE, Netns, SWITCH};
 use crate::owner::SiteId;
 use crate::place::{Place, enter_namespaces, enter_pid_namespace, node_folder};
@@ -42,6 +43,7 @@ impl State {
     pub fn run_again_inside(&self) -> Result<ExitStatus> {
         let command = std::env::current_exe()?;
         block_terminal_signals()?;
+        Cgroups::detect()?.visit(&self.id)?;
         enter_namespaces(self.first_process, &["pid", "cgroup", "ipc", "uts", "net", "mnt"])
             .with_context(|| format!("entering {}", self.id))?;
         let mut again = Command::new(command);
