@@ -144,6 +144,20 @@ soak: prerequisites lab-bin lab-images ## repeated and larger tests, for hours; 
 chaos: prerequisites lab-bin lab-images ## random faults on a site with clients; MINUTES=10, SEED=number repeats a run
 	@$(PART) 'random faults' scripts/with-lab.sh cargo run --quiet --locked --package ironlb-e2e --bin chaos
 
+# The guest is slow, so it needs the release build.
+.PHONY: test-kernel
+test-kernel: prerequisites lab-bin ## IPVS, a bond and VLANs on Debian's kernel in QEMU; SITE=1: a site with cgroup v2 there
+	@scripts/prerequisites.sh kernel
+	@$(PART) 'release images' scripts/images.sh release image/bench ironlb backend pause
+ifeq ($(SITE),1)
+	@cargo build --quiet --locked --package ironlb-lab
+	@IRONLB_IMAGES=$(CURDIR)/image/bench $(PART) 'a site in the guest' scripts/with-lab.sh \
+	    scripts/guest.sh 'scripts/site-in-guest.sh $(or $(CARGO_TARGET_DIR),target)/debug/lab' </dev/null
+else
+	@IRONLB_IMAGES=$(CURDIR)/image/bench $(PART) 'the guest as a node' scripts/with-lab.sh \
+	    cargo run --quiet --locked --package ironlb-e2e --bin kernel
+endif
+
 # --- demo -----------------------------------------------------------------------------------------------------------------
 
 .PHONY: demo prerequisites-demo demo-down

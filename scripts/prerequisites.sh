@@ -10,6 +10,7 @@
 #   fuzz   a C++ compiler
 #   recording  the program that records the demo
 #   publish  the clients of registries and of GitHub
+#   kernel QEMU, and Debian's kernel for its guest
 #
 # The script never removes a package. If a new package would replace an installed one, the script reports this.
 set -euo pipefail
@@ -42,6 +43,8 @@ lab_needs=(
     conntrack=conntrack tcpdump=tcpdump arping=iputils-arping ping=iputils-ping ndisc6=ndisc6 ps=procps
     bird=bird2 gobgpd=gobgpd bgpctl=openbgpd
 )
+# The guest of scripts/guest.sh runs the programs of this machine, also its systemd.
+kernel_needs=(qemu-system-x86_64=qemu-system-x86 depmod=kmod ipset=ipset /lib/systemd/systemd=systemd xz=xz-utils)
 # The lab starts these programs itself, so the services of their packages need not run on this machine.
 services=(containerd frr bird gobgpd openbgpd)
 
@@ -195,7 +198,32 @@ announce_demo() {
     echo 'The cluster runs in namespaces of its own. It changes nothing in the network of this machine.'
 }
 
+# Unpacks the packages into the cache. An installation would change the kernel that this machine boots.
+guest_kernel() {
+    local folder=$cache/kernel package
+    [[ ! -d $folder ]] || return 0
+    say "downloading Debian's kernel and BusyBox into $folder (70 MB; they are not installed)"
+    quietly apt-get update || fail "apt-get update failed: is there a network, and are the package sources correct?"
+    package=$(apt-cache depends linux-image-amd64 | awk '$1 == "Depends:" && $2 ~ /^linux-image-/ { print $2 }') || true
+    [[ $package ]] || fail 'apt knows no package linux-image-amd64: the guest needs the kernel of Debian'
+    rm -rf "$folder.new" && mkdir -p "$folder.new"
+    (cd "$folder.new" && quietly apt-get download "$package" busybox-static) || fail "apt-get could not download $package"
+    # Debian 13 has its files below /usr, Debian 12 does not.
+    mkdir -p "$folder.new"/usr/{bin,lib} && ln -s usr/bin usr/lib "$folder.new"
+    for package in "$folder.new"/*.deb; do
+        dpkg-deb --fsys-tarfile "$package" | tar --extract --keep-directory-symlink --directory "$folder.new"
+        rm "$package"
+    done
+    depmod --basedir "$folder.new" "$(ls "$folder.new/lib/modules")"
+    mv "$folder.new" "$folder"
+}
+
 case ${1:-} in
+kernel)
+    [[ $(uname -m) == x86_64 ]] || fail 'the guest runs the programs of this machine, so this machine must be x86-64'
+    debian_packages "${kernel_needs[@]}"
+    guest_kernel
+    ;;
 build)
     debian_packages "${build_needs[@]}"
     rust

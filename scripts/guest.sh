@@ -1,0 +1,68 @@
+#!/usr/bin/env bash
+# guest.sh COMMAND [QEMU_OPTION...]: boots Debian's kernel in QEMU, runs the shell command there, and returns its exit code.
+#
+# The guest needs no disk. It reads the files of this machine, and its changes stay in its memory. Its first process is
+# systemd, which sets up cgroup v2 and starts nothing but the command. The command runs in the current folder, with the
+# standard input and output of this script. `scripts/prerequisites.sh kernel` downloads the kernel.
+set -euo pipefail
+kernel=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb/kernel
+version=$(ls "$kernel/lib/modules")
+# A site has its own /run, which ends with the site.
+work=$(mktemp --directory --tmpdir=/run ironlb-guest.XXXXXX)
+trap 'rm -rf "$work"' EXIT
+mkdir -p "$work"/initramfs/{modules,host,memory,root}
+cd "$work/initramfs"
+
+cp "$kernel/bin/busybox" .
+modprobe --dirname "$kernel" --set-version "$version" --show-depends --all virtio_pci virtio_net 9pnet_virtio 9p overlay \
+    | awk '$1 == "insmod" && !seen[$2]++ { printf "%02d %s\n", ++count, $2 }' \
+    | while read -r number file; do xz --decompress --force --stdout "$file" >"modules/$number.ko"; done
+
+cat >init <<END
+#!/busybox sh
+set -e
+for module in /modules/*; do /busybox insmod \$module; done
+/busybox mount -t 9p -o ro,trans=virtio,version=9p2000.L,cache=loose,msize=512000 host /host
+/busybox mount -t tmpfs -o mode=755 memory /memory
+/busybox mkdir /memory/upper /memory/work
+/busybox mount -t overlay -o lowerdir=/host,upperdir=/memory/upper,workdir=/memory/work root /root
+# systemd hides /run. The files of a site are there.
+/busybox mkdir -p /root/host /root/lib/modules /root/etc/systemd/system
+/busybox mount --move /host /root/host
+/busybox rm -rf /root/lib/modules/$version /root/.dockerenv
+/busybox ln -s '$kernel/lib/modules/$version' /root/lib/modules/
+/busybox cp /guest.service /root/etc/systemd/system/
+/busybox cp /command /root/guest-command
+exec /busybox switch_root /root /lib/systemd/systemd --unit=guest.service
+END
+
+# A login shell is in user.slice too. No control group is delegated to it.
+cat >guest.service <<END
+[Unit]
+DefaultDependencies=no
+SuccessAction=poweroff-immediate
+FailureAction=poweroff-immediate
+[Service]
+Slice=user.slice
+ExecStart=/bin/bash /guest-command
+StandardOutput=tty
+END
+
+{
+    echo 'exec <>/dev/ttyS1 >&0 2>&0; stty raw -echo; unset TERM; ip link set lo up'
+    export -p | grep -E '^declare -x (PATH|HOME|XDG_CACHE_HOME|IRONLB_LAB_BIN|IRONLB_IMAGES)='
+    printf 'cd %q && bash -c %q\n' "$OLDPWD" "$1"
+    # stty waits until the output is sent.
+    echo 'code=$?; stty raw; echo "guest: exit code $code" >/dev/console'
+} >command
+chmod +x init
+find . | ./busybox cpio -o -H newc >../initramfs.cpio 2>/dev/null
+
+qemu-system-x86_64 -nodefaults -display none -no-reboot -accel tcg,thread=multi -cpu max -smp 2 -m 4096 \
+    -kernel "$kernel/boot/vmlinuz-$version" -initrd ../initramfs.cpio \
+    -append 'console=ttyS0 quiet panic=-1 mitigations=off fstab=no' -serial file:../console -serial stdio \
+    -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap "${@:2}"
+
+code=$(sed -n 's/.*guest: exit code \([0-9]*\).*/\1/p' ../console)
+[[ $code == 0 ]] || { echo "--- the console of the guest" && tail -n 30 ../console; } >&2
+exit "${code:-1}"

@@ -1,0 +1,305 @@
+//! `make test-kernel` tests a node with Debian's kernel: kube-proxy in IPVS mode, a bond, and VLANs.
+//!
+//! The kernel of a build machine may have none of them. So node 2 of a site is a [`guest`] of QEMU. Node 1 runs the controller, the back end
+//! and a second speaker. Emulation is slow, so the hellos are slow too, and no step checks a time.
+
+mod guest;
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use anyhow::{Result, ensure};
+use ironlb_api::names::{annotation, condition};
+use ironlb_e2e::cluster::{CLIENT, TestCluster};
+use ironlb_e2e::namespace::TestNamespace;
+use ironlb_e2e::{evidence, manifests, owner, release, row};
+use ironlb_lab::arp::ArpQuery;
+use ironlb_lab::{Lifetime, PATIENCE, Sandbox, SiteSpec, sandbox, wait_for};
+use serde_json::json;
+
+use crate::guest::{CARDS, Guest};
+
+const VALUES: &[&str] = &[
+    "speaker.helloInterval=500",
+    "speaker.helloMultiplier=20",
+    "controller.replicas=1",
+    r"controller.nodeSelector.kubernetes\.io/hostname=n1",
+];
+
+/// The vips of the Service `web`, on the LAN without a tag.
+const VIP: Ipv4Addr = Ipv4Addr::new(192, 168, 0, 131);
+const VIPS: [IpAddr; 2] = [IpAddr::V4(VIP), IpAddr::V6(Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, 0x131))];
+/// The vips of the Service `tagged`, in VLAN 100.
+const TAGGED: [IpAddr; 2] =
+    [IpAddr::V4(Ipv4Addr::new(10, 100, 0, 131)), IpAddr::V6(Ipv6Addr::new(0xfd00, 0x100, 0, 0, 0, 0, 0, 0x131))];
+
+fn main() -> Result<()> {
+    let sandbox = sandbox::enter(Lifetime::OfTheCommand)?;
+    let runtime = tokio::runtime::Runtime::new()?;
+    let outcome = runtime.block_on(run(&sandbox));
+    // Commands that still wait must not delay the end.
+    runtime.shutdown_background();
+    outcome
+}
+
+async fn run(sandbox: &Sandbox) -> Result<()> {
+    let records = std::env::temp_dir().join("ironlb-kernel");
+    let cluster = TestCluster::with_ironlb(sandbox, SiteSpec::new(2).clients(2), VALUES, &records).await?;
+    let ns = TestNamespace::create(&cluster, "kernel", 0).await?;
+    let node = cluster.site.node(2);
+    cluster.site.kubectl(&["cordon", node.name()]).await?;
+    ns.deploy_web(1).await?;
+    let guest = Guest::replace(&ns, node).await?;
+    ns.print(&format!("{} is a guest with {}", node.name(), guest.run("uname -srv").await?));
+    let steps = async {
+        ipvs(&ns, &guest).await?;
+        bond(&ns, &guest, "none").await?;
+        vlans(&ns, &guest, "bond0").await?;
+        bond(&ns, &guest, "active").await?;
+        // The kernel gives the frames of a VLAN also to the sockets on its card, but not to those on its bond.
+        connect(&guest, None).await?;
+        vlans(&ns, &guest, "eth0").await
+    };
+    let outcome = tokio::select! {
+        outcome = cluster.site.watch(steps) => outcome,
+        outcome = guest::keep_ready(&ns, node) => outcome,
+    };
+    if outcome.is_err() {
+        evidence::print(&cluster, Some(ns.name())).await;
+        let logs = guest.run("ip -brief address; tail -n 60 /run/*.log").await;
+        eprintln!("--- the guest\n{}", logs.unwrap_or_else(|error| format!("{error:#}")));
+    }
+    outcome
+}
+
+/// OpenELB's recipe: set `ipvs.strictARP` in the configuration of kube-proxy, and restart kube-proxy.
+async fn ipvs(ns: &TestNamespace<'_>, guest: &Guest) -> Result<()> {
+    let cluster = ns.cluster();
+    // The speaker of the guest does not run yet, so node 1 becomes the owner.
+    serve(ns, "web", VIPS).await?;
+    connect(guest, None).await?;
+    let settings = "modprobe --all br_netfilter nf_conntrack ip_vs ip_vs_rr
+                    sysctl -w net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1";
+    guest.run(settings).await?;
+    start_proxy(guest, false).await?;
+    wait_until_owned(ns, "n1", VIPS).await?;
+    guest.start_speaker().await?;
+    release::wait_until_ready(cluster).await?;
+
+    owner::wait_for_condition(cluster, "KernelAnswers", &["n2"]).await?;
+    wait_for(PATIENCE, "answers of both nodes", || async {
+        Ok((owner::ask(cluster, VIP, ArpQuery::default()).await?.by_mac().len() == 2).then_some(()))
+    })
+    .await?;
+    ns.print("IPVS without strictARP: both nodes answer, and the Speaker of n2 has the condition KernelAnswers");
+
+    start_proxy(guest, true).await?;
+    ensure!(owner::of(cluster, VIP).await?.name() == "n1", "the vip has moved");
+    owner::wait_for_condition(cluster, "KernelAnswers", &[]).await?;
+    move_to_guest(ns).await?;
+    owner::stays_with(cluster, VIP, cluster.site.node(2)).await?;
+    clients_are_served(ns).await?;
+    let services = guest.run("cat /proc/net/ip_vs").await?;
+    ensure!(services.contains(&format!("{:08X}:0050", VIP.to_bits())), "IPVS does not have the vip: {services}");
+    nothing_is_reported(ns).await?;
+    ns.print("IPVS with strictARP: one node answers, no warning remains, and connections work through IPVS");
+    Ok(())
+}
+
+/// Pulls the cable of the active card. With `fail_over_mac=active`, the bond takes the MAC address of its other card.
+async fn bond(ns: &TestNamespace<'_>, guest: &Guest, fail_over_mac: &str) -> Result<()> {
+    connect(guest, Some(fail_over_mac)).await?;
+    move_to_guest(ns).await?;
+    let client = ns.cluster().site.netns(CLIENT);
+    let mut owned = None;
+    for (active, pulled) in [(0, None), (1, Some("eth0")), (0, Some("eth1"))] {
+        pulled.map_or(Ok(()), |card| guest.cable(card, false))?;
+        wait_for(PATIENCE, &format!("eth{active} to be active"), || async {
+            let card = guest.run("cat /sys/class/net/bond0/bonding/active_slave").await?;
+            Ok((card == format!("eth{active}")).then_some(()))
+        })
+        .await?;
+        let mac = if fail_over_mac == "active" { CARDS[active] } else { CARDS[0] };
+        // The client sends nothing meanwhile. So only an announcement can change its neighbour entries.
+        for vip in VIPS.map(|vip| vip.to_string()) {
+            wait_for(PATIENCE, &format!("the client to know {vip} at {mac}"), || async {
+                Ok(client.exec(&["ip", "neighbour", "show", &vip]).await?.contains(mac).then_some(()))
+            })
+            .await?;
+        }
+        clients_are_served(ns).await?;
+        wait_for(PATIENCE, &format!("only {mac} to answer"), || async {
+            let answers = owner::ask(ns.cluster(), VIP, ArpQuery::default()).await?;
+            Ok((owner::single_mac(&answers)?.to_string() == mac).then_some(()))
+        })
+        .await?;
+        nothing_is_reported(ns).await?;
+        let now = owner::wait_until_reported(ns.cluster(), VIP, ns.cluster().site.node(2)).await?;
+        ensure!(owned.get_or_insert_with(|| now.clone()).since == now.since, "the vip has moved: {owned:?}, {now:?}");
+        pulled.map_or(Ok(()), |card| guest.cable(card, true))?;
+    }
+    ns.print(&format!("bond with fail_over_mac={fail_over_mac}: the vips stay and work after two changes of its card"));
+    Ok(())
+}
+
+/// The node has the VLANs 100 and 200 on `parent`, and not VLAN 300. The machine's kernel may have no VLANs, so their client is in the
+/// guest too. It has its own network namespace and card, and its frames pass the switch.
+async fn vlans(ns: &TestNamespace<'_>, guest: &Guest, parent: &str) -> Result<()> {
+    let vlan = |ip: &str, parent: &str, id: u16, host: u8| {
+        format!(
+            "{ip} link add link {parent} name {parent}.{id} up type vlan id {id}
+             {ip} address add 10.{}.0.{host}/24 dev {parent}.{id}
+             {ip} address add fd00:{id}::{host}/64 dev {parent}.{id} nodad",
+            id % 255
+        )
+    };
+    if guest.run("ip link show eth2").await.is_ok() {
+        let card = "ip netns add client
+                    ip netns exec client sysctl -w net.ipv6.conf.default.accept_dad=0
+                    ip link set eth2 netns client
+                    ip -n client link set eth2 up";
+        guest.run(card).await?;
+        for id in [100, 200, 300] {
+            guest.run(&vlan("ip -n client", "eth2", id, 9)).await?;
+        }
+    }
+    for id in [100, 200] {
+        guest.run(&vlan("ip", parent, id, 2)).await?;
+    }
+    serve(ns, "tagged", TAGGED).await?;
+    move_to_guest(ns).await?;
+    wait_until_owned(ns, "n2", TAGGED).await?;
+    for vip in TAGGED {
+        let curl = format!("ip netns exec client curl -sSf --max-time 10 http://{}/", SocketAddr::new(vip, 80));
+        wait_for(PATIENCE, &format!("an answer of {vip}"), || async { guest.run(&curl).await.map(Some) }).await?;
+    }
+
+    // Otherwise the client's kernel would ask for the vips again by itself.
+    guest.run("ip -n client neighbour flush all").await?;
+    // An answer to a request from another VLAN would leave in the vip's VLAN. So the client listens on its card, for all VLANs.
+    for (vips, own) in [(VIPS, "eth2"), (TAGGED, "eth2.100")] {
+        for vip in vips {
+            for other in ["eth2", "eth2.100", "eth2.200", "eth2.300"].into_iter().filter(|other| *other != own) {
+                ensure!(!is_answered(guest, other, vip).await?, "a request for {vip} on {other} got an answer");
+            }
+            wait_for(PATIENCE, &format!("an answer for {vip} on {own}"), || async {
+                Ok(is_answered(guest, own, vip).await?.then_some(()))
+            })
+            .await?;
+        }
+    }
+    nothing_is_reported(ns).await?;
+    ns.kubectl(&["delete", "service", "tagged"]).await?;
+    ns.print(&format!("VLANs on {parent}: each vip is answered in its own VLAN, and in no other"));
+    Ok(())
+}
+
+/// True if the client of the VLANs asks for a vip on this interface, and gets an answer in any VLAN.
+async fn is_answered(guest: &Guest, interface: &str, vip: IpAddr) -> Result<bool> {
+    let ask = match vip {
+        IpAddr::V4(_) => format!("arping -D -c 2 -w 2 -I {interface} {vip}"),
+        IpAddr::V6(_) => format!("ndisc6 -1 -r 2 -w 1000 {vip} {interface}"),
+    };
+    // Announcements and hellos are not unicast. The kernel has removed the tag before the filter runs.
+    let answers = format!("ether dst {} and (arp[6:2] = 2 or icmp6[icmp6type] = icmp6-neighboradvert)", CARDS[2]);
+    let script = format!(
+        "coproc tcpdump -Z root -l -n -p --immediate-mode -i eth2 \"{answers}\" 2>&1; \
+         grep -q -m 1 ^listening <&${{COPROC[0]}}; exec 3<&${{COPROC[0]}}; {ask} >&2; kill $COPROC_PID; cat <&3"
+    );
+    let seen = guest.run(&format!("ip netns exec client bash -c '{script}' 2>/dev/null")).await?;
+    Ok(seen.contains(&format!("Reply {vip} ")) || seen.contains(&format!("tgt is {vip},")))
+}
+
+/// Gives the addresses of node 2 to `eth0`, or to a new bond of `eth0` and `eth1` with this `fail_over_mac`.
+async fn connect(guest: &Guest, fail_over_mac: Option<&str>) -> Result<()> {
+    guest.run("ip link delete bond0; ip address flush eth0\nip link set eth0 down").await?;
+    let mut link = "eth0";
+    if let Some(policy) = fail_over_mac {
+        link = "bond0";
+        let bond = format!(
+            "modprobe bonding max_bonds=0
+             ip link add bond0 type bond mode active-backup miimon 100 fail_over_mac {policy}
+             ip link set eth0 master bond0
+             ip link set eth1 master bond0"
+        );
+        guest.run(&bond).await?;
+    }
+    let addresses = format!(
+        "ip link set {link} up
+         ip address add 192.168.0.2/24 dev {link}
+         ip address add fd00::2/64 dev {link} nodad
+         ip route add default via 192.168.0.254
+         ip route add default via fd00::254
+         ip route add 10.244.1.0/24 via 192.168.0.1
+         ip route add fd00:244:1::/64 via fd00::1"
+    );
+    guest.run(&addresses).await.map(drop)
+}
+
+/// Starts or restarts kube-proxy in IPVS mode.
+async fn start_proxy(guest: &Guest, strict_arp: bool) -> Result<()> {
+    let config = json!({
+        "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
+        "kind": "KubeProxyConfiguration",
+        "clientConnection": {"kubeconfig": "/run/lab/pki/proxy.conf"},
+        "hostnameOverride": "n2",
+        "clusterCIDR": "10.244.0.0/16,fd00:244::/32",
+        "mode": "ipvs",
+        "ipvs": {"strictARP": strict_arp},
+    });
+    guest.run(&format!("echo '{config}' >/run/config.conf")).await?;
+    guest.restart("kube-proxy", "$IRONLB_LAB_BIN/kube-proxy --config /run/config.conf").await?;
+    let has_rules = "until curl -sf http://127.0.0.1:10249/metrics | grep '^kubeproxy_sync_proxy_rules_last_timestamp.* [1-9]'; \
+                     do kill -0 $(</run/kube-proxy.pid) || exit; sleep 3; done";
+    guest.run(has_rules).await.map(drop)
+}
+
+/// Creates a Service with these addresses. Its Eip names no interface, so each node chooses by the subnet.
+async fn serve(ns: &TestNamespace<'_>, name: &str, [v4, v6]: [IpAddr; 2]) -> Result<()> {
+    row::eip(ns, name, json!({"address": format!("{v4}, {v6}"), "interface": ""})).await?;
+    ns.apply(&manifests::service(name, &ns.prefixed(name), "ipFamilyPolicy: RequireDualStack")).await.map(drop)
+}
+
+/// Makes the guest the owner of [`VIPS`]. Afterwards node 1 can take them again.
+async fn move_to_guest(ns: &TestNamespace<'_>) -> Result<()> {
+    ns.kubectl(&["annotate", "node", "n1", &format!("{}=true", annotation::DRAIN)]).await?;
+    wait_until_owned(ns, "n2", VIPS).await?;
+    ns.kubectl(&["annotate", "node", "n1", &format!("{}-", annotation::DRAIN)]).await.map(drop)
+}
+
+/// Waits until the Speaker of this node lists the vips.
+async fn wait_until_owned(ns: &TestNamespace<'_>, node: &str, vips: [IpAddr; 2]) -> Result<()> {
+    wait_for(PATIENCE, &format!("{node} to own {vips:?}"), || async {
+        let status = owner::speakers(ns.cluster()).await?.remove(node);
+        let owned = status.and_then(|status| status.layer2?.owned).unwrap_or_default();
+        let owned: BTreeSet<String> = owned.into_iter().map(|owned| owned.vip).collect();
+        Ok(vips.iter().all(|vip| owned.contains(&vip.to_string())).then_some(()))
+    })
+    .await
+}
+
+/// Waits until the client gets ten answers in a row from each of [`VIPS`]. The clients of other tests connect too often for the guest.
+async fn clients_are_served(ns: &TestNamespace<'_>) -> Result<()> {
+    let client = ns.cluster().site.netns(CLIENT);
+    for vip in VIPS {
+        let pages = format!("http://{}/?[1-10]", SocketAddr::new(vip, 80));
+        let curl = ["curl", "-sSf", "--fail-early", "--max-time", "30", "--header", "Connection: close", &pages];
+        wait_for(PATIENCE, &format!("answers of {vip}"), || async { client.exec(&curl).await.map(Some) }).await?;
+    }
+    Ok(())
+}
+
+/// Waits until the Service is announced and no Speaker has a warning. Fails at once if a speaker took a node for a foreign host.
+async fn nothing_is_reported(ns: &TestNamespace<'_>) -> Result<()> {
+    for (node, status) in owner::speakers(ns.cluster()).await? {
+        ensure!(status.conflicts.iter().flatten().next().is_none(), "{node} reports {:?}", status.conflicts);
+    }
+    ns.condition("web", condition::ANNOUNCED, "True").await?;
+    wait_for(PATIENCE, "Speakers without a warning", || async {
+        let conditions = owner::speakers(ns.cluster()).await?.into_values().filter_map(|status| status.conditions);
+        let warnings: Vec<_> = conditions.flatten().filter(|condition| condition.status == "True").collect();
+        ensure!(warnings.is_empty(), "{warnings:?}");
+        Ok(Some(()))
+    })
+    .await
+}
