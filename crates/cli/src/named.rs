@@ -60,13 +60,13 @@ fn repository(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)
 }
 
-/// All files in these places except tests.
+/// All files in these places except tests and build scripts.
 fn files(path: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
     if path.is_file() {
         let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
         let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
         if ["md", "rs", "tpl", "txt", "yaml"].contains(&extension)
-            && !["named", "properties", "testing", "tests"].contains(&stem)
+            && !["build", "named", "properties", "testing", "tests"].contains(&stem)
         {
             found.push(path.to_owned());
         }
