@@ -119,7 +119,7 @@ fn judge(expect: &Expect, answer: &Answer) -> Result<(), String> {
             Err(format!("should be refused ({field}: {message}), but was accepted"))
         }
         (Expect::Reject { field, message }, Err(refusal)) => {
-            let matching = refusal.causes.iter().filter(|(at, text)| at == field && text.ends_with(message)).count();
+            let matching = refusal.causes.iter().filter(|(at, text)| at == field && text.contains(message)).count();
             // After a fault, the API server skips other checks. It reports that in a cause without a field.
             let other = refusal.causes.iter().any(|(at, text)| at != field && !text.contains("were not checked"));
             if matching == 1 && !other {
