@@ -301,11 +301,7 @@ async fn both_families(console: &mut Console, ns: &TestNamespace<'_>) -> Result<
     kubectl(console, ns.cluster(), &["get", "service", "web-both"]).await?;
     for vip in vips {
         let vip: IpAddr = vip.parse()?;
-        let report = wait_for(PATIENCE, &format!("answers of {vip}"), || async {
-            let report = web::attempts(ns.cluster().probe("demo-both", vip)?, CONNECTIONS).await?;
-            Ok(Some(report).filter(|report| report.failed() == 0))
-        })
-        .await?;
+        let report = web::attempts(web::probe(ns, "both", (vip, 80)).await?, CONNECTIONS).await?;
         console.fact(&format!("{vip} answered {} connections", report.ok()));
     }
     Ok(())
