@@ -40,17 +40,19 @@ impl Protocol {
         }
     }
 
-    /// A part of [`program`]. Only frames of this protocol that this host did not send reach the next part.
+    /// A part of [`program`]. Only frames of this protocol that are for this host reach the next part.
     ///
-    /// No other frame needs an answer, and copies of this node's answers would double the work.
+    /// No other frame needs an answer, and none may count as a flood of its sender. The kernel treats the frames of a VLAN that this node
+    /// does not have as frames for another host.
     fn filter(self) -> Vec<SockFilter> {
         // SKF_AD_OFF (-0x1000) + SKF_AD_PKTTYPE (4): the kernel's classification of the frame, not one of its bytes.
         const PACKET_TYPE: u32 = 0xffff_f004;
-        let outgoing = u32::from(libc::PACKET_OUTGOING);
+        // The lower types are unicast to this host, broadcast and multicast. The next one is for frames that this host sent.
+        let other_host = u32::from(libc::PACKET_OTHERHOST);
         match self {
             Self::Arp => vec![
                 SockFilter::new(LOAD_BYTE, 0, 0, PACKET_TYPE),
-                SockFilter::new(JUMP_IF_EQUAL, 5, 0, outgoing),
+                SockFilter::new(JUMP_IF_AT_LEAST, 5, 0, other_host),
                 SockFilter::new(LOAD_WORD, 0, 0, 14), // ar$hrd, ar$pro
                 SockFilter::new(JUMP_IF_EQUAL, 0, 3, 0x0001_0800),
                 SockFilter::new(LOAD_HALF, 0, 0, 18), // ar$hln, ar$pln
@@ -60,7 +62,7 @@ impl Protocol {
             ],
             Self::Ndp => vec![
                 SockFilter::new(LOAD_BYTE, 0, 0, PACKET_TYPE),
-                SockFilter::new(JUMP_IF_EQUAL, 6, 0, outgoing),
+                SockFilter::new(JUMP_IF_AT_LEAST, 6, 0, other_host),
                 SockFilter::new(LOAD_BYTE, 0, 0, 20), // next header
                 SockFilter::new(JUMP_IF_EQUAL, 0, 4, 58),
                 SockFilter::new(LOAD_BYTE, 0, 0, 54), // ICMPv6 type
@@ -97,6 +99,7 @@ const LOAD_LENGTH_OF_IPV4_HEADER: u16 = 0xb1;
 const LOAD_HALF_AFTER_IT: u16 = 0x48;
 const JUMP: u16 = 0x05;
 const JUMP_IF_ANY_BIT: u16 = 0x45;
+const JUMP_IF_AT_LEAST: u16 = 0x35;
 const JUMP_IF_EQUAL: u16 = 0x15;
 const RETURN: u16 = 0x06;
 

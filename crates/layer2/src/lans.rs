@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use ironlb_host::clock::{now, thread_cpu_time};
 use ironlb_layer2_proto::packet::{Packet, ndp};
-use ironlb_layer2_proto::{Floods, PacketType, datagram};
+use ironlb_layer2_proto::{Floods, datagram};
 use ironlb_model::{InterfaceName, Interfaces, MacAddr, Timestamp};
 use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
@@ -229,13 +229,10 @@ impl Listener {
             && let Poll::Ready(Ok(mut guard)) = self.socket.poll_read_ready(context)
         {
             match self.socket.get_ref().receive(&mut buffer) {
-                Ok(Some((frame, packet_type))) => {
+                Ok(Some((frame, _))) => {
                     *batch += 1;
                     self.floods.count(now(), frame);
-                    // The frames of a VLAN that this node does not have arrive without their tags, and with this type.
-                    if packet_type != PacketType::OtherHost
-                        && let Some(found) = parse(frame)
-                    {
+                    if let Some(found) = parse(frame) {
                         return Some(found);
                     }
                 }

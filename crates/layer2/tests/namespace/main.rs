@@ -537,6 +537,8 @@ fn frames_for_an_interface_on_top_of_the_card_are_not_answered() {
             station.answers_to_all(vip, 1);
             let before = layer2.metrics()[&nic()].frames_received;
             station.send_bytes(&unicast(&site::question(vip), NEW_MAC, &[]));
+            // VLAN 300, which the node does not have. A received frame would count as a flood of its sender.
+            station.send_bytes(&unicast(&site::question(vip), NIC_MAC, &[0x81, 0x00, 0x01, 0x2c]));
             station.answers_to_all(vip, 1);
             assert_eq!(layer2.metrics()[&nic()].frames_received - before, 1);
         }
