@@ -16,6 +16,7 @@ use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context, Result, bail};
@@ -52,6 +53,8 @@ pub struct Router {
 struct Running {
     config: RouterConfig,
     daemons: Vec<Daemon>,
+    /// False during a start and after a failed one. [`Router::start`] reports such a failure itself.
+    has_started: AtomicBool,
 }
 
 /// A program and its command line.
@@ -104,7 +107,7 @@ impl Router {
             let argv = PRIORITY.map(str::to_owned).into_iter().chain(program.argv).collect();
             Daemon::new(&label, Place::Host(self.name().to_owned()), argv, PATH, log)
         });
-        let running = Arc::new(Running { config, daemons: daemons.collect() });
+        let running = Arc::new(Running { config, daemons: daemons.collect(), has_started: AtomicBool::new(false) });
         *self.lock() = Some(running.clone());
         self.run(&running).await
     }
@@ -234,7 +237,8 @@ impl Router {
 
     /// Fails if a program has ended by itself.
     pub(crate) fn check(&self) -> Result<()> {
-        self.lock().clone().iter().flat_map(|running| &running.daemons).try_for_each(Daemon::check)
+        let running = self.lock().clone().filter(|running| running.has_started.load(Ordering::SeqCst));
+        running.iter().flat_map(|running| &running.daemons).try_for_each(Daemon::check)
     }
 
     /// The last lines of the programs' logs, by name.
@@ -245,6 +249,7 @@ impl Router {
     }
 
     async fn run(&self, running: &Running) -> Result<()> {
+        running.has_started.store(false, Ordering::SeqCst);
         for daemon in &running.daemons {
             let before = fs::metadata(daemon.log()).map_or(0, |log| log.len());
             daemon.start().with_context(|| self.software.package_hint())?;
@@ -260,6 +265,7 @@ impl Router {
                 self.cli(&gobgp::originate(prefix, &self.address)).await?;
             }
         }
+        running.has_started.store(true, Ordering::SeqCst);
         Ok(())
     }
 
