@@ -208,7 +208,9 @@ async fn status_of_an_eip_is_replaced_and_its_finalizer_removed() -> Result<()> 
     // The status subresource of a custom resource does not change metadata, so the finalizer needs its own write.
     let through_status = json!({"metadata": {"finalizers": null, "labels": {"c": "d"}}});
     let untouched = eips.patch_status("written", &PatchParams::default(), &Patch::Merge(through_status)).await?;
-    assert_eq!(untouched.metadata.finalizers.map(|f| f.len()), Some(1));
+    assert_eq!(untouched.metadata.finalizers.as_ref().map(Vec::len), Some(1));
+    // Kubernetes 1.34 records the ignored change in `managedFields`, so the object has a new version.
+    let written = version(&untouched.metadata);
 
     assert_eq!(writer.remove_finalizer(&ObjectRef::Eip("written".into()), seen).await, Outcome::Conflict);
     assert_eq!(writer.remove_finalizer(&ObjectRef::Eip("written".into()), written).await.category(), "Written");

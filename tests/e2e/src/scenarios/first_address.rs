@@ -23,7 +23,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &cluster.site;
     let readme = Page::read("README.md")?;
     ensure!(
-        readme.shell_after("### 3. Install the chart")?.contains("--set serviceSelection=all"),
+        readme.shell_after("### 3. Install ironlb")?.contains("--set serviceSelection=all"),
         "the README installs with other values"
     );
     release::helm(cluster, "upgrade", &["--reuse-values", "--set", "serviceSelection=all"]).await?;

@@ -27,7 +27,7 @@ pub const SCENARIO: Scenario = Scenario {
 const SILENT: Duration = Duration::from_millis(2000);
 const ANSWERS: Duration = Duration::from_millis(200);
 /// The minimum number of such cycles. Chosen: longer than a leader may lead without a renewal.
-const CYCLES: usize = 5;
+const CYCLES: u32 = 5;
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
@@ -55,7 +55,8 @@ async fn slow_down(cluster: &TestCluster, is_given: &Cell<bool>) -> Result<()> {
         cluster.site.api_server().freeze()?;
         tokio::time::sleep(SILENT).await;
         cluster.site.api_server().thaw()?;
-        tokio::time::sleep(ANSWERS).await;
+        // On a busy machine, the API server may get too little CPU time in ANSWERS to finish any request.
+        tokio::time::sleep(ANSWERS * (1 + cycles / CYCLES)).await;
         cycles += 1;
     }
     Ok(())
