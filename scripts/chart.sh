@@ -34,8 +34,8 @@ done
 [[ -z $(printf 'kind: Role\nrules: # not *\n---\nkind: RoleBinding\na: "*"\n' | wildcards) ]] || { echo 'found a wildcard where there is none' >&2 && exit 1; }
 
 image=image.repository=localhost/ironlb/ironlb
-"$helm" lint --strict --quiet --set "$image" charts/ironlb
-render() { "$helm" template ironlb charts/ironlb --namespace ironlb-system --set "$image" "$@"; }
+"$helm" lint --strict --quiet --kube-version 1.31.0 --set "$image" charts/ironlb
+render() { "$helm" template ironlb charts/ironlb --namespace ironlb-system --kube-version 1.31.0 --set "$image" "$@"; }
 for values in '' charts/ironlb/ci/*.yaml; do
     rendered=$(render ${values:+--values "$values"})
     roles=$(grep -cE '^kind: (Cluster)?Role$' <<<"$rendered")

@@ -9,7 +9,8 @@ shift
 helm=$(command -v helm) || helm=$(scripts/programs.sh helm)/helm
 
 # The CRDs are in the file, so the hook is not needed. Helm does not manage these objects, so its labels would be false.
-chart=$("$helm" template ironlb charts/ironlb --namespace ironlb-system \
+# Without --kube-version, an older Helm assumes a version that the chart refuses.
+chart=$("$helm" template ironlb charts/ironlb --namespace ironlb-system --kube-version 1.31.0 \
     --set-string "image.repository=${image%:*},image.tag=${image##*:}" "$@" --set crds.apply=false \
     | sed -e '/^ *helm\.sh\/chart: /d' -e '/^ *app\.kubernetes\.io\/managed-by: Helm$/d')
 

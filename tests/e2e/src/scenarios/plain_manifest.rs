@@ -14,13 +14,15 @@ use crate::{owner, web};
 /// The last scenario of its site, because it removes ironlb.
 pub const SCENARIO: Scenario = Scenario {
     name: "plain-manifest",
-    shows: "`kubectl apply -f` installs ironlb in a cluster without its CRDs and namespace; a second apply with another image tag replaces every pod, moves no address and fails no connection; no apply makes a CRD older; `kubectl delete -f` keeps Eips and Secrets; the first log line has version and commit",
+    shows: "`kubectl apply -f` installs ironlb in a cluster without its CRDs and namespace; a second apply with another image tag replaces every pod, moves no address and fails no connection; no apply makes a CRD older or ends serviceSelection=all by mistake; `kubectl delete -f` keeps Eips and Secrets; the first log line has version and commit",
     first_address: 171,
     run: |ns| Box::pin(run(ns)),
 };
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const COMPONENTS: [&str; 2] = ["controller", "speaker"];
+
+const SERVE_ALL: &str = "serviceSelection=all";
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
@@ -30,7 +32,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     site.shell(&checkout(""), "kubectl delete -f crds").await?;
 
     let image = format!("localhost/ironlb/ironlb:{VERSION}");
-    site.apply(&manifest(cluster, &image).await?).await?;
+    site.apply(&manifest(cluster, &image, SERVE_ALL).await?).await?;
     release::wait_until_ready(cluster).await?;
     ns.eip(1).await?;
     ns.deploy_web(1).await?;
@@ -44,7 +46,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     for node in site.nodes() {
         node.exec(&["ctr", "-n", "k8s.io", "image", "tag", "--force", &image, next]).await?;
     }
-    let second = manifest(cluster, next).await?;
+    let second = manifest(cluster, next, SERVE_ALL).await?;
     let probe = web::probe(ns, "client", (vip, 80)).await?;
     site.apply(&second).await?;
     wait_for(PATIENCE, "every pod to have the new image", || async {
@@ -60,6 +62,15 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let older = ["annotate", "--overwrite", "crd/eips.network.kubesphere.io", "ironlb.io/crd-version=0"];
     let refusal = site.kubectl(&older).await.err().context("a CRD became older")?.to_string();
     ensure!(refusal.contains("the cluster has a newer version"), "{refusal}");
+
+    let forgotten = manifest(cluster, next, "").await?;
+    let refusal =
+        site.apply(&forgotten).await.err().context("a forgotten value ended serviceSelection=all")?.to_string();
+    ensure!(refusal.matches("would lose their addresses").count() == 2, "{refusal}");
+    let wanted =
+        ["--namespace", NAMESPACE, "annotate", "deployments,daemonsets", "--all", "ironlb.io/change-selection=true"];
+    site.kubectl(&wanted).await?;
+    site.kubectl_with(&["apply", "--dry-run=server", "-f", "-"], &forgotten).await?;
 
     version_is_shown(cluster).await?;
 
@@ -80,10 +91,10 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 }
 
 /// Runs `make manifests`, and returns the file.
-async fn manifest(cluster: &TestCluster, image: &str) -> Result<String> {
+async fn manifest(cluster: &TestCluster, image: &str, values: &str) -> Result<String> {
     let folder = cluster.record("manifests");
     let folder = folder.display();
-    let script = format!("make manifests IMAGE={image} DIST='{folder}' >&2; cat '{folder}/ironlb.yaml'");
+    let script = format!("make manifests IMAGE={image} SET={values} DIST='{folder}' >&2; cat '{folder}/ironlb.yaml'");
     cluster.site.shell(&checkout(""), &script).await
 }
 
