@@ -16,6 +16,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
+# apt-get survives Ctrl-C while it installs. It also gets no standard input here, because it would read the key itself.
+trap 'exit 130' INT HUP TERM
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb
 
 # COMMAND_OR_FILE=DEBIAN_PACKAGE. The script looks for the command or file, because it may not come from Debian.
@@ -47,6 +49,9 @@ lab_needs=(
 kernel_needs=(qemu-system-x86_64=qemu-system-x86 depmod=kmod ipset=ipset /lib/systemd/systemd=systemd xz=xz-utils)
 # The lab starts these programs itself, so the services of their packages need not run on this machine.
 services=(containerd frr bird gobgpd openbgpd)
+# Those of them that did not exist before this script ran.
+ours=()
+policy=/usr/sbin/policy-rc.d
 
 # The Rust version that the workspace needs.
 rust_wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
@@ -71,7 +76,7 @@ at_least() { [[ $(printf '%s\n%s\n' "$2" "$1" | sort -V | head -n 1) == "$2" ]];
 quietly() {
     local log
     log=$(mktemp)
-    if "$@" >"$log" 2>&1; then
+    if "$@" </dev/null >"$log" 2>&1; then
         rm -f "$log"
         return 0
     fi
@@ -91,7 +96,7 @@ missing_packages() {
 # Installs missing packages, but does not start their services, now or at the next boot. Services that exist already
 # stay as they are.
 debian_packages() {
-    local service policy=/usr/sbin/policy-rc.d missing ours=()
+    local service missing
     mapfile -t missing < <(missing_packages "$@")
     ((${#missing[@]})) || return 0
 
@@ -104,23 +109,32 @@ debian_packages() {
     for service in "${services[@]}"; do
         [[ -e /lib/systemd/system/$service.service || -e /etc/systemd/system/$service.service ]] || ours+=("$service.service")
     done
+    trap after_install EXIT
     if [[ ! -e $policy ]]; then
-        # Every package runs this script before it starts a service. Exit code 101 forbids the start.
-        printf '#!/bin/sh\nexit 101\n' >"$policy"
+        # Every package runs this script before it starts a service. Exit code 101 forbids the start. If the script remains after
+        # a crash, it has no effect on other installations.
+        printf '#!/bin/sh\n[ -z "$IRONLB_INSTALLS" ] || exit 101\n' >"$policy"
         chmod +x "$policy"
-        trap 'rm -f /usr/sbin/policy-rc.d' EXIT
     fi
-    export DEBIAN_FRONTEND=noninteractive
+    export DEBIAN_FRONTEND=noninteractive IRONLB_INSTALLS=1
     # On a new machine, automatic updates often hold the lock.
     local install=(apt-get install --yes --no-remove --no-install-recommends -o DPkg::Lock::Timeout=300 "${missing[@]}")
     # Without package lists the first attempt fails at once. Old lists usually work.
-    if ! "${install[@]}" >/dev/null 2>&1; then
+    if ! "${install[@]}" </dev/null >/dev/null 2>&1; then
         quietly apt-get update || fail "apt-get update failed: is there a network, and are the package sources correct?"
         quietly "${install[@]}" || fail "apt-get could not install: ${missing[*]} (its last lines are above); is there a network?"
     fi
+    after_install
+}
+
+# Also runs if the installation is interrupted.
+after_install() {
+    local service
+    ! grep -qs IRONLB_INSTALLS "$policy" || rm -f "$policy"
     for service in "${ours[@]}"; do
         systemctl disable --quiet "$service" 2>/dev/null || true
     done
+    ours=()
 }
 
 rust_present() {
