@@ -67,8 +67,12 @@ publish() {
 
     # Nodes do not pull a tag again, so a version must keep its image. A run that failed halfway can be repeated.
     ours=$(digest "oci-archive:$dist/ironlb.tar")
-    if published=$(digest "docker://$image:$version" 2>/dev/null) && [[ $published != "$ours" ]]; then
-        fail "$image:$version exists with other content: release a new version"
+    if published=$(digest "docker://$image:$version" 2>"$work/error"); then
+        [[ $published == "$ours" ]] || fail "$image:$version exists with other content: release a new version"
+    else
+        # A registry may answer "denied" for a package that does not exist yet.
+        grep -qiE 'manifest unknown|name unknown|denied|forbidden' "$work/error" \
+            || fail "cannot tell if $image:$version exists: $(<"$work/error")"
     fi
     skopeo copy --all --preserve-digests "oci-archive:$dist/ironlb.tar" "docker://$image:$version"
     pushed=$(helm push "$dist/ironlb-$version.tgz" "oci://$image/charts" 2>&1) || fail "$pushed"
