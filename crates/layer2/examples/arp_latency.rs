@@ -127,6 +127,8 @@ fn main() -> Result<()> {
     let index =
         layer2.interfaces().borrow().by_name.get(&InterfaceName::from(PEER_NIC)).context("the far end is there")?.index;
     let socket = PacketSocket::open(index, Protocol::of(vip_address))?;
+    // The interface does not have the station's address, so the filter would drop the answers.
+    socket2::SockRef::from(&socket).detach_filter()?;
 
     let busy = Arc::new(AtomicBool::new(true));
     let busy_threads: Vec<_> = (0..arguments.busy)

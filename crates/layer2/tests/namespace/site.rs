@@ -183,6 +183,10 @@ impl Site {
         let index = layer2.interfaces().borrow().by_name[&InterfaceName::from(PEER_NIC)].index;
         let sockets = [Protocol::Arp, Protocol::Ndp];
         let sockets = sockets.map(|protocol| PacketSocket::open(index, protocol).expect("a packet socket"));
+        for socket in &sockets {
+            // The interface does not have the station's address, so the filter would drop the answers.
+            socket2::SockRef::from(socket).detach_filter().expect("the socket has a filter");
+        }
         Station { sockets, never: Waker::new().expect("an eventfd") }
     }
 }
