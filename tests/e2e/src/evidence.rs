@@ -8,6 +8,9 @@ use crate::release::NAMESPACE;
 /// Prints the state of the site, the objects and logs of ironlb, and the objects in the scenario's namespace.
 pub async fn print(cluster: &TestCluster, namespace: Option<&str>) {
     cluster.site.dump_logs().await;
+    if cluster.site.check().is_err() {
+        return;
+    }
     cluster.site.print(&["get", "eips,speakers", "-o", "wide"]).await;
     if let Some(namespace) = namespace {
         cluster.site.print(&["get", "services", "-n", namespace, "-o", "yaml"]).await;

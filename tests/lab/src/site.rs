@@ -86,12 +86,17 @@ impl Site {
         loop {
             let outcome = tokio::time::timeout(WATCH_INTERVAL, &mut work).await;
             // Also after a failure of `work`: a program that ended is the more likely cause.
-            self.daemons().try_for_each(Daemon::check)?;
-            self.routers.iter().try_for_each(Router::check)?;
+            self.check()?;
             if let Ok(outcome) = outcome {
                 return outcome;
             }
         }
+    }
+
+    /// Fails if a program of the site has ended by itself.
+    pub fn check(&self) -> Result<()> {
+        self.daemons().try_for_each(Daemon::check)?;
+        self.routers.iter().try_for_each(Router::check)
     }
 
     /// Waits for the API server, then starts the programs that need it.

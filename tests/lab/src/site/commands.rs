@@ -71,6 +71,16 @@ impl Site {
     /// Prints facts about a failure to standard error: pods, Events, and logs of pods that are not
     /// ready. If `IRONLB_LAB_LOGS` is set, all logs are copied to that folder.
     pub async fn dump_logs(&self) {
+        if let Some(folder) = std::env::var_os("IRONLB_LAB_LOGS") {
+            match copy_tree(&log_folder(), Path::new(&folder)) {
+                Ok(()) => eprintln!("--- all logs of the site: {}", Path::new(&folder).display()),
+                Err(error) => eprintln!("--- the logs could not be copied: {error:#}"),
+            }
+        }
+        // The error of `Site::watch` has the cause then. Without etcd or the API server, each command below would delay it.
+        if self.check().is_err() {
+            return;
+        }
         for arguments in [
             ["get", "nodes", "-o", "wide"].as_slice(),
             &["get", "pods", "-A", "-o", "wide"],
@@ -87,12 +97,6 @@ impl Site {
                 phase == "Completed" || phase == "Running" && ready.split_once('/').is_some_and(|(a, b)| a == b);
             if !is_healthy {
                 self.dump_pod(namespace, pod).await;
-            }
-        }
-        if let Some(folder) = std::env::var_os("IRONLB_LAB_LOGS") {
-            match copy_tree(&log_folder(), Path::new(&folder)) {
-                Ok(()) => eprintln!("--- all logs of the site: {}", Path::new(&folder).display()),
-                Err(error) => eprintln!("--- the logs could not be copied: {error:#}"),
             }
         }
     }

@@ -301,7 +301,9 @@ async fn both_families(console: &mut Console, ns: &TestNamespace<'_>) -> Result<
     kubectl(console, ns.cluster(), &["get", "service", "web-both"]).await?;
     for vip in vips {
         let vip: IpAddr = vip.parse()?;
-        let report = web::attempts(web::probe(ns, "both", (vip, 80)).await?, CONNECTIONS).await?;
+        let what = "kube-proxy learns the address; after a restart of the API server this can take a minute";
+        let probe = console.waiting(what, web::probe(ns, "both", (vip, 80))).await.0?;
+        let report = web::attempts(probe, CONNECTIONS).await?;
         console.fact(&format!("{vip} answered {} connections", report.ok()));
     }
     Ok(())
