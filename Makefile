@@ -200,7 +200,7 @@ manifests: ## write dist/ironlb.yaml for `kubectl apply -f`; IMAGE=name:tag, SET
 	@mkdir -p '$(DIST)'
 	@scripts/manifests.sh '$(IMAGE)' $(if $(VALUES),--values '$(VALUES)') $(if $(SET),--set '$(SET)') >'$(DIST)/.ironlb.yaml.new'
 	@mv '$(DIST)/.ironlb.yaml.new' '$(DIST)/ironlb.yaml'
-	@echo '$(DIST)/ironlb.yaml installs $(IMAGE)'
+	@echo "$(DIST)/ironlb.yaml installs $$(awk '$$1 == "image:" { print $$2; exit }' '$(DIST)/ironlb.yaml')"
 
 release-check:
 	@scripts/release.sh check

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # manifests.sh IMAGE [HELM_OPTION...]: prints ironlb as one YAML file for `kubectl apply -f`. IMAGE is NAME:TAG. The options, such as
-# `--set` and `--values`, go to Helm. docs/design/chart.md says why the file differs from the chart.
+# `--set` and `--values`, go to Helm and can replace IMAGE. docs/design/chart.md says why the file differs from the chart.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 image=$1
@@ -11,7 +11,7 @@ helm=$(command -v helm) || helm=$(scripts/programs.sh helm)/helm
 # The CRDs are in the file, so the hook is not needed. Helm does not manage these objects, so its labels would be false.
 # Without --kube-version, an older Helm assumes a version that the chart refuses.
 chart=$("$helm" template ironlb charts/ironlb --namespace ironlb-system --kube-version 1.31.0 \
-    --set-string "image.repository=${image%:*},image.tag=${image##*:}" "$@" --set crds.apply=false \
+    --values - "$@" --set crds.apply=false <<<"image: {repository: '${image%:*}', tag: '${image##*:}'}" \
     | sed -e '/^ *helm\.sh\/chart: /d' -e '/^ *app\.kubernetes\.io\/managed-by: Helm$/d')
 
 echo '# ironlb. `make manifests` wrote this file. Install and upgrade with `kubectl apply -f`.'
