@@ -122,7 +122,7 @@ debian_packages() {
     # Without package lists the first attempt fails at once. Old lists usually work.
     if ! "${install[@]}" </dev/null >/dev/null 2>&1; then
         quietly apt-get update || fail "apt-get update failed: is there a network, and are the package sources correct?"
-        quietly "${install[@]}" || fail "apt-get could not install: ${missing[*]} (its last lines are above); is there a network?"
+        quietly "${install[@]}" || fail "apt-get could not install: ${missing[*]} (its last lines are above)"
     fi
     after_install
 }

@@ -48,7 +48,7 @@ download() {
     rm -rf "$work" && mkdir -p "$work"
     # A download that stands still for 30 s is tried again.
     curl --fail --location --show-error "$meter" --retry 3 --connect-timeout 30 --speed-limit 1000 --speed-time 30 \
-        --output "$work/archive" "$channel/$package" || fail "$channel/$package could not be downloaded. CONDA_FORGE=URL names a mirror."
+        --output "$work/archive" "$channel/$package" || fail "$channel/$package could not be downloaded or stored (see above). CONDA_FORGE=URL names a mirror."
     sha256sum --check --status <<<"$sha256  $work/archive" || fail "$channel/$package does not have the SHA-256 $sha256"
     if [[ $package == *.conda ]]; then
         python3 -m zipfile --extract "$work/archive" "$work"
