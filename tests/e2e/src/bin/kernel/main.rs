@@ -263,6 +263,12 @@ async fn serve(ns: &TestNamespace<'_>, name: &str, [v4, v6]: [IpAddr; 2]) -> Res
 /// Makes the guest the owner of [`VIPS`]. Afterwards node 1 can take them again.
 async fn move_to_guest(ns: &TestNamespace<'_>) -> Result<()> {
     ns.kubectl(&["annotate", "node", "n1", &format!("{}=true", annotation::DRAIN)]).await?;
+    // After a change of its network, the Speaker of the guest can still list vips that node 1 has taken.
+    wait_for(PATIENCE, "only the guest to answer", || async {
+        let answers = owner::ask(ns.cluster(), VIP, ArpQuery::default()).await?;
+        Ok(CARDS.contains(&owner::single_mac(&answers)?.to_string().as_str()).then_some(()))
+    })
+    .await?;
     wait_until_owned(ns, "n2", VIPS).await?;
     ns.kubectl(&["annotate", "node", "n1", &format!("{}-", annotation::DRAIN)]).await.map(drop)
 }
