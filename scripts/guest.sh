@@ -10,7 +10,7 @@ version=$(ls "$kernel/lib/modules")
 # A site has its own /run, which ends with the site.
 work=$(mktemp --directory --tmpdir=/run ironlb-guest.XXXXXX)
 trap 'rm -rf "$work"' EXIT
-mkdir -p "$work"/initramfs/{modules,host,memory,root}
+mkdir -p "$work"/initramfs/{modules,host,memory,newroot}
 cd "$work/initramfs"
 
 cp "$kernel/bin/busybox" .
@@ -25,15 +25,15 @@ for module in /modules/*; do /busybox insmod \$module; done
 /busybox mount -t 9p -o ro,trans=virtio,version=9p2000.L,cache=loose,msize=512000 host /host
 /busybox mount -t tmpfs -o mode=755 memory /memory
 /busybox mkdir /memory/upper /memory/work
-/busybox mount -t overlay -o lowerdir=/host,upperdir=/memory/upper,workdir=/memory/work root /root
+/busybox mount -t overlay -o lowerdir=/host,upperdir=/memory/upper,workdir=/memory/work root /newroot
 # systemd hides /run. The files of a site are there.
-/busybox mkdir -p /root/host /root/lib/modules /root/etc/systemd/system
-/busybox mount --move /host /root/host
-/busybox rm -rf /root/lib/modules/$version /root/.dockerenv
-/busybox ln -s '$kernel/lib/modules/$version' /root/lib/modules/
-/busybox cp /guest.service /root/etc/systemd/system/
-/busybox cp /command /root/guest-command
-exec /busybox switch_root /root /lib/systemd/systemd --unit=guest.service
+/busybox mkdir -p /newroot/host /newroot/lib/modules /newroot/etc/systemd/system
+/busybox mount --move /host /newroot/host
+/busybox rm -rf /newroot/lib/modules/$version /newroot/.dockerenv
+/busybox ln -s '$kernel/lib/modules/$version' /newroot/lib/modules/
+/busybox cp /guest.service /newroot/etc/systemd/system/
+/busybox cp /command /newroot/guest-command
+exec /busybox switch_root /newroot /lib/systemd/systemd --unit=guest.service
 END
 
 # A login shell is in user.slice too. No control group is delegated to it.
