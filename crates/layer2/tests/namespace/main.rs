@@ -519,13 +519,13 @@ fn speakers_and_answers_of_other_hosts_are_heard() {
     });
 }
 
-/// A frame to this address, also for a packet that would be multicast. `tag` is empty or an 802.1Q tag.
+/// A unicast frame with this packet and this destination. `tag` is empty or an 802.1Q tag.
 fn unicast(packet: &Packet, to: MacAddr, tag: &[u8]) -> Vec<u8> {
     let frame = packet.frame_to(to);
     [to.0.as_slice(), &STATION.0, tag, &frame.as_bytes()[12..]].concat()
 }
 
-/// The kernel gives a socket on a card also the frames of the card's VLANs. This kernel may have no VLANs, but it treats a macvlan alike.
+/// A packet socket on a card also receives the frames of the card's VLANs. The test uses a macvlan, because its kernel may lack 802.1Q.
 #[test]
 fn frames_for_an_interface_on_top_of_the_card_are_not_answered() {
     in_namespace("frames_for_an_interface_on_top_of_the_card_are_not_answered", |site| {
