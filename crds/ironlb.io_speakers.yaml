@@ -30,6 +30,9 @@ spec:
     - jsonPath: .status.membersCount
       name: members
       type: integer
+    - jsonPath: .status.forwarding.receiving
+      name: forwarded
+      type: boolean
     - jsonPath: .status.version
       name: version
       type: string
@@ -321,6 +324,21 @@ spec:
                   speaker has ended, or cannot reach the API server.
                 format: date-time
                 type: string
+              forwarding:
+                description: "Connection draining: nodes forward packets to the node that has their connection."
+                properties:
+                  families:
+                    description: "The families in which the node forwards packets of connections that it does not know: `IPv4`, `IPv6`."
+                    items:
+                      type: string
+                    maxItems: 2
+                    type: array
+                  receiving:
+                    description: >-
+                      True if other nodes have forwarded packets of this node's connections in the
+                      last 30 seconds. A reboot ends these connections.
+                    type: boolean
+                type: object
               gateways:
                 description: The node's default gateways. No Service gets one of their addresses.
                 items:
@@ -383,6 +401,14 @@ spec:
               layer2:
                 description: The vips for which the node answers in Layer 2.
                 properties:
+                  draining:
+                    description: >-
+                      The first 1000 other vips that the node has owned recently. Other nodes forward
+                      packets of open connections to it.
+                    items:
+                      type: string
+                    maxItems: 1000
+                    type: array
                   owned:
                     description: The first 1000 vips that the node owns.
                     items:

@@ -47,12 +47,13 @@ ARROWS = {
     "k8s": {"translate", "api", "model", "host", "telemetry"},
     "layer2": {"layer2-proto", "model", "host"},
     "bgp": {"bgp-proto", "bfd-proto", "model", "host"},
+    "nftables": {"model"},
     "telemetry": set(),
     # loops: observe, decide, act
     "controller": {"host", "k8s", "translate", "ipam", "publish", "model", "api", "telemetry"},
     "speaker": {
         "host", "k8s", "translate", "announce", "membership", "machine", "layer2", "layer2-proto", "bgp", "bgp-proto", "bfd-proto",
-        "model", "api", "telemetry",
+        "nftables", "model", "api", "telemetry",
     },
     # the binary
     "cli": {

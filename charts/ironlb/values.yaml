@@ -125,6 +125,9 @@ speaker:
   # The speaker gets the capability SYS_NICE and real-time priority. So its hellos, ARP answers and BFD packets are in time also on a busy
   # node. With `false`, a node that is out of CPU time can stop answering for a moment.
   realtime: true
+  # The speaker gets the capability NET_ADMIN and loads nftables rules. They keep open connections when an address moves, let clients retry
+  # the pods of a dead node, answer ping and reject closed ports. With `false`, each move resets the open connections.
+  nftables: true
   # More arguments of the process.
   extraArgs: []
   # The PriorityClass of the pods.

@@ -34,6 +34,7 @@ controller:
   podLabels: {tier: infra}
 speaker:
   realtime: false
+  nftables: false
   excludeLabel: strict
   extraArgs: [--node-name=n1]
   affinity:

@@ -173,8 +173,9 @@ groups:
             are {{ $value | humanizeDuration }} old, because it cannot read them from the API server. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbobjectsoutofdate
       # StaleSnapshot fires IronlbObjectsOutOfDate. BadReturnPath concerns only clients that the site may not have.
+      # RulesMissing is permanent without kube-proxy or on an old kernel, and all addresses work.
       - alert: IronlbSpeakerWarning
-        expr: max by (cluster, namespace, speaker, condition, reason) (ironlb_speaker_condition{condition!~"StaleSnapshot|BadReturnPath"})
+        expr: max by (cluster, namespace, speaker, condition, reason) (ironlb_speaker_condition{condition!~"StaleSnapshot|BadReturnPath|RulesMissing"})
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -51,6 +51,7 @@ spec:
             - --hello-interval={{ .Values.speaker.helloInterval }}
             - --hello-multiplier={{ .Values.speaker.helloMultiplier }}
             - --exclude-label={{ .Values.speaker.excludeLabel }}
+            - --nftables={{ .Values.speaker.nftables }}
             {{- with .Values.speaker.extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -64,7 +65,7 @@ spec:
           securityContext:
             # User 0, but only with these capabilities. Another user would get them only through file capabilities,
             # which many image tools lose. NET_RAW is for packet sockets, NET_BIND_SERVICE for the port of BGP,
-            # SYS_NICE for real-time priority.
+            # SYS_NICE for real-time priority, NET_ADMIN for nftables.
             runAsUser: 0
             runAsGroup: 0
             allowPrivilegeEscalation: false

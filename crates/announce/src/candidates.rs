@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Node, NodeKey, NodeName, Snapshot, Timestamp};
+use ironlb_model::{InterfaceName, IpFamily, Node, NodeKey, NodeName, Snapshot, Timestamp};
 
 use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
@@ -19,6 +19,9 @@ pub(crate) const NOT_READY_FOR: Duration = Duration::from_secs(60);
 /// its pod. A restart takes seconds, and the kernel forwards packets meanwhile. If the network of a node never worked, other nodes are
 /// preferred at once.
 pub(crate) const DISCONNECTED_FOR: Duration = Duration::from_secs(15);
+
+/// Interfaces of Cilium, of Calico's eBPF mode and of Antrea. These can handle Services before kube-proxy does.
+const OTHER_PROXIES: [&str; 3] = ["cilium_host", "bpfin.cali", "antrea-gw0"];
 
 /// How suitable a node is as an owner. The first value is best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,6 +68,9 @@ pub(crate) struct Candidates<'a> {
     pub(crate) connected: NodeSet,
     /// The nodes whose kube-proxy is not known to fail.
     pub(crate) with_proxy: NodeSet,
+    /// For each family: the cordoned nodes that hand their vips over, and the healthy nodes that may take them. Forwarding is known to
+    /// work on both. A family without such a cordoned node is missing.
+    pub(crate) cordons: BTreeMap<IpFamily, (NodeSet, NodeSet)>,
     pub(crate) faults: Faults<'a>,
 }
 
@@ -113,7 +119,21 @@ impl<'a> Candidates<'a> {
         let has_fault = |n: usize| nodes.get(n).is_some_and(|c| view.faults.contains_key(c.name));
         let by_fault = [NodeSet::filtered(size, |n| !has_fault(n)), NodeSet::filtered(size, has_fault)];
         let tiers = by_fault.iter().flat_map(|part| tiers.clone().filter_map(|tier| tier.both(part)));
+        let has_other_proxy =
+            OTHER_PROXIES.iter().any(|name| view.interfaces.by_name.contains_key(&InterfaceName::from(*name)));
+        let cordon = |family: IpFamily| {
+            let forwards = |n: usize| {
+                let reported = || snapshot.speakers.get(nodes[n].name).map(|report| &report.forwards);
+                let families = if *nodes[n].name == view.node { Some(&view.forwards) } else { reported() };
+                !has_other_proxy && kube_proxies[n] == Some(true) && families.is_some_and(|all| all.contains(&family))
+            };
+            let is_healthy = |n: usize| preferences[n] == Preference::Healthy && nodes[n].node.ready && !has_fault(n);
+            let cordoned = NodeSet::filtered(size, |n| nodes[n].node.cordoned && forwards(n));
+            (!cordoned.is_empty())
+                .then(|| (family, (cordoned, NodeSet::filtered(size, |n| is_healthy(n) && forwards(n)))))
+        };
         Self {
+            cordons: IpFamily::ALL.into_iter().filter_map(cordon).collect(),
             with_proxy: NodeSet::filtered(size, |n| !lacks_proxy(n)),
             faults: Faults::new(view, memory, now),
             own: indexes.get(&view.node).copied(),

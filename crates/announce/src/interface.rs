@@ -233,7 +233,7 @@ pub(crate) fn reported(interface: &Interface) -> ReportedInterface {
     }
 }
 
-fn is_link_local(prefix: &Prefix) -> bool {
+pub(crate) fn is_link_local(prefix: &Prefix) -> bool {
     match prefix.addr() {
         IpAddr::V4(address) => address.is_link_local(),
         IpAddr::V6(address) => address.is_unicast_link_local(),

@@ -38,6 +38,8 @@ enum Rule {
     Drain,
     /// The node has no label that excludes it from load balancing. Only for `Memory::excluded_vips`.
     Label,
+    /// The node is healthy, and can forward the connections of a cordoned owner.
+    Cordon,
     /// The node is not an owner that has long been without the API server.
     Contact,
 }
@@ -53,6 +55,7 @@ impl Rule {
             | Self::Health
             | Self::Network
             | Self::Label
+            | Self::Cordon
             | Self::Contact => None,
         }
     }
@@ -103,7 +106,7 @@ impl Judgement<'_> {
             Rule::Network => Reason::NetworkUnavailable,
             Rule::Drain => Reason::Draining { cause: self.candidates.nodes.get(node)?.node.drain? },
             // The node is only preferred less. The election gives the reason.
-            Rule::Label | Rule::Contact => return None,
+            Rule::Label | Rule::Cordon | Rule::Contact => return None,
         })
     }
 }
@@ -139,8 +142,8 @@ impl<'a> Judge<'a> {
         let endpoint = with_endpoints(candidates, vip, &mut remarks)?;
         let eip =
             &*self.eips.entry(Arc::as_ptr(eip)).or_insert_with(|| EipRules::new(eip, is_layer2, candidates, view));
-        let rules = eip.rules(candidates, vip, endpoint);
         let owner = view.owners.get(&vip.address).and_then(|node| candidates.index_of(node));
+        let rules = eip.rules(candidates, vip, owner, endpoint);
         let mut unsure_owner = owner.filter(|owner| eip.unknown.contains(*owner));
         let (mut nodes, mut remaining) = (candidates.all.clone(), candidates.none());
         let mut last_rank = None;
@@ -264,7 +267,7 @@ fn with_endpoints<'a>(
     union.ok_or_else(|| Reason::NoEndpoints { service: vip.service.id.clone(), family })
 }
 
-fn selects(eip: &Eip, node: &Node) -> bool {
+pub(crate) fn selects(eip: &Eip, node: &Node) -> bool {
     eip.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
 }
 
@@ -353,6 +356,7 @@ impl<'a> EipRules<'a> {
         &'r self,
         candidates: &'r Candidates<'_>,
         vip: &Vip<'_>,
+        owner: Option<usize>,
         with_endpoint: Cow<'r, NodeSet>,
     ) -> Vec<(Rule, Cow<'r, NodeSet>)> {
         let selector = (Rule::Selector, Cow::Borrowed(&self.selected));
@@ -375,8 +379,20 @@ impl<'a> EipRules<'a> {
         if candidates.excluded_vips.contains(&vip.address) {
             rules.push((Rule::Label, Cow::Borrowed(&candidates.not_excluded)));
         }
+        rules.extend(self.after_cordon(candidates, vip.address, owner).map(|nodes| (Rule::Cordon, Cow::Owned(nodes))));
         rules.extend(candidates.faults.successors(vip, candidates).map(|nodes| (Rule::Contact, Cow::Owned(nodes))));
         rules
+    }
+
+    /// The nodes that may take the vip of a cordoned owner. `None` for other owners. Other nodes see no owner while the vip is offered.
+    fn after_cordon(&self, candidates: &Candidates<'_>, vip: IpAddr, owner: Option<usize>) -> Option<NodeSet> {
+        let (cordoned, healthy) = candidates.cordons.get(&IpFamily::of(vip))?;
+        let Some(owner) = owner else { return Some(healthy.clone()) };
+        // Packets are forwarded to an address of the owner in the family of the vip.
+        let of_family =
+            self.lans.iter().filter(|(lan, _)| lan.prefix_len() > 0 && lan.addr().is_ipv4() == vip.is_ipv4());
+        let mut subnets = self.subnets_with(vip).chain(of_family.map(|(_, nodes)| nodes));
+        subnets.find(|nodes| cordoned.contains(owner) && nodes.contains(owner))?.both(healthy)
     }
 
     fn on_subnet(&self, candidates: &Candidates<'_>, vip: IpAddr) -> NodeSet {

@@ -7,6 +7,7 @@
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
 //! - `kube_proxy`: whether this node can already forward connections;
 //! - `return_path`: whether the kernel of this node drops packets of clients;
+//! - `owners`, `rules`: which nodes may have connections to a vip, and the nftables rules of this node;
 //! - `report`: what the Speaker object shows;
 //! - `rebalance`: which vips to move to other nodes.
 //!
@@ -35,11 +36,13 @@ mod kube_proxy;
 mod local_view;
 mod memory;
 mod node_set;
+mod owners;
 mod reason;
 mod rebalance;
 mod report;
 mod reporter;
 mod return_path;
+mod rules;
 mod step;
 mod vips;
 
@@ -56,4 +59,5 @@ pub use reason::Reason;
 pub use rebalance::{Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
+pub use rules::{NodeProbes, ProxyMode, RuleInputs, RulePlan};
 pub use step::{Step, step};

@@ -57,6 +57,10 @@ pub struct LocalView {
     pub wrong_answers: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
     /// True if kube-proxy on this node answers. `None` before it was asked.
     pub kube_proxy: Option<bool>,
+    /// The families in which this node forwards packets of connections that it does not know.
+    pub forwards: BTreeSet<IpFamily>,
+    /// True if other nodes forward packets of this node's connections.
+    pub receives_forwarded: bool,
     /// The established BGP sessions, by the name of the BgpPeer.
     pub established: BTreeMap<String, Established>,
     /// The aggregates without a discard route in the kernel. The node sends packets for their unused addresses back to a router.
@@ -83,6 +87,8 @@ impl LocalView {
             used: BTreeMap::new(),
             wrong_answers: BTreeMap::new(),
             kube_proxy: None,
+            forwards: BTreeSet::new(),
+            receives_forwarded: false,
             established: BTreeMap::new(),
             looping: BTreeSet::new(),
             proxy_serves: BTreeSet::new(),

@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use ironlb_model::{Eip, InterfaceName, NodeName, Timestamp};
 
+use crate::owners::Owners;
+
 /// What a speaker remembers from one decision to the next. Lost when the process ends.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Memory {
@@ -16,6 +18,8 @@ pub struct Memory {
     /// The vips in `answering` that this node had when it got that label. It hands them over. It keeps vips that it takes later, so a node that
     /// comes back takes nothing back.
     pub excluded_vips: BTreeSet<IpAddr>,
+    /// `None` before the first decision.
+    pub owners: Option<Arc<Owners>>,
     /// The Eip of each vip. Its settings stay in use after a user deletes the Eip.
     pub last_eip: BTreeMap<IpAddr, Arc<Eip>>,
     /// Each vip with a hash of its Service, sorted. `None` before the first decision.

@@ -28,6 +28,7 @@ pub(crate) fn report(
         macs: own_macs(&view.interfaces, &named).into_iter().collect(),
         interfaces: to_report(&view.interfaces, |name| named.contains(name)).map(reported).collect(),
         kube_proxy: view.kube_proxy,
+        forwards: view.forwards.clone(),
         gateways: view.gateways.clone(),
         bgp: bgp_report(bgp, view, advertised),
         withheld: withheld

@@ -1,10 +1,12 @@
 //! One round of a speaker: it updates the memory and decides.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use ironlb_model::{Node, NodeName, Snapshot, Timestamp};
 
 use crate::decide::decide_on;
+use crate::owners::Owners;
 use crate::vips::{Vip, vips};
 use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyQuestion, health, kube_proxy};
 
@@ -15,6 +17,7 @@ pub struct Step {
     /// The questions for kube-proxy on this node. The caller repeats each until the answer is yes, and puts it into
     /// [`LocalView::proxy_serves`].
     pub questions: BTreeSet<ProxyQuestion>,
+    pub(crate) owners: Arc<Owners>,
     /// When the next round is due if nothing changes before.
     pub wake_at: Option<Timestamp>,
 }
@@ -27,9 +30,14 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
     remember_exclusion(snapshot, view, memory);
     health::remember_services(&vips, view, memory, now);
     let questions = kube_proxy::ask(&vips, snapshot, view, memory, now);
-    let announcements = decide_on(&vips, snapshot, view, memory, now);
+    let mut announcements = decide_on(&vips, snapshot, view, memory, now);
     remember_routes(&announcements, memory);
-    Step { wake_at: announcements.wake_at.into_iter().chain(memory.kube_proxy_due()).min(), questions, announcements }
+    let before = memory.owners.take().unwrap_or_else(|| Arc::new(Owners::reported(snapshot, &view.node)));
+    let owners = Arc::clone(memory.owners.insert(Arc::new(before.updated(&vips, view, now))));
+    announcements.report.recently_owned =
+        owners.all().filter(|(_, node)| **node == view.node).map(|(vip, _)| vip).collect();
+    let wake_at = [announcements.wake_at, memory.kube_proxy_due(), owners.next_change()].into_iter().flatten().min();
+    Step { announcements, questions, owners, wake_at }
 }
 
 fn remember_exclusion(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory) {

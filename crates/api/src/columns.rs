@@ -43,6 +43,7 @@ const COLUMNS: &[Column] = &[
     column("Speaker", "bgp", "string", ".status.bgp.established"),
     column("Speaker", "withheld", "integer", ".status.withheldCount"),
     column("Speaker", "members", "integer", ".status.membersCount"),
+    column("Speaker", "forwarded", "boolean", ".status.forwarding.receiving"),
     column("Speaker", "version", "string", ".status.version"),
     column("Speaker", "drain", "string", ".status.drain"),
     column("Speaker", "expired", "date", ".status.expiredTime"),

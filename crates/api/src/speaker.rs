@@ -97,6 +97,9 @@ pub struct SpeakerStatus {
     /// The sessions and routes of the node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bgp: Option<SpeakerBgp>,
+    /// Connection draining: nodes forward packets to the node that has their connection.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub forwarding: Option<SpeakerForwarding>,
     /// The number of vips that the node could announce and does not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub withheld_count: Option<i64>,
@@ -160,8 +163,10 @@ impl SpeakerStatus {
         cut(&mut self.conflicts, MAX_CONFLICTS);
         cut(&mut self.conditions, MAX_CONDITIONS);
         if let Some(layer2) = &mut self.layer2 {
+            cut(&mut layer2.draining, MAX_OWNED.min(longest));
             cut(&mut layer2.owned, MAX_OWNED.min(longest));
         }
+        self.forwarding.iter_mut().for_each(|forwarding| cut(&mut forwarding.families, MAX_FAMILIES));
         if let Some(bgp) = &mut self.bgp {
             cut(&mut bgp.listeners, MAX_LISTENERS);
             cut(&mut bgp.advertised, MAX_OWNED.min(longest));
@@ -209,6 +214,23 @@ pub struct SpeakerLayer2 {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_OWNED))]
     pub owned: Option<Vec<OwnedVip>>,
+    /// The first 1000 other vips that the node has owned recently. Other nodes forward packets of open connections to it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_OWNED))]
+    pub draining: Option<Vec<String>>,
+}
+
+/// How a node takes part in connection draining.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SpeakerForwarding {
+    /// The families in which the node forwards packets of connections that it does not know: `IPv4`, `IPv6`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_FAMILIES))]
+    pub families: Option<Vec<String>>,
+    /// True if other nodes have forwarded packets of this node's connections in the last 30 seconds. A reboot ends these connections.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub receiving: Option<bool>,
 }
 
 /// A vip this node owns.

@@ -51,7 +51,9 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     }
     if !args.yes {
         if !moves.is_empty() {
-            println!("\nNothing was moved. To move the addresses, add --yes. Open connections to them may break.");
+            println!(
+                "\nNothing was moved. To move the addresses, add --yes. Without connection draining, open connections to them are reset."
+            );
         }
         return Ok(());
     }

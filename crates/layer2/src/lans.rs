@@ -12,9 +12,9 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use ironlb_host::clock::{now, thread_cpu_time};
-use ironlb_layer2_proto::packet::{Packet, ndp};
+use ironlb_layer2_proto::packet::{Packet, arp, ndp};
 use ironlb_layer2_proto::{Floods, datagram};
-use ironlb_model::{InterfaceName, Interfaces, MacAddr, Timestamp};
+use ironlb_model::{InterfaceName, Interfaces, MacAddr, Prefix, Timestamp};
 use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
 use tracing::{debug, warn};
@@ -101,12 +101,20 @@ impl Lans {
 
     /// Asks the LAN who has these addresses.
     pub fn ask(&mut self, interface: &InterfaceName, addresses: &BTreeSet<IpAddr>) {
-        if let Err(error) = self.try_ask(interface, addresses) {
+        if let Err(error) = self.try_ask(interface, addresses, false) {
             warn!(iface = %interface, %error, "cannot ask the LAN whether a node is alive");
         }
     }
 
-    fn try_ask(&mut self, interface: &InterfaceName, addresses: &BTreeSet<IpAddr>) -> io::Result<()> {
+    /// Probes the address of another node with an ordinary request, which does not disturb the duplicate address detection of that node.
+    ///
+    /// # Errors
+    /// The interface is missing or cannot send now.
+    pub fn resolve(&mut self, interface: &InterfaceName, address: IpAddr) -> io::Result<()> {
+        self.try_ask(interface, &[address].into(), true)
+    }
+
+    fn try_ask(&mut self, interface: &InterfaceName, addresses: &BTreeSet<IpAddr>, is_node: bool) -> io::Result<()> {
         let facts = self.interfaces.borrow().by_name.get(interface).cloned().ok_or(io::ErrorKind::NotFound)?;
         let mac = facts.mac.ok_or(io::ErrorKind::AddrNotAvailable)?;
         let sockets = self.open(interface, facts.index)?;
@@ -117,10 +125,14 @@ impl Lans {
                 Entry::Occupied(open) => open.into_mut(),
                 Entry::Vacant(missing) => missing.insert(Listener::open(facts.index, protocol)?),
             };
-            let question = match (facts.link_local(), address) {
+            let own = facts.prefixes.iter().find(|own| own.contains(address)).map(Prefix::addr);
+            let question = match (own, address) {
                 // A node that starts takes a probe of its own new address for another host with this address.
-                (Some(own), IpAddr::V6(address)) if address.is_unicast_link_local() => {
+                (Some(IpAddr::V6(own)), IpAddr::V6(address)) if is_node || address.is_unicast_link_local() => {
                     Packet::Ndp(ndp::Packet { source: own, ..ndp::Packet::probe(mac, *address) })
+                }
+                (Some(IpAddr::V4(own)), IpAddr::V4(address)) if is_node => {
+                    Packet::Arp(arp::Packet { sender_ip: own, ..arp::Packet::probe(mac, *address) })
                 }
                 _ => Packet::probe(mac, *address),
             };

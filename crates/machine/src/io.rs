@@ -7,8 +7,8 @@ use std::sync::Arc;
 use ironlb_announce::{Drain, Established, ProxyQuestion, Step};
 use ironlb_membership::Notice;
 use ironlb_model::{
-    Carrier, HelloKey, InterfaceName, Interfaces, MacAddr, NodeName, Prefix, ServiceId, Snapshot, SpeakerReport,
-    Timestamp, WallTime,
+    Carrier, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix, ServiceId, Snapshot,
+    SpeakerReport, Timestamp, WallTime,
 };
 
 use crate::HandOver;
@@ -23,6 +23,10 @@ pub struct Facts {
     pub looping: BTreeSet<Prefix>,
     pub proxy_serves: BTreeSet<ProxyQuestion>,
     pub kube_proxy: Option<bool>,
+    pub forwards: BTreeSet<IpFamily>,
+    pub receives_forwarded: bool,
+    /// True until the kernel has accepted or refused the first nftables rules.
+    pub rules_pending: bool,
     /// When the watches were last known to be current. `None` while they are.
     pub stale_since: Option<Timestamp>,
     /// The time of day at [`Timestamp::ZERO`]. It changes when the clock is set.
@@ -142,9 +146,11 @@ pub enum Event {
 pub struct Decision {
     /// The objects.
     pub snapshot: Arc<Snapshot>,
+    /// False if the objects may be out of date.
+    pub is_current: bool,
     /// The BGP plan, and the health checks for kube-proxy.
     pub step: Step,
-    /// False after [`Output::CloseBgp`] in a speaker that ends. Then the plan must not be applied.
+    /// False while a new speaker waits for its rules, and after [`Output::CloseBgp`] in a speaker that ends. Then the plan must not be applied.
     pub runs_bgp: bool,
     /// The content of the Speaker object.
     pub report: Report,

@@ -55,6 +55,8 @@ pub struct Speaker {
     started: Timestamp,
     life: Life,
     is_ready: bool,
+    /// The end of the wait for the first rules.
+    rules_deadline: Option<Timestamp>,
     /// `None` before the first decision.
     sessions: Option<Sessions>,
 
@@ -106,6 +108,7 @@ impl Speaker {
             started: now,
             life: Life::Starting,
             is_ready: false,
+            rules_deadline: None,
             sessions: None,
             snapshot: None,
             kept_snapshot: None,
@@ -280,7 +283,12 @@ impl Speaker {
         let probes = self.used.values().map(|(_, until)| *until);
         let reports = self.missing_hellos.values().map(|since| *since + report::MISSING_HELLOS_AFTER);
         let start = (!self.has_listed).then(|| self.started + STALE_AFTER);
-        let single = [start, self.cluster_link.deadline(), self.conflicts.due()];
+        let single = [
+            start,
+            self.rules_deadline.filter(|_| self.facts.rules_pending),
+            self.cluster_link.deadline(),
+            self.conflicts.due(),
+        ];
         short_losses.chain(probes).chain(reports).chain(single.into_iter().flatten())
     }
 
@@ -301,7 +309,9 @@ impl Speaker {
         if self.life.reports() {
             let report = self.report(&snapshot, &mut step.announcements);
             let kept = matches!(self.life, Life::Announcing { .. }).then(|| (self.claims(), self.keys.used()));
-            let decision = Decision { snapshot, step, runs_bgp: self.life.runs_bgp(), report, kept };
+            let runs_bgp = self.life.runs_bgp() && !self.waits_for_rules();
+            let decision =
+                Decision { snapshot, is_current: self.current_since.is_some(), step, runs_bgp, report, kept };
             self.outputs.push_back(Output::Decided(Box::new(decision)));
         }
         wake_at

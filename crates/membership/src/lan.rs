@@ -400,6 +400,12 @@ impl Lan {
         self.own.get(vip).is_some()
     }
 
+    /// True if another node offers the vip and still answers for it.
+    #[must_use]
+    pub fn is_offered(&self, vip: IpAddr) -> bool {
+        !self.others.contains_key(&vip) && self.members.offers_of(vip).next().is_some()
+    }
+
     /// The vips that this node answers for, until [`Lan::valid_until`].
     pub fn answers(&self) -> impl Iterator<Item = IpAddr> + '_ {
         self.own.claims().map(|(vip, _)| vip)

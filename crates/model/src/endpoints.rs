@@ -119,6 +119,12 @@ impl Endpoints {
         self.of_family(family).binary_search_by(|n| self.endpoints[*n].node.as_ref().cmp(&Some(node))).is_ok()
     }
 
+    /// True if this node has an endpoint in any state. A pod that accepts no new connection may still have open ones.
+    #[must_use]
+    pub fn any_on(&self, node: &NodeName) -> bool {
+        self.endpoints.binary_search_by(|e| e.node.as_ref().cmp(&Some(node))).is_ok()
+    }
+
     /// The pods on this node that can accept a connection to a vip of this family.
     pub fn usable_pods(&self, node: &NodeName, family: IpFamily) -> impl Iterator<Item = PodKey> {
         let begin = self.endpoints.partition_point(|e| e.node.as_ref() < Some(node));

@@ -37,6 +37,7 @@ mod pools;
 mod rendezvous;
 mod request;
 mod route;
+mod rules;
 mod selector;
 mod service;
 mod settings;
@@ -74,6 +75,7 @@ pub use pools::{EipIndex, Overlap, Pools};
 pub use rendezvous::{NodeKey, VipKey, compare_preference};
 pub use request::{ForeignRequests, Request, RequestSource};
 pub use route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
+pub use rules::{Hop, Rejected, Rules};
 pub use selector::{Operator, Requirement, Selector};
 pub use service::{
     Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, Service, ShortVec, TrafficPolicy, Transport,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::well_known::condition::{ADDRESS_ASSIGNED, LAYER2_AND_BGP};
-use crate::{EipName, ForeignRequests, IpFamily, Labels, RequestSource, ResourceVersion, ServiceId, WallTime};
+use crate::{EipName, ForeignRequests, IpFamily, Labels, Prefix, RequestSource, ResourceVersion, ServiceId, WallTime};
 
 /// A list that mostly has one element, and then needs no memory on the heap.
 ///
@@ -181,6 +181,8 @@ pub struct Service {
     pub traffic_policy: TrafficPolicy,
     /// `spec.healthCheckNodePort`. On this port kube-proxy reports whether the node has local endpoints.
     pub health_check_node_port: Option<u16>,
+    /// The first valid entries of `spec.loadBalancerSourceRanges`, without host bits. `None` if the Service allows all sources.
+    pub source_ranges: Option<Box<[Prefix]>>,
     /// The ports.
     pub ports: BTreeSet<Port>,
     /// `spec.selector`.
@@ -252,15 +254,16 @@ impl Service {
         key(self).cmp(&key(other)).then_with(|| self.id.cmp(&other.id))
     }
 
-    /// What speakers read of a Service. `None` if it has no address. Then changes of the other fields cause no decision on the nodes.
+    /// What speakers read of a Service. `None` if it has no address and no external IP. Then changes of the other fields cause no decision
+    /// on the nodes.
     #[must_use]
     pub fn trimmed(mut self) -> Option<Self> {
-        self.addresses().next()?;
+        self.addresses().next().or(self.external_ips.first().copied())?;
         (self.uid, self.version, self.status_writer) = (String::new(), ResourceVersion(0), None);
         (self.wanted_eip, self.requested_eip, self.requested_unreadable) = (None, None, None);
         (self.foreign, self.ignored_record, self.request_source) = (None, None, None);
         (self.requested, self.cluster_addresses, self.families) = (Vec::new(), Vec::new(), ShortVec::new());
-        (self.selector, self.labels, self.external_ips) = (Labels::default(), Labels::default(), Vec::new());
+        (self.selector, self.labels) = (Labels::default(), Labels::default());
         if let Some(first_unread) = self.ports.iter().nth(SPEAKER_PORTS).copied() {
             self.ports.split_off(&first_unread);
         }
@@ -274,6 +277,12 @@ impl Service {
             condition.message = String::new();
         }
         Some(self)
+    }
+
+    /// True if [`Service::trimmed`] may have removed ports.
+    #[must_use]
+    pub fn may_have_unread_ports(&self) -> bool {
+        self.ports.len() >= SPEAKER_PORTS
     }
 
     /// True if condition `ironlb.io/AddressAssigned` is `True`.

@@ -164,6 +164,10 @@ pub struct SpeakerReport {
     pub owned: BTreeMap<IpAddr, InterfaceName>,
     /// Number of vips that the node owns.
     pub owned_count: u64,
+    /// The vips in `owned`, and those that the node owned within the draining time. It may have connections to them. The list has a limit.
+    pub recently_owned: BTreeSet<IpAddr>,
+    /// The families in which the node forwards packets of connections that it does not know.
+    pub forwards: BTreeSet<IpFamily>,
     /// When and why the node took the vips in `owned`.
     pub taken: BTreeMap<IpAddr, Taken>,
     /// The other nodes whose speakers this one hears, for each interface with a LAN.
@@ -199,6 +203,8 @@ impl SpeakerReport {
             key_id,
             withheld,
             bgp,
+            recently_owned: self.recently_owned,
+            forwards: self.forwards,
             ..Self::default()
         }
     }

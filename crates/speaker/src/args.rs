@@ -67,6 +67,10 @@ pub struct Args {
     #[arg(long, value_enum, default_value = "prefer")]
     pub exclude_label: ExcludeLabelArg,
 
+    /// Loads nftables rules for connection draining, SYN retry, ping and closed ports. Needs the capability NET_ADMIN.
+    #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
+    pub nftables: bool,
+
     /// The folder for state that a restarted speaker uses. The chart mounts a folder of the node, so it outlives the pod. Use a folder
     /// that is emptied at each boot.
     #[arg(long, default_value = "/run/ironlb/state", value_name = "PATH")]

@@ -24,7 +24,7 @@ use crate::state_directory::{SNAPSHOT, StateDirectory};
 const MAGIC: &[u8] = b"ironlb snapshot\n";
 
 /// Grows when the header changes.
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 
 /// Why a file is not used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

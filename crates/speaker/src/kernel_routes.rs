@@ -98,9 +98,10 @@ impl Aggregates {
         &self.looping
     }
 
-    /// Sets the aggregates to check.
-    pub(crate) fn want(&mut self, plan: &BgpPlan) {
-        let aggregates = plan.aggregates();
+    /// Sets the aggregates to check. A family in which the rules of this node reject unused addresses needs no discard route.
+    pub(crate) fn want(&mut self, plan: &BgpPlan, rejects: &BTreeSet<IpFamily>) {
+        let mut aggregates = plan.aggregates();
+        aggregates.retain(|aggregate, _| !rejects.contains(&IpFamily::of(aggregate.addr())));
         let routers = [plan.router(IpFamily::V4), plan.router(IpFamily::V6)];
         let question = |(of, unused): (Prefix, [IpAddr; 2])| {
             let [v4, v6] = routers;

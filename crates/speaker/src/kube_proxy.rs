@@ -1,13 +1,13 @@
 //! Asks kube-proxy on this node whether it serves Services, until the answer is yes. `announce/src/kube_proxy.rs` says why.
 //!
-//! Also asks now and then whether kube-proxy works at all.
+//! Also asks now and then whether kube-proxy works at all, and in which mode.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use ironlb_announce::ProxyQuestion;
+use ironlb_announce::{ProxyMode, ProxyQuestion};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -25,6 +25,12 @@ const RETRY: Duration = Duration::from_millis(100);
 
 /// Where kube-proxy says whether it works, unless its configuration names another address.
 const HEALTH: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 10256);
+
+/// Where kube-proxy reports its mode, unless its configuration names another address.
+const METRICS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 10249);
+
+/// In bytes. Chosen: ten times the responses of kube-proxy.
+const LONGEST_RESPONSE: u64 = 4096;
 
 /// The time between two questions whether kube-proxy works, and the number of missing answers after which it does not. Chosen: an upgrade of
 /// kube-proxy changes nothing.
@@ -146,15 +152,42 @@ async fn ask_each(questions: Vec<ProxyQuestion>) -> BTreeSet<ProxyQuestion> {
 
 /// True if this path returns status 200. Another proxy than kube-proxy may not listen there.
 async fn is_ok(address: SocketAddr, path: &str) -> bool {
-    let status = async {
+    get(address, path, REQUEST_TIMEOUT).await.is_some()
+}
+
+/// Reads the mode of kube-proxy now, and again after each `pause`. A known mode stays while kube-proxy is down, because its rules stay.
+pub(crate) async fn follow_mode(pause: Duration) -> watch::Receiver<ProxyMode> {
+    let read = async move || {
+        Some(match get(METRICS, "/proxyMode", pause).await?.trim() {
+            "iptables" | "nftables" => ProxyMode::Netfilter,
+            "ipvs" => ProxyMode::Ipvs,
+            _ => ProxyMode::Unknown,
+        })
+    };
+    let (found, modes) = watch::channel(read().await.unwrap_or(ProxyMode::Unknown));
+    tokio::spawn(async move {
+        while timeout(pause, found.closed()).await.is_err() {
+            if let Some(mode) = read().await {
+                found.send_if_modified(|known| std::mem::replace(known, mode) != mode);
+            }
+        }
+    });
+    modes
+}
+
+/// The start of the body, if this path returns status 200.
+async fn get(address: SocketAddr, path: &str, within: Duration) -> Option<String> {
+    let response = async {
         let mut stream = TcpStream::connect(address).await?;
         let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await?;
-        let mut status = [0; "HTTP/1.1 200".len()];
-        stream.read_exact(&mut status).await?;
-        io::Result::Ok(status)
+        let mut response = String::new();
+        stream.take(LONGEST_RESPONSE).read_to_string(&mut response).await?;
+        io::Result::Ok(response)
     };
-    matches!(timeout(REQUEST_TIMEOUT, status).await, Ok(Ok(status)) if status.ends_with(b" 200"))
+    let response = timeout(within, response).await.ok()?.ok()?;
+    let (head, body) = response.split_once("\r\n\r\n")?;
+    (head.split_whitespace().nth(1)? == "200").then(|| body.to_owned())
 }
 
 #[cfg(test)]

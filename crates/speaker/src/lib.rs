@@ -2,6 +2,7 @@
 //!
 //! It is IO around a pure state machine, [`ironlb_machine::Speaker`]. `machine_loop.rs` runs the machine in a thread of its own, with the
 //! sockets of Layer 2. `worker.rs` does the slow work in another thread: snapshots, netlink, the routes of BGP sessions, and all writes.
+//! `rules.rs` loads the nftables rules in a third thread.
 //!
 //! Files on the node outlive the process (`state_directory.rs`): the last snapshot, for a restart while the API server does not answer,
 //! the claims of the last speaker, and the lock between two speakers of one node during an upgrade (`node_lock.rs`).
@@ -24,6 +25,7 @@ mod machine_loop;
 mod metrics;
 mod node_lock;
 mod return_path;
+mod rules;
 mod run;
 mod state_directory;
 mod status;

@@ -14,12 +14,14 @@ use ironlb_telemetry::{Description, Metric, Metrics, Series, describe};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 use crate::bgp::{BGP_METRICS, BgpSessions};
+use crate::rules::{NodeRules, Packets};
 use crate::status::SpeakerFacts;
 
 /// The metrics that only speakers have.
 #[must_use]
 pub fn metrics() -> Vec<Description> {
-    [describe(MACHINE), describe(WORKER), describe(INTERFACES), describe(VIPS), describe(BGP_METRICS)].concat()
+    [describe(MACHINE), describe(WORKER), describe(RULES), describe(INTERFACES), describe(VIPS), describe(BGP_METRICS)]
+        .concat()
 }
 
 /// What the loop of the machine counts. The worker never locks it, because the worker has a lower priority.
@@ -95,6 +97,17 @@ static WORKER: &[Metric<OfWorker>] = &[
         |own, series| own.withheld.iter().for_each(|(reason, count)| series.add(&[reason], *count)),
     ),
 ];
+
+static RULES: &[Metric<Packets>] = &[Metric::counter(
+    "ironlb_speaker_forwarded_packets_total",
+    &["direction"],
+    "Connection draining: packets of unknown connections that this node has `sent` to another node, and packets of its own connections \
+     that it has `received` from other nodes.",
+    |packets, series| {
+        series.add(&[&"sent"], packets.sent);
+        series.add(&[&"received"], packets.received);
+    },
+)];
 
 type Interfaces = BTreeMap<InterfaceName, InterfaceMetrics>;
 
@@ -198,6 +211,7 @@ impl SpeakerMetrics {
         node: &NodeName,
         layer2: &Arc<Layer2>,
         bgp: &BgpSessions,
+        rules: &NodeRules,
         of_addresses: bool,
     ) -> Self {
         // From 5 ms to 10 s.
@@ -209,6 +223,8 @@ impl SpeakerMetrics {
         metrics.add(WORKER, move || locked(&worker).clone());
         let (worker, sessions) = (Arc::clone(&this.worker), bgp.metrics(node.clone()));
         metrics.add(BGP_METRICS, move || sessions(locked(&worker).peers.clone()));
+        let packets = rules.packets.clone();
+        metrics.add(RULES, move || *packets.borrow());
         let (for_interfaces, for_vips) = (Arc::clone(layer2), Arc::clone(layer2));
         metrics.add(INTERFACES, move || for_interfaces.metrics());
         if of_addresses {

@@ -20,6 +20,7 @@ use crate::bgp::BgpSessions;
 use crate::kept_snapshot::KeptSnapshot;
 use crate::kube_proxy::KubeProxy;
 use crate::metrics::SpeakerMetrics;
+use crate::rules::NodeRules;
 use crate::state_directory::StateDirectory;
 use crate::writes::{Places, Writes};
 use crate::{machine_loop, worker};
@@ -40,6 +41,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         announce_rate,
         announce_refresh,
         exclude_label,
+        nftables,
         state_directory,
         telemetry,
     } = args;
@@ -68,7 +70,8 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let node = NodeName::from(node_name);
     let seed = seed(&incarnation);
     let bgp = BgpSessions::start(seed, restarted);
-    let counted = SpeakerMetrics::add_to(&mut metrics, &node, &layer2, &bgp, telemetry.address_metrics);
+    let rules = NodeRules::start(nftables, seed, layer2.interfaces(), &mut tasks)?;
+    let counted = SpeakerMetrics::add_to(&mut metrics, &node, &layer2, &bgp, &rules, telemetry.address_metrics);
 
     let clients = Clients::connect(&cluster.source()).await?;
     let stores = Arc::new(Stores::start_on(
@@ -119,6 +122,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         layer2: Arc::clone(&layer2),
         bgp,
         kube_proxy: KubeProxy::start(&mut tasks),
+        rules,
         jobs: to_do,
         lost: losses,
         to_machine,

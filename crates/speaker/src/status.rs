@@ -1,8 +1,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_announce::BadReturnPath;
-use ironlb_api::{OwnedVip, SpeakerInterface, SpeakerLayer2, SpeakerStatus, VipConflict, WithheldVip};
+use ironlb_announce::{BadReturnPath, MAX_OWNED};
+use ironlb_api::{
+    OwnedVip, SpeakerForwarding, SpeakerInterface, SpeakerLayer2, SpeakerStatus, VipConflict, WithheldVip,
+};
 use ironlb_k8s::hello_key::NoKey;
 use ironlb_machine::{Report, Staleness};
 use ironlb_model::{Carrier, InterfaceName, MacAddr, NodeName, ReportedConflict, SpeakerReport, WallTime};
@@ -10,6 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::bgp::{BgpFacts, ClockPair};
 use crate::kernel_answers::KernelAnswers;
+use crate::rules::MissingRules;
 
 /// The report of the machine, and what only the kernel, the Secret and the BGP sessions show.
 #[derive(Debug, Clone, PartialEq)]
@@ -22,6 +25,8 @@ pub(crate) struct SpeakerFacts {
     pub(crate) unstable: Option<(BTreeSet<NodeName>, WallTime)>,
     /// Set if this speaker never had a key, with the time of its start.
     pub(crate) missing_key: Option<(NoKey, WallTime)>,
+    pub(crate) missing_rules: Option<(MissingRules, WallTime)>,
+    pub(crate) receives_forwarded: bool,
     pub(crate) bgp: BgpFacts,
     pub(crate) incarnation: String,
 }
@@ -36,6 +41,7 @@ impl SpeakerFacts {
             self.unstable.as_ref().map(unstable_hellos),
             self.missing_key.as_ref().map(lack_of_key),
             self.report.cluster_link.as_ref().map(lack_of_carrier),
+            self.missing_rules.as_ref().map(lack_of_rules),
         ];
         conditions.into_iter().flatten().collect()
     }
@@ -51,6 +57,7 @@ impl SpeakerFacts {
             cause: report.taken.get(vip).and_then(|taken| taken.cause.clone()),
         };
         let conditions = self.conditions();
+        let draining = report.recently_owned.iter().filter(|vip| !report.owned.contains_key(vip));
         SpeakerStatus {
             version: Some(version.to_owned()),
             incarnation: Some(incarnation.clone()),
@@ -66,6 +73,11 @@ impl SpeakerFacts {
             layer2: Some(SpeakerLayer2 {
                 owned_count: Some(i64::try_from(report.owned_count).unwrap_or(i64::MAX)),
                 owned: Some(report.owned.iter().map(owned_vip).collect()),
+                draining: Some(draining.take(MAX_OWNED).map(ToString::to_string).collect()),
+            }),
+            forwarding: Some(SpeakerForwarding {
+                families: Some(report.forwards.iter().map(ToString::to_string).collect()),
+                receiving: Some(self.receives_forwarded),
             }),
             bgp: Some(bgp.speaker(&report.bgp, ClockPair::read())),
             withheld_count: Some(count(report.withheld.len())),
@@ -125,6 +137,17 @@ fn bad_return_path((fault, since): &(BadReturnPath, WallTime)) -> Condition {
         status: "True".to_owned(),
         reason: fault.category().to_owned(),
         message: fault.to_string(),
+        observed_generation: None,
+        last_transition_time: ironlb_k8s::time::api_time(*since),
+    }
+}
+
+fn lack_of_rules((missing, since): &(MissingRules, WallTime)) -> Condition {
+    Condition {
+        type_: "RulesMissing".to_owned(),
+        status: "True".to_owned(),
+        reason: missing.category().to_owned(),
+        message: missing.to_string(),
         observed_generation: None,
         last_transition_time: ironlb_k8s::time::api_time(*since),
     }

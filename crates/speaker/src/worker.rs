@@ -23,6 +23,7 @@ use crate::kube_proxy::KubeProxy;
 use crate::losses::Losses;
 use crate::metrics::SpeakerMetrics;
 use crate::return_path;
+use crate::rules::NodeRules;
 use crate::status::SpeakerFacts;
 use crate::writes::{Content, Target, Writes};
 
@@ -45,6 +46,7 @@ pub(crate) struct Context {
     pub(crate) layer2: Arc<Layer2>,
     pub(crate) bgp: BgpSessions,
     pub(crate) kube_proxy: KubeProxy,
+    pub(crate) rules: NodeRules,
     pub(crate) writes: Writes,
     pub(crate) lease: SpeakerLease,
     pub(crate) jobs: mpsc::UnboundedReceiver<Job>,
@@ -61,7 +63,7 @@ struct Worker {
     routes: Routes,
     aggregates: Aggregates,
     /// `None` while this speaker does not announce.
-    decision: Option<Box<Decision>>,
+    decision: Option<Arc<Decision>>,
     /// Set while the kernel of this node answers for vips, with the time of its discovery.
     kernel_answers: Option<(KernelAnswers, WallTime)>,
     return_path: return_path::Warning,
@@ -95,7 +97,7 @@ pub(crate) async fn run(context: Context) {
             job = context.jobs.recv() => match job {
                 // Only the last decision matters.
                 Some(Job::Apply(_)) if !context.jobs.is_empty() => (),
-                Some(Job::Apply(decision)) => this.apply(decision),
+                Some(Job::Apply(decision)) => this.apply(decision.into()),
                 Some(Job::CloseBgp { keeps_routes }) => this.close_bgp(keeps_routes),
                 None => return,
             },
@@ -110,6 +112,10 @@ pub(crate) async fn run(context: Context) {
             Some(node) = context.lost.recv() => this.losses.add(node, clock::now()),
             () = context.bgp.changed() => has_changed = true,
             () = context.kube_proxy.changed() => has_changed = true,
+            Ok(()) = context.rules.status.changed() => {
+                has_changed = true;
+                this.choose_aggregates();
+            }
             warning = &mut return_path => {
                 let is_new = std::mem::replace(&mut this.return_path, warning.clone()) != warning;
                 // A change of `arp_ignore` causes no decision, so this periodic check reads it too.
@@ -138,7 +144,11 @@ impl Worker {
         self.routes.refresh(snapshot.as_deref(), now).await;
         self.aggregates.refresh(now).await;
         context.layer2.set_gateways(self.routes.gateways());
+        let rules = context.rules.status.borrow().clone();
         let facts = Facts {
+            forwards: rules.forwards,
+            receives_forwarded: rules.is_receiving,
+            rules_pending: rules.is_pending,
             can_reach: self.routes.known().clone(),
             gateways: self.routes.gateways().clone(),
             established: context.bgp.established(),
@@ -157,8 +167,9 @@ impl Worker {
     }
 
     /// Applies a decision, except for its answers in Layer 2.
-    fn apply(&mut self, decision: Box<Decision>) {
-        let Context { node, stores, kept, bgp, kube_proxy, .. } = &mut self.context;
+    fn apply(&mut self, decision: Arc<Decision>) {
+        let Context { node, stores, kept, bgp, kube_proxy, rules, .. } = &mut self.context;
+        rules.decision.send_replace(Some(Arc::clone(&decision)));
         let Decision { snapshot, step, runs_bgp, .. } = &*decision;
         if *runs_bgp {
             let kept =
@@ -167,10 +178,17 @@ impl Worker {
             bgp.apply(&step.announcements.bgp, snapshot, node, &passwords);
         }
         kube_proxy.ask(step.questions.clone());
-        self.aggregates.want(&step.announcements.bgp);
         self.decision = Some(decision);
+        self.choose_aggregates();
         self.check_kernel_answers();
         self.write();
+    }
+
+    fn choose_aggregates(&mut self) {
+        let rules = self.context.rules.status.borrow();
+        if let Some(decision) = self.decision.as_ref().filter(|_| !rules.is_pending) {
+            self.aggregates.want(&decision.step.announcements.bgp, &rules.rejects);
+        }
     }
 
     /// True if the warning has changed.
@@ -203,6 +221,7 @@ impl Worker {
 
     fn close_bgp(&mut self, keeps_routes: bool) {
         self.decision = None;
+        self.context.rules.decision.send_replace(None);
         self.write();
         let closing = self.context.bgp.leave(if keeps_routes { Leave::ForRestart } else { Leave::ForGood });
         let to_machine = self.context.to_machine.clone();
@@ -214,7 +233,7 @@ impl Worker {
 
     /// Writes what differs from the last writes.
     fn write(&mut self) {
-        let Context { node, incarnation, stores, hello_keys, bgp, writes, metrics, .. } = &mut self.context;
+        let Context { node, incarnation, stores, hello_keys, bgp, rules, writes, metrics, .. } = &mut self.context;
         let Some(decision) = &self.decision else {
             metrics.report(None);
             return writes.want(Vec::new(), false);
@@ -223,7 +242,10 @@ impl Worker {
         let bgp = bgp.facts(&step.announcements.bgp);
         let mut wanted = Content::of_bgp(&bgp, snapshot, node);
         let no_key = hello_keys.borrow().clone().err().filter(|_| report.shared.key_id.is_none());
+        let rules = rules.status.borrow().clone();
         let facts = SpeakerFacts {
+            missing_rules: rules.missing,
+            receives_forwarded: rules.is_receiving,
             report: report.clone(),
             kernel_answers: self.kernel_answers.clone(),
             return_path: self.return_path.clone(),

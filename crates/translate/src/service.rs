@@ -6,8 +6,8 @@ use std::net::IpAddr;
 
 use ironlb_api::names::{annotation, condition, finalizer, label, manager};
 use ironlb_model::{
-    Announcement, EipName, FamilyPolicy, IngressAddress, IpFamily, Issue, ObjectRef, OptIn, Port, Service, ServiceId,
-    TrafficPolicy, Transport,
+    Announcement, EipName, FamilyPolicy, IngressAddress, IpFamily, Issue, ObjectRef, OptIn, Port, Prefix, Service,
+    ServiceId, TrafficPolicy, Transport,
 };
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
@@ -22,6 +22,9 @@ const MAX_REQUEST: usize = 1024;
 
 /// ironlb reads this many addresses of annotation `ironlb.io/unannounced`: the newest. Chosen: twice as many as conflicts can cause.
 const MAX_UNANNOUNCED: usize = 16;
+
+/// ironlb reads this many source ranges. Later ones get no answer to `ping`. Chosen: several times the ranges of a large CDN.
+const MAX_SOURCE_RANGES: usize = 128;
 
 /// The names of ironlb and OpenELB. OpenELB was called Porter, and then PorterLB.
 const OWN_NAMES: [&str; 4] = ["openelb", "ironlb", "porter", "porterlb"];
@@ -94,6 +97,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
             _ => TrafficPolicy::Cluster,
         },
         health_check_node_port: spec.health_check_node_port.and_then(|p| u16::try_from(p).ok()).filter(|p| *p != 0),
+        source_ranges: spec.load_balancer_source_ranges.as_deref().filter(|all| !all.is_empty()).map(source_ranges),
         ports: spec.ports.iter().flatten().filter_map(port).collect(),
         selector: metadata::pairs(spec.selector.as_ref()),
         labels: metadata::labels(meta),
@@ -127,6 +131,11 @@ fn status_writer(meta: &ObjectMeta) -> Option<String> {
     last.manager.clone()
 }
 
+/// The API server accepts spaces around a range.
+fn source_ranges(texts: &[String]) -> Box<[Prefix]> {
+    texts.iter().take(MAX_SOURCE_RANGES).filter_map(|text| Some(text.trim().parse::<Prefix>().ok()?.trunc())).collect()
+}
+
 fn cut(text: &str, bytes: usize) -> &str {
     text.get(..text.floor_char_boundary(bytes)).unwrap_or_default()
 }
@@ -142,7 +151,7 @@ fn eip_name(text: Option<&str>) -> Option<EipName> {
     text.map(str::trim).filter(|name| !name.is_empty()).map(Into::into)
 }
 
-fn family_of(text: &str) -> Option<IpFamily> {
+pub(crate) fn family_of(text: &str) -> Option<IpFamily> {
     match text {
         "IPv4" => Some(IpFamily::V4),
         "IPv6" => Some(IpFamily::V6),

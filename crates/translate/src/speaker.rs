@@ -11,7 +11,7 @@ use ironlb_model::{
 
 use crate::faults::Faults;
 use crate::quote::quoted;
-use crate::service::parse_stored;
+use crate::service::{family_of, parse_stored};
 
 /// Reads a Speaker. A value that cannot be read comes from another version or from a person. It is left out, and an issue reports
 /// it.
@@ -92,7 +92,11 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
 
     let listed = u64::try_from(owned.len()).unwrap_or(u64::MAX);
     let owned_count = layer2.and_then(|l| l.owned_count).and_then(|count| u64::try_from(count).ok()).unwrap_or(listed);
+    let draining = layer2.iter().flat_map(|l| l.draining.iter().flatten()).filter_map(|vip| parse_stored(vip));
+    let forwards = status.forwarding.iter().flat_map(|forwarding| forwarding.families.iter().flatten());
     let read = SpeakerReport {
+        recently_owned: owned.keys().copied().chain(draining).collect(),
+        forwards: forwards.filter_map(|family| family_of(family)).collect(),
         node,
         ready: status.ready.unwrap_or(false),
         renews_lease: status.renews_lease.unwrap_or(false),

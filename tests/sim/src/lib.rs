@@ -65,6 +65,7 @@ pub fn service(id: &str) -> Service {
         family_policy: FamilyPolicy::SingleStack,
         traffic_policy: TrafficPolicy::Cluster,
         health_check_node_port: None,
+        source_ranges: None,
         ports: [tcp(80)].into(),
         selector: Labels::default(),
         labels: Labels::default(),

@@ -145,6 +145,6 @@ pub(super) fn awaited(snapshot: &Snapshot) -> Option<IpAddr> {
     foreign.find(|address| eips.clone().any(|eip| eip.pool.contains(*address)))
 }
 
-pub(super) fn selects(peering: &Peering, node: &Node) -> bool {
+pub(crate) fn selects(peering: &Peering, node: &Node) -> bool {
     peering.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
 }

@@ -56,6 +56,7 @@ pub(crate) fn service(name: &str, vips: &[IpAddr]) -> Service {
         family_policy: FamilyPolicy::default(),
         traffic_policy: TrafficPolicy::Cluster,
         health_check_node_port: None,
+        source_ranges: None,
         ports: BTreeSet::from([Port { transport: Transport::Tcp, number: 80 }]),
         selector: Labels::default(),
         labels: Labels::default(),

@@ -15,7 +15,7 @@ use crate::status::lans;
 const MISSING_HELLOS: &str = "MissingHellos";
 
 /// The conditions of a Speaker: type, severity, summary and mend.
-const CONDITIONS: [(&str, Severity, &str, &str); 7] = [
+const CONDITIONS: [(&str, Severity, &str, &str); 8] = [
     (
         "KernelAnswers",
         Severity::Fault,
@@ -28,6 +28,12 @@ const CONDITIONS: [(&str, Severity, &str, &str); 7] = [
         Severity::Advice,
         "Clients in some networks get no connection through these nodes",
         "If you have such clients, change the node as the message says (docs/layer2.md, \"Addresses on a second network\").",
+    ),
+    (
+        "RulesMissing",
+        Severity::Advice,
+        "These nodes announce their addresses, but lack some nftables rules",
+        "Do what the message says. docs/connections.md says what clients notice without the rules.",
     ),
     (
         MISSING_HELLOS,
@@ -71,6 +77,7 @@ pub(super) fn check(facts: &Facts, found: &mut Findings) {
     for (node, status) in current() {
         conditions(node, status, found);
         unheard(facts, node, status, found);
+        maintenance(facts, node, status, found);
         if has_kube_proxy && status.kube_proxy_answers == Some(false) {
             let summary = "kube-proxy does not answer on these nodes, so their rules for Services may be old";
             let mend = format!(
@@ -88,6 +95,27 @@ pub(super) fn check(facts: &Facts, found: &mut Findings) {
 
 fn object(node: &NodeName) -> String {
     format!("Node {node}")
+}
+
+/// What the reboot of a cordoned or drained node would interrupt.
+fn maintenance(facts: &Facts, name: &NodeName, status: &SpeakerStatus, found: &mut Findings) {
+    let is_cordoned = facts.snapshot.nodes.get(name).is_some_and(|node| node.cordoned);
+    let owned =
+        facts.snapshot.speakers.get(name).and_then(|report| Some((report.owned.keys().next()?, report.owned_count)));
+    if let Some((first, count)) = owned.filter(|_| is_cordoned && status.drain.is_none()) {
+        let summary =
+            "Cordoned nodes keep Layer 2 addresses, because no healthy node can take them with their open connections";
+        let fix =
+            format!("Before a reboot, run kubectl annotate node NODE {DRAIN}=true. This can reset open connections.");
+        let more = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
+        found.advice("CordonedOwner", summary, &fix).of(object(name), format!("it owns {first}{more}"));
+    }
+    let is_receiving = status.forwarding.as_ref().is_some_and(|forwarding| forwarding.receiving == Some(true));
+    if is_receiving && (is_cordoned || status.drain.is_some()) {
+        let summary = "These nodes still serve open connections, which a reboot would end";
+        let fix = "Wait until kubectl get speakers shows false in the column FORWARDED.";
+        found.advice("ConnectionsDraining", summary, fix).of(object(name), "");
+    }
 }
 
 fn missing_speakers(facts: &Facts, found: &mut Findings) {

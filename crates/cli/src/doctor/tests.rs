@@ -210,6 +210,8 @@ fn faults_of_the_installation_are_found() {
 fn faults_of_nodes_are_found() {
     let reports = |kind| with_conditions("Speaker n1", &[condition(kind, "True", "Reason")]);
     let status = |status: Value| json!({"Speaker n1": {"status": status}});
+    let cordoned =
+        |status: Value| json!({"Node n1": {"spec": {"unschedulable": true}}, "Speaker n1": {"status": status}});
     let without_proxy = json!({"status": {"kubeProxyAnswers": false}});
     let deaf = json!([{"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hears": []}]);
     assert_rows([
@@ -225,6 +227,11 @@ fn faults_of_nodes_are_found() {
         (reports("KernelAnswers"), "Fault KernelAnswers"),
         (reports("BadReturnPath"), "Advice BadReturnPath"),
         (reports("MissingHellos"), "Fault MissingHellos"),
+        (reports("RulesMissing"), "Advice RulesMissing"),
+        (status(json!({"forwarding": {"receiving": true}, "layer2": {"owned": [{"vip": "192.0.2.100"}]}})), ""),
+        (cordoned(json!({})), ""),
+        (cordoned(json!({"forwarding": {"receiving": true}})), "Advice ConnectionsDraining"),
+        (cordoned(json!({"layer2": {"owned": [{"vip": "192.0.2.100"}]}})), "Advice CordonedOwner"),
         (reports("StaleSnapshot"), "Fault StaleSnapshot"),
         (reports("OfANewerVersion"), "Fault OfANewerVersion"),
         (status(json!({"interfaces": deaf})), "Advice NotHeard"),

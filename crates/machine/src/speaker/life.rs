@@ -22,6 +22,10 @@ const LEFT_TO_OTHER: Duration = Duration::from_millis(500);
 /// down before.
 const SESSIONS_WITHIN: Duration = Duration::from_secs(10);
 
+/// A new speaker waits at most this long for its nftables rules, before it takes traffic from other nodes. Chosen: the kernel needs
+/// milliseconds, unless kube-proxy loads its own rules.
+const RULES_WITHIN: Duration = Duration::from_secs(3);
+
 /// The wait between the last withdrawals and the end of the sessions. Chosen: many times what a router needs to read them.
 const WITHDRAWAL: Duration = Duration::from_secs(1);
 
@@ -104,9 +108,16 @@ impl Speaker {
     pub(super) fn adopt(&mut self, claims: &HandOver, is_handed_over: bool) {
         if matches!(self.life, Life::Starting | Life::Asking(_) | Life::Standby(_)) {
             self.life = Life::Announcing { since: self.now };
+            // After a hand-over, the rules of the old speaker stay until this one is ready.
+            self.rules_deadline = (!is_handed_over).then(|| self.now + RULES_WITHIN);
             self.adopt_claims(claims, is_handed_over);
             (self.decide_at, self.rests_until) = (Some(self.now), self.now);
         }
+    }
+
+    /// True if this node takes no offered vip and opens no BGP session yet, because it would reset the connections of other nodes.
+    pub(super) fn waits_for_rules(&self) -> bool {
+        self.facts.rules_pending && self.rules_deadline.is_some_and(|at| self.now < at)
     }
 
     /// A speaker that leaves gives no answer. Its lock is free in a few seconds.
@@ -155,6 +166,7 @@ impl Speaker {
     /// Takes the steps of the life cycle that are due.
     pub(super) fn live(&mut self) {
         let is_due = self.life_deadline().is_some_and(|at| at <= self.now);
+        let is_complete = !self.facts.rules_pending && self.sessions.is_some_and(|sessions| sessions.are_all_up);
         match self.life {
             Life::Starting if self.snapshot.is_some() => {
                 self.life = Life::Asking(Some(self.now + TAKE_WITHIN));
@@ -164,9 +176,7 @@ impl Speaker {
                 self.life = Life::Asking(None);
                 self.outputs.push_back(Output::SkipLock);
             }
-            Life::Announcing { .. } if is_due || self.sessions.is_some_and(|sessions| sessions.are_all_up) => {
-                self.become_ready();
-            }
+            Life::Announcing { .. } if is_due || is_complete => self.become_ready(),
             Life::HandingOver { is_terminated, .. } if is_due => self.hand_over(is_terminated),
             Life::Standby(_) if is_due => {
                 self.life = Life::Standby(None);

@@ -28,7 +28,11 @@ impl Speaker {
         let health =
             self.members().chain([(&self.config.node, Health { carrier: self.cluster_link.carrier, stale_for })]);
         let faults = health.filter(|(_, health)| *health != Health::default());
+        // Other nodes must not remove this one from their rings during an upgrade.
+        let last_report = snapshot.speakers.get(&self.config.node).filter(|_| self.facts.rules_pending);
         LocalView {
+            forwards: last_report.map_or(&self.facts.forwards, |report| &report.forwards).clone(),
+            receives_forwarded: self.facts.receives_forwarded,
             interfaces,
             can_reach,
             gateways,

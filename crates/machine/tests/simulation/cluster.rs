@@ -4,6 +4,7 @@ mod faults;
 mod frames;
 mod kubernetes;
 mod router;
+mod rules;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
@@ -13,7 +14,7 @@ use std::time::Duration;
 use ironlb_announce::{ExcludeLabel, Reason};
 use ironlb_machine::{Decision, Facts, HandOver, Input, Output, Pace, Speaker};
 use ironlb_membership::{Config, Hello, Keys, Timing};
-use ironlb_model::{HelloKey, Interfaces, MacAddr, NodeName, Snapshot, SpeakerReport, SplitMix64, Timestamp};
+use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Snapshot, SpeakerReport, SplitMix64, Timestamp};
 
 pub(crate) use self::faults::Fault;
 pub(crate) use self::frames::{CLUSTER, FRONT, Lan, lan_of};
@@ -107,7 +108,9 @@ pub(crate) struct Process {
     timer: Option<Timestamp>,
     answers: BTreeSet<(Lan, IpAddr)>,
     valid_until: [Option<Timestamp>; 2],
-    decision: Option<Box<Decision>>,
+    decision: Option<Arc<Decision>>,
+    /// The decision that its nftables rules follow.
+    rules: Option<Arc<Decision>>,
     facts: Facts,
     /// Set while it waits for the lock. True if it asks for it.
     taking: Option<bool>,
@@ -534,7 +537,8 @@ impl Cluster {
                     let node = self.node_mut(node);
                     (node.kept, node.kept_snapshot) = (kept, Some(Arc::clone(&decision.snapshot)));
                 }
-                self.processes[pid].decision = Some(decision);
+                self.processes[pid].decision = Some(decision.into());
+                self.processes[pid].rules = self.processes[pid].decision.clone();
                 self.write_report(pid);
             }
             Output::CloseBgp { keeps_routes } => {
@@ -597,7 +601,13 @@ impl Cluster {
             answers: BTreeSet::new(),
             valid_until: [None; 2],
             decision: None,
-            facts: Facts { gateways: [CLUSTER, FRONT].map(gateway).into(), ..Facts::default() },
+            rules: None,
+            facts: Facts {
+                gateways: [CLUSTER, FRONT].map(gateway).into(),
+                forwards: IpFamily::ALL.into(),
+                kube_proxy: Some(true),
+                ..Facts::default()
+            },
             taking: None,
             has_given_lock: false,
             report: Pace::new(Duration::from_secs(2)),

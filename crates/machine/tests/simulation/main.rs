@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed step is a failed test")]
 
 mod cluster;
+mod connections;
 mod hostile;
 mod keys;
 mod large_lan;

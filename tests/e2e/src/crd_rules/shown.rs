@@ -91,7 +91,7 @@ async fn speaker_columns(server: &Server, report: &mut Report) -> anyhow::Result
         members: Some(vec!["n1".to_owned(), "n2".to_owned()]),
         members_count: Some(2),
         bgp: Some(SpeakerBgp { established: Some("1/2".to_owned()), ..SpeakerBgp::default() }),
-        layer2: Some(SpeakerLayer2 { owned_count: Some(1), owned: Some(vec![owned]) }),
+        layer2: Some(SpeakerLayer2 { owned_count: Some(1), owned: Some(vec![owned]), draining: None }),
         withheld_count: Some(0),
         ..SpeakerStatus::default()
     };

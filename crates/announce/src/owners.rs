@@ -1,0 +1,59 @@
+//! Which nodes own each vip in Layer 2, and which nodes owned it recently. These nodes may have connections to the vip.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ironlb_model::{NodeName, Snapshot, Timestamp};
+
+use crate::LocalView;
+use crate::vips::Vip;
+
+/// Packets are forwarded to a former owner for at least this long. Chosen: the longest draining timeout of the load balancers of AWS and
+/// Google Cloud.
+const DRAINING_TIME: Duration = Duration::from_hours(1);
+
+/// The owners that one speaker has seen.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Owners {
+    /// Sorted.
+    current: Vec<(IpAddr, NodeName)>,
+    /// Each with the end of its draining time.
+    former: BTreeMap<(IpAddr, NodeName), Timestamp>,
+}
+
+impl Owners {
+    /// The owners before the first decision: this node continues with the report of its last speaker.
+    pub(crate) fn reported(snapshot: &Snapshot, node: &NodeName) -> Self {
+        let vips = snapshot.speakers.get(node).into_iter().flat_map(|report| &report.recently_owned);
+        Self { current: vips.map(|vip| (*vip, node.clone())).collect(), former: BTreeMap::new() }
+    }
+
+    pub(crate) fn updated(&self, vips: &[Vip<'_>], view: &LocalView, now: Timestamp) -> Self {
+        let current: Vec<_> = view.owners.iter().map(|(vip, node)| (*vip, node.clone())).collect();
+        let is_current = |(vip, node): &(IpAddr, NodeName)| view.owners.get(vip) == Some(node);
+        let mut former = self.former.clone();
+        if current != self.current {
+            let replaced = self.current.iter().filter(|owner| !is_current(owner));
+            former.extend(replaced.map(|owner| (owner.clone(), now + DRAINING_TIME)));
+        }
+        former.retain(|owner @ (vip, node), until| {
+            // The report of this node then keeps it in the rings of the other nodes.
+            if *until <= now && *node == view.node && view.receives_forwarded {
+                *until = now + DRAINING_TIME;
+            }
+            *until > now && !is_current(owner) && vips.binary_search_by_key(vip, |vip| vip.address).is_ok()
+        });
+        Self { current, former }
+    }
+
+    /// Each vip with each current or former owner.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (IpAddr, &NodeName)> {
+        self.current.iter().chain(self.former.keys()).map(|(vip, node)| (*vip, node))
+    }
+
+    /// When the next draining time ends.
+    pub(crate) fn next_change(&self) -> Option<Timestamp> {
+        self.former.values().min().copied()
+    }
+}

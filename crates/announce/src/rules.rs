@@ -1,0 +1,166 @@
+//! The nftables rules of this node (`docs/design/connections.md`).
+//!
+//! The rules cover all vips, also those of other nodes. So they are in place before a vip moves or a route changes.
+
+mod probes;
+mod ring;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_model::{
+    AddressRange, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, Pool, Prefix, Rejected, Rules, Snapshot,
+    SpeakerReport, TrafficPolicy, is_subnet,
+};
+
+pub use self::probes::NodeProbes;
+use self::ring::Rings;
+use crate::interface::is_link_local;
+use crate::vips::{Vip, vips};
+use crate::{Memory, Reason, Step};
+
+/// The limit for the ports of a family, and for its source ranges, because tenants choose these numbers. Further addresses reject nothing,
+/// or stay silent. Chosen: five for each of 10,000 Services.
+const MAX_ELEMENTS: usize = 50_000;
+
+/// How the node handles Services.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProxyMode {
+    /// kube-proxy in the mode `iptables` or `nftables`.
+    Netfilter,
+    /// kube-proxy in the mode `ipvs`. It has conntrack entries, but remembers the pod in a table of its own.
+    Ipvs,
+    /// Another proxy may serve a connection without a conntrack entry.
+    Unknown,
+}
+
+/// The facts that the rules follow from.
+#[derive(Debug, Clone, Copy)]
+pub struct RuleInputs<'a> {
+    pub snapshot: &'a Snapshot,
+    /// False if the snapshot may be out of date.
+    pub is_current: bool,
+    pub step: &'a Step,
+    /// The report of this node.
+    pub report: &'a SpeakerReport,
+    pub interfaces: &'a Interfaces,
+    pub proxy: ProxyMode,
+    pub probes: &'a NodeProbes,
+}
+
+/// The rules of one node.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct RulePlan {
+    /// A family without vips has no rules.
+    pub rules: BTreeMap<IpFamily, Rules>,
+    /// The addresses of other nodes for [`NodeProbes::next_round`].
+    pub probed: BTreeSet<(InterfaceName, IpAddr)>,
+    /// The first vip for which nothing is forwarded, because too many nodes serve it.
+    pub too_many_nodes: Option<IpAddr>,
+}
+
+impl RuleInputs<'_> {
+    /// Computes the rules. This reads all Services, so do not call it in the thread that sends hellos.
+    #[must_use]
+    pub fn plan(&self) -> RulePlan {
+        let mut vips = vips(self.snapshot, &Memory::default());
+        let withheld = &self.step.announcements.withheld;
+        let is_foreign = |vip: &Vip<'_>| {
+            let reason = withheld.get(&vip.address);
+            vip.node.is_some() || matches!(reason, Some(Reason::InConflict { .. } | Reason::NoPool))
+        };
+        vips.retain(|vip| self.snapshot.openelb.is_empty() && !is_foreign(vip));
+        let external = self.external_interfaces();
+        let mut plan = RulePlan::default();
+        for vips in vips.chunk_by(|one, other| one.address.is_ipv4() == other.address.is_ipv4()) {
+            let family = IpFamily::of(vips[0].address);
+            let addresses: Vec<IpAddr> = vips.iter().map(|vip| vip.address).collect();
+            let own = external.iter().flat_map(|nic| &nic.prefixes).filter(|prefix| !is_link_local(prefix));
+            let retried = vips.iter().filter(|vip| has_pods_on_several_nodes(vip)).map(|vip| vip.address);
+            let rules = Rules {
+                interfaces: external.iter().map(|nic| nic.index).collect(),
+                sources: sources(vips),
+                hops: (self.proxy != ProxyMode::Unknown)
+                    .then(|| Rings::new(self, &external, family).hops(vips, &mut plan)),
+                retried: (self.proxy == ProxyMode::Netfilter).then(|| retried.collect()),
+                echo_address: own.map(Prefix::addr).find(|own| IpFamily::of(*own) == family),
+                rejected: (self.is_current && !external.is_empty()).then(|| self.rejected(&addresses, family)),
+                vips: addresses,
+            };
+            plan.rules.insert(family, rules);
+        }
+        plan
+    }
+
+    /// The interfaces for Layer 2, and those that lead to a BGP peer, a default gateway or other nodes. The rest may belong to pods.
+    fn external_interfaces(&self) -> Vec<&Interface> {
+        let decided = &self.step.announcements;
+        let mut names: BTreeSet<&InterfaceName> = decided.interfaces.iter().chain(decided.arrivals.keys()).collect();
+        let mut hosts = self.report.gateways.clone();
+        hosts.extend(self.snapshot.nodes.get(&self.report.node).iter().flat_map(|node| &node.addresses));
+        for peering in decided.bgp.sessions.values().filter_map(|session| session.peering()) {
+            match &peering.neighbor {
+                Neighbor::Address(address) => hosts.insert(*address),
+                Neighbor::LinkLocal { interface, .. } | Neighbor::Interface(interface) => names.insert(interface),
+            };
+        }
+        // A single address may be on a dummy interface, where no packet arrives.
+        let has_host = |nic: &Interface| {
+            let mut own = nic.prefixes.iter().filter(|own| !is_link_local(own) && (!nic.no_arp || is_subnet(own)));
+            own.any(|own| hosts.iter().any(|host| own.contains(host)))
+        };
+        let all = self.interfaces.by_name.values().filter(|nic| !nic.loopback);
+        all.filter(|nic| names.iter().any(|name| nic.is_called(name)) || has_host(nic)).collect()
+    }
+
+    fn rejected(&self, vips: &[IpAddr], family: IpFamily) -> Rejected {
+        let own = || self.interfaces.by_name.values().flat_map(|nic| &nic.prefixes);
+        let advertised = self.step.announcements.bgp.aggregates().into_keys().map(AddressRange::prefix);
+        let advertised: Vec<AddressRange> = advertised.filter(|range| range.family() == family).collect();
+        // Other hosts may have the excluded addresses, and those in the subnets of this node.
+        let mut of_others: Vec<AddressRange> = own().copied().map(AddressRange::prefix).collect();
+        for eip in self.snapshot.eips.values() {
+            of_others.extend(Pool::new(eip.span.ranges(), eip.pool.ranges()).ranges());
+        }
+        let aggregates = Pool::new(&advertised, &of_others);
+        let is_covered = |address: &IpAddr| vips.binary_search(address).is_ok() || aggregates.contains(*address);
+        // The kernel decides about its own addresses. With IPVS, these are all vips.
+        let mut open_addresses: BTreeSet<IpAddr> = own().map(Prefix::addr).filter(is_covered).collect();
+        let mut open_ports = Vec::new();
+        for service in self.snapshot.services.values() {
+            for address in service.addresses().chain(service.external_ips.iter().copied()).filter(is_covered) {
+                if service.may_have_unread_ports() || open_ports.len() >= MAX_ELEMENTS {
+                    open_addresses.insert(address);
+                } else {
+                    open_ports.extend(service.ports.iter().map(|port| (address, *port)));
+                }
+            }
+        }
+        Rejected { aggregates, open_ports, open_addresses }
+    }
+}
+
+/// True if a Service of the vip can lose a node with pods and still serve. With `Local`, a node uses only its own pods.
+fn has_pods_on_several_nodes(vip: &Vip<'_>) -> bool {
+    let cluster = vip.served.iter().filter(|(service, _)| service.traffic_policy == TrafficPolicy::Cluster);
+    cluster
+        .filter_map(|(_, endpoints)| *endpoints)
+        .any(|all| all.usable_nodes(IpFamily::of(vip.address)).nth(1).is_some())
+}
+
+/// A shared vip is visible to each source that one of its Services allows.
+fn sources(vips: &[Vip<'_>]) -> BTreeMap<IpAddr, Vec<Prefix>> {
+    let mut room = MAX_ELEMENTS;
+    let restricted = vips.iter().filter(|vip| vip.served.iter().all(|(service, _)| service.source_ranges.is_some()));
+    let with_ranges = |vip: &Vip<'_>| {
+        let ranges = vip.served.iter().flat_map(|(service, _)| service.source_ranges.iter().flatten());
+        let ranges = ranges.filter(|range| range.addr().is_ipv4() == vip.address.is_ipv4());
+        let ranges: Vec<Prefix> = ranges.copied().take(room).collect();
+        room -= ranges.len();
+        (vip.address, ranges)
+    };
+    restricted.map(with_ranges).collect()
+}
+
+#[cfg(test)]
+mod tests;

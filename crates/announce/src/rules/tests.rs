@@ -1,0 +1,210 @@
+use std::sync::Arc;
+
+use ironlb_model::{Announcement, Asn, BgpConf, BgpPeer, LocalBgpConfig, Peering, Port, Service, Timestamp, Transport};
+
+use super::*;
+use crate::site::{
+    edit_eip, edit_node, edit_service, eip, interface, interfaces, ip, node_address, node_name, put_endpoints,
+    put_service, service, site, vip,
+};
+use crate::{LocalView, step};
+
+/// What node 0 knows. All nodes forward.
+struct Node0 {
+    site: Snapshot,
+    view: LocalView,
+    is_current: bool,
+    proxy: ProxyMode,
+    probes: NodeProbes,
+}
+
+impl Node0 {
+    fn layer2(nodes: u32) -> Self {
+        let mut site = site(nodes, 1);
+        for report in site.speakers.values_mut().map(Arc::make_mut) {
+            (report.forwards, report.kube_proxy) = ([IpFamily::V4].into(), Some(true));
+        }
+        let mut view = LocalView {
+            interfaces: interfaces(0),
+            candidates: (0..nodes).map(node_name).collect(),
+            owners: [(vip(0), node_name(0))].into(),
+            forwards: [IpFamily::V4].into(),
+            kube_proxy: Some(true),
+            ..LocalView::new(node_name(0))
+        };
+        view.interfaces.by_name.values_mut().zip(1..).for_each(|(nic, index)| nic.index = index);
+        Self { site, view, is_current: true, proxy: ProxyMode::Netfilter, probes: NodeProbes::default() }
+    }
+
+    fn bgp(nodes: u32) -> Self {
+        let mut this = Self::layer2(nodes);
+        this.view.owners.clear();
+        edit_eip(&mut this.site, |eip| eip.announcement = Announcement::Bgp);
+        let local_config =
+            Some(LocalBgpConfig { asn: Asn::new(65000), families: [IpFamily::V4].into(), ..LocalBgpConfig::default() });
+        this.site
+            .bgp_confs
+            .insert("default".into(), Arc::new(BgpConf { name: "default".into(), local_config, ..BgpConf::default() }));
+        let peering = Some(Peering::new(Neighbor::Address(ip("10.255.255.254")), Asn::new(65001).unwrap()));
+        this.site
+            .bgp_peers
+            .insert("leaf".into(), Arc::new(BgpPeer { name: "leaf".into(), peering, ..BgpPeer::default() }));
+        this
+    }
+
+    fn report(&mut self, node: u32) -> &mut SpeakerReport {
+        Arc::make_mut(self.site.speakers.get_mut(&node_name(node)).unwrap())
+    }
+
+    fn make_local(&mut self, pods: &[u32]) {
+        edit_service(&mut self.site, "s0", |service| service.traffic_policy = TrafficPolicy::Local);
+        put_endpoints(&mut self.site, "s0", pods);
+    }
+
+    fn step(&self) -> Step {
+        step(&self.site, &self.view, &mut Memory::default(), Timestamp::ZERO)
+    }
+
+    fn plan(&self) -> RulePlan {
+        let Self { site: ref snapshot, ref view, is_current, proxy, ref probes } = *self;
+        let (step, interfaces) = (&self.step(), &view.interfaces);
+        RuleInputs { snapshot, is_current, step, report: &step.announcements.report, interfaces, proxy, probes }.plan()
+    }
+
+    fn rules(&self) -> Rules {
+        self.plan().rules.remove(&IpFamily::V4).unwrap()
+    }
+
+    /// The next node, the size of the ring, and whether node 0 resets.
+    fn hop(&self) -> Option<(u32, u8, bool)> {
+        let (_, hop) = self.rules().hops?.pop()?;
+        Some(((0..99).find(|n| Some(node_address(*n)) == hop.next)?, hop.nodes, hop.resets))
+    }
+}
+
+type Change = fn(&mut Node0);
+
+#[test]
+fn a_bgp_ring_has_the_nodes_of_the_subnet_that_forward() {
+    let rows: [(u32, Change, _); 10] = [
+        (3, |_| (), Some((1, 3, true))),
+        (1, |_| (), None),
+        (3, |node| node.proxy = ProxyMode::Unknown, None),
+        (3, |node| node.report(1).forwards.clear(), Some((2, 2, true))),
+        (3, |node| node.report(1).ready = false, Some((2, 2, true))),
+        (3, |node| node.report(1).interfaces.truncate(1), Some((2, 2, true))),
+        (3, |node| node.make_local(&[2]), Some((1, 3, true))),
+        (16, |_| (), Some((1, 16, true))),
+        (17, |_| (), None),
+        (99, |node| node.make_local(&[0, 40, 50]), Some((40, 3, false))),
+    ];
+    for (row, (nodes, change, hop)) in rows.into_iter().enumerate() {
+        let mut node = Node0::bgp(nodes);
+        change(&mut node);
+        assert_eq!((node.hop(), node.plan().too_many_nodes.is_some()), (hop, nodes == 17), "row {row}");
+    }
+}
+
+#[test]
+fn a_dead_node_is_skipped_until_it_answers() {
+    let mut node = Node0::bgp(3);
+    let mut rounds = 1;
+    while !node.probes.next_round(&node.plan().probed) {
+        assert_eq!(node.hop(), Some((1, 3, true)));
+        rounds += 1;
+    }
+    assert_eq!((rounds, node.hop(), node.plan().probed.len()), (5, Some((2, 2, true)), 2));
+    assert!(node.probes.hear("eth0".into(), node_address(1)));
+    assert_eq!((node.hop(), node.plan().probed.len()), (Some((1, 3, true)), 1));
+}
+
+#[test]
+fn the_connections_of_a_dead_owner_are_reset() {
+    let mut node = Node0::layer2(3);
+    assert_eq!(node.rules().hops, Some(Vec::new()));
+    node.report(1).recently_owned.insert(vip(0));
+    assert!((0..9).any(|_| node.probes.next_round(&node.plan().probed)));
+    let (_, hop) = node.rules().hops.unwrap()[0];
+    assert_eq!((hop.next, hop.last, hop.resets), (None, None, true));
+}
+
+#[test]
+fn a_cordoned_owner_hands_over_only_if_forwarding_is_known_to_work() {
+    let rows: [(Change, bool); 9] = [
+        (|_| (), true),
+        (|node| node.view.forwards.clear(), false),
+        (|node| node.report(1).forwards = [IpFamily::V6].into(), false),
+        (|node| node.report(1).kube_proxy = Some(false), false),
+        (|node| _ = node.view.interfaces.by_name.insert("cilium_host".into(), interface("cilium_host", &[])), false),
+        (|node| edit_node(&mut node.site, 1, |other| other.cordoned = true), false),
+        (|node| edit_node(&mut node.site, 1, |other| other.ready = false), false),
+        (|node| edit_node(&mut node.site, 1, |other| other.excluded = true), false),
+        (|node| node.make_local(&[0]), false),
+    ];
+    for (row, (change, moves)) in rows.into_iter().enumerate() {
+        let mut node = Node0::layer2(2);
+        edit_node(&mut node.site, 0, |own| own.cordoned = true);
+        change(&mut node);
+        assert_eq!(node.step().announcements.layer2.is_empty(), moves, "row {row}");
+    }
+}
+
+#[test]
+fn no_port_is_rejected_that_a_service_may_have() {
+    let tcp = |number| Port { transport: Transport::Tcp, number };
+    let mut node = Node0::layer2(2);
+    let external = Service { external_ips: vec![vip(0), vip(7)], ports: [tcp(22)].into(), ..service("external", &[]) };
+    let many = Service { ports: (1..100).map(tcp).collect(), ..service("many", &[vip(1)]) };
+    [external, many].into_iter().for_each(|service| put_service(&mut node.site, service.trimmed().unwrap()));
+    let Rejected { open_ports, open_addresses, .. } = node.rules().rejected.unwrap();
+    assert_eq!((open_ports, open_addresses), (vec![(vip(0), tcp(22)), (vip(0), tcp(80))], [vip(1)].into()));
+    node.is_current = false;
+    assert_eq!(node.rules().rejected, None);
+}
+
+#[test]
+fn excluded_addresses_and_own_subnets_are_not_rejected_in_an_aggregate() {
+    let mut node = Node0::bgp(2);
+    let mut routed = eip("routed", "172.20.0.0/23");
+    (routed.announcement, routed.routes.aggregation_v4) = (Announcement::Bgp, Some(23));
+    routed.pool = Pool::new(routed.span.ranges(), &[AddressRange::single(ip("172.20.1.9"))]);
+    node.site.eips.insert("routed".into(), Arc::new(routed));
+    put_service(&mut node.site, service("s0", &[ip("172.20.1.1")]));
+    let aggregates = node.rules().rejected.unwrap().aggregates;
+    let addresses = ["172.20.1.8", "172.20.1.9", "172.20.0.8", "172.20.2.0"];
+    assert_eq!(addresses.map(|address| aggregates.contains(ip(address))), [true, false, false, false]);
+}
+
+#[test]
+fn the_rules_leave_pod_interfaces_and_node_addresses_alone() {
+    let mut node = Node0::layer2(2);
+    put_service(&mut node.site, service("s1", &[vip(1)]));
+    edit_node(&mut node.site, 1, |other| other.external_addresses.push(vip(1)));
+    let Rules { interfaces, vips, echo_address, .. } = node.rules();
+    assert_eq!((interfaces, vips, echo_address), ([2].into(), vec![vip(0)], Some(node_address(0))));
+}
+
+#[test]
+fn a_syn_is_retried_only_if_it_can_get_a_pod_of_another_node() {
+    let rows: [(Change, usize); 4] = [
+        (|_| (), 1),
+        (|node| put_endpoints(&mut node.site, "s0", &[1, 1]), 0),
+        (|node| node.make_local(&[0, 1]), 0),
+        (|node| node.proxy = ProxyMode::Ipvs, 0),
+    ];
+    for (row, (change, vips)) in rows.into_iter().enumerate() {
+        let mut node = Node0::layer2(2);
+        change(&mut node);
+        assert_eq!(node.rules().retried.unwrap_or_default().len(), vips, "row {row}");
+    }
+}
+
+#[test]
+fn a_shared_vip_is_silent_only_if_all_its_services_are() {
+    let ranges: [Prefix; 2] = ["192.0.2.0/24", "2001:db8::/32"].map(|range| range.parse().unwrap());
+    let mut node = Node0::layer2(2);
+    edit_service(&mut node.site, "s0", |service| service.source_ranges = Some(ranges.into()));
+    assert_eq!(node.rules().sources, [(vip(0), vec![ranges[0]])].into());
+    put_service(&mut node.site, Service { ports: BTreeSet::new(), ..service("open", &[vip(0)]) });
+    assert_eq!(node.rules().sources, BTreeMap::new());
+}

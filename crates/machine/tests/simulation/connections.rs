@@ -1,0 +1,109 @@
+//! Connection draining in Layer 2: packets that reach the owner of a vip also reach its earlier owners.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
+use crate::site::vip;
+
+const MINUTE: u64 = 60_000;
+
+fn started(nodes: u32, seed: u64) -> Cluster {
+    let mut cluster = Cluster::new(nodes, 1, seed, Bug::None);
+    cluster.run(6000);
+    cluster
+}
+
+fn owner(cluster: &Cluster) -> u32 {
+    cluster.answering(CLUSTER, vip(0)).next().unwrap()
+}
+
+fn path(cluster: &Cluster) -> Vec<u32> {
+    cluster.path(vip(0), owner(cluster))
+}
+
+#[test]
+fn each_earlier_owner_is_reached_at_each_moment_of_moves_upgrades_and_reboots() {
+    for seed in 0..20 {
+        let mut cluster = started(4, seed);
+        let mut with_connections = BTreeSet::new();
+        for _ in 0..10 {
+            let (old, any) = (owner(&cluster), u32::try_from(cluster.random.between(0, 3)).unwrap());
+            let faults = match cluster.random.between(0, 3) {
+                0 => vec![Fault::Drain(old, true), Fault::Drain(old, false)],
+                1 => vec![Fault::Cordon(old, true), Fault::Cordon(old, false)],
+                2 if !path(&cluster).contains(&any) => vec![Fault::Power(any, false), Fault::Power(any, true)],
+                _ => vec![Fault::Start(any)],
+            };
+            let moves = matches!(faults[0], Fault::Drain(..) | Fault::Cordon(..));
+            for fault in faults {
+                cluster.fault(fault);
+                for _ in 0..800 {
+                    cluster.run(5);
+                    for first in cluster.answering(CLUSTER, vip(0)) {
+                        let path = cluster.path(vip(0), first);
+                        let is_complete = with_connections.iter().all(|node| path.contains(node));
+                        assert!(
+                            is_complete,
+                            "seed {seed}: {path:?} for {with_connections:?}\n{}",
+                            cluster.log.join("\n")
+                        );
+                    }
+                }
+                with_connections.extend([old, owner(&cluster)]);
+            }
+            let path = path(&cluster);
+            assert_eq!((path[0] != old, path.last()), (moves, path.first()), "seed {seed}");
+            assert_eq!(BTreeSet::from_iter(&path[1..]).len(), path.len() - 1, "seed {seed}: {path:?} loops");
+        }
+    }
+}
+
+#[test]
+fn forwarding_ends_after_an_hour_unless_packets_still_arrive() {
+    for is_receiving in [false, true] {
+        let mut cluster = started(2, 1);
+        let (old, new) = (owner(&cluster), 1 - owner(&cluster));
+        assert_eq!(path(&cluster), [old]);
+        cluster.fault(Fault::Drain(old, true));
+        cluster.edit_facts(old, |facts| facts.receives_forwarded = is_receiving);
+        cluster.run(60 * MINUTE);
+        assert_eq!(path(&cluster), [new, old, new]);
+        cluster.run(MINUTE);
+        assert_eq!(path(&cluster).contains(&old), is_receiving);
+    }
+}
+
+#[test]
+fn a_node_keeps_its_connections_without_a_speaker_and_with_the_next_one() {
+    let mut cluster = started(3, 1);
+    let first = owner(&cluster);
+    cluster.fault(Fault::Drain(first, true));
+    cluster.run(5000);
+    let old = owner(&cluster);
+    cluster.fault(Fault::Terminate(old));
+    cluster.run(2 * MINUTE);
+    let new = owner(&cluster);
+    assert_eq!(path(&cluster), [new, first, old]);
+    for node in [old, new] {
+        cluster.fault(Fault::Start(node));
+        cluster.run(5000);
+        assert_eq!(path(&cluster), [0, 1, 2, 3].map(|n| (new + n) % 3));
+    }
+}
+
+#[test]
+fn a_planned_move_waits_for_the_rules_for_a_bounded_time_and_a_failover_does_not() {
+    for is_planned in [true, false] {
+        let mut cluster = started(2, 1);
+        let (old, new) = (owner(&cluster), 1 - owner(&cluster));
+        cluster.fault(Fault::Kill(new));
+        cluster.fault(Fault::Start(new));
+        cluster.edit_facts(new, |facts| facts.rules_pending = true);
+        cluster.run(1200);
+        cluster.fault(if is_planned { Fault::Drain(old, true) } else { Fault::Power(old, false) });
+        cluster.run(1000);
+        assert_eq!(owner(&cluster), if is_planned { old } else { new });
+        cluster.run(1500);
+        assert_eq!(owner(&cluster), new);
+    }
+}

@@ -1,0 +1,56 @@
+//! What the nftables rules of a node do. Crate `announce` computes these values, and crate `nftables` loads them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use crate::{Pool, Port, Prefix};
+
+/// The rules of one node for one address family.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Rules {
+    /// The indexes of the interfaces on which packets of clients arrive. Packets from other interfaces are not affected.
+    pub interfaces: BTreeSet<u32>,
+    /// The vips, sorted.
+    pub vips: Vec<IpAddr>,
+    /// The vips that stay silent for all sources except these.
+    pub sources: BTreeMap<IpAddr, Vec<Prefix>>,
+    /// For each vip and interface: where packets of unknown connections go. `None` if this node cannot forward.
+    pub hops: Option<Vec<(IpAddr, Hop)>>,
+    /// The vips for which a repeated SYN can get another pod. `None` if the proxy does not choose the pod through conntrack.
+    pub retried: Option<Vec<IpAddr>>,
+    /// The address of this node that answers `ping` for the vips.
+    pub echo_address: Option<IpAddr>,
+    /// `None` if nothing is rejected, because the objects may be out of date.
+    pub rejected: Option<Rejected>,
+}
+
+/// The next node in the ring of nodes that may know a connection (`docs/design/connections.md`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Hop {
+    /// The index of the interface on which the packet arrives and leaves.
+    pub interface: u32,
+    /// The address of the next node. `None` if no other node of the ring is alive.
+    pub next: Option<IpAddr>,
+    /// A former owner without rules. It cannot forward, so it gets a packet after all other nodes.
+    pub last: Option<IpAddr>,
+    /// The number of nodes in the ring, with this one: 1 to [`Hop::MAX_NODES`]. A packet is forwarded at most this often.
+    pub nodes: u8,
+    /// True if this node resets a connection that no node knows. Otherwise its pod decides.
+    pub resets: bool,
+}
+
+impl Hop {
+    /// The size of the largest ring. Chosen: each stray ACK of any client visits all nodes of a ring.
+    pub const MAX_NODES: u8 = 16;
+}
+
+/// Packets for vips and aggregates that nothing has translated are rejected, with these exceptions.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Rejected {
+    /// The addresses of advertised aggregates. A packet is rejected only if the node would send it out again.
+    pub aggregates: Pool,
+    /// The ports that Services have on the vips and in the aggregates.
+    pub open_ports: Vec<(IpAddr, Port)>,
+    /// The addresses on which any port may be open.
+    pub open_addresses: BTreeSet<IpAddr>,
+}

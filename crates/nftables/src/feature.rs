@@ -1,0 +1,255 @@
+//! The chains and sets of each feature.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ironlb_model::{Hop, IpFamily, Port, Rejected, Rules, Transport, successor};
+use netlink_packet_netfilter::nftables::InetHookNumber::{Forward, PostRouting, PreRouting};
+use netlink_packet_netfilter::nftables::Operator::{GreaterThan, LessThan};
+
+use crate::rule::Field::{
+    self, CtDestination, CtProtocol, CtState, CtStatus, Destination, IcmpCode, IcmpType, InInterface, OutInterface,
+    Protocol, Source, SourceNetwork, Ttl,
+};
+use crate::rule::{Object, Rule, by_family, octets};
+use crate::table::{Base, Element, SetKind, TCP, Table};
+
+/// The counter of the packets that this node has forwarded to another node.
+pub const SENT: &str = "sent";
+
+/// The counter of the forwarded packets whose connection this node has.
+pub const RECEIVED: &str = "received";
+
+/// A packet with this TTL has visited its whole ring. All nodes must use the same value. Chosen: enough to reach a pod in another rack,
+/// and clients start with 64 or more.
+const LAST_TTL: u8 = 8;
+
+/// Clients repeat a SYN after one second (RFC 6298 section 2.1).
+const SHORT_SYN: Object = Object::SynTimeout(1);
+
+/// A pod that has answered late gets the node's own timeout for this long. Chosen: a slow pod seldom loses a SYN, and a pod that was late
+/// once is soon covered again.
+const SLOW_FOR: Duration = Duration::from_mins(1);
+
+// Conntrack has the priority -200, and the DNAT of kube-proxy has -100.
+const BEFORE_NAT: Base = ("filter", PreRouting, -150);
+const LAST_NAT: Base = ("nat", PreRouting, 100);
+const AFTER_NAT: Base = ("filter", PreRouting, 100);
+const FORWARDED: Base = ("filter", Forward, 100);
+const OUTGOING: Base = ("filter", PostRouting, 0);
+
+const FIN: u8 = 0x01;
+const SYN: u8 = 0x02;
+const RST: u8 = 0x04;
+const ACK: u8 = 0x10;
+
+// The bits of `ct state`.
+const INVALID: u32 = 1;
+const ESTABLISHED: u32 = 2;
+const NEW: u32 = 8;
+
+// The bits of `ct status`.
+const CONFIRMED: u32 = 0x08;
+const DNAT: u32 = 0x20;
+
+/// A part of the rules that works without the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Feature {
+    /// Connection draining: packets of unknown connections go to the next node.
+    Forward,
+    /// A repeated SYN can get another pod.
+    Retry,
+    /// The node answers `ping` for the vips.
+    Ping,
+    /// The node rejects ports that no Service has.
+    Reject,
+}
+
+impl Feature {
+    /// All features, in the order for loading: without [`Feature::Ping`], [`Feature::Reject`] rejects `ping`.
+    pub const ALL: [Self; 4] = [Self::Forward, Self::Retry, Self::Ping, Self::Reject];
+
+    /// The name in tables and messages.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Forward => "forward",
+            Self::Retry => "retry",
+            Self::Ping => "ping",
+            Self::Reject => "reject",
+        }
+    }
+
+    /// The table of this feature. `None` if the rules do not include the feature.
+    #[must_use]
+    pub fn table(self, family: IpFamily, rules: &Rules) -> Option<Table> {
+        let mut table = Table::new(family);
+        let interfaces = rules.interfaces.iter().map(|index| Element::of(&[&index.to_ne_bytes()]));
+        table.set("external", &[InInterface], SetKind::Plain, interfaces);
+        match self {
+            Self::Forward => forward(&mut table, rules, rules.hops.as_ref()?),
+            Self::Retry => retry(&mut table, rules.retried.as_ref()?),
+            Self::Ping => ping(&mut table, rules, rules.echo_address?),
+            Self::Reject => reject(&mut table, rules, rules.rejected.as_ref()?),
+        }
+        Some(table)
+    }
+}
+
+/// The TTL counts the nodes that a packet has yet to visit. No rule raises it, so no packet can loop.
+fn forward(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
+    let family = table.family;
+    let rule = || Rule::new(family);
+    table.objects = vec![Object::Counter(SENT), Object::Counter(RECEIVED)];
+    addresses(table, "vips", &rules.vips);
+    table.chain("prerouting", Some(BEFORE_NAT), [for_vip(rule()).goto("vip")]);
+
+    let known = || rule().has(CtState, ESTABLISHED);
+    let received = known().compare(Ttl, LessThan, LAST_TTL + Hop::MAX_NODES).is(Protocol, TCP);
+    // Other invalid packets may be outside the window of a connection of this node. Another node would reset that connection.
+    let unknown = [
+        tcp(family).flags(SYN, 0).has(CtState, NEW).lacks(CtStatus, CONFIRMED),
+        tcp(family).flags(SYN | FIN, FIN).has(CtState, INVALID),
+        tcp(family).flags(SYN | RST, RST).has(CtState, INVALID),
+    ];
+    // The types of ICMP errors (RFC 792, RFC 4443).
+    let errors =
+        by_family(family, &[3, 11, 12][..], &[1, 2, 3, 4]).iter().map(|kind| icmp(family, *kind).has(CtState, INVALID));
+    let key = [InInterface, Destination];
+    let unknown = unknown.into_iter().chain(errors).map(|rule| rule.dispatch(&key, "hops"));
+    table.chain("vip", None, [received.apply(Object::Counter(RECEIVED)), known().accept()].into_iter().chain(unknown));
+
+    let mut chains: BTreeMap<Hop, Arc<str>> = BTreeMap::new();
+    let elements = hops.iter().map(|(vip, hop)| Element {
+        chain: Some(Arc::clone(chains.entry(*hop).or_insert_with(|| chain_name(hop).into()))),
+        ..Element::of(&[&hop.interface.to_ne_bytes(), &octets(*vip)])
+    });
+    table.set("hops", &key, SetKind::Verdicts, elements);
+    for (hop, name) in chains {
+        let first_ttl = LAST_TTL + hop.nodes;
+        let send = |rule: Rule, to| rule.apply(Object::Counter(SENT)).send_to(to, hop.interface);
+        let chain = [
+            hop.next.or(hop.last).map(|_| rule().compare(Ttl, GreaterThan, first_ttl).set_ttl(first_ttl)),
+            hop.last.map(|last| send(rule().is(Ttl, LAST_TTL + 1), last)),
+            hop.next.map(|next| send(rule().compare(Ttl, GreaterThan, LAST_TTL), next)),
+            hop.resets.then(|| rule().has(CtState, NEW).goto("sources")),
+        ];
+        table.chain(&name, None, chain.into_iter().flatten());
+    }
+    answer_allowed_sources(table, rules, [tcp(family).reset()]);
+}
+
+/// Different hops have different names, which `nft` accepts without quotes.
+fn chain_name(Hop { interface, next, last, nodes, resets }: &Hop) -> String {
+    let [next, last] = [("next", next), ("last", last)]
+        .map(|(role, node)| node.map(|node| format!("-{role}-{node}")).unwrap_or_default());
+    format!("ring-of-{nodes}-on-{interface}{next}{last}{}", if *resets { "-reset" } else { "" }).replace(':', "_")
+}
+
+/// The conntrack entry of an unanswered SYN expires before the client repeats the SYN, so kube-proxy chooses a pod again.
+fn retry(table: &mut Table, vips: &[IpAddr]) {
+    let family = table.family;
+    table.objects = vec![SHORT_SYN];
+    addresses(table, "vips", vips);
+    // Only pods in `tried` can become slow, so forged packets cannot fill that set.
+    table.set("tried", &[Destination], SetKind::Dynamic(SLOW_FOR), []);
+    table.set("slow", &[Destination], SetKind::Dynamic(SLOW_FOR), []);
+    let syn =
+        Rule::new(family).has(CtState, NEW).is(Protocol, TCP).flags(SYN | ACK, SYN).is_in(&[InInterface], "external");
+    let syn = syn.is_in(&[CtDestination], "vips").is_not_in(&[Destination], "slow");
+    table.chain("routed", Some(FORWARDED), [syn.remember(Destination, "tried").apply(SHORT_SYN)]);
+    let late = Rule::new(family).has(CtState, INVALID).is(Protocol, TCP).flags(SYN | ACK, SYN | ACK);
+    table.chain("prerouting", Some(BEFORE_NAT), [late.is_in(&[Source], "tried").remember(Source, "slow")]);
+    // A client gives up if it hears that the network or the host of the pod is unreachable.
+    let (unreachable, codes) = by_family(family, (3, [0, 1]), (1, [0, 3]));
+    let error =
+        |code| icmp(family, unreachable).is(IcmpCode, code).is_in(&[OutInterface], "external").is(CtProtocol, TCP);
+    table.chain("postrouting", Some(OUTGOING), codes.map(|code| error(code).is_in(&[CtDestination], "vips").drop()));
+}
+
+fn ping(table: &mut Table, rules: &Rules, own: IpAddr) {
+    let family = table.family;
+    addresses(table, "vips", &rules.vips);
+    let echo_request = icmp(family, by_family(family, 8, 128));
+    table.chain("prerouting", Some(LAST_NAT), [for_vip(echo_request).goto("sources")]);
+    answer_allowed_sources(table, rules, [Rule::new(family).dnat(own)]);
+}
+
+fn reject(table: &mut Table, rules: &Rules, Rejected { aggregates, open_ports, open_addresses }: &Rejected) {
+    let family = table.family;
+    let rule = || Rule::new(family);
+    addresses(table, "vips", &rules.vips);
+    addresses(table, "open-addresses", open_addresses);
+    let ends = aggregates.ranges().iter().flat_map(|range| [Some(range.first()), successor(range.last())]).flatten();
+    let ends = ends.filter(|end| IpFamily::of(*end) == family).map(|end| Element::of(&[&octets(end)]));
+    table.set("aggregates", &[Destination], SetKind::Ranges, ends);
+    let element = |(address, port): &(IpAddr, Port)| {
+        let protocol = match port.transport {
+            Transport::Tcp => TCP,
+            Transport::Udp => 17,
+            Transport::Sctp => 132,
+        };
+        Element::of(&[&octets(*address), &[protocol], &port.number.to_be_bytes()])
+    };
+    let key = [Destination, Protocol, Field::Port];
+    table.set("open-ports", &key, SetKind::Plain, open_ports.iter().map(element));
+
+    // Before routing, because the kernel sends an ICMP redirect there, and that suppresses the next ICMP error.
+    table.chain("prerouting", Some(AFTER_NAT), [for_vip(rule().has(CtState, NEW)).goto("ports")]);
+    let returned =
+        rule().has(CtState, NEW | INVALID).is_in(&[InInterface], "external").is_in(&[OutInterface], "external");
+    table.chain("routed", Some(FORWARDED), [returned.goto("returned")]);
+    table.chain("returned", None, ["vips", "aggregates"].map(|set| rule().is_in(&[Destination], set).goto("ports")));
+    let ports = [
+        // No node translates an invalid packet, so it would loop.
+        rule().has(CtState, INVALID).drop(),
+        rule()
+            .lacks(CtStatus, DNAT)
+            .is_not_in(&[Destination], "open-addresses")
+            .is_not_in(&key, "open-ports")
+            .goto("sources"),
+    ];
+    table.chain("ports", None, ports);
+    answer_allowed_sources(table, rules, [tcp(family).reset(), rule().port_unreachable()]);
+}
+
+/// Adds the chain `sources`, which applies `answer` or drops the packet, as `loadBalancerSourceRanges` says. It has a set for each prefix
+/// length, so a tenant's ranges do not add to the number of rules.
+fn answer_allowed_sources(table: &mut Table, rules: &Rules, answer: impl IntoIterator<Item = Rule>) {
+    let family = table.family;
+    let mut by_length: BTreeMap<(u8, IpAddr), Vec<Element>> = BTreeMap::new();
+    for (vip, ranges) in &rules.sources {
+        for range in ranges {
+            let element = Element::of(&[&octets(*vip), &octets(range.network())]);
+            by_length.entry((range.prefix_len(), range.netmask())).or_default().push(element);
+        }
+    }
+    addresses(table, "restricted", rules.sources.keys());
+    let mut allowed = vec![Rule::new(family).is_not_in(&[Destination], "restricted")];
+    for ((length, netmask), elements) in by_length {
+        let (name, key) = (format!("allowed-{length}"), [Destination, SourceNetwork(netmask)]);
+        table.set(&name, &key, SetKind::Plain, elements);
+        allowed.push(Rule::new(family).is_in(&key, &name));
+    }
+    table.chain("sources", None, allowed.into_iter().map(|rule| rule.goto("answer")).chain([Rule::new(family).drop()]));
+    table.chain("answer", None, answer);
+}
+
+fn addresses<'a>(table: &mut Table, name: &str, addresses: impl IntoIterator<Item = &'a IpAddr>) {
+    let elements = addresses.into_iter().map(|address| Element::of(&[&octets(*address)]));
+    table.set(name, &[Destination], SetKind::Plain, elements);
+}
+
+fn for_vip(rule: Rule) -> Rule {
+    rule.is_in(&[Destination], "vips").is_in(&[InInterface], "external")
+}
+
+fn tcp(family: IpFamily) -> Rule {
+    Rule::new(family).is(Protocol, TCP)
+}
+
+fn icmp(family: IpFamily, kind: u8) -> Rule {
+    Rule::new(family).is(Protocol, by_family(family, 1, 58)).is(IcmpType, kind)
+}

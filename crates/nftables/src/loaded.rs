@@ -1,0 +1,116 @@
+//! A table in the kernel, and the netlink socket that owns it.
+
+use std::io;
+use std::os::fd::{AsRawFd as _, OwnedFd};
+
+use netlink_packet_core::{
+    NLA_TYPE_MASK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload, Nla as _, NlasIterator,
+};
+use netlink_packet_netfilter::nftables::{NfTablesMessage as Message, TableAttribute, TableFlags, TableMessage};
+use netlink_packet_netfilter::none::ControlMessage;
+use netlink_packet_netfilter::{NetfilterHeader, NetfilterMessage, NetfilterMessageInner, NetfilterSubsystem};
+use nix::errno::Errno;
+use nix::sys::socket::{
+    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, setsockopt, socket, sockopt,
+};
+
+use crate::rule::{Object, family_number};
+use crate::table::{OBJECT_DATA, Table, object_name};
+
+/// An error repeats the refused message, which has less than 64 KiB.
+const LONGEST_REPLY: usize = 65 * 1024;
+
+/// `NFTA_COUNTER_PACKETS`.
+const PACKETS: u16 = 2;
+
+/// A table in the kernel, which exists as long as this value.
+///
+/// The calls block while another process changes nftables. kube-proxy can do so for seconds.
+#[derive(Debug)]
+pub struct LoadedTable {
+    socket: OwnedFd,
+    name: String,
+    content: Table,
+}
+
+impl LoadedTable {
+    /// Creates the table in the network namespace of this thread. No other table of its family may have this name.
+    ///
+    /// # Errors
+    /// The administrator must act: the process lacks `NET_ADMIN`, or the kernel lacks a module or the table flag `owner` (Linux 5.13).
+    pub fn create(name: String, content: Table) -> io::Result<Self> {
+        let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
+        let socket = socket(AddressFamily::Netlink, SockType::Raw, flags, SockProtocol::NetlinkNetFilter)?;
+        let attributes = vec![TableAttribute::Name(name.clone()), TableAttribute::Flags(TableFlags::Owner)];
+        let empty = Self { socket, name, content: Table::new(content.family) };
+        empty.commit(Some(Message::NewTable(TableMessage { attributes })), content)
+    }
+
+    /// Replaces the content with another one of the same feature and family.
+    ///
+    /// # Errors
+    /// As for [`LoadedTable::create`]. The table is removed then, because old rules can be wrong.
+    pub fn update(self, content: Table) -> io::Result<Self> {
+        if self.content == content { Ok(self) } else { self.commit(None, content) }
+    }
+
+    /// The packets of a counter since the table was created. `None` if the table has no such counter.
+    #[must_use]
+    pub fn packets(&self, counter: &'static str) -> Option<u64> {
+        let counter = self.content.objects.iter().find(|object| **object == Object::Counter(counter))?;
+        let mut request = Vec::new();
+        self.encode(Message::GetObject(object_name(&self.name, *counter)).into(), &mut request);
+        let NetfilterMessageInner::NfTables(Message::NewObject(attributes)) = self.exchange(&request).ok()??.inner
+        else {
+            return None;
+        };
+        let data = attributes.iter().find(|attribute| attribute.kind() & NLA_TYPE_MASK == OBJECT_DATA)?;
+        let mut bytes = vec![0; data.value_len()];
+        data.emit_value(&mut bytes);
+        let packets = NlasIterator::new(&bytes).map_while(Result::ok).find(|attribute| attribute.kind() == PACKETS)?;
+        Some(u64::from_be_bytes(packets.value().try_into().ok()?))
+    }
+
+    fn commit(self, first: Option<Message>, content: Table) -> io::Result<Self> {
+        let mut batch = Vec::new();
+        self.encode(ControlMessage::BatchBegin.into(), &mut batch);
+        let mut add = |message: Message| self.encode(message.into(), &mut batch);
+        first.into_iter().for_each(&mut add);
+        content.changes(&self.content, &self.name, &mut add);
+        self.encode(ControlMessage::BatchEnd.into(), &mut batch);
+        // A transaction is one datagram. This fails in a user namespace, where small transactions still fit.
+        let _ = setsockopt(&self.socket, sockopt::SndBufForce, &batch.len());
+        self.exchange(&batch)?;
+        Ok(Self { content, ..self })
+    }
+
+    fn encode(&self, message: NetfilterMessageInner, bytes: &mut Vec<u8>) {
+        // These flags have other meanings in other messages.
+        let creates = matches!(message, NetfilterMessageInner::NfTables(Message::NewRule(_) | Message::NewSet(_)));
+        let subsystem = u8::from(NetfilterSubsystem::NfTables).into();
+        let header = NetfilterHeader::new(family_number(self.content.family).into(), 0, subsystem);
+        let mut message = NetlinkMessage::from(NetfilterMessage::new(header, message));
+        message.header.flags = NLM_F_REQUEST | if creates { NLM_F_CREATE | NLM_F_APPEND } else { 0 };
+        message.finalize();
+        let start = bytes.len();
+        bytes.resize(start + message.buffer_len(), 0);
+        message.serialize(&mut bytes[start..]);
+    }
+
+    /// Returns the first reply. The kernel handles the request during `send`, and does not reply to a successful transaction.
+    fn exchange(&self, request: &[u8]) -> io::Result<Option<NetfilterMessage>> {
+        send(self.socket.as_raw_fd(), request, MsgFlags::empty())?;
+        let mut reply = vec![0; LONGEST_REPLY];
+        let length = match recv(self.socket.as_raw_fd(), &mut reply, MsgFlags::empty()) {
+            Err(Errno::EAGAIN) => return Ok(None),
+            // Too many errors. The first one is still there.
+            Err(Errno::ENOBUFS) => recv(self.socket.as_raw_fd(), &mut reply, MsgFlags::empty())?,
+            received => received?,
+        };
+        match NetlinkMessage::deserialize(&reply[..length]).map_err(io::Error::other)?.payload {
+            NetlinkPayload::InnerMessage(message) => Ok(Some(message)),
+            NetlinkPayload::Error(error) => Err(error.to_io()),
+            _ => Err(io::ErrorKind::InvalidData.into()),
+        }
+    }
+}

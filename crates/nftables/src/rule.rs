@@ -1,0 +1,290 @@
+//! Builds one rule from the expressions of nftables. The numbers are from `linux/netfilter/nf_tables.h`.
+
+use std::net::IpAddr;
+
+use ironlb_model::IpFamily;
+use netlink_packet_core::DefaultNla;
+use netlink_packet_netfilter::nftables::{
+    Bitwise, Cmp, DataAttribute, Expressions, Immediate, Lookup, Meta, MetaKey, Operator, Payload, Register, Verdict,
+    VerdictAttribute,
+};
+use nix::libc;
+
+const NETWORK_HEADER: u32 = 1;
+const TRANSPORT_HEADER: u32 = 2;
+
+/// A value of the packet or of its conntrack entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Field {
+    InInterface,
+    OutInterface,
+    Protocol,
+    Source,
+    /// The source address with this netmask.
+    SourceNetwork(IpAddr),
+    Destination,
+    /// The hop limit in IPv6.
+    Ttl,
+    Port,
+    TcpFlags,
+    IcmpType,
+    IcmpCode,
+    CtState,
+    CtStatus,
+    CtProtocol,
+    /// The destination before NAT.
+    CtDestination,
+}
+
+impl Field {
+    /// In bytes.
+    pub(crate) fn length(self, family: IpFamily) -> u32 {
+        match self {
+            Self::Source | Self::SourceNetwork(_) | Self::Destination | Self::CtDestination => by_family(family, 4, 16),
+            Self::InInterface | Self::OutInterface | Self::CtState | Self::CtStatus => 4,
+            Self::Port => 2,
+            Self::Protocol | Self::Ttl | Self::TcpFlags | Self::IcmpType | Self::IcmpCode | Self::CtProtocol => 1,
+        }
+    }
+}
+
+/// Conditions, followed by statements.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Rule {
+    family: IpFamily,
+    pub(crate) expressions: Vec<Expressions>,
+}
+
+impl Rule {
+    pub(crate) fn new(family: IpFamily) -> Self {
+        Self { family, expressions: Vec::new() }
+    }
+
+    pub(crate) fn is(self, field: Field, value: u8) -> Self {
+        self.compare(field, Operator::Equal, value)
+    }
+
+    pub(crate) fn compare(self, field: Field, operator: Operator, value: u8) -> Self {
+        self.load(&[field]).test(operator, vec![value])
+    }
+
+    /// Of the TCP flags in `mask`, exactly `set` are set.
+    pub(crate) fn flags(self, mask: u8, set: u8) -> Self {
+        self.load(&[Field::TcpFlags]).mask(Register::Reg1, vec![mask]).test(Operator::Equal, vec![set])
+    }
+
+    pub(crate) fn has(self, field: Field, bits: u32) -> Self {
+        self.load(&[field]).mask(Register::Reg1, bits.to_ne_bytes().into()).test(Operator::NotEqual, vec![0; 4])
+    }
+
+    pub(crate) fn lacks(self, field: Field, bits: u32) -> Self {
+        self.load(&[field]).mask(Register::Reg1, bits.to_ne_bytes().into()).test(Operator::Equal, vec![0; 4])
+    }
+
+    pub(crate) fn is_in(self, key: &[Field], set: &str) -> Self {
+        self.look_up(key, set, Lookup::Flags(0))
+    }
+
+    pub(crate) fn is_not_in(self, key: &[Field], set: &str) -> Self {
+        self.look_up(key, set, Lookup::Flags(libc::NFT_LOOKUP_F_INV.cast_unsigned()))
+    }
+
+    /// Goes to the chain that the map has for the key.
+    pub(crate) fn dispatch(self, key: &[Field], map: &str) -> Self {
+        self.look_up(key, map, Lookup::DestinationRegister(Register::Verdict))
+    }
+
+    /// Adds the value to a set, or restarts its timeout. The rule ends if the set is full.
+    pub(crate) fn remember(self, field: Field, set: &str) -> Self {
+        let (name, operation, key, update) = (1, 3, 4, 1);
+        self.load(&[field])
+            .other("dynset", [text(name, set), number(operation, update), number(key, Register::Reg1.into())])
+    }
+
+    /// Applies a named counter or conntrack timeout.
+    pub(crate) fn apply(self, object: Object) -> Self {
+        let (kind, name) = (1, 2);
+        self.other("objref", [number(kind, object.kind()), text(name, object.name())])
+    }
+
+    /// Leaves the checksum wrong. [`Rule::send_to`] computes it again.
+    pub(crate) fn set_ttl(self, ttl: u8) -> Self {
+        let place = payload(NETWORK_HEADER, by_family(self.family, 8, 7), 1, Payload::SourceRegister(Register::Reg1));
+        self.immediate(Register::Reg1, DataAttribute::Value(vec![ttl])).with(place)
+    }
+
+    /// Sends the packet to a neighbor, with a TTL that is one lower. No node creates a conntrack entry for sending it.
+    pub(crate) fn send_to(self, neighbor: IpAddr, interface: u32) -> Self {
+        let (address, device) = (1, 2);
+        self.immediate(Register::Reg1, DataAttribute::Value(octets(neighbor)))
+            .immediate(Register::Reg2, DataAttribute::Value(interface.to_ne_bytes().into()))
+            .other("dup", [number(address, Register::Reg1.into()), number(device, Register::Reg2.into())])
+            .drop()
+    }
+
+    pub(crate) fn dnat(self, to: IpAddr) -> Self {
+        let (kind, family, address, dnat) = (1, 2, 3, 1);
+        let attributes = [
+            number(kind, dnat),
+            number(family, family_number(self.family).into()),
+            number(address, Register::Reg1.into()),
+        ];
+        self.immediate(Register::Reg1, DataAttribute::Value(octets(to))).other("nat", attributes)
+    }
+
+    pub(crate) fn reset(self) -> Self {
+        let (kind, tcp_reset) = (1, 1);
+        self.other("reject", [number(kind, tcp_reset)])
+    }
+
+    pub(crate) fn port_unreachable(self) -> Self {
+        let (kind, code, icmp) = (1, 2, 0);
+        let code = DefaultNla::new(code, vec![by_family(self.family, 3, 4)]);
+        self.other("reject", [number(kind, icmp), code])
+    }
+
+    /// Leaves the packet to the other tables.
+    pub(crate) fn accept(self) -> Self {
+        self.verdict(libc::NF_ACCEPT)
+    }
+
+    pub(crate) fn drop(self) -> Self {
+        self.verdict(libc::NF_DROP)
+    }
+
+    pub(crate) fn goto(self, chain: &str) -> Self {
+        self.immediate(Register::Verdict, goto(chain))
+    }
+
+    fn verdict(self, code: i32) -> Self {
+        let code = VerdictAttribute::Code(Verdict::Other(code.cast_unsigned()));
+        self.immediate(Register::Verdict, DataAttribute::Verdict(vec![code]))
+    }
+
+    /// Loads the fields one after another, from the first register on. Each begins at a multiple of four bytes.
+    fn load(mut self, fields: &[Field]) -> Self {
+        let (family, mut next) = (self.family, u32::from(Register::Reg32_00));
+        for field in fields {
+            let (register, length) = (Register::from(next), field.length(family));
+            next += length.div_ceil(4);
+            let meta = |key| Expressions::Meta(vec![Meta::Key(key), Meta::DestinationRegister(register)]);
+            let header = |base, offset| payload(base, offset, length, Payload::DestinationRegister(register));
+            let (destination, key, direction) = (number(1, register.into()), 2, 3);
+            self = match *field {
+                Field::InInterface => self.with(meta(MetaKey::Iif)),
+                Field::OutInterface => self.with(meta(MetaKey::Oif)),
+                Field::Protocol => self.with(meta(MetaKey::L4Proto)),
+                Field::Source | Field::SourceNetwork(_) => self.with(header(NETWORK_HEADER, by_family(family, 12, 8))),
+                Field::Destination => self.with(header(NETWORK_HEADER, by_family(family, 16, 24))),
+                Field::Ttl => self.with(header(NETWORK_HEADER, by_family(family, 8, 7))),
+                Field::Port => self.with(header(TRANSPORT_HEADER, 2)),
+                Field::TcpFlags => self.with(header(TRANSPORT_HEADER, 13)),
+                Field::IcmpType => self.with(header(TRANSPORT_HEADER, 0)),
+                Field::IcmpCode => self.with(header(TRANSPORT_HEADER, 1)),
+                Field::CtState => self.other("ct", [destination, number(key, 0)]),
+                Field::CtStatus => self.other("ct", [destination, number(key, 2)]),
+                Field::CtProtocol => self.other("ct", [destination, number(key, 10)]),
+                Field::CtDestination => {
+                    let original = DefaultNla::new(direction, vec![0]);
+                    self.other("ct", [destination, number(key, by_family(family, 20, 22)), original])
+                }
+            };
+            if let Field::SourceNetwork(netmask) = field {
+                self = self.mask(register, octets(*netmask));
+            }
+        }
+        self
+    }
+
+    fn mask(self, register: Register, mask: Vec<u8>) -> Self {
+        self.with(Expressions::Bitwise(vec![
+            Bitwise::SourceRegister(register),
+            Bitwise::DestinationRegister(register),
+            Bitwise::Length(u32::try_from(mask.len()).unwrap_or_default()),
+            Bitwise::Xor(DataAttribute::Value(vec![0; mask.len()])),
+            Bitwise::Mask(DataAttribute::Value(mask)),
+        ]))
+    }
+
+    fn test(self, operator: Operator, value: Vec<u8>) -> Self {
+        let value = Cmp::Data(DataAttribute::Value(value));
+        self.with(Expressions::Cmp(vec![Cmp::SourceRegister(Register::Reg1), Cmp::Op(operator), value]))
+    }
+
+    fn look_up(self, key: &[Field], set: &str, how: Lookup) -> Self {
+        self.load(key).with(Expressions::Lookup(vec![
+            Lookup::Set(set.into()),
+            Lookup::SourceRegister(Register::Reg1),
+            how,
+        ]))
+    }
+
+    fn immediate(self, register: Register, data: DataAttribute) -> Self {
+        self.with(Expressions::Immediate(vec![Immediate::DestinationRegister(register), Immediate::Data(data)]))
+    }
+
+    fn other(self, name: &str, attributes: impl Into<Vec<DefaultNla>>) -> Self {
+        self.with(Expressions::Other { expression_type: name.into(), attributes: attributes.into() })
+    }
+
+    fn with(mut self, expression: Expressions) -> Self {
+        self.expressions.push(expression);
+        self
+    }
+}
+
+/// A stateful object. It stays when the rules of its table change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Object {
+    Counter(&'static str),
+    /// The conntrack timeout for an unanswered SYN, in seconds. The kernel copies the other timeouts from the sysctls, once.
+    SynTimeout(u32),
+}
+
+impl Object {
+    pub(crate) fn kind(self) -> u32 {
+        match self {
+            Self::Counter(_) => 1,
+            Self::SynTimeout(_) => 7,
+        }
+    }
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Counter(name) => name,
+            Self::SynTimeout(_) => "short-syn",
+        }
+    }
+}
+
+fn payload(base: u32, offset: u32, length: u32, register: Payload) -> Expressions {
+    Expressions::Payload(vec![Payload::Base(base), Payload::Offset(offset), Payload::Len(length), register])
+}
+
+pub(crate) fn goto(chain: &str) -> DataAttribute {
+    DataAttribute::Verdict(vec![VerdictAttribute::Code(Verdict::Goto), VerdictAttribute::Chain(chain.into())])
+}
+
+pub(crate) fn number(kind: u16, value: u32) -> DefaultNla {
+    DefaultNla::new(kind, value.to_be_bytes().into())
+}
+
+pub(crate) fn text(kind: u16, value: &str) -> DefaultNla {
+    DefaultNla::new(kind, value.bytes().chain([0]).collect())
+}
+
+pub(crate) fn octets(address: IpAddr) -> Vec<u8> {
+    match address {
+        IpAddr::V4(address) => address.octets().into(),
+        IpAddr::V6(address) => address.octets().into(),
+    }
+}
+
+pub(crate) fn by_family<T>(family: IpFamily, v4: T, v6: T) -> T {
+    if family == IpFamily::V4 { v4 } else { v6 }
+}
+
+/// `NFPROTO_IPV4` or `NFPROTO_IPV6`.
+pub(crate) fn family_number(family: IpFamily) -> u8 {
+    by_family(family, 2, 10)
+}

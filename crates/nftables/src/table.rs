@@ -1,0 +1,243 @@
+//! The content of a table, and the netlink messages that turn one content into another.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ironlb_model::IpFamily;
+use netlink_packet_core::{DefaultNla, Emitable as _, NLA_F_NESTED};
+use netlink_packet_netfilter::nftables::{
+    ChainAttribute, ChainMessage, DataAttribute, Hook, HookNumber, InetHookNumber, ListAttribute,
+    NfTablesMessage as Message, RuleAttribute, RuleMessage, SetAttribute, SetDescription, SetElementAttribute,
+    SetElementFlags, SetElementList, SetElementMessage, SetFlags, SetMessage,
+};
+use nix::libc;
+use smallvec::SmallVec;
+
+use crate::rule::{Field, Object, Rule, by_family, family_number, goto, number, text};
+
+pub(crate) const TCP: u8 = 6;
+
+/// The attribute with the content of an object (`NFTA_OBJ_DATA`).
+pub(crate) const OBJECT_DATA: u16 = 4;
+
+/// A netlink attribute has at most 64 KiB, and an element has less than 256 bytes.
+const ELEMENTS_IN_MESSAGE: usize = 250;
+
+/// The size of a set that rules fill. Chosen: the default of `nft`.
+const DYNAMIC_SIZE: u32 = 65_535;
+
+/// The content of one nftables table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Table {
+    pub(crate) family: IpFamily,
+    pub(crate) objects: Vec<Object>,
+    sets: BTreeMap<String, Set>,
+    chains: BTreeMap<String, Chain>,
+}
+
+/// The name of a set or a chain determines all but its elements or rules.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Set {
+    key: Vec<Field>,
+    kind: SetKind,
+    /// Sorted.
+    elements: Vec<Element>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SetKind {
+    Plain,
+    /// Each element names a chain.
+    Verdicts,
+    /// The elements are in turn the first address of a range, and the first address after it.
+    Ranges,
+    /// Rules add the elements, which expire after this time.
+    Dynamic(Duration),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Element {
+    pub(crate) key: SmallVec<[u8; 16]>,
+    pub(crate) chain: Option<Arc<str>>,
+}
+
+impl Element {
+    /// Pads each part to a multiple of four bytes, as in the registers.
+    pub(crate) fn of(parts: &[&[u8]]) -> Self {
+        let padded = parts.iter().flat_map(|part| part.iter().chain(&[0; 3]).take(part.len().next_multiple_of(4)));
+        Self { key: padded.copied().collect(), chain: None }
+    }
+}
+
+/// The type, the hook and the priority of a base chain.
+pub(crate) type Base = (&'static str, InetHookNumber, i32);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Chain {
+    base: Option<Base>,
+    rules: Vec<Rule>,
+}
+
+impl Table {
+    pub(crate) fn new(family: IpFamily) -> Self {
+        Self { family, objects: Vec::new(), sets: BTreeMap::new(), chains: BTreeMap::new() }
+    }
+
+    pub(crate) fn set(
+        &mut self,
+        name: &str,
+        key: &[Field],
+        kind: SetKind,
+        elements: impl IntoIterator<Item = Element>,
+    ) {
+        let mut elements: Vec<Element> = elements.into_iter().collect();
+        elements.sort();
+        elements.dedup();
+        self.sets.insert(name.into(), Set { key: key.into(), kind, elements });
+    }
+
+    pub(crate) fn chain(&mut self, name: &str, base: Option<Base>, rules: impl IntoIterator<Item = Rule>) {
+        self.chains.insert(name.into(), Chain { base, rules: rules.into_iter().collect() });
+    }
+
+    /// Passes the messages that change `old` into this content to `send`. Whatever a rule or an element refers to is added before it, and
+    /// deleted after it.
+    pub(crate) fn changes(&self, old: &Self, table: &str, send: &mut impl FnMut(Message)) {
+        let has_new_rules = self.chains != old.chains;
+        if has_new_rules {
+            send(Message::DeleteRule(RuleMessage { attributes: vec![RuleAttribute::Table(table.into())] }));
+        }
+        for object in self.objects.iter().filter(|object| !old.objects.contains(object)) {
+            send(Message::NewObject([object_name(table, *object), vec![object_data(*object, self.family)]].concat()));
+        }
+        for (name, chain) in self.chains.iter().filter(|(name, _)| !old.chains.contains_key(*name)) {
+            send(Message::NewChain(chain_message(table, name, chain.base)));
+        }
+        for ((name, set), id) in self.sets.iter().zip(1..) {
+            let before = old.sets.get(name);
+            if before.is_none() {
+                send(Message::NewSet(set_message(table, name, set.definition(self.family, id))));
+            }
+            if before != Some(set) {
+                let deleted = before.into_iter().flat_map(|before| before.difference(Some(set), table, name, false));
+                deleted.map(Message::DeleteSetElement).for_each(&mut *send);
+                set.difference(before, table, name, true).map(Message::NewSetElement).for_each(&mut *send);
+            }
+        }
+        for (name, chain) in self.chains.iter().filter(|_| has_new_rules) {
+            for rule in &chain.rules {
+                let expressions =
+                    RuleAttribute::Expressions(rule.expressions.iter().cloned().map(Into::into).collect());
+                let attributes =
+                    vec![RuleAttribute::Table(table.into()), RuleAttribute::Chain(name.clone()), expressions];
+                send(Message::NewRule(RuleMessage { attributes }));
+            }
+        }
+        for name in old.sets.keys().filter(|name| !self.sets.contains_key(*name)) {
+            send(Message::DeleteSet(set_message(table, name, Vec::new())));
+        }
+        for name in old.chains.keys().filter(|name| !self.chains.contains_key(*name)) {
+            send(Message::DeleteChain(chain_message(table, name, None)));
+        }
+    }
+}
+
+impl Set {
+    fn definition(&self, family: IpFamily, id: u32) -> Vec<SetAttribute> {
+        // Only `nft list` reads the type. It has six bits for each field (`datatype.h` of nftables).
+        let data_type = |field: &Field| match field {
+            Field::InInterface | Field::OutInterface => 20,
+            Field::Protocol => 12,
+            Field::Port => 13,
+            _ => by_family(family, 7, 8),
+        };
+        let mut attributes = vec![
+            SetAttribute::Id(id),
+            SetAttribute::KeyType(self.key.iter().fold(0, |all, field| all << 6 | data_type(field))),
+            SetAttribute::KeyLen(self.key.iter().map(|field| field.length(family).next_multiple_of(4)).sum()),
+        ];
+        if self.key == [Field::InInterface] {
+            // Tells `nft list` that the key has the byte order of the host (`NFTNL_UDATA_SET_KEYBYTEORDER`).
+            attributes.push(SetAttribute::UserData([&[0, 4][..], &1_u32.to_ne_bytes()].concat()));
+        }
+        match self.kind {
+            SetKind::Plain => {}
+            SetKind::Verdicts => {
+                attributes.extend([SetAttribute::Flags(SetFlags::Map), SetAttribute::DataType(libc::NFT_DATA_VERDICT)]);
+            }
+            SetKind::Ranges => attributes.push(SetAttribute::Flags(SetFlags::Interval)),
+            SetKind::Dynamic(timeout) => attributes.extend([
+                SetAttribute::Flags(SetFlags::Timeout | SetFlags::Eval),
+                SetAttribute::Timeout(timeout.as_secs() * 1000),
+                SetAttribute::Description(vec![SetDescription::Size(DYNAMIC_SIZE)]),
+            ]),
+        }
+        attributes
+    }
+
+    /// The elements that `other` lacks. For ranges these are all elements, because each depends on its neighbors.
+    fn difference(
+        &self,
+        other: Option<&Self>,
+        table: &str,
+        name: &str,
+        with_data: bool,
+    ) -> impl Iterator<Item = SetElementMessage> {
+        let is_ranges = self.kind == SetKind::Ranges;
+        let is_missing =
+            move |element| is_ranges || other.is_none_or(|other| other.elements.binary_search(element).is_err());
+        let mut missing = self.elements.iter().enumerate().filter(move |(_, element)| is_missing(*element)).map(
+            move |(n, element)| {
+                let mut attributes = vec![SetElementAttribute::Key(DataAttribute::Value(element.key.to_vec()))];
+                attributes
+                    .extend(element.chain.as_deref().filter(|_| with_data).map(goto).map(SetElementAttribute::Data));
+                attributes.extend(
+                    (is_ranges && n % 2 == 1).then_some(SetElementAttribute::Flags(SetElementFlags::IntervalEnd)),
+                );
+                ListAttribute::Element(attributes)
+            },
+        );
+        std::iter::from_fn(move || {
+            let elements: Vec<_> = missing.by_ref().take(ELEMENTS_IN_MESSAGE).collect();
+            let elements = (!elements.is_empty()).then_some(SetElementList::Elements(elements))?;
+            let attributes = vec![SetElementList::Table(table.into()), SetElementList::Set(name.into()), elements];
+            Some(SetElementMessage { attributes })
+        })
+    }
+}
+
+fn set_message(table: &str, name: &str, mut attributes: Vec<SetAttribute>) -> SetMessage {
+    attributes.extend([SetAttribute::Table(table.into()), SetAttribute::Name(name.into())]);
+    SetMessage { attributes }
+}
+
+fn chain_message(table: &str, name: &str, base: Option<Base>) -> ChainMessage {
+    let mut attributes = vec![ChainAttribute::Table(table.into()), ChainAttribute::Name(name.into())];
+    if let Some((kind, hook, priority)) = base {
+        let hook = vec![Hook::Number(HookNumber::Inet(hook)), Hook::Priority(priority.cast_unsigned())];
+        attributes.extend([ChainAttribute::Type(kind.into()), ChainAttribute::Hook(hook)]);
+    }
+    ChainMessage { attributes }
+}
+
+pub(crate) fn object_name(table_name: &str, object: Object) -> Vec<DefaultNla> {
+    let (table, name, kind) = (1, 2, 3);
+    vec![text(table, table_name), text(name, object.name()), number(kind, object.kind())]
+}
+
+fn object_data(object: Object, family: IpFamily) -> DefaultNla {
+    let Object::SynTimeout(seconds) = object else { return nested(OBJECT_DATA, &[]) };
+    let (network, transport, timeouts, syn_sent) = (1, 2, 3, 1);
+    let network = DefaultNla::new(network, vec![0, family_number(family)]);
+    nested(
+        OBJECT_DATA,
+        &[network, DefaultNla::new(transport, vec![TCP]), nested(timeouts, &[number(syn_sent, seconds)])],
+    )
+}
+
+fn nested(kind: u16, attributes: &[DefaultNla]) -> DefaultNla {
+    let mut bytes = vec![0; attributes.buffer_len()];
+    attributes.emit(&mut bytes);
+    DefaultNla::new(kind | NLA_F_NESTED, bytes)
+}

@@ -1,0 +1,227 @@
+//! What a client sees with each table in the kernel, for both families.
+
+mod site;
+
+use std::io::ErrorKind::{ConnectionRefused, ConnectionReset, TimedOut};
+use std::net::{TcpStream, UdpSocket};
+use std::time::{Duration, Instant};
+
+use ironlb_model::{AddressRange, Hop, IpFamily, Pool, Port, Prefix, Rules, Transport};
+use ironlb_nftables::{Feature, LoadedTable, RECEIVED, SENT};
+
+use self::site::{CLIENT, PATIENCE, Site, echo};
+
+/// The wait for an answer that must not come.
+const SILENCE: Duration = Duration::from_millis(300);
+
+fn sites() -> impl Iterator<Item = Site> {
+    IpFamily::ALL.into_iter().map(Site::new)
+}
+
+fn with_hop(mut rules: Rules, change: impl FnOnce(&mut Hop)) -> Rules {
+    change(&mut rules.hops.as_mut().unwrap()[0].1);
+    rules
+}
+
+fn wait_until(what: &str, is_true: impl Fn() -> bool) {
+    let start = Instant::now();
+    while !is_true() {
+        assert!(start.elapsed() < PATIENCE, "never true: {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+#[test]
+fn a_connection_survives_moves_an_upgrade_and_a_firewall_reload() {
+    for site in sites() {
+        let load = |name| [1, 2, 3].map(|n| site.load(n, name, Feature::Forward, &site.rules(n)));
+        let (old, connection) = (load("old"), site.open());
+        assert_eq!(old[0].packets(RECEIVED), Some(0));
+        for n in [2, 3, 1, 2] {
+            site.route_to(n);
+            assert_eq!(echo(&connection), Ok(()), "through node {n}");
+        }
+        assert_eq!(old.each_ref().map(|table| table.packets(RECEIVED) > Some(0)), [true, false, false]);
+        let new = load("new");
+        assert_eq!(echo(&connection), Ok(()));
+        drop(old);
+        site.proxy(2, &format!("dnat to {}", site.address(2, 2)));
+        assert_eq!(echo(&connection), Ok(()));
+        drop(new);
+        wait_until("no table is left", || site.node(2).sh("nft list tables").lines().count() == 1);
+        assert_eq!(echo(&connection), Err(ConnectionReset));
+    }
+}
+
+#[test]
+fn a_node_without_rules_gets_a_packet_last() {
+    for site in sites() {
+        let connections = [1, 2, 3].map(|n| {
+            site.route_to(n);
+            site.open()
+        });
+        let address = |n| Some(site.address(0, n));
+        let rules =
+            |n: u8| with_hop(site.rules(n), |hop| (hop.next, hop.last, hop.nodes) = (address(5 - n), address(1), 2));
+        let _tables = [2, 3].map(|n| site.load(n, "t", Feature::Forward, &rules(n)));
+        assert_eq!(connections.each_ref().map(echo), [Ok(()); 3]);
+    }
+}
+
+#[test]
+fn an_unknown_connection_is_reset_also_if_its_last_node_has_no_pod() {
+    for site in sites() {
+        let (first, second) = (site.open(), site.open());
+        site.node(1).sh("conntrack -F");
+        site.route_to(2);
+        let [_n1, n2, _n3] = [1, 2, 3].map(|n| site.load(n, "t", Feature::Forward, &site.rules(n)));
+        assert_eq!(echo(&first), Err(ConnectionReset));
+        site.proxy(2, "drop");
+        let rules = with_hop(site.rules(2), |hop| hop.resets = true);
+        let _n2 = n2.update(Feature::Forward.table(site.family, &rules).unwrap()).unwrap();
+        assert_eq!(echo(&second), Err(ConnectionReset));
+    }
+}
+
+#[test]
+fn nodes_that_disagree_neither_loop_nor_multiply_a_packet() {
+    for site in sites() {
+        // Node 1 has two speakers. Nodes 2 and 3 send to each other, and think that the ring is large.
+        let back = |n, next| {
+            with_hop(site.rules(n), |hop| (hop.next, hop.nodes) = (Some(site.address(0, next)), Hop::MAX_NODES))
+        };
+        let tables = [(1, "old", site.rules(1)), (1, "new", site.rules(1)), (2, "t", back(2, 3)), (3, "t", back(3, 2))];
+        let tables = tables.map(|(n, name, rules)| site.load(n, name, Feature::Forward, &rules));
+        let sent = || tables.iter().filter_map(|table| table.packets(SENT)).sum::<u64>();
+        for (ttl, total) in [(255, 3), (10, 5), (8, 5), (1, 5)] {
+            site.send_stray_acks(1, ttl);
+            wait_until("the packet is forwarded", || sent() >= total);
+            std::thread::sleep(SILENCE);
+            assert_eq!(sent(), total, "after TTL {ttl}");
+        }
+    }
+}
+
+#[test]
+fn a_repeated_syn_gets_another_pod_and_the_timeouts_of_the_node() {
+    for site in sites() {
+        // Each second connection gets a dead pod, and the node knows that after a tenth of a second.
+        site.proxy(
+            1,
+            &format!("dnat to numgen inc mod 2 map {{ 0: {}, 1: {} }}", site.address(1, 3), site.address(1, 2)),
+        );
+        site.node(1).sh(
+            "sysctl -qw net.ipv{4,6}.neigh.pods.retrans_time_ms=30 net.netfilter.nf_conntrack_tcp_timeout_established=77999",
+        );
+        let table = site.load(1, "t", Feature::Retry, &site.rules(1));
+        let _connection = site.open();
+        assert!(site.node(1).sh("grep ESTABLISHED /proc/net/nf_conntrack").contains(" 6 77"));
+        drop(table);
+        wait_until("the table is gone", || site.node(1).sh("nft list tables").lines().count() == 1);
+        assert!(
+            (0..2).any(|_| site.connect(site.vip(), 80, PATIENCE).is_err()),
+            "no connection fails without the rules"
+        );
+    }
+}
+
+#[test]
+fn a_slow_pod_gets_its_connections() {
+    for site in sites() {
+        drop(site.open());
+        let _table = site.load(1, "t", Feature::Retry, &site.rules(1));
+        // The pod loses each SYN-ACK once, and repeats it after a second. By then a short conntrack entry has expired.
+        site.pod(1).sh("nft 'table inet slow {
+            set seen { type inet_service; flags dynamic; }
+            chain out { type filter hook output priority 0; tcp flags syn tcp dport != @seen add @seen { tcp dport } drop; }
+        }'");
+        site.open();
+    }
+}
+
+#[test]
+fn ping_and_closed_ports_answer_only_allowed_sources() {
+    for site in sites() {
+        let (vip, mut rules) = (site.vip(), site.rules(1));
+        let mut tables = [Feature::Ping, Feature::Reject].map(|feature| (feature, site.load(1, "t", feature, &rules)));
+        let range = |host, bits: u8| Prefix::new(site.address(0, host), site.pick(32, 128) - bits).unwrap().trunc();
+        for (ranges, is_allowed) in [
+            (None, true),
+            (Some(vec![range(200, 4)]), false),
+            (Some(vec![range(200, 0), range(CLIENT, 3)]), true),
+            (Some(vec![]), false),
+        ] {
+            rules.sources = ranges.map(|ranges| (vip, ranges)).into_iter().collect();
+            tables = tables.map(|(of, table)| (of, table.update(of.table(site.family, &rules).unwrap()).unwrap()));
+            let wait = if is_allowed { PATIENCE } else { SILENCE };
+            let ping = site.client.sh(&format!("ping -c 1 -W {} {vip} || true", wait.as_secs_f32()));
+            assert!(ping.contains(&format!("bytes from {vip}")) == is_allowed && !ping.contains("From"), "{ping}");
+            assert_eq!(
+                site.connect(vip, 81, wait).unwrap_err().kind(),
+                if is_allowed { ConnectionRefused } else { TimedOut }
+            );
+            let udp = site.client.run(|| UdpSocket::bind((site.address(0, CLIENT), 0))).unwrap();
+            udp.connect((vip, 80)).and(udp.set_read_timeout(Some(wait))).and(udp.send(&[1])).unwrap();
+            assert_eq!(udp.recv(&mut [0]).unwrap_err().kind() == ConnectionRefused, is_allowed);
+        }
+    }
+}
+
+#[test]
+fn only_packets_from_outside_that_no_service_may_want_are_rejected() {
+    for site in sites() {
+        let (mut rules, at) = (site.rules(1), |host| site.address(9, host));
+        let rejected = rules.rejected.as_mut().unwrap();
+        let pod = AddressRange::single(site.address(1, 2));
+        rejected.aggregates =
+            Pool::new(&[pod, AddressRange::new(at(0), at(7)).unwrap()], &[AddressRange::single(at(4))]);
+        rejected.open_ports.push((site.vip(), Port { transport: Transport::Tcp, number: 443 }));
+        rejected.open_addresses.insert(at(2));
+        let _table = site.load(1, "t", Feature::Reject, &rules);
+        for (host, port, outcome) in [
+            (1, 81, ConnectionRefused),
+            (3, 80, ConnectionRefused),
+            (7, 80, ConnectionRefused),
+            (1, 443, TimedOut),
+            (2, 81, TimedOut),
+            (4, 80, TimedOut),
+            (8, 80, TimedOut),
+        ] {
+            let wait = if outcome == TimedOut { SILENCE } else { PATIENCE };
+            assert_eq!(site.connect(at(host), port, wait).unwrap_err().kind(), outcome, "{} port {port}", at(host));
+        }
+        site.connect(pod.first(), 80, PATIENCE).expect("the node has a route for this part of the aggregate");
+        let _server = site.pod(1).run(|| std::net::TcpListener::bind((pod.first(), 8080))).unwrap();
+        site.connect(site.vip(), 8080, PATIENCE).expect("the proxy knows a port that the speaker does not");
+        let from_pod = site.pod(1).run(|| TcpStream::connect_timeout(&(site.vip(), 81).into(), SILENCE));
+        assert_eq!(from_pod.unwrap_err().kind(), TimedOut);
+    }
+}
+
+/// kube-proxy and firewalls run `nft`, which must be able to read the tables.
+#[test]
+fn an_updated_table_equals_a_new_one() {
+    for site in sites() {
+        let with_ranges = |mut rules: Rules, length: u8| {
+            let range = Prefix::new(site.vip(), site.pick(0, 96) + length).unwrap().trunc();
+            rules.sources.insert(site.vip(), vec![range]);
+            rules.rejected.as_mut().unwrap().aggregates = Pool::new(&[AddressRange::prefix(range)], &[]);
+            rules
+        };
+        let (first, last) = (with_ranges(site.large_rules(), 24), with_ranges(site.rules(2), 28));
+        for feature in Feature::ALL {
+            let content = feature.table(site.family, &last).unwrap();
+            let _updated = site.load(1, "t", feature, &first).update(content.clone()).unwrap();
+            let _new = site.load(2, "t", feature, &last);
+            let name = format!("t-{}", feature.name());
+            let list = |n| {
+                site.node(n).sh(&format!(
+                    "set -o pipefail; nft -j list ruleset >/dev/null; nft list table {} {name} | grep -v ^table | sort",
+                    site.pick("ip", "ip6")
+                ))
+            };
+            assert_eq!(list(1), list(2));
+            assert!(site.node(2).run(|| LoadedTable::create(name, content)).is_err(), "another socket owns the table");
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Network namespaces: a client and three nodes on one LAN. Each node translates port 80 of the vip to its own pod, an echo server.
+
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
+use std::os::fd::AsRawFd as _;
+use std::process::Command;
+use std::thread;
+use std::time::Duration;
+
+use ironlb_model::{Hop, IpFamily, Port, Rejected, Rules, Transport};
+use ironlb_nftables::{Feature, LoadedTable};
+use nix::sched::{CloneFlags, setns, unshare};
+
+/// Ends only a test that hangs.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+
+pub(crate) const CLIENT: u8 = 9;
+const LAN_INDEX: u32 = 100;
+
+pub(crate) struct Host(File);
+
+impl Host {
+    fn new() -> Self {
+        let create = || unshare(CloneFlags::CLONE_NEWNET).map(|()| File::open("/proc/thread-self/ns/net").unwrap());
+        let host = Self(thread::spawn(create).join().unwrap().expect("this needs root"));
+        host.sh(
+            "ip link set lo up; sysctl -qw net.ipv6.conf.default.accept_dad=0 net.ipv4.conf.{all,default}.rp_filter=0",
+        );
+        host
+    }
+
+    pub(crate) fn run<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
+        thread::scope(|scope| {
+            scope.spawn(|| setns(&self.0, CloneFlags::CLONE_NEWNET).map(|()| work()).unwrap()).join().unwrap()
+        })
+    }
+
+    pub(crate) fn sh(&self, script: &str) -> String {
+        let output = self.run(|| Command::new("bash").args(["-ec", script]).output()).unwrap();
+        assert!(output.status.success(), "{script}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    fn path(&self) -> String {
+        format!("/proc/{}/fd/{}", std::process::id(), self.0.as_raw_fd())
+    }
+}
+
+pub(crate) struct Site {
+    pub(crate) family: IpFamily,
+    pub(crate) client: Host,
+    nodes: [(Host, Host); 3],
+}
+
+impl Site {
+    pub(crate) fn new(family: IpFamily) -> Self {
+        let site = Self { family, client: Host::new(), nodes: [(); 3].map(|()| (Host::new(), Host::new())) };
+        let (client, length) = (site.address(0, CLIENT), site.pick(24, 120));
+        site.client.sh(&format!(
+            "ip link add lan up address 2:0:0:0:0:9 type bridge mcast_snooping 0; ip address add {client}/{length} dev lan"
+        ));
+        for n in 1..=3 {
+            let (own, gateway, pod) = (site.address(0, n), site.address(n, 1), site.address(n, 2));
+            site.node(n).sh(&format!(
+                "sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
+                 ip link add eth0 index {LAN_INDEX} up type veth peer n{n} netns {}; ip address add {own}/{length} dev eth0
+                 ip link add pods up type veth peer eth0 netns {}; ip address add {gateway}/{length} dev pods
+                 ip route add default via {client}",
+                site.client.path(),
+                site.pod(n).path()
+            ));
+            site.client.sh(&format!("ip link set n{n} up master lan"));
+            site.pod(n).sh(&format!(
+                "ip link set eth0 up; ip address add {pod}/{length} dev eth0; ip route add default via {gateway}"
+            ));
+            site.proxy(n, &format!("dnat to {pod}"));
+            let listener = site.pod(n).run(|| TcpListener::bind((pod, 80))).unwrap();
+            thread::spawn(move || {
+                for stream in listener.incoming().flatten() {
+                    thread::spawn(move || io::copy(&mut &stream, &mut &stream));
+                }
+            });
+            site.client.sh(&format!("for n in $(seq 100); do ping -c 1 -W 1 {own} && break; done"));
+        }
+        site.route_to(1);
+        site
+    }
+
+    pub(crate) fn pick<T>(&self, v4: T, v6: T) -> T {
+        if self.family == IpFamily::V4 { v4 } else { v6 }
+    }
+
+    /// Network 0 is the LAN, 1 to 3 have the pods, and 9 has the vips.
+    pub(crate) fn address(&self, network: u8, host: u8) -> IpAddr {
+        self.pick([10, 0, network, host].into(), [0xfd00, 0, 0, 0, 0, 0, network.into(), host.into()].into())
+    }
+
+    pub(crate) fn vip(&self) -> IpAddr {
+        self.address(9, 1)
+    }
+
+    pub(crate) fn node(&self, n: u8) -> &Host {
+        &self.nodes[usize::from(n - 1)].0
+    }
+
+    pub(crate) fn pod(&self, n: u8) -> &Host {
+        &self.nodes[usize::from(n - 1)].1
+    }
+
+    /// Replaces all rules that `nft` may change, as a firewall does. `statement` is for ports 80 and 8080 of the vip.
+    pub(crate) fn proxy(&self, n: u8, statement: &str) {
+        let (ip, vip) = (self.pick("ip", "ip6"), self.vip());
+        self.node(n).sh(&format!(
+            "nft 'flush ruleset; table {ip} proxy {{
+                 chain services {{ type nat hook prerouting priority -100; {ip} daddr {vip} tcp dport {{ 80, 8080 }} {statement}; }}
+                 chain sources {{ type nat hook postrouting priority 100; ct status dnat masquerade fully-random; }}
+             }}'"
+        ));
+    }
+
+    pub(crate) fn route_to(&self, n: u8) {
+        self.client.sh(&format!("ip route replace default via {}", self.address(0, n)));
+    }
+
+    /// The rules of node `n` in a ring of all three nodes.
+    pub(crate) fn rules(&self, n: u8) -> Rules {
+        let (vip, next) = (self.vip(), self.address(0, n % 3 + 1));
+        let open_ports = vec![(vip, Port { transport: Transport::Tcp, number: 80 })];
+        Rules {
+            interfaces: [LAN_INDEX].into(),
+            vips: vec![vip],
+            hops: Some(vec![(
+                vip,
+                Hop { interface: LAN_INDEX, next: Some(next), last: None, nodes: 3, resets: false },
+            )]),
+            retried: Some(vec![vip]),
+            echo_address: Some(self.address(0, n)),
+            rejected: Some(Rejected { open_ports, ..Rejected::default() }),
+            ..Rules::default()
+        }
+    }
+
+    /// The rules of node 1 with 10,000 more vips.
+    pub(crate) fn large_rules(&self) -> Rules {
+        let mut rules = self.rules(1);
+        let (hops, ports) = (rules.hops.as_mut().unwrap(), &mut rules.rejected.as_mut().unwrap().open_ports);
+        for vip in (100..200).flat_map(|network| (0..100).map(move |host| self.address(network, host))) {
+            rules.vips.push(vip);
+            hops.push((vip, hops[0].1));
+            ports.push((vip, ports[0].1));
+        }
+        Rules { retried: Some(rules.vips.clone()), ..rules }
+    }
+
+    pub(crate) fn load(&self, n: u8, name: &str, feature: Feature, rules: &Rules) -> LoadedTable {
+        let content = feature.table(self.family, rules).unwrap();
+        self.node(n).run(|| LoadedTable::create(format!("{name}-{}", feature.name()), content)).unwrap()
+    }
+
+    pub(crate) fn connect(&self, address: IpAddr, port: u16, timeout: Duration) -> io::Result<TcpStream> {
+        self.client.run(|| TcpStream::connect_timeout(&SocketAddr::new(address, port), timeout))
+    }
+
+    /// Opens a connection to the vip, and sends a byte.
+    pub(crate) fn open(&self) -> TcpStream {
+        let stream = self.connect(self.vip(), 80, PATIENCE).unwrap();
+        echo(&stream).unwrap();
+        stream
+    }
+
+    /// Sends ACKs of a connection that never existed.
+    pub(crate) fn send_stray_acks(&self, count: u32, ttl: u32) {
+        let octets = |address| match address {
+            IpAddr::V4(address) => address.octets().to_vec(),
+            IpAddr::V6(address) => address.octets().to_vec(),
+        };
+        let pseudo_header = [octets(self.address(0, CLIENT)), octets(self.vip()), vec![0, 6, 0, 20]].concat();
+        let target = SocketAddr::new(self.vip(), 0);
+        let open = || {
+            socket2::Socket::new(socket2::Domain::for_address(target), socket2::Type::RAW, Some(socket2::Protocol::TCP))
+        };
+        let socket = self.client.run(open).unwrap();
+        if target.is_ipv4() { socket.set_ttl_v4(ttl) } else { socket.set_unicast_hops_v6(ttl) }.unwrap();
+        for n in 0..count {
+            let [.., high, low] = (1000 + ttl + n % 20_000).to_be_bytes();
+            let mut segment = [high, low, 0, 80, 0, 0, 0, 1, 0, 0, 0, 1, 0x50, 0x10, 1, 0, 0, 0, 0, 0];
+            let words = pseudo_header.chunks(2).chain(segment.chunks(2));
+            let sum: u32 = words.map(|word| u32::from(word[0]) << 8 | u32::from(word[1])).sum();
+            segment[16..18].copy_from_slice(&(!(sum % 0xffff)).to_be_bytes()[2..]);
+            socket.send_to(&segment, &target.into()).unwrap();
+        }
+    }
+}
+
+pub(crate) fn echo(mut stream: &TcpStream) -> Result<(), io::ErrorKind> {
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.write_all(&[1]).and_then(|()| stream.read_exact(&mut [0])).map_err(|error| error.kind())
+}

@@ -1,0 +1,203 @@
+//! The loop that keeps the nftables rules of this node current. It has a thread of its own, because a transaction waits while kube-proxy
+//! loads its rules.
+
+mod tables;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ironlb_announce::{NodeProbes, ProxyMode, RuleInputs, RulePlan};
+use ironlb_host::clock;
+use ironlb_layer2::{Heard, Lans};
+use ironlb_machine::Decision;
+use ironlb_model::{Interfaces, IpFamily, Timestamp, WallTime};
+use ironlb_nftables::Feature;
+use ironlb_telemetry::fields;
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinSet;
+use tracing::{debug, warn};
+
+pub(crate) use self::tables::Packets;
+use self::tables::Tables;
+use crate::kube_proxy;
+
+/// How often counters, sysctls and the mode of kube-proxy are read. Chosen: after a boot, kube-proxy may start later than the speaker, and
+/// a check takes less than a millisecond.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A node counts as receiving for this long after a forwarded packet. Chosen: twice the TCP keepalive interval of Go programs.
+const RECEIVING_FOR: Duration = Duration::from_secs(30);
+
+/// A speaker keeps its rules for this long after a hand-over. Chosen: the new speaker is ready after 10 s at the latest.
+const KEPT_FOR: Duration = Duration::from_secs(15);
+
+/// What the rules of this node do now. The default is a node without rules.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct RulesStatus {
+    /// True until the kernel has accepted or refused the first rules.
+    pub(crate) is_pending: bool,
+    pub(crate) forwards: BTreeSet<IpFamily>,
+    /// The families in which no packet for an aggregate goes back to a router.
+    pub(crate) rejects: BTreeSet<IpFamily>,
+    pub(crate) is_receiving: bool,
+    pub(crate) missing: Option<(MissingRules, WallTime)>,
+}
+
+/// Why some rules are missing.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum MissingRules {
+    #[error(
+        "the kernel refuses these nftables tables: {0}; the speaker needs NET_ADMIN, Linux 5.13 and the kernel options in docs/connections.md"
+    )]
+    KernelRefused(String),
+    #[error(
+        "kube-proxy does not report the mode iptables, nftables or ipvs on 127.0.0.1:10249, so this node has no connection draining and no \
+         SYN retry; if the node runs kube-proxy, let its metricsBindAddress include 127.0.0.1:10249"
+    )]
+    UnsupportedProxy,
+    #[error("this node has no connection draining, because net.netfilter.nf_conntrack_tcp_loose is 0; set it to 1")]
+    StrictConntrack,
+    #[error(
+        "{0} has no connection draining, because more than 16 nodes of this subnet serve it; select fewer with spec.nodeSelector of its Eip"
+    )]
+    TooManyNodes(std::net::IpAddr),
+}
+
+impl MissingRules {
+    pub(crate) fn category(&self) -> &'static str {
+        match self {
+            Self::KernelRefused(_) => "KernelRefused",
+            Self::UnsupportedProxy => "UnsupportedProxy",
+            Self::StrictConntrack => "StrictConntrack",
+            Self::TooManyNodes(_) => "TooManyNodes",
+        }
+    }
+}
+
+/// The channels to the loop.
+#[derive(Debug)]
+pub(crate) struct NodeRules {
+    /// `None` while this speaker does not announce.
+    pub(crate) decision: watch::Sender<Option<Arc<Decision>>>,
+    pub(crate) status: watch::Receiver<RulesStatus>,
+    pub(crate) packets: watch::Receiver<Packets>,
+}
+
+impl NodeRules {
+    /// Starts the loop if `is_enabled`. `id` tells the tables from those of another speaker of this node.
+    pub(crate) fn start(
+        is_enabled: bool,
+        id: u64,
+        interfaces: watch::Receiver<Arc<Interfaces>>,
+        tasks: &mut JoinSet<&'static str>,
+    ) -> std::io::Result<Self> {
+        let (decision, decisions) = watch::channel(None);
+        let (report, status) = watch::channel(RulesStatus { is_pending: is_enabled, ..RulesStatus::default() });
+        let (count, packets) = watch::channel(Packets::default());
+        if is_enabled {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            let (running, ended) = oneshot::channel::<()>();
+            std::thread::Builder::new().name("nftables".to_owned()).spawn(move || {
+                runtime.block_on(run(Tables::new(id), decisions, interfaces, report, count));
+                drop(running);
+            })?;
+            tasks.spawn(async move {
+                let _ = ended.await;
+                "nftables rules"
+            });
+        }
+        Ok(Self { decision, status, packets })
+    }
+}
+
+async fn run(
+    mut tables: Tables,
+    mut decisions: watch::Receiver<Option<Arc<Decision>>>,
+    interfaces: watch::Receiver<Arc<Interfaces>>,
+    report: watch::Sender<RulesStatus>,
+    count: watch::Sender<Packets>,
+) {
+    let mut modes = kube_proxy::follow_mode(CHECK_INTERVAL).await;
+    let (mut lans, mut probes, mut probed) = (Lans::new(interfaces.clone()), NodeProbes::default(), BTreeSet::new());
+    let (mut check_at, mut probe_at, mut receives_until) = (Timestamp::ZERO, Timestamp::ZERO, Timestamp::ZERO);
+    let mut remove_at = None;
+    let mut status = report.borrow().clone();
+    loop {
+        let must_load = tokio::select! {
+            changed = decisions.changed() => {
+                let Ok(()) = changed else { return };
+                remove_at = decisions.borrow().is_none().then(|| clock::now() + KEPT_FOR);
+                true
+            }
+            Ok(()) = modes.changed() => true,
+            () = clock::sleep_until(remove_at) => {
+                tables.clear();
+                (remove_at, probed, status.is_pending) = (None, BTreeSet::new(), true);
+                false
+            }
+            () = clock::sleep_until(Some(check_at)) => {
+                check_at = clock::now() + CHECK_INTERVAL;
+                let packets = tables.packets();
+                if count.send_replace(packets).received < packets.received {
+                    receives_until = clock::now() + RECEIVING_FOR;
+                }
+                status.is_receiving = clock::now() < receives_until;
+                tables.check()
+            }
+            () = clock::sleep_until(Some(probe_at)), if !probed.is_empty() => {
+                probe_at = clock::now() + NodeProbes::INTERVAL;
+                for (interface, address) in &probed {
+                    if let Err(error) = lans.resolve(interface, *address) {
+                        debug!({ fields::IFACE } = %interface, { fields::ERROR } = %error, "cannot probe a node");
+                    }
+                }
+                probes.next_round(&probed)
+            }
+            heard = lans.heard() => match heard {
+                Heard::Host { interface, address, .. } => probes.hear(interface, address),
+                Heard::Hello { .. } => false,
+            },
+        };
+        let decision = decisions.borrow().clone();
+        if let Some(decision) = decision.filter(|_| must_load) {
+            let Decision { snapshot, is_current, step, report, .. } = &*decision;
+            let (interfaces, proxy) = (&*Arc::clone(&interfaces.borrow()), *modes.borrow());
+            let (is_current, report, probes) = (*is_current, &report.shared, &probes);
+            let plan = RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes }.plan();
+            tables.load(&plan.rules);
+            status.note(&tables, &plan, proxy);
+            probed = plan.probed;
+        }
+        if probed.is_empty() {
+            // This closes the sockets.
+            (lans, probes) = (Lans::new(interfaces.clone()), NodeProbes::default());
+        }
+        report.send_if_modified(|known| std::mem::replace(known, status.clone()) != status);
+    }
+}
+
+impl RulesStatus {
+    fn note(&mut self, tables: &Tables, plan: &RulePlan, proxy: ProxyMode) {
+        let unsupported = (proxy == ProxyMode::Unknown).then_some(MissingRules::UnsupportedProxy);
+        let unsupported = unsupported.or(tables.is_strict().then_some(MissingRules::StrictConntrack));
+        // A family without vips counts, so that its first vip changes no report.
+        let families = |feature| {
+            IpFamily::ALL
+                .into_iter()
+                .filter(move |family| tables.has(*family, feature) || !plan.rules.contains_key(family))
+        };
+        self.is_pending = false;
+        self.forwards = families(Feature::Forward).filter(|_| unsupported.is_none()).collect();
+        self.rejects = families(Feature::Reject).collect();
+        let missing = tables.errors().map(MissingRules::KernelRefused).or(unsupported);
+        let missing =
+            missing.or(plan.too_many_nodes.map(MissingRules::TooManyNodes)).filter(|_| !plan.rules.is_empty());
+        if missing.as_ref() != self.missing.as_ref().map(|(known, _)| known) {
+            if let Some(missing) = &missing {
+                warn!(reason = missing.category(), detail = %missing, "some nftables rules are missing; announcing as before");
+            }
+            self.missing = missing.map(|missing| (missing, clock::wall_time()));
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! The tables of this speaker in the kernel.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+use std::{fs, io};
+
+use ironlb_host::backoff::Backoff;
+use ironlb_host::clock;
+use ironlb_model::{IpFamily, Rules, Timestamp};
+use ironlb_nftables::{Feature, LoadedTable, RECEIVED, SENT};
+
+/// The first and the longest wait before a refused table is tried again. Chosen: each attempt can make the kernel run `modprobe`.
+const RETRIES: [Duration; 2] = [Duration::from_secs(1), Duration::from_mins(1)];
+
+/// Forwarded packets, in both families.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Packets {
+    pub(crate) sent: u64,
+    pub(crate) received: u64,
+}
+
+pub(super) struct Tables {
+    id: u64,
+    all: BTreeMap<(Feature, IpFamily), io::Result<LoadedTable>>,
+    sysctls: BTreeMap<String, String>,
+    backoff: Backoff,
+    retry_at: Option<Timestamp>,
+}
+
+impl Tables {
+    pub(super) fn new(id: u64) -> Self {
+        Self {
+            id,
+            all: BTreeMap::new(),
+            sysctls: sysctls(),
+            backoff: Backoff::new(RETRIES[0], RETRIES[1]),
+            retry_at: None,
+        }
+    }
+
+    pub(super) fn load(&mut self, rules: &BTreeMap<IpFamily, Rules>) {
+        let mut before = std::mem::take(&mut self.all);
+        let is_strict = self.is_strict();
+        for feature in Feature::ALL.into_iter().filter(|feature| !is_strict || *feature != Feature::Forward) {
+            for (family, rules) in rules {
+                let Some(content) = feature.table(*family, rules) else { continue };
+                let table = match before.remove(&(feature, *family)) {
+                    Some(table) => table.and_then(|table| table.update(content)),
+                    None => LoadedTable::create(format!("ironlb-{}-{:08x}", feature.name(), self.id >> 32), content),
+                };
+                self.all.insert((feature, *family), table);
+            }
+        }
+        if self.all.values().all(Result::is_ok) {
+            self.backoff.succeeded();
+        } else {
+            self.retry_at.get_or_insert_with(|| clock::now() + self.backoff.failed());
+        }
+    }
+
+    /// Forgets the tables that must be created again. Returns true if the caller must load the rules.
+    pub(super) fn check(&mut self) -> bool {
+        let is_due = self.retry_at.take_if(|at| *at <= clock::now()).is_some();
+        // The table for retries has a copy of the timeouts, and kube-proxy sets them when it starts.
+        let has_changed = std::mem::replace(&mut self.sysctls, sysctls()) != self.sysctls;
+        self.all.retain(|(feature, _), table| !(is_due && table.is_err() || has_changed && *feature == Feature::Retry));
+        is_due || has_changed
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.all.clear();
+    }
+
+    pub(super) fn has(&self, family: IpFamily, feature: Feature) -> bool {
+        self.all.get(&(feature, family)).is_some_and(Result::is_ok)
+    }
+
+    /// True if conntrack does not tell the packets of unknown connections from other invalid packets.
+    pub(super) fn is_strict(&self) -> bool {
+        self.sysctls.get("loose").is_some_and(|value| value.trim() == "0")
+    }
+
+    /// The refused tables, each with the error of the kernel.
+    pub(super) fn errors(&self) -> Option<String> {
+        let errors = self.all.iter().filter_map(|((feature, family), table)| {
+            Some(format!("{} for {family} ({})", feature.name(), table.as_ref().err()?))
+        });
+        errors.reduce(|all, next| format!("{all}, {next}"))
+    }
+
+    pub(super) fn packets(&self) -> Packets {
+        let sum = |counter| self.all.values().flatten().filter_map(|table| table.packets(counter)).sum();
+        Packets { sent: sum(SENT), received: sum(RECEIVED) }
+    }
+}
+
+/// The settings of conntrack for TCP, by the end of their names. Empty before the kernel has loaded conntrack.
+fn sysctls() -> BTreeMap<String, String> {
+    let read = |entry: fs::DirEntry| {
+        let name = entry.file_name().to_str()?.strip_prefix("nf_conntrack_tcp_")?.to_owned();
+        Some((name, fs::read_to_string(entry.path()).ok()?))
+    };
+    fs::read_dir("/proc/sys/net/netfilter").into_iter().flatten().flatten().filter_map(read).collect()
+}
