@@ -60,7 +60,7 @@ pub(crate) async fn run(port: u16, grace: Duration) -> io::Result<()> {
         phase: phase.clone(),
     };
     let app = Router::new().route("/", get(answer)).route("/healthz", get(health)).route("/stream", get(lines));
-    let app = app.with_state(server).into_make_service_with_connect_info::<SocketAddr>();
+    let app = app.route("/large", get(large)).with_state(server).into_make_service_with_connect_info::<SocketAddr>();
     let serving = axum::serve(listener, app).with_graceful_shutdown(reached(phase.clone(), Phase::Closing));
     let leaving = async {
         terminate.recv().await;
@@ -97,6 +97,11 @@ async fn reached(mut phase: watch::Receiver<Phase>, wanted: Phase) {
 async fn answer(State(server): State<Server>, ConnectInfo(client): ConnectInfo<SocketAddr>) -> String {
     let client = client.ip().to_canonical();
     format!("{}\n", json!({"pod": server.pod, "node": server.node, "client": client}))
+}
+
+/// One line that needs many full segments.
+async fn large() -> String {
+    format!("{}\n", json!({"padding": "x".repeat(100_000)}))
 }
 
 async fn health(State(server): State<Server>) -> (StatusCode, &'static str) {

@@ -14,6 +14,7 @@ pub mod bgp_routes;
 pub mod bgp_settings;
 pub mod chart_objects;
 pub mod commands;
+pub mod connections;
 pub mod crd_rules;
 pub mod double_address;
 pub mod drain;
@@ -119,6 +120,7 @@ pub fn nodes() -> SitePlan {
             owner_cut_off::SCENARIO,
             hellos_dropped::SCENARIO,
             power_cut::SCENARIO,
+            connections::layer2::SCENARIO,
         ],
     }
 }
@@ -139,11 +141,15 @@ pub fn leaders() -> SitePlan {
     SitePlan { spec: SiteSpec::new(3).clients(2), values: &[], before: None, together: Vec::new(), scenarios }
 }
 
-/// Three nodes, FRR and BIRD with clients behind them.
+/// Three nodes, kube-proxy in iptables mode, FRR and BIRD with clients behind them.
 #[must_use]
 pub fn routers() -> SitePlan {
     SitePlan {
-        spec: SiteSpec::new(3).clients(2).router_with_client(Software::Frr).router_with_client(Software::Bird),
+        spec: SiteSpec::new(3)
+            .clients(2)
+            .router_with_client(Software::Frr)
+            .router_with_client(Software::Bird)
+            .proxy_mode(ProxyMode::Iptables),
         values: &[],
         before: None,
         together: Vec::new(),
@@ -157,6 +163,7 @@ pub fn routers() -> SitePlan {
             layer2_and_bgp::SCENARIO,
             bgp_calm::SCENARIO,
             commands::SCENARIO,
+            connections::bgp::SCENARIO,
             bgp_disruptions::SCENARIO,
             monitoring::SCENARIO,
         ],

@@ -50,6 +50,7 @@ pub mod sandbox;
 mod site;
 mod slots;
 mod spec;
+pub mod stray;
 pub mod visit;
 mod wait;
 

@@ -25,7 +25,8 @@ pub const SCENARIO: Scenario = Scenario {
 /// The number of connections for each address and router.
 const CONNECTIONS: usize = 60;
 
-async fn run(ns: &TestNamespace<'_>) -> Result<()> {
+/// Starts both routers and applies their BgpPeers, for both families.
+pub(super) async fn start_sessions(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     let (frr, bird) = (site.router(1), site.router(2));
     let nodes = site.nodes();
@@ -45,8 +46,13 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ns.apply(&peer(ns, frr, by_global)).await?;
     let by_interface =
         json!({"peerAs": ROUTERS_AS, "neighborAddress": link_local(bird.ipv4()), "neighborInterface": "eth0"});
-    ns.apply(&peer(ns, bird, by_interface)).await?;
+    ns.apply(&peer(ns, bird, by_interface)).await.map(drop)
+}
 
+async fn run(ns: &TestNamespace<'_>) -> Result<()> {
+    let site = &ns.cluster().site;
+    let (frr, bird, nodes) = (site.router(1), site.router(2), site.nodes());
+    start_sessions(ns).await?;
     pool(ns, "both", "172.22.14.1,fd22:14::1", json!({})).await?;
     ns.deploy_web(3).await?;
     let families = "ipFamilyPolicy: RequireDualStack";

@@ -17,7 +17,7 @@ use crate::fabric::{self, CLUSTER_AS, Protection, ROUTERS_AS};
 use crate::namespace::TestNamespace;
 use crate::rerouting::{Expected, RouterProbe};
 use crate::runner::Scenario;
-use crate::web;
+use crate::{release, web};
 
 /// FRR and BIRD are external peers.
 pub const SCENARIO: Scenario = Scenario {
@@ -36,10 +36,27 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     chosen_peers(ns).await.context("chosen peers")?;
     chosen_nodes(ns).await.context("chosen nodes")?;
     local(ns).await.context("externalTrafficPolicy Local")?;
-    aggregate(ns, &nodes).await.context("an aggregate")?;
-    on_behalf(ns, &nodes).await.context("on behalf of nodes without a session")?;
-    // ironlb checks the discard routes every 10 s. The previous step has taken some of that time.
-    check_discards(ns).await.context("discard routes")
+    let outcome = async {
+        aggregate(ns, &nodes).await.context("an aggregate")?;
+        on_behalf(ns, &nodes).await.context("on behalf of nodes without a session")?;
+        // ironlb checks the discard routes every 10 s. The previous step has taken some of that time.
+        check_discards(ns).await.context("discard routes")
+    }
+    .await;
+    outcome.and(set_nftables(ns, true).await)
+}
+
+/// Sets the chart value `speaker.nftables`, and waits until each node has the speaker's tables, or has none.
+async fn set_nftables(ns: &TestNamespace<'_>, is_on: bool) -> Result<()> {
+    let values = format!("speaker.nftables={is_on},speaker.podAnnotations.upgrade=nftables-{is_on}");
+    release::upgrade(ns.cluster(), &["--set", &values]).await?;
+    for node in ns.cluster().site.nodes() {
+        wait_for(PATIENCE, &format!("the tables of {} to follow {values}", node.name()), || async {
+            Ok((node.netns().exec(&["nft", "list", "tables"]).await?.contains("ironlb-") == is_on).then_some(()))
+        })
+        .await?;
+    }
+    release::wait_until_ready(ns.cluster()).await
 }
 
 /// Creates an Eip with one address, and a Service that gets it.
@@ -282,8 +299,8 @@ async fn pods_on(ns: &TestNamespace<'_>, wanted: &[(&str, usize)]) -> Result<()>
 /// The aggregate of the Eip `many`.
 const AGGREGATE: &str = "172.22.10.0/24";
 
-/// One route for many vips. Without a discard route, the Eip reports that. With the rules of `docs/bgp.md`, packets to
-/// an unused address or port cross the LAN once, and processes on the nodes reach the vips.
+/// One route for many vips. Packets to an unused address or port cross the LAN once. Without nftables, that needs the discard
+/// routes of `docs/bgp.md`, and the Eip reports missing ones. Processes on the nodes still reach the vips.
 async fn aggregate(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> {
     let site = &ns.cluster().site;
     pool(ns, "many", AGGREGATE, json!({"bgp": {"aggregationLength": 24}})).await?;
@@ -300,14 +317,26 @@ async fn aggregate(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> {
             );
         }
     }
-    wait_for_missing_discards(ns, Some(nodes.len())).await?;
-    let event = ns.cluster_event(&ns.prefixed("many"), condition::DISCARD_ROUTE_MISSING).await?;
-    ensure!(event.contains(AGGREGATE), "the Event is {event}");
     // A route back to the router, as a default route often is.
     let back = site.router(1).ipv4().to_string();
     for node in site.nodes() {
         node.exec(&["ip", "route", "replace", "172.22.0.0/16", "via", &back]).await?;
     }
+    wait_for(PATIENCE, "the nftables rules to prevent loops", || async {
+        let crossings = crossings(ns, vips[0]).await?;
+        ensure!(crossings.len() >= 4 && crossings.iter().all(|times| *times == 1), "crossings: {crossings:?}");
+        Ok(Some(()))
+    })
+    .await?;
+    wait_for_missing_discards(ns, None).await?;
+
+    set_nftables(ns, false).await?;
+    for router in site.routers() {
+        paths(router, AGGREGATE, |paths| count(paths, nodes.len())).await?;
+    }
+    wait_for_missing_discards(ns, Some(nodes.len())).await?;
+    let event = ns.cluster_event(&ns.prefixed("many"), condition::DISCARD_ROUTE_MISSING).await?;
+    ensure!(event.contains(AGGREGATE), "the Event is {event}");
     let looping = crossings(ns, vips[0]).await?;
     ensure!(looping.iter().any(|times| *times > 2), "without a discard route packets cross the LAN {looping:?} times");
     for node in site.nodes() {

@@ -1,6 +1,6 @@
 //! An owner hands over before it stops: its node shuts down, gets the exclude label, or is drained. Then all nodes are drained.
 //!
-//! Long connections are not tested. kube-proxy on the new owner does not know them, even if their pod still runs.
+//! [`super::connections::layer2`] tests open connections.
 
 use std::net::Ipv4Addr;
 
@@ -61,8 +61,8 @@ async fn hands_over(ns: &TestNamespace<'_>, vip: Ipv4Addr, cause: Cause) -> Resu
     owner::stays_with(cluster, vip, new).await?;
     let recording = capture.look(Clone::clone)?;
     handover::check_planned(&recording, vip, owner::mac_of(old)?, owner::mac_of(new)?)?;
-    // The new owner does not know connections that began at the old owner: each node's kube-proxy has its own
-    // connection table.
+    // A connection that began at the old owner can fail, because this client reuses ports: a node that remembers an earlier connection
+    // from the same port does not forward.
     let old = owner::mac_of(old)?;
     let began_at_old =
         |attempt: &Attempt| attempt.port.and_then(|port| recording.mac_of_connection(vip, port)) == Some(old);

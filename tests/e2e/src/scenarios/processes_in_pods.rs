@@ -19,6 +19,7 @@ use crate::runner::Scenario;
 
 /// Bits of capabilities (linux/capability.h).
 const NET_BIND_SERVICE: u64 = 1 << 10;
+const NET_ADMIN: u64 = 1 << 12;
 const NET_RAW: u64 = 1 << 13;
 const SYS_NICE: u64 = 1 << 23;
 
@@ -69,7 +70,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 /// and a read-only root.
 fn check_rights(pid: u32, container: &str) -> Result<()> {
     let (user, capabilities) = match container {
-        "speaker" => (0, NET_RAW | NET_BIND_SERVICE | SYS_NICE),
+        "speaker" => (0, NET_ADMIN | NET_RAW | NET_BIND_SERVICE | SYS_NICE),
         "controller" => (65_532, 0),
         other => anyhow::bail!("unknown container {other:?}"),
     };
