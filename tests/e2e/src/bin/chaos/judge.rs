@@ -63,7 +63,9 @@ pub(crate) fn judge(faults: &[Fault], service: usize, is_graceful: bool, seen: &
         let text = format!("{length:.1} s from {:.0} s ({} of {all} failed)", first.as_secs_f32(), failures.len());
         let late = failures.iter().filter(|at| allowing(**at).next().is_none()).count();
         let is_upgraded = faults.iter().any(|fault| fault.kind.action.restarts_speaker() && fault.from <= first);
-        if late >= TOO_MANY && !(is_bgp(service) && is_upgraded && last - first < plan::NEW_SESSION) {
+        // With two of four pods cut off, all four SYNs of a client fail once in 16 times. Without another choice, half would fail.
+        let is_chance = cut_off_pods(faults, service, last) > 1 && failures.len() * 4 < all;
+        if late >= TOO_MANY && !is_chance && !(is_bgp(service) && is_upgraded && last - first < plan::NEW_SESSION) {
             verdict.broken.push(format!("outage of {text}; {late} failed outside the limits"));
         }
         // Of overlapping faults, the cause is the last one to begin or end among those that can cause an outage.
@@ -100,6 +102,13 @@ pub(crate) fn judge(faults: &[Fault], service: usize, is_graceful: bool, seen: &
         }
     }
     verdict
+}
+
+/// The number of faults so far that leave kube-proxy with an unreachable pod of this Service. Clients may then need to repeat a SYN.
+pub(crate) fn cut_off_pods(faults: &[Fault], service: usize, at: Duration) -> usize {
+    let is_swapped = faults.iter().any(|fault| fault.kind.action == Action::SwapPolicies);
+    let is_cluster = is_swapped || plan::SERVICES[service].ends_with("cluster");
+    faults.iter().filter(|fault| is_cluster && fault.kind.action.cuts_pods() && fault.from < at + EARLY).count()
 }
 
 fn is_bgp(service: usize) -> bool {

@@ -1,7 +1,9 @@
-//! `make chaos` injects random faults into a site while clients connect, and checks two promises.
+//! `make chaos` injects random faults into a site while clients connect, and checks three promises.
 //!
 //! Clients are served again within the limits in [`plan`]. While a controller can write, `Announced` follows what clients see within a
-//! minute. A run has rounds of one to three faults. After each round, every node must announce again.
+//! minute. Open connections survive planned moves and upgrades, and never hang.
+//!
+//! A run has rounds of one to three faults. After each round, every node must announce again.
 //!
 //! The environment has the options: `MINUTES`, `SEED`, `ROUND` and `ONLY` (`tests/lab/README.md`). The seed decides the faults and their
 //! times. It does not decide what the site does.
@@ -18,9 +20,10 @@ use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use futures::future::{join_all, try_join_all};
 use ironlb_e2e::fabric::Protection;
+use ironlb_e2e::long_connection::BusyConnections;
 use ironlb_e2e::namespace::TestNamespace;
 use ironlb_e2e::release::{self, NAMESPACE};
-use ironlb_lab::probe::Probe;
+use ironlb_lab::probe::{Failure, Probe};
 use ironlb_lab::{Lifetime, Node, PATIENCE, Sandbox, sandbox, wait_for};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
@@ -70,6 +73,7 @@ async fn run(sandbox: &Sandbox, seed: u64) -> Result<Vec<u64>> {
     recover(&ns, &clients, PATIENCE).await?;
 
     let (begun, mut random, mut broken) = (Instant::now(), Rng::with_seed(seed), Vec::new());
+    let mut open = <[BusyConnections; 4]>::default();
     for number in 1.. {
         let faults = plan::round(&mut random, &kinds);
         match only_round {
@@ -78,7 +82,7 @@ async fn run(sandbox: &Sandbox, seed: u64) -> Result<Vec<u64>> {
             None if begun.elapsed().as_secs() / 60 >= minutes => break,
             _ => println!("\nround {number}, {} s after the start", begun.elapsed().as_secs()),
         }
-        if !round(&ns, &clients, number, &faults, protection).await? {
+        if !round(&ns, &clients, &mut open, number, &faults, protection).await? {
             broken.push(number);
             if site::is_whole(&ns).await.is_err() {
                 // New speakers, so that the next rounds do not show the same fault again.
@@ -94,7 +98,7 @@ async fn run(sandbox: &Sandbox, seed: u64) -> Result<Vec<u64>> {
 async fn recover(ns: &TestNamespace<'_>, clients: &[Probe], within: Duration) -> Result<()> {
     wait_for(within, "the site to be whole", || async {
         let since = SystemTime::now();
-        sleep(judge::QUIET).await;
+        sleep(site::TIMEOUT).await;
         site::is_whole(ns).await?;
         for (name, client) in SERVICES.iter().zip(clients) {
             let report = client.so_far();
@@ -110,10 +114,12 @@ async fn recover(ns: &TestNamespace<'_>, clients: &[Probe], within: Duration) ->
 async fn round(
     ns: &TestNamespace<'_>,
     clients: &[Probe],
+    open: &mut [BusyConnections; 4],
     number: u64,
     plan: &[Fault],
     bgp: Protection,
 ) -> Result<bool> {
+    site::open_connections(ns.cluster(), open)?;
     let targets = try_join_all(plan.iter().map(|fault| nodes_of(ns, fault))).await?;
     let (begun, wall) = (Instant::now(), SystemTime::now());
     let inject = plan.iter().zip(&targets).enumerate().map(|(index, (fault, nodes))| async move {
@@ -136,13 +142,16 @@ async fn round(
 
     let mut seen = seen.into_inner();
     let mut broken: Vec<String> = recovered.err().iter().map(|error| format!("{error:#}")).collect();
-    let mut outages = vec![String::new(); faults.len()];
+    let (mut outages, mut retries) = (vec![String::new(); faults.len()], 0);
     for (service, (seen, client)) in seen.iter_mut().zip(clients).enumerate() {
         let mut report = client.so_far();
         report.attempts.sort_by_key(|attempt| attempt.started);
         for attempt in &report.attempts {
-            let list = if attempt.outcome.is_ok() { &mut seen.served } else { &mut seen.failed };
-            list.extend((report.started + attempt.started).duration_since(wall));
+            let Ok(at) = (report.started + attempt.started).duration_since(wall) else { continue };
+            let is_retry = attempt.outcome == Err(Failure::SynLost) && judge::cut_off_pods(&faults, service, at) > 0;
+            retries += usize::from(is_retry);
+            let list = if attempt.outcome.is_ok() || is_retry { &mut seen.served } else { &mut seen.failed };
+            list.push(at);
         }
         let (name, verdict) = (SERVICES[service], judge::judge(&faults, service, bgp.graceful, seen));
         for (fault, outage) in verdict.outages {
@@ -156,6 +165,10 @@ async fn round(
         let outages = if outages.is_empty() { " no outage" } else { outages };
         println!("  {}{on}, from {from:.0} s to {to:.0} s:{outages}", fault.kind.name);
     }
+    if retries > 0 {
+        println!("  {retries} new connections worked after a repeated SYN");
+    }
+    broken.extend(check_connections(open, &faults).await);
     for text in &broken {
         println!("  BROKEN: {text}");
     }
@@ -163,6 +176,23 @@ async fn round(
         keep_evidence(ns, number, wall, &mut seen).await?;
     }
     Ok(broken.is_empty())
+}
+
+/// Prints how many long connections have failed, and returns the broken promises. A Service with a failure gets new connections.
+async fn check_connections(all: &mut [BusyConnections; 4], faults: &[Fault]) -> Vec<String> {
+    let must_survive = faults.iter().all(|fault| fault.kind.action.keeps_connections());
+    let failed = join_all(all.iter().map(|open| open.broken(plan::HANG))).await;
+    let (mut counts, mut broken) = (Vec::new(), Vec::new());
+    for ((name, open), failed) in SERVICES.into_iter().zip(all).zip(failed) {
+        counts.push(format!("{name} {} of {}", failed.len(), open.count()));
+        if !failed.is_empty() {
+            *open = BusyConnections::default();
+        }
+        let forbidden = failed.iter().filter(|text| must_survive || text.ends_with("hangs"));
+        broken.extend(forbidden.map(|text| format!("{name}: {text}")));
+    }
+    println!("  open connections that failed: {}", counts.join(", "));
+    broken
 }
 
 async fn nodes_of<'a>(ns: &TestNamespace<'a>, fault: &Fault) -> Result<Vec<&'a Node>> {

@@ -77,6 +77,8 @@ pub(crate) const NEW_SESSION: Duration = Duration::from_secs(5);
 pub(crate) const CONDITION: Duration = Duration::from_mins(1);
 /// The time after the last fault of a round until every node announces again. Most of it is for the retry delays of Kubernetes.
 pub(crate) const RECOVERY: Duration = Duration::from_secs(150);
+/// The time after a round until each open connection works or is reset. Linux repeats a segment after at most 120 s (`TCP_RTO_MAX`).
+pub(crate) const HANG: Duration = Duration::from_secs(150);
 
 /// The Services, in the order of all arrays with four values.
 pub(crate) const SERVICES: [&str; 4] = ["layer2-cluster", "layer2-local", "bgp-cluster", "bgp-local"];
@@ -137,6 +139,19 @@ impl Action {
         use Card::Cluster;
         let is_cut = matches!(self, Self::Unplug(Cluster) | Self::Mute(Cluster) | Self::Deafen(Cluster));
         is_cut || matches!(self, Self::BlockApiServer | Self::KillApiServer)
+    }
+
+    /// True if other nodes cannot reach the pods of the node, and kube-proxy still chooses these pods.
+    pub(crate) fn cuts_pods(self) -> bool {
+        use Card::Cluster;
+        matches!(self, Self::Power | Self::Unplug(Cluster) | Self::Mute(Cluster) | Self::Deafen(Cluster))
+    }
+
+    /// True if open connections must survive.
+    pub(crate) fn keeps_connections(self) -> bool {
+        let is_planned =
+            matches!(self, Self::Cordon | Self::Drain | Self::Upgrade | Self::Rollback | Self::StuckUpgrade);
+        is_planned || matches!(self, Self::Stall("controller") | Self::Kill("controller"))
     }
 
     /// True if kube-proxy must change its rules.

@@ -1,7 +1,7 @@
 //! The site: its objects, its clients, and the commands for each fault.
 //!
-//! Three nodes have a second card, for the client `c1` and the router. Each has a speaker and a pod of the `Local` Services. The pod of the
-//! `Cluster` Services is on a fourth node without faults. So kube-proxy never sends a connection to a pod on a dead node.
+//! Three nodes have a second card, for the client `c1` and the router. Each has a speaker and a pod of the `Local` Services. A fourth node has
+//! no speaker and no faults. The `Cluster` Services have a pod on all four nodes.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -11,21 +11,25 @@ use anyhow::{Context, Result, ensure};
 use ironlb_api::names::condition;
 use ironlb_e2e::cluster::{CLIENT, TestCluster};
 use ironlb_e2e::fabric::{self, CLUSTER_AS, Protection, ROUTERS_AS};
+use ironlb_e2e::long_connection::BusyConnections;
 use ironlb_e2e::namespace::{self, TestNamespace};
 use ironlb_e2e::{manifests, release};
 use ironlb_lab::netns::{SECOND_NIC, SWITCH};
 use ironlb_lab::probe::Probe;
-use ironlb_lab::{Node, RouterConfig, Sandbox, Site, SiteSpec, Software};
+use ironlb_lab::{Netns, Node, RouterConfig, Sandbox, Site, SiteSpec, Software};
 use k8s_openapi::api::apps::v1::DaemonSet;
-use kube::Api;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Api, ListParams};
 use serde_json::json;
 
 use crate::plan::{Action, Card, SERVICES};
 
 /// The time between two connections of a client. Chosen: several sites can run on two cores.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
-/// The time for an answer. Chosen: the back end answers in this time on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(3);
+/// The time for an answer. Chosen: the client repeats its SYN often enough to get a pod that works.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
+/// The number of new long connections for each Service and round. Chosen: most rounds have one on each of three next hops.
+const LONG: usize = 6;
 /// The last number of the router's addresses.
 const ROUTER: u8 = 241;
 
@@ -54,7 +58,8 @@ pub(crate) fn nodes(cluster: &TestCluster) -> &[Node] {
 async fn prepare(site: &Site, node: &Node) -> Result<()> {
     site.add_card(node.name())?;
     // By default a node remembers a failed connection for 2 min. A later one from the same port would fail too, in another round.
-    node.netns().run(|| std::fs::write("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent", "3"))??;
+    // A time below `TIMEOUT` would do the work of the speaker's rules for repeated SYNs.
+    node.netns().run(|| std::fs::write("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent", "10"))??;
     let router = Site::second_address(ROUTER).to_string();
     node.netns().exec(&["ip", "route", "replace", "172.20.1.0/24", "via", &router]).await.map(drop)
 }
@@ -73,22 +78,22 @@ pub(crate) async fn serve(ns: &TestNamespace<'_>, protection: Protection) -> Res
     });
     cluster.site.router(1).start(neighbours.fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbour)).await?;
     let [a, b, c, d] = vips();
-    let pod = |app: &str, nodes| {
+    let daemon_set = |app: &str, nodes| {
         let containers = [json!({"name": "web", "image": manifests::BACKEND_IMAGE})];
         let template =
             json!({"metadata": {"labels": {"app": app}}, "spec": {"nodeSelector": nodes, "containers": containers}});
-        json!({"selector": {"matchLabels": {"app": app}}, "template": template})
-    };
-    let workload = |kind: &str, app: &str, nodes| {
-        json!({"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": app}, "spec": pod(app, nodes)}).to_string()
+        let all_at_once = json!({"rollingUpdate": {"maxSurge": "100%", "maxUnavailable": 0}});
+        let spec =
+            json!({"selector": {"matchLabels": {"app": app}}, "template": template, "updateStrategy": all_at_once});
+        json!({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": app}, "spec": spec}).to_string()
     };
     let objects = [
         fabric::object(ns, "BgpConf", "default", json!({"as": CLUSTER_AS})),
         fabric::object(ns, "BgpPeer", "router", fabric::peer(router, protection, cluster.bfd_ms)),
         fabric::object(ns, "Eip", "layer2", json!({"address": format!("{a}-{b}"), "protocol": "layer2"})),
         fabric::object(ns, "Eip", "bgp", json!({"address": format!("{c}-{d}")})),
-        workload("DaemonSet", "local", json!({"local": "yes"})),
-        workload("Deployment", "cluster", json!({"kubernetes.io/hostname": "n4"})),
+        daemon_set("local", json!({"local": "yes"})),
+        daemon_set("cluster", json!({})),
     ];
     ns.apply(&objects.join("\n")).await?;
     ns.apply(&services(false)).await.map(drop)
@@ -108,10 +113,25 @@ fn services(is_swapped: bool) -> String {
 /// Starts a client for each Service.
 pub(crate) fn clients(cluster: &TestCluster) -> Result<Vec<Probe>> {
     let start = |(name, vip): (&&str, Ipv4Addr)| {
-        let host = if name.starts_with("bgp") { cluster.site.router(1).client()? } else { cluster.site.netns(CLIENT) };
+        let host = client_of(cluster, name)?;
         Ok(Probe::start_every(INTERVAL, &host, (vip, 80).into(), &cluster.record(&format!("{name}.log")), TIMEOUT)?)
     };
     SERVICES.iter().zip(vips()).map(start).collect()
+}
+
+/// Opens more long connections to each Service. They stay for up to three rounds, so that earlier owners have some too.
+pub(crate) fn open_connections(cluster: &TestCluster, all: &mut [BusyConnections; 4]) -> Result<()> {
+    for ((name, vip), open) in SERVICES.into_iter().zip(vips()).zip(all) {
+        if open.count() >= 3 * LONG {
+            *open = BusyConnections::default();
+        }
+        open.open(&client_of(cluster, name)?, &[vip.into()], LONG)?;
+    }
+    Ok(())
+}
+
+fn client_of(cluster: &TestCluster, service: &str) -> Result<Netns> {
+    if service.starts_with("bgp") { cluster.site.router(1).client() } else { Ok(cluster.site.netns(CLIENT)) }
 }
 
 /// Makes the client on the LAN ask by ARP again, as a new client does. A node's kernel serves old clients without a speaker.
@@ -131,7 +151,7 @@ pub(crate) async fn announced(ns: &TestNamespace<'_>, service: &str) -> Result<S
         .map_or_else(|| "missing".to_owned(), |found| format!("{} {}: {}", found.status, found.reason, found.message)))
 }
 
-/// Checks that no upgrade is in progress, a controller leads, every node advertises, and every Service is announced.
+/// Checks that no upgrade is in progress, all pods are ready, a controller leads, every node advertises, and every Service is announced.
 pub(crate) async fn is_whole(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
     let speakers =
@@ -141,6 +161,8 @@ pub(crate) async fn is_whole(ns: &TestNamespace<'_>) -> Result<()> {
     let is_current =
         status.observed_generation == speakers.metadata.generation && status.updated_number_scheduled == Some(3);
     ensure!(is_current && pods.len() == 3 && pods.values().all(release::is_ready), "the speakers' pods are not ready");
+    let pods = Api::<Pod>::namespaced(cluster.site.client(), ns.name()).list(&ListParams::default()).await?.items;
+    ensure!(pods.len() == 3 + 4 && pods.iter().all(release::is_ready), "the pods of the Services are not ready");
     release::leader(cluster).await?.context("no controller leads")?;
     for (name, vip) in SERVICES.into_iter().zip(vips()) {
         if name.starts_with("bgp") {
@@ -222,7 +244,7 @@ pub(crate) async fn set(ns: &TestNamespace<'_>, action: Action, nodes: &[&Node],
         Action::RemoveLocalPod => {
             kubectl(&["label", "--overwrite", "node"], &[if is_on { "local=no" } else { "local=yes" }]).await
         }
-        Action::ReplaceClusterPod if is_on => ns.kubectl(&["rollout", "restart", "deployment/cluster"]).await.map(drop),
+        Action::ReplaceClusterPod if is_on => ns.kubectl(&["rollout", "restart", "daemonset/cluster"]).await.map(drop),
         Action::SwapPolicies => ns.apply(&services(is_on)).await.map(drop),
         Action::DeleteServices if is_on => ns.kubectl(&["delete", "services", "--all"]).await.map(drop),
         Action::DeleteServices => {

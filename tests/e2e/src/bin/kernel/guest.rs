@@ -89,8 +89,9 @@ impl Guest {
 
     /// Starts a program, after the end of its last run. Its log is `/run/NAME.log`.
     pub(crate) async fn restart(&self, name: &str, command: &str) -> Result<()> {
+        // kube-proxy exits by itself when its configuration changes.
         self.run(&format!(
-            "if [ -e /run/{name}.pid ]; then kill $(</run/{name}.pid); fi
+            "if [ -e /run/{name}.pid ]; then kill $(</run/{name}.pid) || true; fi
              flock /run/{name}.lock true
              {{ flock --no-fork /run/{name}.lock {command} &>>/run/{name}.log & echo $! >/run/{name}.pid; }}"
         ))

@@ -1,4 +1,4 @@
-//! `make test-kernel` tests a node with Debian's kernel: kube-proxy in IPVS mode, a bond, and VLANs.
+//! `make test-kernel` tests a node with Debian's kernel: kube-proxy in IPVS mode, the nftables rules, a bond, and VLANs.
 //!
 //! The kernel of a build machine may have none of them. So node 2 of a site is a [`guest`] of QEMU. Node 1 runs the controller, the back end
 //! and a second speaker. Emulation is slow, so the hellos are slow too, and no step checks a time.
@@ -6,15 +6,17 @@
 mod guest;
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::io::ErrorKind;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use ironlb_api::names::{annotation, condition};
 use ironlb_e2e::cluster::{CLIENT, TestCluster};
+use ironlb_e2e::long_connection::BusyConnections;
 use ironlb_e2e::namespace::TestNamespace;
 use ironlb_e2e::{evidence, manifests, owner, release, row};
 use ironlb_lab::arp::ArpQuery;
-use ironlb_lab::{Lifetime, PATIENCE, Sandbox, SiteSpec, sandbox, wait_for};
+use ironlb_lab::{Lifetime, PATIENCE, Sandbox, SiteSpec, sandbox, stray, wait_for};
 use serde_json::json;
 
 use crate::guest::{CARDS, Guest};
@@ -49,16 +51,22 @@ async fn run(sandbox: &Sandbox) -> Result<()> {
     let node = cluster.site.node(2);
     cluster.site.kubectl(&["cordon", node.name()]).await?;
     ns.deploy_web(1).await?;
+    cluster.site.uncordon(node.name()).await?;
     let guest = Guest::replace(&ns, node).await?;
     ns.print(&format!("{} is a guest with {}", node.name(), guest.run("uname -srv").await?));
     let steps = async {
         ipvs(&ns, &guest).await?;
+        tables(&ns, &guest, &["forward", "ping", "reject"]).await?;
+        connections(&ns).await?;
         bond(&ns, &guest, "none").await?;
         vlans(&ns, &guest, "bond0").await?;
         bond(&ns, &guest, "active").await?;
         // The kernel gives the frames of a VLAN also to the sockets on its card, but not to those on its bond.
         connect(&guest, None).await?;
-        vlans(&ns, &guest, "eth0").await
+        vlans(&ns, &guest, "eth0").await?;
+        // With IPVS, the speaker does not load the table `retry`.
+        start_proxy(&guest, "iptables", true).await?;
+        tables(&ns, &guest, &["forward", "retry", "ping", "reject"]).await
     };
     let outcome = tokio::select! {
         outcome = cluster.site.watch(steps) => outcome,
@@ -81,7 +89,7 @@ async fn ipvs(ns: &TestNamespace<'_>, guest: &Guest) -> Result<()> {
     let settings = "modprobe --all br_netfilter nf_conntrack ip_vs ip_vs_rr
                     sysctl -w net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1";
     guest.run(settings).await?;
-    start_proxy(guest, false).await?;
+    start_proxy(guest, "ipvs", false).await?;
     wait_until_owned(ns, "n1", VIPS).await?;
     guest.start_speaker().await?;
     release::wait_until_ready(cluster).await?;
@@ -93,7 +101,7 @@ async fn ipvs(ns: &TestNamespace<'_>, guest: &Guest) -> Result<()> {
     .await?;
     ns.print("IPVS without strictARP: both nodes answer, and the Speaker of n2 has the condition KernelAnswers");
 
-    start_proxy(guest, true).await?;
+    start_proxy(guest, "ipvs", true).await?;
     ensure!(owner::of(cluster, VIP).await?.name() == "n1", "the vip has moved");
     owner::wait_for_condition(cluster, "KernelAnswers", &[]).await?;
     move_to_guest(ns).await?;
@@ -106,11 +114,50 @@ async fn ipvs(ns: &TestNamespace<'_>, guest: &Guest) -> Result<()> {
     Ok(())
 }
 
+/// Waits until the guest has exactly the tables of these features, for both families. Its kernel must load the modules by itself.
+async fn tables(ns: &TestNamespace<'_>, guest: &Guest, features: &[&str]) -> Result<()> {
+    wait_for(PATIENCE, &format!("the tables {features:?}"), || async {
+        let tables = guest.run("nft list tables | grep ironlb-").await?;
+        let is_loaded = |feature| tables.matches(&format!("ironlb-{feature}-")).count() == 2;
+        ensure!(features.iter().all(is_loaded) && tables.lines().count() == 2 * features.len(), "{tables}");
+        Ok(Some(()))
+    })
+    .await?;
+    ns.print(&format!("nftables: the tables {features:?} are loaded for IPv4 and IPv6"));
+    Ok(())
+}
+
+/// Moves the vips from the guest and back. So the guest first receives forwarded packets, and then forwards those of node 1.
+async fn connections(ns: &TestNamespace<'_>) -> Result<()> {
+    let site = &ns.cluster().site;
+    let (client, mut open) = (site.netns(CLIENT), BusyConnections::default());
+    for (from, to) in [("n2", "n1"), ("n1", "n2")] {
+        open.open(&client, &VIPS, 3)?;
+        ns.kubectl(&["cordon", from]).await?;
+        wait_until_owned(ns, to, VIPS).await?;
+        client_sends_to(ns, site.node_named(to)?.mac()).await?;
+        let broken = open.broken(PATIENCE).await;
+        ensure!(broken.is_empty(), "after the move to {to}: {broken:#?}");
+        ns.print(&format!("IPVS: a cordon moves the vips to {to}, and all {} open connections work", open.count()));
+        for vip in VIPS {
+            let reset = tokio::time::timeout(PATIENCE, stray::send_until_reset(&client, (vip, 80).into()));
+            reset.await.with_context(|| format!("no RST from {vip}"))??;
+            client.exec(&["ping", "-c", "1", "-w", &PATIENCE.as_secs().to_string(), &vip.to_string()]).await?;
+            let closed = client.run(|| TcpStream::connect((vip, 81)))?.map_err(|error| error.kind());
+            ensure!(matches!(closed, Err(ErrorKind::ConnectionRefused)), "port 81 of {vip} gives {closed:?}");
+        }
+        ns.print(&format!("IPVS: on {to}, the vips reset unknown connections, answer ping and refuse other ports"));
+        site.uncordon(from).await?;
+    }
+    Ok(())
+}
+
 /// Pulls the cable of the active card. With `fail_over_mac=active`, the bond takes the MAC address of its other card.
 async fn bond(ns: &TestNamespace<'_>, guest: &Guest, fail_over_mac: &str) -> Result<()> {
     connect(guest, Some(fail_over_mac)).await?;
     move_to_guest(ns).await?;
-    let client = ns.cluster().site.netns(CLIENT);
+    // The client's kernel may have removed unused neighbour entries, and an announcement creates none.
+    clients_are_served(ns).await?;
     let mut owned = None;
     for (active, pulled) in [(0, None), (1, Some("eth0")), (0, Some("eth1"))] {
         pulled.map_or(Ok(()), |card| guest.cable(card, false))?;
@@ -121,12 +168,7 @@ async fn bond(ns: &TestNamespace<'_>, guest: &Guest, fail_over_mac: &str) -> Res
         .await?;
         let mac = if fail_over_mac == "active" { CARDS[active] } else { CARDS[0] };
         // The client sends nothing meanwhile. So only an announcement can change its neighbour entries.
-        for vip in VIPS.map(|vip| vip.to_string()) {
-            wait_for(PATIENCE, &format!("the client to know {vip} at {mac}"), || async {
-                Ok(client.exec(&["ip", "neighbour", "show", &vip]).await?.contains(mac).then_some(()))
-            })
-            .await?;
-        }
+        client_sends_to(ns, mac).await?;
         clients_are_served(ns).await?;
         wait_for(PATIENCE, &format!("only {mac} to answer"), || async {
             let answers = owner::ask(ns.cluster(), VIP, ArpQuery::default()).await?;
@@ -236,15 +278,15 @@ async fn connect(guest: &Guest, fail_over_mac: Option<&str>) -> Result<()> {
     guest.run(&addresses).await.map(drop)
 }
 
-/// Starts or restarts kube-proxy in IPVS mode.
-async fn start_proxy(guest: &Guest, strict_arp: bool) -> Result<()> {
+/// Starts or restarts kube-proxy.
+async fn start_proxy(guest: &Guest, mode: &str, strict_arp: bool) -> Result<()> {
     let config = json!({
         "apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
         "kind": "KubeProxyConfiguration",
         "clientConnection": {"kubeconfig": "/run/lab/pki/proxy.conf"},
         "hostnameOverride": "n2",
         "clusterCIDR": "10.244.0.0/16,fd00:244::/32",
-        "mode": "ipvs",
+        "mode": mode,
         "ipvs": {"strictARP": strict_arp},
     });
     guest.run(&format!("echo '{config}' >/run/config.conf")).await?;
@@ -282,6 +324,20 @@ async fn wait_until_owned(ns: &TestNamespace<'_>, node: &str, vips: [IpAddr; 2])
         Ok(vips.iter().all(|vip| owned.contains(&vip.to_string())).then_some(()))
     })
     .await
+}
+
+/// Waits until the client's neighbour entries for [`VIPS`] have this MAC address.
+async fn client_sends_to(ns: &TestNamespace<'_>, mac: &str) -> Result<()> {
+    let client = ns.cluster().site.netns(CLIENT);
+    for vip in VIPS.map(|vip| vip.to_string()) {
+        wait_for(PATIENCE, &format!("the client to know {vip} at {mac}"), || async {
+            let entry = client.exec(&["ip", "neighbour", "show", &vip]).await?;
+            ensure!(entry.contains(mac), "its entry is {entry:?}");
+            Ok(Some(()))
+        })
+        .await?;
+    }
+    Ok(())
 }
 
 /// Waits until the client gets ten answers in a row from each of [`VIPS`]. The clients of other tests connect too often for the guest.
