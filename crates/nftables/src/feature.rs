@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ironlb_model::{Hop, IpFamily, Port, Rejected, Rules, Transport, successor};
 use netlink_packet_netfilter::nftables::InetHookNumber::{Forward, PostRouting, PreRouting};
-use netlink_packet_netfilter::nftables::Operator::{GreaterThan, LessThan};
+use netlink_packet_netfilter::nftables::Operator::GreaterThan;
 
 use crate::rule::Field::{
     self, CtDestination, CtProtocol, CtState, CtStatus, Destination, IcmpCode, IcmpType, InInterface, OutInterface,
@@ -104,22 +104,25 @@ fn forward(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     let rule = || Rule::new(family);
     table.objects = vec![Object::Counter(SENT), Object::Counter(RECEIVED)];
     addresses(table, "vips", &rules.vips);
-    table.chain("prerouting", Some(BEFORE_NAT), [for_vip(rule()).goto("vip")]);
-
     let known = || rule().has(CtState, ESTABLISHED);
-    let received = known().compare(Ttl, LessThan, LAST_TTL + Hop::MAX_NODES).is(Protocol, TCP);
+    // Most packets leave here, without a lookup in a set.
+    let not_forwarded = known().compare(Ttl, GreaterThan, LAST_TTL + Hop::MAX_NODES - 1).accept();
+    let first_syn = tcp(family).flags(SYN, SYN).accept();
+    table.chain("prerouting", Some(BEFORE_NAT), [not_forwarded, first_syn, for_vip(rule()).goto("vip")]);
+
+    let received = known().is(Protocol, TCP).apply(Object::Counter(RECEIVED));
     // Other invalid packets may be outside the window of a connection of this node. Another node would reset that connection.
     let unknown = [
-        tcp(family).flags(SYN, 0).has(CtState, NEW).lacks(CtStatus, CONFIRMED),
-        tcp(family).flags(SYN | FIN, FIN).has(CtState, INVALID),
-        tcp(family).flags(SYN | RST, RST).has(CtState, INVALID),
+        tcp(family).has(CtState, NEW).lacks(CtStatus, CONFIRMED),
+        tcp(family).flags(FIN, FIN).has(CtState, INVALID),
+        tcp(family).flags(RST, RST).has(CtState, INVALID),
     ];
     // The types of ICMP errors (RFC 792, RFC 4443).
     let errors =
         by_family(family, &[3, 11, 12][..], &[1, 2, 3, 4]).iter().map(|kind| icmp(family, *kind).has(CtState, INVALID));
     let key = [InInterface, Destination];
     let unknown = unknown.into_iter().chain(errors).map(|rule| rule.dispatch(&key, "hops"));
-    table.chain("vip", None, [received.apply(Object::Counter(RECEIVED)), known().accept()].into_iter().chain(unknown));
+    table.chain("vip", None, [received].into_iter().chain(unknown));
 
     let mut chains: BTreeMap<Hop, Arc<str>> = BTreeMap::new();
     let elements = hops.iter().map(|(vip, hop)| Element {
@@ -197,9 +200,9 @@ fn reject(table: &mut Table, rules: &Rules, Rejected { aggregates, open_ports, o
     table.set("open-ports", &key, SetKind::Plain, open_ports.iter().map(element));
 
     // Before routing, because the kernel sends an ICMP redirect there, and that suppresses the next ICMP error.
-    table.chain("prerouting", Some(AFTER_NAT), [for_vip(rule().has(CtState, NEW)).goto("ports")]);
+    table.chain("prerouting", Some(AFTER_NAT), [for_vip(rule().has(CtState, NEW).lacks(CtStatus, DNAT)).goto("ports")]);
     let returned =
-        rule().has(CtState, NEW | INVALID).is_in(&[InInterface], "external").is_in(&[OutInterface], "external");
+        rule().has(CtState, NEW | INVALID).is_in(&[OutInterface], "external").is_in(&[InInterface], "external");
     table.chain("routed", Some(FORWARDED), [returned.goto("returned")]);
     table.chain("returned", None, ["vips", "aggregates"].map(|set| rule().is_in(&[Destination], set).goto("ports")));
     let ports = [
