@@ -38,12 +38,12 @@ use crate::output::{Screen, Tone, escaped, print};
 /// The file with the addresses before the move.
 const RECORD: &str = "addresses.txt";
 
-/// The exit code if something is lost or changes.
-const DIFFERS: u8 = 2;
+/// The exit code if something is lost or changes. clap uses 2 for a wrong command line.
+const DIFFERS: u8 = 3;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Write the chart's values and ironlb's objects for a MetalLB. The exit code is 2 if something is lost.
+    /// Write the chart's values and ironlb's objects for a MetalLB. The exit code is 3 if something is lost.
     Metallb(Args),
 }
 

@@ -436,3 +436,9 @@ fn another_run_leaves_no_script_for_a_password_that_is_gone() {
     std::fs::remove_dir_all(&folder).unwrap();
     assert_eq!((found, keeps_the_users), ([true, false], true));
 }
+
+#[test]
+fn a_loss_and_a_mistyped_flag_have_different_exit_codes() {
+    let mistyped = <crate::Cli as clap::Parser>::try_parse_from(["ironlb", "migrate", "metallb", "-?"]).unwrap_err();
+    assert_ne!(mistyped.exit_code(), i32::from(super::DIFFERS));
+}

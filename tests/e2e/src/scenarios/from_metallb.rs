@@ -94,7 +94,7 @@ async fn beside_metallb(ns: &TestNamespace<'_>) -> Result<()> {
 async fn check_finds_mistakes(guide: &Guide<'_>) -> Result<()> {
     let fails_with = async |text: &str| {
         let output = guide.run("ironlb migrate metallb --check --to moved || echo \"code $?\"").await?;
-        ensure!(output.contains(text) && output.contains("code 2"), "{output}");
+        ensure!(output.contains(text) && output.contains("code 3"), "{output}");
         Ok(())
     };
     let scale = "kubectl -n metallb-system scale deployment metallb-controller --replicas=";
