@@ -49,9 +49,13 @@ pub(crate) enum Command {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Read this file or folder instead of the cluster; - is standard input. May be given several times.
+    /// Read rendered YAML from this file or directory instead of the cluster; - is standard input. May be given several times.
     #[arg(long, short, value_name = "FILE|FOLDER", conflicts_with = "check")]
     filename: Vec<PathBuf>,
+
+    /// The values of MetalLB's chart, if the files do not have the DaemonSet of its speakers.
+    #[arg(long, value_name = "FILE", conflicts_with = "check")]
+    values: Option<PathBuf>,
 
     /// The folder for the results. --check keeps the addresses from before the move there.
     #[arg(long, value_name = "FOLDER", default_value = "from-metallb")]
@@ -70,9 +74,9 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitCode> {
-    if !args.filename.is_empty() {
-        let notes = Notes::default();
-        let mut objects = documents::objects(&input::files(&args.filename)?, &notes);
+    if !args.filename.is_empty() || args.values.is_some() {
+        let (notes, values) = (Notes::default(), args.values.as_deref().map(input::file).transpose()?);
+        let mut objects = documents::objects(&input::files(&args.filename, &notes)?, values.as_ref(), &notes);
         if let Some(namespace) = &args.namespace {
             objects = documents::of_namespace(objects, namespace, &notes);
         }
@@ -120,8 +124,10 @@ fn valid(converted: Converted) -> anyhow::Result<Converted> {
         return Ok(converted);
     }
     // A skipped file may be the reason why there is no pool.
-    let is_shown =
-        |note: &&field::Note| note.level == Level::Error || converted.objects.is_empty() && note.place.is_some();
+    let is_shown = |note: &&field::Note| {
+        note.level == Level::Error
+            || converted.objects.is_empty() && (note.level == Level::Loss || note.place.is_some())
+    };
     converted.notes.iter().filter(is_shown).for_each(|note| eprintln!("{}", escaped(&note.to_string())));
     bail!("{}; nothing was written", counted(errors, "error"))
 }
@@ -132,7 +138,7 @@ fn write(converted: &Converted, record: Option<&Record>, folder: &Path) -> anyho
     save(folder, &files)?;
     // The guide runs the script if it exists, and that of an earlier run would fail.
     let script = folder.join(render::SECRETS);
-    if converted.passwords.is_empty() && fs::read(&script).is_ok_and(|old| old.starts_with(HEADER.as_bytes())) {
+    if converted.passwords.is_empty() && is_written(&script) {
         fs::remove_file(&script).with_context(|| format!("cannot remove {}", script.display()))?;
     }
     let of_kind = |kind: &str| counted(converted.objects.iter().filter(|object| object["kind"] == kind).count(), kind);
@@ -158,10 +164,15 @@ fn write(converted: &Converted, record: Option<&Record>, folder: &Path) -> anyho
     Ok(if lost == 0 { ExitCode::SUCCESS } else { DIFFERS.into() })
 }
 
+/// True if this command has written the file.
+fn is_written(path: &Path) -> bool {
+    fs::read(path).is_ok_and(|text| text.starts_with(HEADER.as_bytes()))
+}
+
 /// Writes all files, or none if one of them would replace a file of the user.
 fn save(folder: &Path, files: &[(&str, String)]) -> anyhow::Result<()> {
     for path in files.iter().map(|(name, _)| folder.join(name)) {
-        if fs::read(&path).is_ok_and(|old| !old.starts_with(HEADER.as_bytes())) {
+        if path.exists() && !is_written(&path) {
             bail!("{} exists, and this command has not written it: choose another folder with --to", path.display());
         }
     }

@@ -14,13 +14,14 @@ const PLACES: [&str; 8] =
     ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "ARCHITECTURE.md", "docs", "examples", "charts", "crates"];
 
 /// Other programs in our pages: their flags and fields are not ours.
-const OTHER_PROGRAMS: [&str; 15] = [
+const OTHER_PROGRAMS: [&str; 16] = [
     "apt-get",
     "cargo",
     "cosign",
     "ctr",
     "curl",
     "docker",
+    "flux",
     "git",
     "gobgp",
     "helm",

@@ -9,7 +9,7 @@ use ironlb_model::well_known::{BGP_CONF_NAME, LOAD_BALANCER_CLASS};
 use ironlb_model::{Eip, IpFamily, Issue, IssueReason, Labels, Service};
 use serde_json::{Value, json};
 
-use super::field::{Field, Level, Note, Notes, OLD_CONFIG, Object, VALUES, has_variable};
+use super::field::{Field, Level, Note, Notes, OLD_CONFIG, Object, VALUES};
 use super::installation::{self, Installation, Mode};
 use super::peers::{self, Password, Peer};
 use super::pools::{self, Aliases, Bgp, Layer2, Pool};
@@ -75,14 +75,9 @@ pub(super) fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Not
             "The Services were not read, so each Eip has `sharing: Cluster`. Remove it if no two namespaces share an address",
         );
     }
-    if written.iter().any(|object| has_variable(&object.to_string())) {
-        remark(
-            "The objects keep your variables and were not checked. Apply them with the tool that replaces the variables",
-        );
-    }
     let mut namespaces = roots.iter().filter_map(|root| root.object.namespace.as_deref());
     let of_pool = pools.iter().find_map(|pool| pool.spec.object.namespace.as_deref());
-    let namespace = of_pool.or(namespaces.next()).filter(|name| !name.contains("{{")).unwrap_or_else(|| {
+    let namespace = of_pool.or(namespaces.next()).unwrap_or_else(|| {
         remark("No object names MetalLB's namespace. If it is not metallb-system, correct otherLoadBalancerNamespaces");
         USUAL_NAMESPACE
     });
@@ -110,6 +105,8 @@ fn distinct<'a>(objects: &'a [Object], notes: &'a Notes) -> Vec<Field<'a>> {
     let mut roots: Vec<Field<'a>> = Vec::new();
     for object in objects {
         let root = Field::root(object, notes);
+        // The conversion copies or compares these texts without a `Field`.
+        root.is_rendered(&json!([object.namespace, object.value["metadata"]["labels"]]).to_string());
         let content = |object: &'a Object| object.value.get("spec").unwrap_or(&object.value);
         match roots.iter().find(|other| other.object.kind == object.kind && other.object.name() == object.name()) {
             _ if object.kind == OLD_CONFIG && has_new => root.remark("skipped, because there are IPAddressPools"),
@@ -184,7 +181,7 @@ fn lose_the_rest(root: &Field<'_>) {
             if !["v1alpha1", "v1beta1", "v1beta2"].iter().any(|known| *version.value == format!("metallb.io/{known}")) {
                 version.lose("this version of ironlb does not know it, and reads the fields as those of v1beta1");
             }
-            ["kind", "metadata", "status", "sops"].iter().for_each(|key| _ = root.get(key).is_set());
+            ["kind", "metadata", "status"].iter().for_each(|key| _ = root.get(key).is_set());
             root.lose_unknown();
         }
         _ => root.lose("this version of ironlb does not know the kind, so its effect is lost"),
@@ -240,7 +237,7 @@ fn bgp(
 ) -> Vec<Value> {
     let Some(first) = peers.first() else { return Vec::new() };
     let advertised = pools.iter().filter(|pool| !pool.bgp.is_empty()).flat_map(|pool| &pool.addresses);
-    let ranges = advertised.filter(|range| !has_variable(range)).map(|range| range.contains(':')).collect();
+    let ranges = advertised.map(|range| range.contains(':')).collect();
     let no_nodes = BTreeMap::new();
     let nodes = cluster.map_or(&no_nodes, |cluster| &cluster.nodes);
     let around = peers::Surroundings { installation, peers, profiles, nodes, asn: first.my_asn(), ranges };
@@ -263,15 +260,12 @@ fn bgp(
     written
 }
 
-/// Reads a new object as ironlb will, and notes its mistakes as errors of its source. `None` if it has variables.
+/// Reads a new object as ironlb will, and notes its mistakes as errors of its source.
 fn checked<O: serde::de::DeserializeOwned, T>(
     object: &Value,
     source: &Field<'_>,
     translate: fn(&O) -> (T, Vec<Issue>),
 ) -> Option<T> {
-    if has_variable(&object.to_string()) {
-        return None;
-    }
     let (read, issues) = translate(&serde_json::from_value(object.clone()).ok()?);
     for issue in issues.iter().filter(|issue| issue.reason == IssueReason::InvalidField) {
         source.note(Level::Error, &format!("gives {} an invalid {}: {}", issue.object, issue.field, issue.message));
@@ -324,7 +318,7 @@ pub(super) fn name(field: &Field<'_>) -> String {
     let name = field.clone().required().text().unwrap_or_default();
     let letter = |letter: char| if letter.is_ascii_alphanumeric() || letter == '.' { letter } else { '-' };
     let valid = name.to_ascii_lowercase().chars().map(letter).collect::<String>().trim_matches(['-', '.']).to_owned();
-    if valid == name || has_variable(&name) {
+    if valid == name {
         return name;
     }
     field.lose(&format!("Kubernetes refuses this name, so it is now {valid}: change the Services that name it"));

@@ -1,17 +1,17 @@
 //! Reads the fields of an object, and notes what is wrong, lost or unknown.
 //!
-//! Serde cannot do this job: its errors quote values, which may be passwords, and a variable such as `${ASN}` is no number.
+//! Serde cannot do this job: its errors quote values, which may be passwords.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::rc::Rc;
 
 use serde_json::Value;
 
-/// What to do with a template.
-pub(super) const RENDER: &str =
-    "is a template: give its result, as in `helm template CHART | ironlb migrate metallb -f -`";
+use super::documents::unrendered;
+
+/// A file and a line. `None` for an object of the cluster.
+pub(super) type Place = Option<(String, u64)>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Level {
@@ -25,8 +25,7 @@ pub(super) enum Level {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Note {
     pub(super) level: Level,
-    /// File and line. `None` for an object of the cluster.
-    pub(super) place: Option<(String, u64)>,
+    pub(super) place: Place,
     pub(super) text: String,
 }
 
@@ -36,23 +35,6 @@ impl fmt::Display for Note {
             Some((file, line)) => write!(f, "{file}:{line}: {}", self.text),
             None => f.write_str(&self.text),
         }
-    }
-}
-
-/// The file of a YAML document, and the line of each field by its path.
-#[derive(Debug, Default)]
-pub(super) struct Origin {
-    pub(super) file: Option<String>,
-    pub(super) lines: BTreeMap<String, u64>,
-}
-
-impl Origin {
-    /// The place of this field, or else of the nearest field around it.
-    pub(super) fn place(&self, mut path: &str) -> Option<(String, u64)> {
-        while !self.lines.contains_key(path) && !path.is_empty() {
-            path = &path[..path.rfind(['.', '[']).unwrap_or(0)];
-        }
-        Some((self.file.clone()?, self.lines.get(path).copied().unwrap_or(1)))
     }
 }
 
@@ -68,9 +50,7 @@ pub(super) struct Object {
     pub(super) kind: String,
     pub(super) namespace: Option<String>,
     pub(super) value: Value,
-    pub(super) origin: Rc<Origin>,
-    /// The path of the object in its document.
-    pub(super) path: String,
+    pub(super) place: Place,
 }
 
 impl Object {
@@ -78,10 +58,9 @@ impl Object {
         self.value["metadata"]["name"].as_str().unwrap_or_default()
     }
 
-    /// The namespace of the MetalLB that the object belongs to, if it is certain. frr-k8s may have a namespace of its own.
+    /// The namespace of the MetalLB that the object belongs to. frr-k8s may have a namespace of its own.
     pub(super) fn home(&self) -> Option<&str> {
-        let is_certain = |name: &&str| !has_variable(name) && !is_unfinished(name) && self.kind != "FRRConfiguration";
-        self.namespace.as_deref().filter(is_certain)
+        self.namespace.as_deref().filter(|_| self.kind != "FRRConfiguration")
     }
 }
 
@@ -93,7 +72,7 @@ pub(super) struct Notes {
 }
 
 impl Notes {
-    pub(super) fn add(&self, level: Level, place: Option<(String, u64)>, text: String) {
+    pub(super) fn add(&self, level: Level, place: Place, text: String) {
         self.notes.borrow_mut().insert(Note { level, place, text });
     }
 
@@ -158,7 +137,9 @@ impl<'a> Field<'a> {
                 self.error("continues with a password: check the colon and the indentation of the next line");
                 None
             }
-            Value::String(text) if !is_unfinished(text) => Some(text.trim().to_owned()).filter(|text| !text.is_empty()),
+            Value::String(text) if self.is_rendered(text) => {
+                Some(text.trim().to_owned()).filter(|text| !text.is_empty())
+            }
             Value::Number(_) | Value::Bool(_) => Some(self.value.to_string()),
             _ => {
                 self.expected("a text");
@@ -171,17 +152,14 @@ impl<'a> Field<'a> {
         self.items().iter().filter_map(Self::text).collect()
     }
 
-    /// A number, or a variable in its place. `None` for 0, which means "not set" in MetalLB.
-    pub(super) fn number(&self) -> Option<Value> {
+    /// `None` for 0, which means "not set" in MetalLB.
+    pub(super) fn number(&self) -> Option<u32> {
         let number = self.value.as_u64().or_else(|| self.value.as_str()?.parse().ok());
-        match number.map(u32::try_from) {
-            Some(Ok(number)) => (number != 0).then(|| number.into()),
-            _ if self.value.as_str().is_some_and(has_variable) => Some(self.value.clone()),
-            _ => {
-                self.expected("a number from 0 to 4294967295");
-                None
-            }
+        let number = number.and_then(|number| u32::try_from(number).ok());
+        if number.is_none() {
+            self.expected("a number from 0 to 4294967295");
         }
+        number.filter(|number| *number != 0)
     }
 
     pub(super) fn flag(&self) -> Option<bool> {
@@ -210,17 +188,14 @@ impl<'a> Field<'a> {
 
     /// Notes an error, unless the field is absent.
     pub(super) fn expected(&self, what: &str) {
-        match self.value.as_str() {
-            _ if self.value.is_null() => {}
-            Some(text) if text.starts_with("ENC[") => {
-                self.error("is encrypted: give the result of `sops -d FILE` instead");
-            }
-            Some(text) if is_unfinished(text) => self.error(RENDER),
-            Some(text) if has_variable(text) => {
-                self.error("cannot stay a variable: replace it first, as by `envsubst`")
-            }
-            _ => self.error(&format!("must be {what}")),
+        if !self.value.is_null() && self.value.as_str().is_none_or(|text| self.is_rendered(text)) {
+            self.error(&format!("must be {what}"));
         }
+    }
+
+    /// True if this text of the field has no template and no variable. Otherwise it notes an error.
+    pub(super) fn is_rendered(&self, text: &str) -> bool {
+        self.place().and_then(|(file, _)| unrendered(&file, text)).inspect(|message| self.error(message)).is_none()
     }
 
     /// Notes an error if the field is absent or empty.
@@ -244,8 +219,8 @@ impl<'a> Field<'a> {
         self.note(Level::Remark, text);
     }
 
-    pub(super) fn place(&self) -> Option<(String, u64)> {
-        self.object.origin.place(&format!("{}{}", self.object.path, self.path))
+    pub(super) fn place(&self) -> Place {
+        self.object.place.clone()
     }
 
     pub(super) fn note(&self, level: Level, text: &str) {
@@ -280,13 +255,4 @@ impl<'a> Field<'a> {
             }
         }
     }
-}
-
-/// True if the text has a variable of Flux or `envsubst`. The output keeps it, because the same tool can replace it there.
-pub(super) fn has_variable(text: &str) -> bool {
-    text.contains('$')
-}
-
-fn is_unfinished(text: &str) -> bool {
-    text.starts_with("ENC[") || text.contains("{{")
 }

@@ -13,11 +13,10 @@ use kube::api::ListParams;
 use serde_json::Value;
 
 use super::convert::USUAL_NAMESPACE;
-use super::documents::{File, has_end};
+use super::documents::File;
+use super::field::{Level, Notes};
 use super::installation::{is_running_controller, is_speaker};
-
-/// The ends of the names of files that are read in a folder: YAML, and templates of it.
-const ENDS: [&str; 9] = ["yaml", "yml", "json", "j2", "jinja", "tpl", "tmpl", "gotmpl", "tftpl"];
+use super::render::OBJECTS;
 
 /// Each kind, its collection, and its API versions with the newest first.
 const KINDS: [(&str, &str, &[&str]); 8] = [
@@ -31,33 +30,38 @@ const KINDS: [(&str, &str, &[&str]); 8] = [
     ("FRRConfiguration", "frrconfigurations", &["frrk8s.metallb.io/v1beta1"]),
 ];
 
-pub(super) fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<File>> {
+/// Reads what `kubectl apply -f` reads: files, and the manifests of a directory without its subdirectories.
+pub(super) fn files(paths: &[PathBuf], notes: &Notes) -> anyhow::Result<Vec<File>> {
     let mut files = Vec::new();
     for path in paths {
-        if path == Path::new("-") {
-            let mut bytes = Vec::new();
-            io::stdin().read_to_end(&mut bytes).context("cannot read standard input")?;
-            files.push(File { path: "stdin".into(), text: decoded(&bytes), is_named: true });
-        } else {
-            add(path, true, &mut files)?;
+        if !path.is_dir() {
+            files.push(file(path)?);
+            continue;
+        }
+        let entries = fs::read_dir(path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+        let entries: BTreeSet<PathBuf> = entries.with_context(|| format!("cannot read {}", path.display()))?;
+        for entry in entries {
+            let name = entry.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+            let is_named = paths.iter().any(|path| path.canonicalize().ok() == entry.canonicalize().ok());
+            if is_named || name.starts_with('.') || name.ends_with(".md") || super::is_written(&entry.join(OBJECTS)) {
+                continue;
+            }
+            if entry.is_file() && [".yaml", ".yml", ".json", "kustomization"].iter().any(|end| name.ends_with(end)) {
+                files.push(file(&entry)?);
+            } else {
+                let text = "skipped, because -f reads only the YAML and JSON files of a directory, and no subdirectory";
+                notes.add(Level::Loss, None, format!("{}: {text}", entry.display()));
+            }
         }
     }
     Ok(files)
 }
 
-fn add(path: &Path, is_named: bool, files: &mut Vec<File>) -> anyhow::Result<()> {
-    let cannot = || format!("cannot read {}", path.display());
-    // A link to a folder may lead in a circle.
-    if path.is_dir() && (is_named || !path.is_symlink()) {
-        let entries = fs::read_dir(path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
-        let entries: BTreeSet<PathBuf> = entries.with_context(cannot)?;
-        let is_hidden = |path: &Path| path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-        entries.iter().filter(|path| !is_hidden(path)).try_for_each(|path| add(path, false, files))?;
-    } else if is_named || path.is_file() && has_end(path, &ENDS) {
-        let text = decoded(&fs::read(path).with_context(cannot)?);
-        files.push(File { path: path.to_owned(), text, is_named });
-    }
-    Ok(())
+pub(super) fn file(path: &Path) -> anyhow::Result<File> {
+    let mut bytes = Vec::new();
+    let read = if path == Path::new("-") { io::stdin().read_to_end(&mut bytes).map(|_| bytes) } else { fs::read(path) };
+    let bytes = read.with_context(|| format!("cannot read {}", path.display()))?;
+    Ok(File { path: path.to_owned(), text: decoded(&bytes) })
 }
 
 /// Decodes as kubectl does. PowerShell writes UTF-16.

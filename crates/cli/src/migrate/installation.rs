@@ -59,12 +59,12 @@ pub(super) fn read(objects: &[Field<'_>]) -> Installation {
             // The chart's default depends on its version.
             _ => None,
         };
-        all.add(values["loadBalancerClass"].as_str(), mode, speaker, speaker["ignoreExcludeLB"] == true);
+        all.add(root, values["loadBalancerClass"].as_str(), mode, speaker, speaker["ignoreExcludeLB"] == true);
     }
     for root in of_kind("MetalLB") {
         let spec = &root.value["spec"];
         let pod = json!({"nodeSelector": spec["nodeSelector"], "affinity": spec["speakerConfig"]["affinity"]});
-        all.add(spec["loadBalancerClass"].as_str(), spec["bgpBackend"].as_str().map(mode), &pod, false);
+        all.add(root, spec["loadBalancerClass"].as_str(), spec["bgpBackend"].as_str().map(mode), &pod, false);
     }
     for root in of_kind("DaemonSet") {
         let Some(speaker) = container(root.value) else { continue };
@@ -75,7 +75,7 @@ pub(super) fn read(objects: &[Field<'_>]) -> Installation {
         let kind = list("env").find(|variable| variable["name"] == "METALLB_BGP_TYPE");
         let mode = mode(kind.and_then(|kind| kind["value"].as_str()).unwrap_or_default());
         let ignores_label = after("ignore-exclude-lb").is_some_and(|next| next != Some("false"));
-        all.add(after("lb-class").flatten(), Some(mode), &root.value["spec"]["template"]["spec"], ignores_label);
+        all.add(root, after("lb-class").flatten(), Some(mode), &root.value["spec"]["template"]["spec"], ignores_label);
         all.version = speaker["image"].as_str().and_then(version);
         if serde_json::from_value(root.value.clone()).is_ok_and(|object| daemon_set(&object).is_none()) {
             root.remark("ironlb does not recognise this name and will not wait: stop MetalLB's controller before you apply the Eips");
@@ -88,18 +88,21 @@ pub(super) fn read(objects: &[Field<'_>]) -> Installation {
 }
 
 impl Installation {
-    fn add(&mut self, class: Option<&str>, mode: Option<Mode>, pod: &Value, ignores_label: bool) {
-        self.is_seen = true;
-        self.class = class.filter(|class| !class.is_empty()).map(str::to_owned).or(self.class.take());
-        self.mode = mode.or(self.mode);
+    fn add(&mut self, root: &Field<'_>, class: Option<&str>, mode: Option<Mode>, pod: &Value, ignores_label: bool) {
+        let (class, mut speaker) = (class.filter(|class| !class.is_empty()).map(str::to_owned), Value::Null);
         for key in ["nodeSelector", "affinity"] {
             if pod[key].as_object().is_some_and(|map| map.keys().any(|key| !key.ends_with("kubernetes.io/os"))) {
-                self.speaker[key] = pod[key].clone();
+                speaker[key] = pod[key].clone();
             }
         }
         if ignores_label {
-            self.speaker["excludeLabel"] = "ignore".into();
+            speaker["excludeLabel"] = "ignore".into();
         }
+        root.is_rendered(&json!([class, speaker]).to_string());
+        if self.is_seen && (&class, &speaker) != (&self.class, &self.speaker) {
+            root.lose("overrides other settings of the speakers: check the class and the nodes in values.yaml");
+        }
+        *self = Self { is_seen: true, class, mode: mode.or(self.mode), version: self.version, speaker };
     }
 }
 

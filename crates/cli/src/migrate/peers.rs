@@ -34,7 +34,7 @@ pub(super) enum Password {
 }
 
 impl Peer<'_> {
-    pub(super) fn my_asn(&self) -> Option<Value> {
+    pub(super) fn my_asn(&self) -> Option<u32> {
         self.spec.get("myASN").required().number()
     }
 
@@ -60,7 +60,7 @@ impl Peer<'_> {
         // MetalLB looks only in its own namespace.
         reference.get("namespace").is_set();
         let own = format!("ironlb-bgp-{}", self.name);
-        let is_name = |name: &String| name.chars().all(|one| one.is_ascii_alphanumeric() || ".-_${}:=".contains(one));
+        let is_name = |name: &String| name.chars().all(|one| one.is_ascii_alphanumeric() || ".-".contains(one));
         let name = reference.get("name").text();
         if name.as_ref().is_some_and(|name| !is_name(name)) {
             reference.get("name").error("must be the name of a Secret");
@@ -84,7 +84,7 @@ pub(super) struct Surroundings<'a> {
     pub(super) profiles: &'a BTreeMap<String, Value>,
     pub(super) nodes: &'a BTreeMap<String, Labels>,
     /// The AS number of the BgpConf.
-    pub(super) asn: Option<Value>,
+    pub(super) asn: Option<u32>,
     /// For each range that BGP advertises: true if it is of IPv6.
     pub(super) ranges: Vec<bool>,
 }
@@ -173,11 +173,11 @@ pub(super) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
             "neighborAddress": address.text(),
             "neighborInterface": interface,
             "peerAs": peer_as,
-            "localAs": local_as.filter(|asn| Some(asn) != around.asn.as_ref()),
+            "localAs": local_as.filter(|asn| Some(*asn) != around.asn),
             "adminDown": vrf.is_set().then_some(true),
         },
         "sourceAddress": effective("sourceAddress").and_then(|field| field.text()),
-        "transport": {"remotePort": spec.get("peerPort").number().filter(|port| *port != ironlb_model::BGP_PORT)},
+        "transport": {"remotePort": spec.get("peerPort").number().filter(|port| *port != u32::from(ironlb_model::BGP_PORT))},
         "timers": {"config": timers(spec, around.installation)},
         "ebgpMultihop": {"enabled": (is_multihop || may_be_distant).then_some(true)},
         "gracefulRestart": spec.get("enableGracefulRestart").is_true().then_some(restart),

@@ -6,7 +6,7 @@ use ironlb_model::{Labels, Operator, Selector};
 use serde_json::{Value, json};
 
 use super::convert::{Cluster, name, unless_empty};
-use super::field::{Field, has_variable};
+use super::field::Field;
 use super::selectors;
 
 #[derive(Debug)]
@@ -33,8 +33,8 @@ pub(super) struct Bgp<'a> {
     nodes: Vec<Selector>,
     peers: BTreeSet<String>,
     /// The prefix lengths for IPv4 and IPv6, if they are not those of one address.
-    lengths: [Option<Value>; 2],
-    local_pref: Option<Value>,
+    lengths: [Option<u32>; 2],
+    local_pref: Option<u32>,
     communities: BTreeSet<String>,
 }
 
@@ -47,8 +47,8 @@ impl<'a> Pool<'a> {
             let text: String = item.text()?.split_whitespace().collect();
             let eip = ironlb_api::Eip::new("", ironlb_api::EipSpec { address: text.clone(), ..Default::default() });
             match ironlb_translate::eip(&eip).1.first() {
-                Some(issue) if !has_variable(&text) => item.error(&issue.message),
-                _ => return Some(text),
+                Some(issue) => item.error(&issue.message),
+                None => return Some(text),
             }
             None
         };
@@ -73,12 +73,8 @@ impl<'a> Pool<'a> {
     /// The priority of a pool with `serviceAllocation`, where 0 means "last".
     fn priority(&self) -> Option<u64> {
         let allocation = self.spec.get("serviceAllocation");
-        let priority = allocation.get("priority");
-        let number = priority.number().map(|number| number.as_u64());
-        if number == Some(None) {
-            priority.expected("a number");
-        }
-        (!allocation.value.is_null() && self.is_automatic()).then_some(number.flatten().unwrap_or(0))
+        let priority = allocation.get("priority").number().map_or(0, u64::from);
+        (!allocation.value.is_null() && self.is_automatic()).then_some(priority)
     }
 
     fn is_automatic(&self) -> bool {
@@ -126,10 +122,10 @@ impl<'a> Layer2<'a> {
 
 impl<'a> Bgp<'a> {
     pub(super) fn read(spec: &Field<'a>, aliases: &Aliases) -> Self {
-        let length = |name: &str, host: u8| spec.get(name).number().filter(|length| *length != host);
+        let length = |name: &str, host: u32| spec.get(name).number().filter(|length| *length != host);
         let community = |item: &Field<'_>| {
             let text = item.text()?;
-            let value = aliases.get(&text).cloned().or(Some(text).filter(|t| t.contains(':') || has_variable(t)));
+            let value = aliases.get(&text).cloned().or(Some(text).filter(|t| t.contains(':')));
             if value.is_none() {
                 item.error("is neither a community nor the name of one; add the file with the Community object");
             }
@@ -234,7 +230,7 @@ fn announce(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
         eip["layer2"]["interfaces"] = unless_empty(interfaces(first, &pool.layer2));
     }
     // The shortest prefix is the one that other networks get. Routes to single addresses beside it often have `no-advertise`.
-    let length = |one: &&Bgp<'_>| one.lengths.clone().map(|length| length.and_then(|n| n.as_u64()).unwrap_or(u64::MAX));
+    let length = |one: &&Bgp<'_>| one.lengths.map(|length| length.unwrap_or(u32::MAX));
     let Some(main) = pool.bgp.iter().min_by_key(length) else {
         if pool.layer2.is_empty() {
             pool.spec.remark("no advertisement names this pool, so ironlb also announces nothing (bgp.peers is empty)");
@@ -284,7 +280,7 @@ fn routes(main: &Bgp<'_>, pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
         |one: &Bgp<'_>| (&one.lengths, &one.nodes, &one.peers) == (&main.lengths, &main.nodes, &main.peers);
     let same = || pool.bgp.iter().filter(|one| is_same_route(one));
     let communities: BTreeSet<String> = same().flat_map(|one| one.communities.clone()).collect();
-    let local_pref = same().find_map(|one| one.local_pref.clone());
+    let local_pref = same().find_map(|one| one.local_pref);
     for one in pool.bgp.iter().filter(|one| !is_same_route(one)) {
         let lose = |field: &str, effect: &str| {
             one.spec.get(field).lose(&format!("Eip {} has one kind of route for all its peers: {effect}", pool.name));
@@ -309,7 +305,7 @@ fn routes(main: &Bgp<'_>, pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
     json!({
         "aggregationLength": main.lengths[0],
         "aggregationLengthV6": main.lengths[1],
-        "localPref": local_pref.or(around.sends_zero_preference.then(|| 0.into())),
+        "localPref": local_pref.or(around.sends_zero_preference.then_some(0)),
         "communities": unless_empty(communities.iter().filter(|one| !one.starts_with("large:")).cloned()),
         "largeCommunities": unless_empty(communities.iter().filter_map(|one| one.strip_prefix("large:"))),
         "peers": unless_empty(peers.into_iter().cloned()),

@@ -34,7 +34,7 @@ store() {
 pub(super) fn files(converted: &Converted) -> anyhow::Result<Vec<(&'static str, String)>> {
     let mut objects = HEADER.to_owned();
     for loss in converted.notes.iter().filter(|note| note.level == Level::Loss) {
-        writeln!(objects, "# Lost: {}", escaped(&loss.text))?;
+        writeln!(objects, "# Lost: {}", escaped(&loss.to_string()))?;
     }
     for object in &converted.objects {
         write!(objects, "---\n{}", serde_saphyr::to_string(object)?)?;
@@ -63,6 +63,6 @@ pub(super) fn files(converted: &Converted) -> anyhow::Result<Vec<(&'static str, 
 }
 
 /// The text as one word of a shell.
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     format!("'{}'", escaped(text).replace('\'', r"'\''"))
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::convert::{Cluster, Converted, convert};
 use super::documents::{self, File};
-use super::field::{Level, Notes};
+use super::field::{Level, Notes, Object};
 use super::render;
 
 const POOL: &str = "IPAddressPool p {addresses: [192.0.2.0/24]}";
@@ -34,10 +34,15 @@ fn speaker(mode: &str, version: &str, arguments: &[&str]) -> String {
         .to_string()
 }
 
+/// The file `named.yaml` is passed with `--values`.
+fn objects(files: &[(&str, &str)], notes: &Notes) -> Vec<Object> {
+    let files: Vec<_> = files.iter().map(|(path, text)| File { path: path.into(), text: (*text).to_owned() }).collect();
+    documents::objects(&files, files.iter().find(|file| file.path.ends_with("named.yaml")), notes)
+}
+
 fn of_files(files: &[(&str, &str)], cluster: Option<&Cluster>) -> Converted {
-    let file = |(path, text): &(&str, &str)| File { path: path.into(), text: (*text).to_owned(), is_named: false };
     let notes = Notes::default();
-    convert(&documents::objects(&files.iter().map(file).collect::<Vec<_>>(), &notes), cluster, &notes)
+    convert(&objects(files, &notes), cluster, &notes)
 }
 
 /// Converts in a cluster without Services, where node and namespace `a` have the label `a=1`, and so on.
@@ -349,11 +354,12 @@ bgp-communities: {mine: '1:2'}
 address-pools:
 - {name: lan, protocol: layer2, addresses: [10.0.1.0/24], auto-assign: false, avoid-buggy-ips: true}
 - {name: routed, protocol: bgp, addresses: [10.0.2.0/24], bgp-advertisements: [{aggregation-length: 24, localpref: 7, communities: [mine]}]}";
-    for holder in [
-        json!({"kind": "ConfigMap", "data": {"config": config}}),
-        json!({"kind": "HelmRelease", "metadata": {"name": "metallb"}, "spec": {"values": {"configInline": parsed(config)}}}),
+    for (file, holder) in [
+        ("a.yaml", json!({"kind": "ConfigMap", "data": {"config": config}})),
+        ("named.yaml", json!({"configInline": parsed(config)})),
     ] {
-        let old = of_lines(&[&holder.to_string()]);
+        let cluster = Cluster { services: Some(Vec::new()), ..Cluster::default() };
+        let old = of_files(&[(file, &holder.to_string()), ("b.yaml", &speaker("", "0.12.1", &[]))], Some(&cluster));
         assert_eq!(old.objects, new.objects);
         assert_notes(&old, Level::Loss, &[]);
     }
@@ -368,14 +374,12 @@ address-pools:
 
 #[test]
 fn values_select_the_services_and_nodes_of_metallb() {
-    let release = "{kind: HelmRelease, metadata: {name: metallb}, spec: {values: {loadBalancerClass: c, speaker: {nodeSelector: {a: x}}}}}";
     for (line, wanted) in [
         (speaker("", "0.15.2", &["--lb-class="]).as_str(), "{serviceSelection: all}"),
         (
             &speaker("", "0.15.2", &["--lb-class", "c", "--ignore-exclude-lb"]),
             "{loadBalancerClass: [ironlb.io/ironlb, c], speaker: {excludeLabel: ignore}}",
         ),
-        (release, "{loadBalancerClass: [ironlb.io/ironlb, c], speaker: {nodeSelector: {a: x}}}"),
     ] {
         let mut values = of_lines(&[POOL, line]).values;
         assert_eq!(values.as_object_mut().unwrap().remove("otherLoadBalancerNamespaces").unwrap()[0], "metallb-system");
