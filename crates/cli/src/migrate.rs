@@ -154,11 +154,11 @@ fn write(converted: &Converted, record: Option<&Record>, folder: &Path) -> anyho
     screen.section("Written", files.iter().map(line));
     let notes = |level| converted.notes.iter().filter(move |note| note.level == level).map(ToString::to_string);
     screen.section("Remarks", notes(Level::Remark).map(|text| (Tone::Plain, text)));
-    screen.section("Lost", notes(Level::Loss).map(|text| (Tone::Warning, text)));
+    screen.section("Lost or unknown", notes(Level::Loss).map(|text| (Tone::Warning, text)));
     let lost = notes(Level::Loss).count();
     match lost {
         0 => screen.paragraph(Tone::Good, "Nothing is lost."),
-        _ => screen.paragraph(Tone::Warning, &format!("{} cannot be carried over.", counted(lost, "setting"))),
+        _ => screen.paragraph(Tone::Warning, &format!("Review {} before you migrate.", counted(lost, "item"))),
     }
     print(&screen.coloured())?;
     Ok(if lost == 0 { ExitCode::SUCCESS } else { DIFFERS.into() })

@@ -48,6 +48,17 @@ pub(super) fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Not
     one_namespace(objects, notes);
     let roots = distinct(objects, notes);
     let (mut installation, Configuration { pools, peers, profiles }) = (installation::read(&roots), read(&roots));
+    let lose = |text: &str| notes.add(Level::Loss, None, text.to_owned());
+    if !installation.is_seen && !pools.is_empty() {
+        lose(
+            "MetalLB's speakers were not found, so values.yaml lacks their class and their nodes: pass their DaemonSet with -f, or the chart's values with --values",
+        );
+    }
+    if !peers.is_empty() && installation.mode != Some(Mode::Native) && installation.version.is_none() {
+        lose(
+            "MetalLB's BGP defaults depend on its mode and version, which only the speakers' DaemonSet with an image tag shows: check holdTime, ebgpMultihop, sourceAddress, localAs and localPref",
+        );
+    }
     if installation.mode.is_none() && peers.iter().any(Peer::needs_frr) {
         installation.mode = Some(Mode::Frr);
     }
@@ -59,16 +70,6 @@ pub(super) fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Not
     let remark = |text: &str| notes.add(Level::Remark, None, text.to_owned());
     if pools.is_empty() && notes.sorted().iter().all(|note| note.level != Level::Error) {
         notes.add(Level::Error, None, "found no address pool of MetalLB".to_owned());
-    }
-    if !installation.is_seen {
-        remark(
-            "MetalLB's speakers were not found. If they run with --lb-class, replace serviceSelection by loadBalancerClass",
-        );
-    }
-    if installation.mode.is_none() && !peers.is_empty() {
-        remark(
-            "MetalLB's BGP mode is not known. The BgpPeers follow its native mode: a hold time of 90 s, and ebgpMultihop",
-        );
     }
     if cluster.is_none_or(|cluster| cluster.services.is_none()) {
         remark(
@@ -154,7 +155,7 @@ fn read<'a>(roots: &[Field<'a>]) -> Configuration<'a> {
     for (_, spec) in named("BGPAdvertisement") {
         for item in spec.get("peers").items() {
             if let Some(name) = item.text().filter(|name| all.peers.iter().all(|peer| peer.name != *name)) {
-                item.remark(&format!("there is no peer {name}"));
+                item.lacks(&format!("there is no peer {name}"));
             }
         }
         let one = Bgp::read(&spec, &aliases);

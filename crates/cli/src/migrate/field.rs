@@ -219,6 +219,14 @@ impl<'a> Field<'a> {
         self.note(Level::Remark, text);
     }
 
+    /// Notes that another object does not exist. Only the cluster proves that MetalLB lacks it too.
+    pub(super) fn lacks(&self, text: &str) {
+        match self.object.place {
+            Some(_) => self.lose(&format!("{text}; if the cluster has one, add it to the input")),
+            None => self.remark(text),
+        }
+    }
+
     pub(super) fn place(&self) -> Place {
         self.object.place.clone()
     }

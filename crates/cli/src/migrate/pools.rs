@@ -87,7 +87,7 @@ pub(super) fn advertised<'p, 'a>(spec: &Field<'a>, pools: &'p mut [Pool<'a>]) ->
     let (names, selectors) = (spec.get("ipAddressPools"), selectors::read(&spec.get("ipAddressPoolSelectors")));
     for item in names.items() {
         if let Some(name) = item.text().filter(|name| pools.iter().all(|pool| pool.name != *name)) {
-            item.remark(&format!("there is no pool {name}"));
+            item.lacks(&format!("there is no pool {name}"));
         }
     }
     let names = names.texts();
@@ -233,13 +233,13 @@ fn announce(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
     let length = |one: &&Bgp<'_>| one.lengths.map(|length| length.unwrap_or(u32::MAX));
     let Some(main) = pool.bgp.iter().min_by_key(length) else {
         if pool.layer2.is_empty() {
-            pool.spec.remark("no advertisement names this pool, so ironlb also announces nothing (bgp.peers is empty)");
+            pool.spec.lacks("no advertisement names this pool, so ironlb announces nothing (bgp.peers is empty)");
             eip["bgp"]["peers"] = json!([]);
         }
         return;
     };
     if !around.has_peers {
-        main.spec.remark("there is no BGP peer, so no router gets these routes");
+        main.spec.lacks("there is no BGP peer, so no router gets these routes");
         if !pool.layer2.is_empty() {
             return;
         }

@@ -50,10 +50,11 @@ fn of_lines(lines: &[&str]) -> Converted {
     let labelled =
         |name: &str| (name.to_owned(), [(name, "1"), ("kubernetes.io/hostname", name)].into_iter().collect());
     let all = || ["a", "b", "c"].map(labelled).into();
-    of_files(
-        &[("f.yaml", &yaml(lines))],
-        Some(&Cluster { nodes: all(), namespaces: all(), services: Some(Vec::new()) }),
-    )
+    let (notes, text) = (Notes::default(), yaml(lines));
+    let native = if text.contains("DaemonSet") { String::new() } else { speaker("", "0.15.2", &[]) };
+    let mut objects = objects(&[("f.yaml", &text), ("speaker.yaml", &native)], &notes);
+    objects.iter_mut().for_each(|object| object.place = None);
+    convert(&objects, Some(&Cluster { nodes: all(), namespaces: all(), services: Some(Vec::new()) }), &notes)
 }
 
 fn parsed(text: &str) -> Value {

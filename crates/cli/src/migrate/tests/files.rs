@@ -133,6 +133,26 @@ fn a_named_values_file_gives_class_and_nodes() {
     }
 }
 
+#[test]
+fn nothing_is_lost_only_if_the_files_show_speakers_and_announcements() {
+    const ROUTED: &str = "BGPAdvertisement b {}";
+    let frr = speaker("frr", "0.15.2", &[]);
+    let table: &[(&[&str], &str, &[&str])] = &[
+        (&[&frr, ROUTED, PEER], "", &[]),
+        (&["L2Advertisement l {}"], "null", &[]),
+        (&["L2Advertisement l {}"], "", &["speakers were not found"]),
+        (&[ROUTED, PEER], "{}", &["mode and version"]),
+        (&[&frr], "", &["no advertisement names this pool"]),
+        (&[&frr, ROUTED], "", &["there is no BGP peer"]),
+        (&[&frr, "BGPAdvertisement b {peers: [s]}", PEER], "", &["there is no peer s"]),
+        (&[&frr, "L2Advertisement l {ipAddressPools: [p, q]}"], "", &["there is no pool q"]),
+    ];
+    for (lines, values, losses) in table {
+        let text = yaml(&[&[POOL], *lines].concat());
+        assert_notes(&of_files(&[("a.yaml", &text), ("named.yaml", values)], None), Level::Loss, losses);
+    }
+}
+
 fn in_namespace(namespace: &str, line: &str) -> String {
     let mut object = parsed(&yaml(&[line]));
     object["metadata"]["namespace"] = namespace.into();
