@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ironlb_k8s::USUAL_NAMESPACES;
 use ironlb_model::well_known::{BGP_CONF_NAME, LOAD_BALANCER_CLASS};
-use ironlb_model::{Eip, IpFamily, Issue, IssueReason, Labels, Service};
+use ironlb_model::{Eip, IpFamily, Issue, IssueReason, Labels, Service, TrafficPolicy};
 use serde_json::{Value, json};
 
 use super::field::{Field, Level, Note, Notes, OLD_CONFIG, Object, VALUES};
@@ -214,10 +214,26 @@ fn eips(pools: &[Pool<'_>], peers: &[Peer<'_>], installation: &Installation, clu
             );
             pool.spec.get("addresses").lose(&text);
         }
+        note_local_services(pool, &eip, services);
         earlier.push(eip);
         written.push(object);
     }
     written
+}
+
+/// MetalLB also advertises the aggregate for a Service with the policy `Local`. Providers drop the host route that ironlb sends.
+fn note_local_services(pool: &Pool<'_>, eip: &Eip, services: Option<&[Arc<Service>]>) {
+    const TEXT: &str =
+        "for a Service with externalTrafficPolicy: Local, ironlb advertises a host route instead of the aggregate";
+    let is_affected = |service: &&Arc<Service>| {
+        service.traffic_policy == TrafficPolicy::Local && service.addresses().any(|vip| eip.aggregate(vip).is_some())
+    };
+    match services.map(|all| all.iter().find(is_affected)) {
+        _ if eip.routes.aggregation_v4.is_none() && eip.routes.aggregation_v6.is_none() => {}
+        Some(None) => pool.spec.remark(TEXT),
+        Some(Some(one)) => pool.spec.lose(&format!("{TEXT}, as for {}: check that the routers accept it", one.id)),
+        None => pool.spec.lose(&format!("{TEXT}: check that the routers accept it")),
+    }
 }
 
 /// The addresses that Services of several namespaces hold.

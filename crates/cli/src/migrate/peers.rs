@@ -163,6 +163,9 @@ pub(super) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
     });
     if !bfd.is_null() && is_multihop {
         bfd["multihop"] = true.into();
+    } else if !bfd.is_null() && peer.is_internal() && interface.is_none() {
+        // FRR decides by the node's subnets, which the input does not show.
+        profile.lose("ironlb does not choose multihop BFD for an iBGP peer by itself: set bfd.multihop if the router is outside the nodes' subnets");
     }
     let nodes = spec.get("nodeSelectors");
     let nodes = selectors::for_nodes(&selectors::read(&nodes), around.nodes, &nodes);
@@ -192,15 +195,17 @@ pub(super) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
 
 /// True if the session has both families. Before 0.15, FRR had both in each session.
 fn has_both_families(peer: &Peer<'_>, around: &Surroundings<'_>) -> bool {
-    let (is_asked, is_refused) =
-        (peer.spec.get("dualStackAddressFamily").is_true(), peer.spec.get("disableMP").is_true());
+    let is_dual = |peer: &Peer<'_>| peer.spec.get("dualStackAddressFamily").is_true();
+    let (is_asked, is_refused) = (is_dual(peer), peer.spec.get("disableMP").is_true());
     let Some(other) = peer.is_ipv6().map(|is_ipv6| !is_ipv6) else { return false };
-    let is_default = match around.installation.version {
-        Some(version) => version < (15, 0),
-        // If no other peer can get these routes, this one must have got them.
-        None => around.peers.iter().all(|peer| peer.is_ipv6() == Some(!other)),
-    };
-    is_asked || is_default && !is_refused && around.ranges.contains(&other)
+    // `dualStackAddressFamily` is new in 0.15, so one peer with it proves the version.
+    if is_refused || !around.ranges.contains(&other) || around.peers.iter().any(is_dual) {
+        return is_asked;
+    }
+    if around.installation.version.is_none() {
+        peer.spec.lose("this peer gets only routes of its own address family: if MetalLB is older than 0.15, list both families in afiSafis");
+    }
+    around.installation.version.is_some_and(|version| version < (15, 0))
 }
 
 fn timers(spec: &Field<'_>, installation: &Installation) -> Value {

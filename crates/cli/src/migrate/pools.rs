@@ -227,7 +227,7 @@ fn announce(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
     if let Some(first) = pool.layer2.first() {
         eip["nodeSelector"] =
             node_selector(pool.layer2.iter().flat_map(|one| one.nodes.clone()).collect(), &first.spec);
-        eip["layer2"]["interfaces"] = unless_empty(interfaces(first, &pool.layer2));
+        eip["layer2"]["interfaces"] = unless_empty(interfaces(pool));
     }
     // The shortest prefix is the one that other networks get. Routes to single addresses beside it often have `no-advertise`.
     let length = |one: &&Bgp<'_>| one.lengths.map(|length| length.unwrap_or(u32::MAX));
@@ -258,21 +258,29 @@ fn announce(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
 }
 
 /// The interfaces of all advertisements. Empty if one of them allows all interfaces.
-fn interfaces(first: &Layer2<'_>, all: &[Layer2<'_>]) -> Vec<String> {
+fn interfaces(pool: &Pool<'_>) -> Vec<String> {
+    let (open, limited): (Vec<_>, Vec<_>) = pool.layer2.iter().partition(|one| one.interfaces.is_empty());
     let mut names = Vec::new();
-    for one in all {
-        if one.nodes != first.nodes && one.interfaces != first.interfaces {
-            one.spec
-                .get("interfaces")
-                .lose("an Eip has one list of interfaces: each of its nodes may use each of them");
-        } else if one.interfaces.len() > 1 {
-            one.spec
-                .get("interfaces")
-                .remark("ironlb answers on one of them: the first in the address's subnet, or else the first");
+    for one in limited {
+        let lose = |text: &str| one.spec.get("interfaces").lose(&format!("for Eip {}, {text}", pool.name));
+        if open.is_empty() {
+            names.extend(one.interfaces.iter().filter(|name| !names.contains(*name)).cloned().collect::<Vec<_>>());
+            if names.len() > 1 {
+                let names = names.join(", ");
+                lose(&format!(
+                    "a node answers on only one of {names}: the first in the address's subnet, or else the first that is up"
+                ));
+            }
+        } else if !open.iter().any(|other| includes(&other.nodes, &one.nodes)) {
+            lose("these nodes may answer on any interface, because another advertisement names none");
         }
-        names.extend(one.interfaces.iter().filter(|name| !names.contains(*name)).cloned().collect::<Vec<_>>());
     }
-    if all.iter().any(|one| one.interfaces.is_empty()) { Vec::new() } else { names }
+    names
+}
+
+/// True if the first selectors certainly select each node that the second ones select.
+fn includes(first: &[Selector], second: &[Selector]) -> bool {
+    first.contains(&Selector::default()) || second.iter().all(|selector| first.contains(selector))
 }
 
 fn routes(main: &Bgp<'_>, pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
@@ -296,18 +304,24 @@ fn routes(main: &Bgp<'_>, pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
                 lose(field, "the peers of this advertisement get the value of another one");
             }
         }
-        if one.nodes != main.nodes && one.peers != main.peers {
-            lose("peers", "each of its nodes advertises to each of its peers");
+    }
+    let peers_of = |all: Vec<&Bgp<'_>>| -> BTreeSet<String> {
+        let is_for_all = all.iter().any(|one| one.peers.is_empty());
+        all.iter().flat_map(|one| one.peers.clone()).filter(|_| !is_for_all).collect()
+    };
+    let peers = peers_of(pool.bgp.iter().collect());
+    for one in &pool.bgp {
+        if peers_of(pool.bgp.iter().filter(|other| includes(&other.nodes, &one.nodes)).collect()) != peers {
+            let text = format!("Eip {} has one list of peers: these nodes also advertise to the others", pool.name);
+            one.spec.get("peers").lose(&text);
         }
     }
-    let is_for_all = pool.bgp.iter().any(|one| one.peers.is_empty());
-    let peers: BTreeSet<&String> = pool.bgp.iter().flat_map(|one| &one.peers).filter(|_| !is_for_all).collect();
     json!({
         "aggregationLength": main.lengths[0],
         "aggregationLengthV6": main.lengths[1],
         "localPref": local_pref.or(around.sends_zero_preference.then_some(0)),
         "communities": unless_empty(communities.iter().filter(|one| !one.starts_with("large:")).cloned()),
         "largeCommunities": unless_empty(communities.iter().filter_map(|one| one.strip_prefix("large:"))),
-        "peers": unless_empty(peers.into_iter().cloned()),
+        "peers": unless_empty(peers),
     })
 }

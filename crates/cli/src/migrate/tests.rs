@@ -160,6 +160,60 @@ fn advertisements_become_fields_of_the_eip() {
 }
 
 #[test]
+fn a_merge_of_advertisements_names_each_change() {
+    let table: &[(&str, &[&str], &[&str])] = &[
+        ("L2", &["interfaces: [e0, e1]"], &["only one of e0, e1"]),
+        ("L2", &["interfaces: [e0]", "interfaces: [e1]"], &["only one of e0, e1"]),
+        ("L2", &["interfaces: [e0], X", "interfaces: [e0], Z"], &[]),
+        ("L2", &["interfaces: [e0], X", "Z"], &["any interface"]),
+        ("BGP", &["peers: [r], X", "peers: [s], X", "peers: [r], Z"], &["a2 spec.peers"]),
+        ("BGP", &["peers: [r], X", "peers: [s], X", "peers: [r, s], Z"], &[]),
+        ("BGP", &["peers: [r]", "X"], &["a0 spec.peers"]),
+        ("BGP", &["peers: [r], X", ""], &[]),
+    ];
+    for (kind, specs, losses) in table {
+        let line = |(number, spec): (usize, &&str)| {
+            let spec = spec.replace('X', "nodeSelectors: [matchLabels: {a: x}]");
+            format!("{kind}Advertisement a{number} {{{}}}", spec.replace('Z', "nodeSelectors: [matchLabels: {a: z}]"))
+        };
+        let lines: Vec<String> = specs.iter().enumerate().map(line).collect();
+        let lines: Vec<&str> = lines.iter().map(String::as_str).chain([POOL]).collect();
+        assert_notes(&of_lines(&lines), Level::Loss, losses);
+    }
+}
+
+#[test]
+fn bfd_to_an_internal_peer_that_may_be_distant_is_named() {
+    for (given, loss) in [
+        ("peerASN: 1, peerAddress: 10.0.0.1, bfdProfile: f", Some("bfd.multihop")),
+        ("dynamicASN: internal, peerAddress: 10.0.0.1, bfdProfile: f", Some("bfd.multihop")),
+        ("peerASN: 1, interface: e0, bfdProfile: f", None),
+        ("peerASN: 2, peerAddress: 10.0.0.1, bfdProfile: f", None),
+        ("peerASN: 1, peerAddress: 10.0.0.1", None),
+    ] {
+        let (peer, frr) = (format!("BGPPeer r {{myASN: 1, {given}}}"), speaker("frr", "0.15.2", &[]));
+        assert_notes(&of_lines(&[POOL, "BFDProfile f {}", &peer, &frr]), Level::Loss, loss.as_slice());
+    }
+}
+
+#[test]
+fn without_the_version_no_peer_gets_a_second_family_by_a_guess() {
+    let table: &[(&str, &[&str])] = &[
+        ("", &["r spec: this peer gets only", "mode and version"]),
+        (
+            "BGPPeer s {myASN: 1, peerASN: 2, peerAddress: 10.0.0.2, dualStackAddressFamily: true}",
+            &["mode and version"],
+        ),
+    ];
+    for (other, losses) in table {
+        let pool = "IPAddressPool p {addresses: [192.0.2.0/24, 'fd00::/120']}";
+        let converted = of_lines(&[pool, "BGPAdvertisement b {}", PEER, other, &speaker("frr", "main", &[])]);
+        assert_eq!(spec(&converted, "BgpPeer", "r")["afiSafis"], Value::Null);
+        assert_notes(&converted, Level::Loss, losses);
+    }
+}
+
+#[test]
 fn restrictions_of_a_pool_also_hold_for_requests() {
     const BOUND: &str = "enforceSelectors: true, priority: 1";
     let table: &[(&str, String, &[&str])] = &[

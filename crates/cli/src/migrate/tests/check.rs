@@ -82,6 +82,26 @@ fn before_the_move_each_change_is_named() {
 }
 
 #[test]
+fn an_aggregate_is_lost_for_a_service_with_the_policy_local() {
+    use ironlb_model::TrafficPolicy as Policy;
+    for (length, seen, loss) in [
+        (24, None, Some("Local")),
+        (24, Some(("a/x 1 192.0.2.7 -", Policy::Local)), Some("as for a/x")),
+        (24, Some(("a/x 1 192.0.2.7 -", Policy::Cluster)), None),
+        (24, Some(("a/x 1 10.9.9.9 -", Policy::Local)), None),
+        (32, None, None),
+    ] {
+        let services = seen.map(|(line, traffic_policy)| {
+            vec![Arc::new(Service { traffic_policy, ..Arc::unwrap_or_clone(service(&line)) })]
+        });
+        let routed = format!("BGPAdvertisement b {{aggregationLength: {length}}}");
+        let text = yaml(&[POOL, PEER, &routed, &speaker("", "0.15.2", &[])]);
+        let converted = of_files(&[("a.yaml", &text)], Some(&Cluster { services, ..Cluster::default() }));
+        assert_notes(&converted, Level::Loss, loss.as_slice());
+    }
+}
+
+#[test]
 fn the_record_survives_a_cleared_status() {
     let record = Record::default().renewed(&snapshot(&[POOL], &[], &["a/x 1 192.0.2.7 -"]), None);
     let cleared = snapshot(&[POOL], &[], &["a/x 1 - -"]);
