@@ -208,7 +208,7 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: Facts) -
     let (mut screen, path) = (Screen::default(), args.to.join(RECORD));
     let controller =
         if is_before { None } else { input::running_controller(client, &facts.running.trusted().others).await? };
-    let rows = if is_before {
+    let (interfaces, rows) = if is_before {
         let converted = convert_cluster(args, client, speakers, &facts).await?;
         let record = renewed(&args.to, &facts.snapshot, &converted)?;
         save(&args.to, &[(RECORD, record.text())])?;
@@ -221,7 +221,7 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: Facts) -
         screen.line(Tone::Heading, "Before the move");
         screen.line(Tone::Plain, &format!("  Eips: {eips}; settings: {settings}"));
         screen.line(Tone::Plain, &format!("  {} keeps the addresses for the check after the move", path.display()));
-        check::before(&record, snapshot)
+        (check::interfaces(&snapshot, is_installed), check::before(&record, snapshot))
     } else {
         let Some(record) = recorded(&args.to)? else {
             bail!(
@@ -230,9 +230,9 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: Facts) -
             );
         };
         screen.line(Tone::Heading, &format!("After the move, compared with {}", path.display()));
-        check::after(&record, &facts.snapshot)
+        (check::interfaces(&facts.snapshot, is_installed), check::after(&record, &facts.snapshot))
     };
-    let is_good = check::show(&rows, is_before, &mut screen);
+    let is_good = check::show(&rows, &interfaces, is_before, &mut screen);
     if let Some((namespace, name)) = &controller {
         let mend = format!("kubectl -n {namespace} scale deployment {name} --replicas=0");
         screen.paragraph(

@@ -4,12 +4,32 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_ipam::{Overlay, Reason, ServiceVerdict, plan};
-use ironlb_model::{BgpPeer, ConditionStatus, Product, Service, ServiceId, Snapshot};
+use ironlb_model::{
+    AddressRange, BgpPeer, ConditionStatus, Eip, InterfaceChoice, Node, Pool, Product, Service, ServiceId, Snapshot,
+    is_subnet,
+};
 use ironlb_publish::{AddressState, counted, overview};
 
 use super::render::HEADER;
 use crate::output::{Screen, Tone};
 use crate::table::Table;
+
+/// Name prefixes of interfaces that lead to no client: from MetalLB's ConfigMap `metallb-excludel2`, and those of Cilium and Calico's overlay.
+const INTERNAL: [&str; 13] = [
+    "docker",
+    "cbr",
+    "dummy",
+    "virbr",
+    "veth",
+    "cali",
+    "flannel",
+    "kube-",
+    "cni",
+    "nodelocaldns",
+    "lxc",
+    "cilium_",
+    "vxlan.calico",
+];
 
 /// The addresses that MetalLB's Services had before the move.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -125,6 +145,49 @@ pub(super) fn after(record: &Record, snapshot: &Snapshot) -> Vec<Row> {
     with_sharing(record.0.iter().map(row).collect(), record, held, "CHANGED")
 }
 
+/// A line for each Eip that may get the wrong interface. MetalLB answers on every interface, so its pools never had to name one.
+pub(super) fn interfaces(snapshot: &Snapshot, is_installed: bool) -> Vec<(Tone, String)> {
+    let reported = |node: &Node| {
+        snapshot.speakers.get(&node.name).into_iter().flat_map(|report| &report.interfaces).filter(|nic| nic.up)
+    };
+    let with_several = |node: &Node| {
+        let names = reported(node).map(|nic| nic.name.as_str());
+        let names: Vec<_> = names.filter(|name| !INTERNAL.iter().any(|start| name.starts_with(start))).collect();
+        (names.len() > 1).then(|| format!("node {} has {}", node.name, names.join(", ")))
+    };
+    let line = |eip: &Eip| {
+        if snapshot.speakers.values().all(|report| report.interfaces.is_empty()) {
+            let tone = if is_installed { Tone::Bad } else { Tone::Warning };
+            return Some((
+                tone,
+                format!("Eip {}: not checked yet: repeat the check when ironlb's speakers run", eip.name),
+            ));
+        }
+        let nodes = snapshot.nodes.values().map(AsRef::<Node>::as_ref);
+        let nodes = nodes.filter(|node| eip.node_selector.as_ref().is_none_or(|one| one.matches(&node.labels)));
+        let subnets = nodes.clone().flat_map(reported).flat_map(|nic| nic.prefixes.iter().copied()).filter(is_subnet);
+        let subnets: Vec<_> = subnets.map(AddressRange::prefix).collect();
+        let outside = Pool::new(eip.pool.ranges(), &subnets).first()?;
+        let mut undecided = nodes.filter(|node| node.layer2_interface.is_none()).peekable();
+        undecided.peek()?;
+        let start = format!(
+            "Eip {}: {outside} is in no node's subnet, so only the interface with the InternalIP answers",
+            eip.name
+        );
+        Some(match undecided.find_map(with_several) {
+            Some(node) => (Tone::Bad, format!("{start}, but {node}: set spec.interface")),
+            // Speakers do not report an interface without an address.
+            None => {
+                (Tone::Warning, format!("{start}: set spec.interface if clients use an interface without an address"))
+            }
+        })
+    };
+    let eips = snapshot.eips.values().filter(|eip| eip.in_layer2());
+    eips.filter(|eip| eip.interfaces.is_empty() && eip.interface == InterfaceChoice::BySubnet)
+        .filter_map(|eip| line(eip))
+        .collect()
+}
+
 /// A BgpPeer that should get the route to this address, and with which no node has a session.
 fn cut_off<'a>(state: &AddressState, snapshot: &'a Snapshot) -> Option<&'a String> {
     let eip = snapshot.eips.get(state.eip.as_ref()?).filter(|eip| eip.in_bgp())?;
@@ -158,21 +221,23 @@ fn with_sharing<'a>(
     rows
 }
 
-/// Adds the table and its sum to the screen. Returns true if no Service needs the user.
-pub(super) fn show(rows: &[Row], is_before: bool, screen: &mut Screen) -> bool {
+/// Adds the table and its sum to the screen. Returns true if the user has nothing to fix.
+pub(super) fn show(rows: &[Row], interfaces: &[(Tone, String)], is_before: bool, screen: &mut Screen) -> bool {
     let mut table = Table::new(&["SERVICE", "BEFORE", if is_before { "WITH IRONLB" } else { "NOW" }, "RESULT"]);
     for Row { service, before, after, tone, result } in rows {
         table.row(*tone, [service.to_string(), joined(before, ","), joined(after, ","), result.clone()]);
     }
     screen.line(Tone::Plain, "");
     screen.table(&table);
+    screen.section("Interfaces", interfaces.iter().cloned());
     let count = |tone| rows.iter().filter(|row| row.tone == tone).count();
-    let (all, bad) = (counted(rows.len(), "Service"), count(Tone::Bad));
+    let bad = count(Tone::Bad) + interfaces.iter().filter(|(tone, _)| *tone == Tone::Bad).count();
+    let (all, problems) = (counted(rows.len(), "Service"), counted(bad, "problem"));
     let sum = match (bad, is_before) {
         (0, true) => format!("Checked {all}: no address and no sharing will change."),
         (0, false) => format!("Checked {all}: no address has changed. Announced: {}.", count(Tone::Good)),
-        (_, true) => format!("Checked {all}: mend {bad} before you stop MetalLB."),
-        (_, false) => format!("Checked {all}: {bad} not as before."),
+        (_, true) => format!("Checked {all}: fix {problems} before you stop MetalLB."),
+        (_, false) => format!("Checked {all}: fix {problems} before you remove MetalLB."),
     };
     screen.paragraph(Tone::good_if(bad == 0), &sum);
     bad == 0

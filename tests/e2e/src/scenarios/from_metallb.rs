@@ -45,14 +45,14 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     guide.step("## 1. Convert").await?;
     guide.step("Then ask what would change:").await?;
     install(&guide).await?;
-    guide.step("Check once more").await?;
+    guide.check("Check once more").await?;
     beside_metallb(ns).await?;
     guide.step("## 4. Hand over").await?;
     row::check(ns, &taken_over()).await?;
     ensure!(guide.speakers().await? == cluster.site.nodes().len(), "MetalLB's speakers ended before step 5");
     guide.step("**With BGP**").await?;
     ensure!(guide.speakers().await? == 0, "MetalLB's speakers still run");
-    guide.confirm().await?;
+    guide.check("Confirm that each address").await?;
     web::answers_come_from_all(ns, ns.vip(0), 1).await?;
     check_finds_mistakes(&guide).await?;
 
@@ -151,11 +151,10 @@ impl Guide<'_> {
         self.run(self.page.shell_after(behind)?).await.with_context(|| behind.to_owned())
     }
 
-    async fn confirm(&self) -> Result<()> {
-        wait_for(PATIENCE, "the check of the guide to pass", || async {
-            self.step("Confirm that each address").await.map(|_| Some(()))
-        })
-        .await
+    /// Repeats a check, because the check needs the reports of the speakers.
+    async fn check(&self, behind: &str) -> Result<()> {
+        wait_for(PATIENCE, "the check of the guide to pass", || async { self.step(behind).await.map(|_| Some(())) })
+            .await
     }
 
     /// The number of MetalLB's speaker pods.

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use ironlb_ipam::{Overlay, plan};
-use ironlb_model::{OtherLoadBalancer, Product, Service, Snapshot};
+use ironlb_model::{OtherLoadBalancer, Product, ReportedInterface, Service, Snapshot};
 use ironlb_translate as translate;
 
 use super::*;
-use crate::migrate::check::{Record, Row, after, before};
+use crate::migrate::check::{Record, Row, after, before, interfaces, show};
 use crate::migrate::suppose;
-use crate::output::Tone;
+use crate::output::{Screen, Tone};
 
 /// Reads `NAMESPACE/NAME PORT HELD REQUESTED`. A dash is no address, and `key` is a sharing key in place of the request.
 fn service(line: &&str) -> Arc<Service> {
@@ -153,6 +153,42 @@ fn after_the_move_each_router_must_have_a_session() {
         });
         assert_rows(&after(&record, &with_speaker(snapshot, status)), &[wanted]);
     }
+}
+
+#[test]
+fn a_pool_outside_the_subnets_needs_an_interface_if_a_node_has_several() {
+    const ANY: &str = "L2Advertisement l {}";
+    let nic = |name: &str, prefix: &str| ReportedInterface {
+        name: name.into(),
+        alternative_names: Vec::new(),
+        up: name != "down",
+        prefixes: vec![prefix.parse().unwrap()],
+    };
+    let tones = |snapshot: &Snapshot, is_installed| {
+        let lines = interfaces(snapshot, is_installed);
+        let tone = lines.first().map(|(tone, _)| *tone);
+        assert_eq!(show(&[], &lines, true, &mut Screen::default()), tone != Some(Tone::Bad));
+        tone
+    };
+    for (advertisement, name, prefix, wanted) in [
+        (ANY, "e1", "10.1.0.1/24", Some(Tone::Bad)),
+        (ANY, "e1", "192.0.2.9/25", Some(Tone::Bad)),
+        (ANY, "e1", "192.0.2.9/24", None),
+        (ANY, "cni0", "10.1.0.1/24", Some(Tone::Warning)),
+        (ANY, "down", "10.1.0.1/24", Some(Tone::Warning)),
+        ("L2Advertisement l {interfaces: [e1]}", "e1", "10.1.0.1/24", None),
+        ("L2Advertisement l {nodeSelectors: [matchLabels: {a: x}]}", "e1", "10.1.0.1/24", None),
+        ("BGPAdvertisement b {}", "e1", "10.1.0.1/24", None),
+    ] {
+        let mut snapshot = with_speaker(snapshot(&[POOL, advertisement], &[], &[]), json!({}));
+        Arc::make_mut(snapshot.speakers.values_mut().next().unwrap()).interfaces =
+            vec![nic("e0", "10.0.0.1/24"), nic(name, prefix)];
+        assert_eq!(tones(&snapshot, true), wanted, "{advertisement} {name} {prefix}");
+        Arc::make_mut(snapshot.nodes.values_mut().next().unwrap()).layer2_interface = prefix.parse().ok();
+        assert_eq!(tones(&snapshot, true), None, "the node's annotation chooses");
+    }
+    let unreported = snapshot(&[POOL, ANY], &[], &[]);
+    assert_eq!([tones(&unreported, false), tones(&unreported, true)], [Some(Tone::Warning), Some(Tone::Bad)]);
 }
 
 fn with_speaker(mut snapshot: Snapshot, mut status: Value) -> Snapshot {
