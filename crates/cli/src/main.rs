@@ -56,7 +56,7 @@ enum Command {
     Bgp(bgp::Args),
     /// Write one archive for a bug report, without secrets.
     Report(report::Args),
-    /// Convert the configuration of another load balancer, and check the move.
+    /// Convert the configuration of another load balancer, and check the migration.
     #[command(subcommand)]
     Migrate(migrate::Command),
     /// Print the script that completes commands and flags in a shell.

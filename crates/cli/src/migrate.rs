@@ -1,4 +1,4 @@
-//! `ironlb migrate metallb`: converts MetalLB's configuration, and checks the move. It changes nothing in the cluster.
+//! `ironlb migrate metallb`: converts MetalLB's configuration, and checks the migration. It changes nothing in the cluster.
 //!
 //! `input.rs` reads, `documents.rs` finds the objects, `convert.rs` decides, and `render.rs` makes the files.
 
@@ -35,7 +35,7 @@ use crate::cluster::{Connection, known};
 use crate::facts::Facts;
 use crate::output::{Screen, Tone, escaped, print};
 
-/// The file with the addresses before the move.
+/// The file with the addresses before the migration.
 const RECORD: &str = "addresses.txt";
 
 /// The exit code if something is lost or changes. clap uses 2 for a wrong command line.
@@ -50,18 +50,18 @@ pub(crate) enum Command {
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// Read rendered YAML from this file or directory instead of the cluster; - is standard input. May be given several times.
-    #[arg(long, short, value_name = "FILE|FOLDER", conflicts_with = "check")]
+    #[arg(long, short, value_name = "FILE|DIRECTORY", conflicts_with = "check")]
     filename: Vec<PathBuf>,
 
     /// The values of MetalLB's chart, if the files do not have the DaemonSet of its speakers.
     #[arg(long, value_name = "FILE", conflicts_with = "check")]
     values: Option<PathBuf>,
 
-    /// The folder for the results. --check keeps the addresses from before the move there.
-    #[arg(long, value_name = "FOLDER", default_value = "from-metallb")]
+    /// The directory for the results. --check keeps the addresses from before the migration there.
+    #[arg(long, value_name = "DIRECTORY", default_value = "from-metallb")]
     to: PathBuf,
 
-    /// Before the move: whether an address or its sharing would change. After it: whether each address is the same and announced.
+    /// Before the migration: whether an address or its sharing would change. After it: whether each address is the same and announced.
     #[arg(long)]
     check: bool,
 
@@ -90,7 +90,7 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
     }
     let facts = Facts::read_overview(&args.connection, &client).await;
     let converted = convert_cluster(&args, &client, &speakers, &facts).await?;
-    // After the move, the addresses are not those from before it.
+    // After the migration, the addresses are not those from before it.
     let is_recorded = facts.has(&[Part::Services]) && is_before(&speakers, &facts);
     let record = if is_recorded { Some(renewed(&args.to, &facts.snapshot, &converted)?) } else { None };
     write(&converted, record.as_ref(), &args.to)
@@ -132,12 +132,12 @@ fn valid(converted: Converted) -> anyhow::Result<Converted> {
     bail!("{}; nothing was written", counted(errors, "error"))
 }
 
-fn write(converted: &Converted, record: Option<&Record>, folder: &Path) -> anyhow::Result<ExitCode> {
+fn write(converted: &Converted, record: Option<&Record>, directory: &Path) -> anyhow::Result<ExitCode> {
     let mut files = render::files(converted)?;
     files.extend(record.map(|record| (RECORD, record.text())));
-    save(folder, &files)?;
+    save(directory, &files)?;
     // The guide runs the script if it exists, and that of an earlier run would fail.
-    let script = folder.join(render::SECRETS);
+    let script = directory.join(render::SECRETS);
     if converted.passwords.is_empty() && is_written(&script) {
         fs::remove_file(&script).with_context(|| format!("cannot remove {}", script.display()))?;
     }
@@ -150,7 +150,7 @@ fn write(converted: &Converted, record: Option<&Record>, folder: &Path) -> anyho
     };
     let mut screen = Screen::default();
     let line =
-        |(name, _): &(&str, String)| (Tone::Plain, format!("{}: {}", folder.join(name).display(), content(name)));
+        |(name, _): &(&str, String)| (Tone::Plain, format!("{}: {}", directory.join(name).display(), content(name)));
     screen.section("Written", files.iter().map(line));
     let notes = |level| converted.notes.iter().filter(move |note| note.level == level).map(ToString::to_string);
     screen.section("Remarks", notes(Level::Remark).map(|text| (Tone::Plain, text)));
@@ -170,19 +170,20 @@ fn is_written(path: &Path) -> bool {
 }
 
 /// Writes all files, or none if one of them would replace a file of the user.
-fn save(folder: &Path, files: &[(&str, String)]) -> anyhow::Result<()> {
-    for path in files.iter().map(|(name, _)| folder.join(name)) {
+fn save(directory: &Path, files: &[(&str, String)]) -> anyhow::Result<()> {
+    for path in files.iter().map(|(name, _)| directory.join(name)) {
         if path.exists() && !is_written(&path) {
-            bail!("{} exists, and this command has not written it: choose another folder with --to", path.display());
+            bail!("{} exists, and this command has not written it: choose another directory with --to", path.display());
         }
     }
-    let written = fs::create_dir_all(folder);
-    let written = written.and_then(|()| files.iter().try_for_each(|(name, text)| fs::write(folder.join(name), text)));
-    written.with_context(|| format!("cannot write into {}", folder.display()))
+    let written = fs::create_dir_all(directory);
+    let written =
+        written.and_then(|()| files.iter().try_for_each(|(name, text)| fs::write(directory.join(name), text)));
+    written.with_context(|| format!("cannot write into {}", directory.display()))
 }
 
-fn recorded(folder: &Path) -> anyhow::Result<Option<Record>> {
-    let path = folder.join(RECORD);
+fn recorded(directory: &Path) -> anyhow::Result<Option<Record>> {
+    let path = directory.join(RECORD);
     match fs::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         text => Record::parse(&text.with_context(|| format!("cannot read {}", path.display()))?)
@@ -191,8 +192,8 @@ fn recorded(folder: &Path) -> anyhow::Result<Option<Record>> {
     }
 }
 
-fn renewed(folder: &Path, snapshot: &Snapshot, converted: &Converted) -> anyhow::Result<Record> {
-    Ok(recorded(folder)?.unwrap_or_default().renewed(snapshot, converted.class.as_deref()))
+fn renewed(directory: &Path, snapshot: &Snapshot, converted: &Converted) -> anyhow::Result<Record> {
+    Ok(recorded(directory)?.unwrap_or_default().renewed(snapshot, converted.class.as_deref()))
 }
 
 async fn check(args: &Args, client: &Client, speakers: &[Value], facts: Facts) -> anyhow::Result<ExitCode> {
@@ -218,26 +219,27 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: Facts) -
         let has_settings = is_installed || snapshot.settings != Settings::default();
         let settings = if has_settings { &facts.running.source } else { "converted from MetalLB's" };
         suppose(&mut snapshot, &converted, has_settings);
-        screen.line(Tone::Heading, "Before the move");
+        screen.line(Tone::Heading, "Before the migration");
         screen.line(Tone::Plain, &format!("  Eips: {eips}; settings: {settings}"));
-        screen.line(Tone::Plain, &format!("  {} keeps the addresses for the check after the move", path.display()));
+        screen
+            .line(Tone::Plain, &format!("  {} keeps the addresses for the check after the migration", path.display()));
         (check::interfaces(&snapshot, is_installed), check::before(&record, snapshot))
     } else {
         let Some(record) = recorded(&args.to)? else {
             bail!(
-                "there is no {}, so the addresses before the move are not known: give the same --to as then",
+                "there is no {}, so the addresses before the migration are not known: give the same --to as then",
                 path.display()
             );
         };
-        screen.line(Tone::Heading, &format!("After the move, compared with {}", path.display()));
+        screen.line(Tone::Heading, &format!("After the migration, compared with {}", path.display()));
         (check::interfaces(&facts.snapshot, is_installed), check::after(&record, &facts.snapshot))
     };
     let is_good = check::show(&rows, &interfaces, is_before, &mut screen);
     if let Some((namespace, name)) = &controller {
-        let mend = format!("kubectl -n {namespace} scale deployment {name} --replicas=0");
+        let fix = format!("kubectl -n {namespace} scale deployment {name} --replicas=0");
         screen.paragraph(
             Tone::Bad,
-            &format!("MetalLB's controller still runs, and clears all addresses when its pools go: {mend}"),
+            &format!("MetalLB's controller still runs, and clears all addresses when its pools go: {fix}"),
         );
     }
     print(&screen.coloured())?;

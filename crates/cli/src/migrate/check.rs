@@ -31,7 +31,7 @@ const INTERNAL: [&str; 13] = [
     "vxlan.calico",
 ];
 
-/// The addresses that MetalLB's Services had before the move.
+/// The addresses that MetalLB's Services had before the migration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Record(pub(super) BTreeMap<ServiceId, BTreeSet<IpAddr>>);
 
@@ -51,7 +51,7 @@ impl Record {
 
     pub(super) fn text(&self) -> String {
         let lines: Vec<String> = self.0.iter().map(|(id, all)| format!("{id} {}\n", joined(all, " "))).collect();
-        format!("{HEADER}# The addresses of the Services before the move, for --check.\n{}", lines.concat())
+        format!("{HEADER}# The addresses of the Services before the migration, for --check.\n{}", lines.concat())
     }
 
     /// The record of today's Services of MetalLB. An older entry stays if MetalLB has cleared the status, or if ironlb has written it.

@@ -1,4 +1,4 @@
-//! Reads files, folders and the cluster. It changes nothing.
+//! Reads files, directories and the cluster. It changes nothing.
 
 use std::collections::BTreeSet;
 use std::io::Read as _;

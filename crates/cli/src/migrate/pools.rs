@@ -191,7 +191,7 @@ fn restrict(eip: &mut Value, allocation: &Field<'_>, cluster: Option<&Cluster>) 
     if !selectors.contains(&Selector::default()) {
         if !others.is_empty() {
             names.extend(cluster.into_iter().flat_map(|cluster| selectors::names(&others, &cluster.namespaces)));
-            let mend = match cluster {
+            let fix = match cluster {
                 // Without namespaces, the Eip would serve all.
                 _ if names.is_empty() && labels.is_none() => {
                     eip["disable"] = true.into();
@@ -200,7 +200,7 @@ fn restrict(eip: &mut Value, allocation: &Field<'_>, cluster: Option<&Cluster>) 
                 Some(_) => "the Eip lists today's namespaces, and you must add new ones to it",
                 None => "namespaces that only the other selectors select get no address until you list them in the Eip",
             };
-            field.lose(&format!("ironlb selects namespaces by one set of labels: {mend}"));
+            field.lose(&format!("ironlb selects namespaces by one set of labels: {fix}"));
         }
         (eip["namespaces"], eip["namespaceSelector"]) = (unless_empty(names), json!(labels));
     }

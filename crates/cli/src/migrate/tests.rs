@@ -484,15 +484,15 @@ fn a_field_with_foreign_text_is_refused_and_not_quoted() {
 
 #[test]
 fn another_run_leaves_no_script_for_a_password_that_is_gone() {
-    let folder = std::env::temp_dir().join(format!("ironlb-migrate-{}", std::process::id()));
+    let directory = std::env::temp_dir().join(format!("ironlb-migrate-{}", std::process::id()));
     let has_script = |peer: &str| {
-        super::write(&of_lines(&[POOL, peer]), None, &folder).unwrap();
-        folder.join(render::SECRETS).exists()
+        super::write(&of_lines(&[POOL, peer]), None, &directory).unwrap();
+        directory.join(render::SECRETS).exists()
     };
     let found = [has_script(&PEER.replace('}', ", password: x}")), has_script(PEER)];
-    std::fs::write(folder.join(render::SECRETS), "the user's own").unwrap();
+    std::fs::write(directory.join(render::SECRETS), "the user's own").unwrap();
     let keeps_the_users = has_script(PEER);
-    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::remove_dir_all(&directory).unwrap();
     assert_eq!((found, keeps_the_users), ([true, false], true));
 }
 

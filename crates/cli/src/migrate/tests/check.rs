@@ -58,7 +58,7 @@ fn new_services_get_addresses_in_the_order_of_metallb() {
 }
 
 #[test]
-fn before_the_move_each_change_is_named() {
+fn before_the_migration_each_change_is_named() {
     const SHARED: [&str; 2] = ["a/x 1 192.0.2.1 192.0.2.1", "b/x 2 192.0.2.1 192.0.2.1"];
     const KEYED: [&str; 2] = ["a/x 1 192.0.2.1 key", "b/x 2 192.0.2.1 key"];
     let table: &[(&[&str], &[&str], &[&str])] = &[
@@ -111,7 +111,7 @@ fn the_record_survives_a_cleared_status() {
 }
 
 #[test]
-fn after_the_move_each_address_must_be_the_same_and_announced() {
+fn after_the_migration_each_address_must_be_the_same_and_announced() {
     let record = Record::parse("a/x 192.0.2.7").unwrap();
     let answers = json!({"owned": [{"vip": "192.0.2.7", "interface": "e0"}]});
     let withholds = |reason| json!({"withheld": [{"vip": "192.0.2.7", "reason": reason, "message": "m"}]});
@@ -133,7 +133,7 @@ fn after_the_move_each_address_must_be_the_same_and_announced() {
 }
 
 #[test]
-fn after_the_move_each_router_must_have_a_session() {
+fn after_the_migration_each_router_must_have_a_session() {
     let record = Record::parse("a/x 192.0.2.7").unwrap();
     for (peers, is_off, wanted) in [
         ("r, s", false, "NOT ANNOUNCED: no node has a session with BgpPeer s"),
