@@ -400,10 +400,10 @@ impl Lan {
         self.own.get(vip).is_some()
     }
 
-    /// True if another node offers the vip and still answers for it.
+    /// True if another node answers for the vip: it owns or offers the vip.
     #[must_use]
-    pub fn is_offered(&self, vip: IpAddr) -> bool {
-        !self.others.contains_key(&vip) && self.members.offers_of(vip).next().is_some()
+    pub fn is_answered_by_other(&self, vip: IpAddr) -> bool {
+        self.others.contains_key(&vip) || self.members.offers_of(vip).next().is_some()
     }
 
     /// The vips that this node answers for, until [`Lan::valid_until`].

@@ -149,7 +149,8 @@ impl Speaker {
             let mut candidacies = elected.remove(interface).unwrap_or_default();
             // The last owner answers until kube-proxy on this node serves the vip. A new vip has no owner.
             let waits = |vip: &IpAddr| self.memory.waits_for_kube_proxy(*vip) && !new.contains(vip);
-            candidacies.retain(|vip, _| lan.owns(*vip) || !(waits(vip) || waits_for_rules && lan.is_offered(*vip)));
+            candidacies
+                .retain(|vip, _| lan.owns(*vip) || !(waits(vip) || waits_for_rules && lan.is_answered_by_other(*vip)));
             // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the vip free.
             if lan.lacks_hellos() {
                 candidacies.retain(|vip, _| !matches!(withheld.get(vip), Some(Reason::NoLocalEndpoint { .. })));
