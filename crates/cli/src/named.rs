@@ -14,9 +14,10 @@ const PLACES: [&str; 8] =
     ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "ARCHITECTURE.md", "docs", "examples", "charts", "crates"];
 
 /// Other programs in our pages: their flags and fields are not ours.
-const OTHER_PROGRAMS: [&str; 16] = [
+const OTHER_PROGRAMS: [&str; 17] = [
     "apt-get",
     "cargo",
+    "conntrack",
     "cosign",
     "ctr",
     "curl",

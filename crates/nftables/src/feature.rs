@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_model::{Hop, IpFamily, Port, Rejected, Rules, Transport, successor};
-use netlink_packet_netfilter::nftables::InetHookNumber::{Forward, PostRouting, PreRouting};
+use netlink_packet_netfilter::nftables::InetHookNumber::{Forward, LocalOut, PostRouting, PreRouting};
 use netlink_packet_netfilter::nftables::Operator::GreaterThan;
 
 use crate::rule::Field::{
@@ -33,8 +33,19 @@ const SHORT_SYN: Object = Object::SynTimeout(1);
 /// once is soon covered again.
 const SLOW_FOR: Duration = Duration::from_mins(1);
 
+/// So do all pods with its port, because the next SYN of that client may get another slow pod. Chosen: longer than the pauses between the
+/// first SYNs of a client. A map from the pod to its vip would be more exact, but `nft` 1.0.6 crashes when it reads such a rule.
+const SLOW_PORT_FOR: Duration = Duration::from_secs(10);
+
+/// The counter of the probes that have passed the firewall of this node, and their UDP port ("discard", RFC 863). They have TTL 1.
+pub(crate) const PROBES: &str = "probes";
+pub(crate) const PROBE_PORT: u16 = 9;
+
+const UDP: u8 = 17;
+
 // Conntrack has the priority -200, and the DNAT of kube-proxy has -100.
 const BEFORE_NAT: Base = ("filter", PreRouting, -150);
+const BEFORE_CONNTRACK: Base = ("filter", LocalOut, -300);
 const LAST_NAT: Base = ("nat", PreRouting, 100);
 const AFTER_NAT: Base = ("filter", PreRouting, 100);
 const FORWARDED: Base = ("filter", Forward, 100);
@@ -102,7 +113,7 @@ impl Feature {
 fn forward(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     let family = table.family;
     let rule = || Rule::new(family);
-    table.objects = vec![Object::Counter(SENT), Object::Counter(RECEIVED)];
+    table.objects = vec![Object::Counter(SENT), Object::Counter(RECEIVED), Object::Counter(PROBES)];
     addresses(table, "vips", &rules.vips);
     let known = || rule().has(CtState, ESTABLISHED);
     // Most packets leave here, without a lookup in a set.
@@ -123,6 +134,11 @@ fn forward(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     let key = [InInterface, Destination];
     let unknown = unknown.into_iter().chain(errors).map(|rule| rule.dispatch(&key, "hops"));
     table.chain("vip", None, [received].into_iter().chain(unknown));
+
+    // A probe takes the path of a forwarded packet through the firewall, and ends before the interface.
+    let probe = || rule().is(Ttl, 1).is(Protocol, UDP).port_is(PROBE_PORT).is_in(&[Destination], "vips");
+    table.chain("output", Some(BEFORE_CONNTRACK), [probe().notrack()]);
+    table.chain("postrouting", Some(OUTGOING), [probe().apply(Object::Counter(PROBES)).drop()]);
 
     let mut chains: BTreeMap<Hop, Arc<str>> = BTreeMap::new();
     let elements = hops.iter().map(|(vip, hop)| Element {
@@ -158,13 +174,24 @@ fn retry(table: &mut Table, vips: &[IpAddr]) {
     addresses(table, "vips", vips);
     // Only pods in `tried` can become slow, so forged packets cannot fill that set.
     table.set("tried", &[Destination], SetKind::Dynamic(SLOW_FOR), []);
+    table.set("slow-ports", &[Protocol, Field::Port], SetKind::Dynamic(SLOW_PORT_FOR), []);
     table.set("slow", &[Destination], SetKind::Dynamic(SLOW_FOR), []);
     let syn =
         Rule::new(family).has(CtState, NEW).is(Protocol, TCP).flags(SYN | ACK, SYN).is_in(&[InInterface], "external");
-    let syn = syn.is_in(&[CtDestination], "vips").is_not_in(&[Destination], "slow");
-    table.chain("routed", Some(FORWARDED), [syn.remember(Destination, "tried").apply(SHORT_SYN)]);
+    let syn = syn
+        .is_in(&[CtDestination], "vips")
+        .is_not_in(&[Protocol, Field::Port], "slow-ports")
+        .is_not_in(&[Destination], "slow");
+    table.chain("routed", Some(FORWARDED), [syn.remember(&[Destination], "tried").apply(SHORT_SYN)]);
     let late = Rule::new(family).has(CtState, INVALID).is(Protocol, TCP).flags(SYN | ACK, SYN | ACK);
-    table.chain("prerouting", Some(BEFORE_NAT), [late.is_in(&[Source], "tried").remember(Source, "slow")]);
+    table.chain(
+        "prerouting",
+        Some(BEFORE_NAT),
+        [late
+            .is_in(&[Source], "tried")
+            .remember(&[Protocol, Field::SourcePort], "slow-ports")
+            .remember(&[Source], "slow")],
+    );
     // A client gives up if it hears that the network or the host of the pod is unreachable.
     let (unreachable, codes) = by_family(family, (3, [0, 1]), (1, [0, 3]));
     let error =
@@ -191,7 +218,7 @@ fn reject(table: &mut Table, rules: &Rules, Rejected { aggregates, open_ports, o
     let element = |(address, port): &(IpAddr, Port)| {
         let protocol = match port.transport {
             Transport::Tcp => TCP,
-            Transport::Udp => 17,
+            Transport::Udp => UDP,
             Transport::Sctp => 132,
         };
         Element::of(&[&octets(*address), &[protocol], &port.number.to_be_bytes()])

@@ -1,6 +1,7 @@
 //! A table in the kernel, and the netlink socket that owns it.
 
 use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd as _, OwnedFd};
 
 use netlink_packet_core::{
@@ -14,6 +15,7 @@ use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, setsockopt, socket, sockopt,
 };
 
+use crate::feature::{PROBE_PORT, PROBES};
 use crate::rule::{Object, family_number};
 use crate::table::{OBJECT_DATA, Table, object_name};
 
@@ -69,6 +71,22 @@ impl LoadedTable {
         data.emit_value(&mut bytes);
         let packets = NlasIterator::new(&bytes).map_while(Result::ok).find(|attribute| attribute.kind() == PACKETS)?;
         Some(u64::from_be_bytes(packets.value().try_into().ok()?))
+    }
+
+    /// True if a firewall of this node would drop the packets that this table forwards to `vip`. They pass the output hook without a
+    /// conntrack entry, which a firewall with a drop policy seldom allows.
+    #[must_use]
+    pub fn is_blocked(&self, vip: IpAddr) -> bool {
+        let Some(before) = self.packets(PROBES) else { return false };
+        let target = SocketAddr::new(vip, PROBE_PORT);
+        let probe = || {
+            let socket = socket2::Socket::new(socket2::Domain::for_address(target), socket2::Type::DGRAM, None)?;
+            if vip.is_ipv4() { socket.set_ttl_v4(1) } else { socket.set_unicast_hops_v6(1) }?;
+            socket.send_to(&[], &target.into())
+        };
+        // Each rule that drops causes EPERM, also the last rule of this table. Other errors, such as a missing route, show nothing.
+        probe().is_err_and(|error| error.raw_os_error() == Some(nix::libc::EPERM))
+            && self.packets(PROBES) == Some(before)
     }
 
     fn commit(self, first: Option<Message>, content: Table) -> io::Result<Self> {

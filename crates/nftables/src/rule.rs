@@ -25,6 +25,7 @@ pub(crate) enum Field {
     Destination,
     /// The hop limit in IPv6.
     Ttl,
+    SourcePort,
     Port,
     TcpFlags,
     IcmpType,
@@ -42,7 +43,7 @@ impl Field {
         match self {
             Self::Source | Self::SourceNetwork(_) | Self::Destination | Self::CtDestination => by_family(family, 4, 16),
             Self::InInterface | Self::OutInterface | Self::CtState | Self::CtStatus => 4,
-            Self::Port => 2,
+            Self::SourcePort | Self::Port => 2,
             Self::Protocol | Self::Ttl | Self::TcpFlags | Self::IcmpType | Self::IcmpCode | Self::CtProtocol => 1,
         }
     }
@@ -95,10 +96,18 @@ impl Rule {
     }
 
     /// Adds the value to a set, or restarts its timeout. The rule ends if the set is full.
-    pub(crate) fn remember(self, field: Field, set: &str) -> Self {
+    pub(crate) fn remember(self, fields: &[Field], set: &str) -> Self {
         let (name, operation, key, update) = (1, 3, 4, 1);
-        self.load(&[field])
+        self.load(fields)
             .other("dynset", [text(name, set), number(operation, update), number(key, Register::Reg1.into())])
+    }
+
+    pub(crate) fn notrack(self) -> Self {
+        self.other("notrack", [])
+    }
+
+    pub(crate) fn port_is(self, port: u16) -> Self {
+        self.load(&[Field::Port]).test(Operator::Equal, port.to_be_bytes().into())
     }
 
     /// Applies a named counter or conntrack timeout.
@@ -179,7 +188,7 @@ impl Rule {
                 Field::Ttl => self.with(header(NETWORK_HEADER, by_family(family, 8, 7))),
                 Field::Port => self.with(header(TRANSPORT_HEADER, 2)),
                 Field::TcpFlags => self.with(header(TRANSPORT_HEADER, 13)),
-                Field::IcmpType => self.with(header(TRANSPORT_HEADER, 0)),
+                Field::SourcePort | Field::IcmpType => self.with(header(TRANSPORT_HEADER, 0)),
                 Field::IcmpCode => self.with(header(TRANSPORT_HEADER, 1)),
                 Field::CtState => self.other("ct", [destination, number(key, 0)]),
                 Field::CtStatus => self.other("ct", [destination, number(key, 2)]),

@@ -59,6 +59,11 @@ pub(crate) enum MissingRules {
     #[error("this node has no connection draining, because net.netfilter.nf_conntrack_tcp_loose is 0; set it to 1")]
     StrictConntrack,
     #[error(
+        "this node has no connection draining, because its firewall drops forwarded packets; accept the conntrack state untracked in its \
+         output chain"
+    )]
+    BlockedByFirewall,
+    #[error(
         "{0} has no connection draining, because more than 16 nodes of this subnet serve it; select fewer with spec.nodeSelector of its Eip"
     )]
     TooManyNodes(std::net::IpAddr),
@@ -70,6 +75,7 @@ impl MissingRules {
             Self::KernelRefused(_) => "KernelRefused",
             Self::UnsupportedProxy => "UnsupportedProxy",
             Self::StrictConntrack => "StrictConntrack",
+            Self::BlockedByFirewall => "BlockedByFirewall",
             Self::TooManyNodes(_) => "TooManyNodes",
         }
     }
@@ -164,8 +170,8 @@ async fn run(
             let Decision { snapshot, is_current, step, report, .. } = &*decision;
             let (interfaces, proxy) = (&*Arc::clone(&interfaces.borrow()), *modes.borrow());
             let (is_current, report, probes) = (*is_current, &report.shared, &probes);
-            let plan = RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes }.plan();
-            tables.load(&plan.rules);
+            let mut plan = RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes }.plan();
+            tables.load(&mut plan.rules);
             status.note(&tables, &plan, proxy);
             probed = plan.probed;
         }
@@ -181,6 +187,7 @@ impl RulesStatus {
     fn note(&mut self, tables: &Tables, plan: &RulePlan, proxy: ProxyMode) {
         let unsupported = (proxy == ProxyMode::Unknown).then_some(MissingRules::UnsupportedProxy);
         let unsupported = unsupported.or(tables.is_strict().then_some(MissingRules::StrictConntrack));
+        let unsupported = unsupported.or(tables.is_blocked().then_some(MissingRules::BlockedByFirewall));
         // A family without vips counts, so that its first vip changes no report.
         let families = |feature| {
             IpFamily::ALL

@@ -54,6 +54,22 @@ fn a_connection_survives_moves_an_upgrade_and_a_firewall_reload() {
 }
 
 #[test]
+fn a_firewall_that_drops_forwarded_packets_is_found() {
+    for site in sites() {
+        let (table, connection) = (site.load(3, "t", Feature::Forward, &site.rules(3)), site.open());
+        let is_blocked = || site.node(3).run(|| table.is_blocked(site.vip()));
+        assert!(!is_blocked());
+        site.node(3).sh("nft 'table inet wall {
+            chain out { type filter hook output priority 0; policy drop; ct state new,established,related accept; }
+        }'");
+        assert!(is_blocked());
+        site.node(3).sh("nft add rule inet wall out ct state untracked accept");
+        site.route_to(3);
+        assert_eq!((is_blocked(), echo(&connection)), (false, Ok(())));
+    }
+}
+
+#[test]
 fn a_node_without_rules_gets_a_packet_last() {
     for site in sites() {
         let connections = [1, 2, 3].map(|n| {
@@ -130,12 +146,18 @@ fn a_slow_pod_gets_its_connections() {
     for site in sites() {
         drop(site.open());
         let _table = site.load(1, "t", Feature::Retry, &site.rules(1));
+        // Each SYN gets another address of the pod.
+        let pods: Vec<String> = (0..99).map(|n| format!("{n}: {}", site.address(1, 10 + n))).collect();
+        site.proxy(1, &format!("dnat to numgen inc mod 99 map {{ {} }}", pods.join(", ")));
+        let add = (10..30).map(|n| format!("ip address add {} dev eth0", site.address(1, n)));
+        site.pod(1).sh(&add.collect::<Vec<_>>().join(";"));
+        let _server = site.pod(1).run(|| std::net::TcpListener::bind("[::]:8080")).unwrap();
         // The pod loses each SYN-ACK once, and repeats it after a second. By then a short conntrack entry has expired.
         site.pod(1).sh("nft 'table inet slow {
             set seen { type inet_service; flags dynamic; }
             chain out { type filter hook output priority 0; tcp flags syn tcp dport != @seen add @seen { tcp dport } drop; }
         }'");
-        site.open();
+        site.connect(site.vip(), 8080, PATIENCE).unwrap();
     }
 }
 

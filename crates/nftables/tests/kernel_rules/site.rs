@@ -75,13 +75,16 @@ impl Site {
                 "ip link set eth0 up; ip address add {pod}/{length} dev eth0; ip route add default via {gateway}"
             ));
             site.proxy(n, &format!("dnat to {pod}"));
-            let listener = site.pod(n).run(|| TcpListener::bind((pod, 80))).unwrap();
+            let listener = site.pod(n).run(|| TcpListener::bind("[::]:80")).unwrap();
             thread::spawn(move || {
                 for stream in listener.incoming().flatten() {
                     thread::spawn(move || io::copy(&mut &stream, &mut &stream));
                 }
             });
-            site.client.sh(&format!("for n in $(seq 100); do ping -c 1 -W 1 {own} && break; done"));
+            // An IPv6 address is tentative for a moment, also without duplicate address detection.
+            for (host, neighbor) in [(&site.client, own), (site.node(n), pod)] {
+                host.sh(&format!("for n in $(seq 200); do ping -c 1 -W 1 {neighbor} && break; sleep 0.1; done"));
+            }
         }
         site.route_to(1);
         site

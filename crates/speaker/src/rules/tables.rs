@@ -1,6 +1,7 @@
 //! The tables of this speaker in the kernel.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 use std::{fs, io};
 
@@ -11,6 +12,9 @@ use ironlb_nftables::{Feature, LoadedTable, RECEIVED, SENT};
 
 /// The first and the longest wait before a refused table is tried again. Chosen: each attempt can make the kernel run `modprobe`.
 const RETRIES: [Duration; 2] = [Duration::from_secs(1), Duration::from_mins(1)];
+
+/// Forwarding ends after this many checks in a row with a dropped probe. Chosen: the reload of a firewall resets no connection.
+const DROPPED_PROBES: u8 = 3;
 
 /// Forwarded packets, in both families.
 #[derive(Debug, Clone, Copy, Default)]
@@ -23,6 +27,9 @@ pub(super) struct Tables {
     id: u64,
     all: BTreeMap<(Feature, IpFamily), io::Result<LoadedTable>>,
     sysctls: BTreeMap<String, String>,
+    /// A vip of each family.
+    probed: Vec<IpAddr>,
+    dropped_probes: u8,
     backoff: Backoff,
     retry_at: Option<Timestamp>,
 }
@@ -33,16 +40,23 @@ impl Tables {
             id,
             all: BTreeMap::new(),
             sysctls: sysctls(),
+            probed: Vec::new(),
+            dropped_probes: 0,
             backoff: Backoff::new(RETRIES[0], RETRIES[1]),
             retry_at: None,
         }
     }
 
-    pub(super) fn load(&mut self, rules: &BTreeMap<IpFamily, Rules>) {
+    pub(super) fn load(&mut self, rules: &mut BTreeMap<IpFamily, Rules>) {
+        self.probed = rules.values().filter_map(|rules| rules.vips.first().copied()).collect();
+        // A reset is better than a connection that hangs. The table stays for the probes.
+        if self.is_blocked() {
+            rules.values_mut().filter_map(|rules| rules.hops.as_mut()).for_each(Vec::clear);
+        }
         let mut before = std::mem::take(&mut self.all);
         let is_strict = self.is_strict();
         for feature in Feature::ALL.into_iter().filter(|feature| !is_strict || *feature != Feature::Forward) {
-            for (family, rules) in rules {
+            for (family, rules) in &*rules {
                 let Some(content) = feature.table(*family, rules) else { continue };
                 let table = match before.remove(&(feature, *family)) {
                     Some(table) => table.and_then(|table| table.update(content)),
@@ -64,7 +78,16 @@ impl Tables {
         // The table for retries has a copy of the timeouts, and kube-proxy sets them when it starts.
         let has_changed = std::mem::replace(&mut self.sysctls, sysctls()) != self.sysctls;
         self.all.retain(|(feature, _), table| !(is_due && table.is_err() || has_changed && *feature == Feature::Retry));
-        is_due || has_changed
+        let is_dropped = |vip: &IpAddr| matches!(self.all.get(&(Feature::Forward, IpFamily::of(*vip))), Some(Ok(table)) if table.is_blocked(*vip));
+        let was_blocked = self.is_blocked();
+        self.dropped_probes =
+            if self.probed.iter().any(is_dropped) { self.dropped_probes.saturating_add(1) } else { 0 };
+        is_due || has_changed || was_blocked != self.is_blocked()
+    }
+
+    /// True if a firewall of this node drops forwarded packets.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.dropped_probes >= DROPPED_PROBES
     }
 
     pub(super) fn clear(&mut self) {
