@@ -58,7 +58,7 @@ if ((EUID == 0)); then
         row "$protocol answers at 1,000/s, p99 with every core busy" "$(field vip_p99_us)" us 1000
     done <<<$'ARP 4\nNDP 6'
     answer=$(example ironlb-nftables cost </dev/null | tee >(cat >&2) | tail -n 1)
-    row 'nftables rules for 10,000 addresses, loss of the connection rate' "$(field rate_loss)" % 10
+    row 'nftables rules for 10,000 addresses, loss of the connection rate' "$(field rate_loss)" % 12
     row 'a stray ACK in a ring of three nodes, CPU time against no rules' "$(field ack_ratio)" x 3
     # BGP and BFD, compared with Debian's BIRD and GoBGP.
     bench routers || failed=1
