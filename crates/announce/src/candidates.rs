@@ -180,8 +180,8 @@ fn preference(node: &Node, exclude_label: ExcludeLabel, is_down: bool) -> Prefer
 
 /// True if the node has been without network for [`DISCONNECTED_FOR`], or its network never worked.
 fn is_disconnected(node: &Node, memory: &Memory, now: Timestamp) -> bool {
-    let worked_at = memory.connected_at.get(&node.name);
-    node.network_unavailable && worked_at.is_none_or(|at| now.since(*at) >= DISCONNECTED_FOR)
+    let since = memory.disconnected_since.get(&node.name).copied().flatten();
+    node.network_unavailable && since.is_none_or(|at| now.since(at) >= DISCONNECTED_FOR)
 }
 
 /// True if the node has been NotReady for [`NOT_READY_FOR`].

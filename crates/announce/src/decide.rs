@@ -204,11 +204,10 @@ fn reason_of_other_owner(candidates: &Candidates<'_>, winner: Option<usize>, own
 /// The time at which a node reaches [`NOT_READY_FOR`] or [`DISCONNECTED_FOR`].
 fn next_change(snapshot: &Snapshot, view: &LocalView, memory: &Memory, now: Timestamp) -> Option<Timestamp> {
     let since = snapshot.nodes.values().filter(|n| !n.ready).filter_map(|n| memory.not_ready_since.get(&n.name));
-    let worked = snapshot.nodes.values().filter(|n| n.network_unavailable);
-    let worked = worked.filter_map(|n| memory.connected_at.get(&n.name)).map(|at| *at + DISCONNECTED_FOR);
+    let disconnected = memory.disconnected_since.values().flatten().map(|since| *since + DISCONNECTED_FOR);
     since
         .map(|since| *since + NOT_READY_FOR)
-        .chain(worked)
+        .chain(disconnected)
         .chain(health::next_change(view))
         .filter(|at| *at > now)
         .min()

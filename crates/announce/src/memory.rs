@@ -32,8 +32,8 @@ pub struct Memory {
     pub leaving: BTreeMap<IpAddr, Timestamp>,
     /// When this speaker first saw each NotReady node in that state.
     pub not_ready_since: BTreeMap<NodeName, Timestamp>,
-    /// When this speaker last saw each node with a working network.
-    pub connected_at: BTreeMap<NodeName, Timestamp>,
+    /// The nodes that this speaker has seen with a working network, and since when each has none.
+    pub disconnected_since: BTreeMap<NodeName, Option<Timestamp>>,
     /// Whether kube-proxy serves each vip that has an endpoint on this node and policy Local.
     pub proxied: BTreeMap<IpAddr, Proxied>,
     /// True before the first decision, if another speaker ran on this node since the last boot. Routers may still have the routes of that

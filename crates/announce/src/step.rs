@@ -64,10 +64,10 @@ fn remember(vips: &[Vip<'_>], snapshot: &Snapshot, memory: &mut Memory, now: Tim
     let not_ready = snapshot.nodes.values().filter(|node| !node.ready);
     memory.not_ready_since = not_ready.map(|node| (node.name.clone(), since(&node.name))).collect();
 
-    let before = std::mem::take(&mut memory.connected_at);
-    let connected_at = |node: &Node| if node.network_unavailable { before.get(&node.name).copied() } else { Some(now) };
-    let connected = snapshot.nodes.values().filter_map(|node| Some((node.name.clone(), connected_at(node)?)));
-    memory.connected_at = connected.collect();
+    let before = std::mem::take(&mut memory.disconnected_since);
+    let since = |node: &Node| Some(if node.network_unavailable { before.get(&node.name)?.or(Some(now)) } else { None });
+    memory.disconnected_since =
+        snapshot.nodes.values().filter_map(|node| Some((node.name.clone(), since(node)?))).collect();
 }
 
 #[cfg(test)]

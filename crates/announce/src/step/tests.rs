@@ -108,9 +108,10 @@ fn a_node_without_network_leaves_its_vips_to_other_nodes_after_15_seconds() {
         |site: &Snapshot, memory: &mut Memory, millis| step(site, &view, memory, at(millis)).announcements.layer2.len();
     assert_eq!(owned(&site, &mut memory, 0), 4);
     edit_node(&mut site, 0, |node| node.network_unavailable = true);
-    assert_eq!([1000, 14_999, 15_000].map(|millis| owned(&site, &mut memory, millis)), [4, 4, 0]);
+    assert_eq!([3_600_000, 3_614_999, 3_615_000].map(|millis| owned(&site, &mut memory, millis)), [4, 4, 0]);
     edit_node(&mut site, 1, |node| node.network_unavailable = true);
-    assert_eq!(owned(&site, &mut memory, 30_000), 4, "no node is better");
+    assert_eq!(owned(&site, &mut memory, 3_620_000), 0, "the other node has its own 15 s");
+    assert_eq!(owned(&site, &mut memory, 3_635_000), 4, "no node is better");
     // A node whose network never worked gets no time.
     edit_node(&mut site, 1, |node| node.network_unavailable = false);
     assert_eq!(owned(&site, &mut Memory::default(), 30_000), 0);
