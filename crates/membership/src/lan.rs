@@ -384,7 +384,8 @@ impl Lan {
     /// When to call [`Lan::handle_timeout`].
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Timestamp> {
-        self.link.is_up.then(|| (self.now + TICK).min(self.hello_due()).max(self.now))
+        let withdrawal = self.leaves_at.filter(|_| !self.own.is_empty());
+        self.link.is_up.then(|| (self.now + TICK).min(self.hello_due()).max(self.now)).or(withdrawal)
     }
 
     /// The epoch of each claim of this node. None while it hears no host, because other nodes take its vips then.

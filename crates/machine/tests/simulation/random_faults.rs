@@ -177,6 +177,10 @@ impl Run {
 
     fn run(&mut self) -> Verdict {
         self.wait(4000, true)?;
+        // A rule that counts from the last decision fails only after a long time without one.
+        if self.cluster.random.one_in(4) {
+            self.cluster.run(120_000);
+        }
         // A run with few kinds of faults combines these kinds more often.
         let count = self.cluster.random.one_of(&[3, 5, 10, 40]);
         let kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 19)).collect();

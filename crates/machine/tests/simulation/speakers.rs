@@ -40,8 +40,11 @@ impl Speaker {
         self.machine.handle_input(now, input);
     }
 
+    /// Calls the machine only at its own deadlines, so that a missing deadline shows.
     fn handle_timeout(&mut self, now: Timestamp) {
-        self.machine.handle_timeout(now);
+        if self.machine.poll_timeout().is_some_and(|at| at <= now) {
+            self.machine.handle_timeout(now);
+        }
     }
 
     fn poll_output(&mut self) -> Option<Output> {
@@ -374,4 +377,19 @@ fn the_kept_snapshot_counts_after_five_seconds_and_until_the_watches_have_one() 
     lan.speakers[0].handle_input(lan.now, kept);
     lan.run(Duration::from_secs(1), |_| {});
     assert_eq!(seen(&lan), Some((2, true)), "also if the API server is lost again");
+}
+
+#[test]
+fn a_speaker_without_its_link_exits_in_a_quiet_cluster() {
+    let mut lan = Lan::new(1, Timing::default(), &site(1, 1));
+    lan.run(Duration::from_hours(1), |_| {});
+    let mut down = interfaces(0);
+    down.by_name.get_mut(&eth0()).unwrap().up = false;
+    // The other node would be elected, so this one keeps its claim as an offer.
+    lan.show(&site(2, 1));
+    lan.speakers[0].handle_input(lan.now, Input::Interfaces(Arc::new(down)));
+    lan.run(Duration::from_mins(1), |_| {});
+    lan.speakers[0].handle_input(lan.now, Input::Terminate);
+    lan.run(Duration::from_secs(12), |_| {});
+    assert!(lan.speakers[0].has_exited);
 }
