@@ -44,9 +44,11 @@ impl Routes {
         self.asked_at = None;
     }
 
-    /// When the answers expire.
-    pub(crate) fn due(&self) -> Option<Timestamp> {
-        (!self.targets.is_empty()).then(|| self.asked_at.map_or(Timestamp::ZERO, |at| at + INTERFACES_VALID))
+    /// Asks again now. Returns true if an answer has changed.
+    pub(crate) async fn renew(&mut self, now: Timestamp) -> bool {
+        let before = (self.interfaces.clone(), self.gateways.clone());
+        self.look_up(self.targets.clone(), now).await;
+        (&before.0, &before.1) != (&self.interfaces, &self.gateways)
     }
 
     /// Asks again for new targets and expired answers. Targets without a route are left out.
@@ -57,9 +59,12 @@ impl Routes {
             .filter_map(|eip| if let InterfaceChoice::CanReach(target) = eip.interface { Some(target) } else { None })
             .collect();
         let is_fresh = self.asked_at.is_some_and(|at| now.since(at) < INTERFACES_VALID);
-        if is_fresh && targets == self.targets {
-            return;
+        if !is_fresh || targets != self.targets {
+            self.look_up(targets, now).await;
         }
+    }
+
+    async fn look_up(&mut self, targets: BTreeSet<IpAddr>, now: Timestamp) {
         self.gateways.clear();
         for family in [IpFamily::V4, IpFamily::V6] {
             self.gateways.extend(default_gateway(family).await.ok().flatten());

@@ -91,7 +91,7 @@ pub(crate) async fn run(context: Context) {
     loop {
         this.context.lease.hold(this.decision.is_some());
         let changed = has_changed.then_some(Timestamp::ZERO);
-        let observe_at = [changed, this.routes.due(), this.aggregates.due()].into_iter().flatten().min();
+        let observe_at = [changed, this.aggregates.due()].into_iter().flatten().min();
         let context = &mut this.context;
         tokio::select! {
             job = context.jobs.recv() => match job {
@@ -122,6 +122,7 @@ pub(crate) async fn run(context: Context) {
                 if this.check_kernel_answers() | this.check_losses() || is_new {
                     this.write();
                 }
+                has_changed |= this.routes.renew(clock::now()).await;
                 return_path.set(this.check_return_path());
             }
             Ok(()) = context.hello_keys.changed() => this.write(),
