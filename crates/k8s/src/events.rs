@@ -5,7 +5,9 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
+use ironlb_host::Backoff;
 use ironlb_model::{Event, EventType, ObjectRef};
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::api::events::v1 as api;
@@ -14,10 +16,16 @@ use kube::api::PostParams;
 use kube::{Api, Client};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::sleep;
 
 use crate::client::{Clients, REQUEST_TIMEOUT};
 use crate::counters::Counter;
+use crate::outcome::{Outcome, described, outcome_of};
+
+/// An Event is tried for a minute or two. The number of attempts and the longest delay are those of client-go's recorder.
+const ATTEMPTS: u32 = 12;
+const FIRST_DELAY: Duration = Duration::from_secs(1);
+const LONGEST_DELAY: Duration = Duration::from_secs(10);
 
 /// The length of the queue. Chosen: a first run over 10,000 adopted Services must not write 10,000 Events, and no user reads more than
 /// 1,000.
@@ -86,13 +94,27 @@ async fn write(client: &Client, reporter: &Reporter, event: Event, counters: &Ev
     let event = object(event, reporter, jiff::Timestamp::now());
     let namespace = event.metadata.namespace.clone().unwrap_or_default();
     let api: Api<api::Event> = Api::namespaced(client.clone(), &namespace);
-    match timeout(REQUEST_TIMEOUT, api.create(&PostParams::default(), &event)).await {
-        Ok(Ok(_)) => counters.written.add_one(),
-        Ok(Err(error)) => {
-            counters.failed.add_one();
-            tracing::debug!(%error, reason = event.reason, "cannot write an Event; dropping it");
+    let mut backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
+    for attempt in 1.. {
+        match outcome_of(REQUEST_TIMEOUT, None, api.create(&PostParams::default(), &event)).await {
+            // All attempts use one name, so a conflict means that an earlier one has succeeded.
+            Outcome::Written { .. } | Outcome::Conflict => return counters.written.add_one(),
+            Outcome::Unknown { .. }
+            | Outcome::Unreachable { .. }
+            | Outcome::Refused { code: Outcome::TOO_MANY_REQUESTS, .. }
+                if attempt < ATTEMPTS =>
+            {
+                sleep(backoff.failed()).await
+            }
+            outcome => {
+                tracing::debug!(
+                    error = described(&outcome),
+                    reason = event.reason,
+                    "cannot write an Event; dropping it"
+                );
+                return counters.failed.add_one();
+            }
         }
-        Err(_) => counters.failed.add_one(),
     }
 }
 
@@ -205,6 +227,23 @@ mod tests {
         let now = jiff::Timestamp::from_second(0).unwrap();
         let note = object(warning(ObjectRef::Node("n1".into()), &"ä".repeat(1000)), &reporter(), now).note.unwrap();
         assert!(note.len() <= MAX_NOTE && note.ends_with("ä ..."), "{}", note.len());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn event_is_retried_for_a_bounded_time_unless_it_is_refused() {
+        for (statuses, requests, written) in [(&[500_u16, 429, 409][..], 3, 1), (&[403], 1, 0), (&[503], 12, 0)] {
+            let count = Arc::new(AtomicU64::new(0));
+            let (counted, mut statuses) = (Arc::clone(&count), statuses.iter().cycle());
+            let server = tower::service_fn(move |_: http::Request<kube::client::Body>| {
+                counted.fetch_add(1, Ordering::Relaxed);
+                let status = *statuses.next().unwrap();
+                let body = kube::client::Body::from(format!(r#"{{"code": {status}}}"#).into_bytes());
+                std::future::ready(http::Response::builder().status(status).body(body))
+            });
+            let (client, counters) = (Client::new(server, "default"), EventCounters::default());
+            write(&client, &reporter(), warning(ObjectRef::Node("n1".into()), "m"), &counters).await;
+            assert_eq!((count.load(Ordering::Relaxed), counters.written.get()), (requests, written));
+        }
     }
 
     #[tokio::test]

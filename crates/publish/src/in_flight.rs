@@ -32,7 +32,7 @@ pub struct Write {
     pub events: Vec<Event>,
     /// Of a Service: its addresses after the write.
     pub addresses: Vec<IpAddr>,
-    /// Of a Service: its conditions after the write.
+    /// Of a Service or an Eip: its conditions after the write.
     pub conditions: Vec<Condition>,
     /// Of a Service: the uid for an Event, if ironlb reports a refused write to the owner of the Service.
     pub uid: Option<String>,
@@ -62,6 +62,8 @@ pub struct InFlight {
     writes: BTreeMap<ObjectRef, Write>,
     /// The objects of writes without an outcome.
     requests: BTreeMap<ActionId, ObjectRef>,
+    /// The last write of each object that got no answer, until a newer version shows whether its Events are due.
+    pub(crate) unanswered: BTreeMap<ObjectRef, Write>,
 }
 
 impl InFlight {
@@ -115,12 +117,18 @@ impl InFlight {
     pub(crate) fn observe(&mut self, snapshot: &Snapshot) -> Vec<Event> {
         let mut events = Vec::new();
         self.writes.retain(|object, write| {
-            let Some(version) = version_of(object, snapshot) else { return write.state == WriteState::Sent };
-            if !write.is_settled_by(version) {
+            version_of(object, snapshot)
+                .map_or(write.state == WriteState::Sent, |version| !write.is_settled_by(version))
+        });
+        self.unanswered.retain(|object, write| {
+            let Some(version) = version_of(object, snapshot) else { return false };
+            // The newer version may be that of a retry, which has the same Events.
+            if version <= write.sent || self.writes.contains_key(object) {
                 return true;
             }
             let shows = |wanted: &Condition| match object {
                 ObjectRef::Service(id) => snapshot.services[id].condition(&wanted.kind) == Some(wanted),
+                ObjectRef::Eip(name) => snapshot.eips[name].status.conditions.contains(wanted),
                 _ => true,
             };
             if write.conditions.iter().all(shows) {

@@ -93,6 +93,7 @@ impl Memory {
         match outcome {
             WriteOutcome::Written { version } => {
                 self.retries.remove(&object);
+                self.in_flight.unanswered.remove(&object);
                 self.events.append(&mut write.events);
                 if self.rewrites.on_written(&object, write.aim, now) {
                     self.report_rewrites(&object, &write);
@@ -115,6 +116,7 @@ impl Memory {
             }
             WriteOutcome::Unknown { .. } => {
                 self.fail(&object, "no answer".to_owned(), None, now);
+                self.in_flight.unanswered.insert(object.clone(), write.clone());
                 // No other Service may get the addresses meanwhile. Other writes are repeated if they are still due.
                 if matches!(object, ObjectRef::Service(_)) {
                     write.state = WriteState::Unknown { at: now };

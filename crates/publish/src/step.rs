@@ -146,7 +146,8 @@ impl DueWrites<'_> {
                 let aim = Aim::new("PatchEip", &(&eip.uid, &patch.status));
                 if self.may_write(&object) && !self.is_undone(&object, || aim) {
                     self.memory.delay_eip_status(projection.name(), self.now + interval(projection.bytes()));
-                    let write = Write { events: projection.events(), ..Write::new(eip.version, aim) };
+                    let conditions = patch.status.conditions.iter().map(|timed| timed.condition.clone()).collect();
+                    let write = Write { events: projection.events(), conditions, ..Write::new(eip.version, aim) };
                     self.add(write, Action::PatchEip(patch));
                 }
             } else if eip.has_openelb_finalizer && self.removes_finalizers() {

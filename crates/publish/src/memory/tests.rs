@@ -192,6 +192,21 @@ fn write_without_answer_causes_its_event_when_the_watch_shows_it() {
 }
 
 #[test]
+fn eip_gets_its_event_once_whether_the_write_without_answer_or_its_retry_succeeds() {
+    for is_retried in [false, true] {
+        let mut pool = eip("a", "10.0.0.1-10.0.0.9");
+        pool.status.first_ip = Some("10.0.0.1".to_owned());
+        let mut cluster = TestCluster { snapshot: snapshot(&[pool], &[]), memory: memory() };
+        let first = cluster.step(0);
+        cluster.answer(first.actions[0].id, no_answer(), 1);
+        cluster.memory.on_relisted(Timestamp::from_millis(9000));
+        let last = if is_retried { cluster.step(9000) } else { first };
+        cluster.snapshot = carried_out(&cluster.snapshot, &last, &mut cluster.memory, Timestamp::from_millis(9000));
+        assert_eq!([cluster.events(9001), cluster.events(9002)].concat(), ["TakenOver"], "retried: {is_retried}");
+    }
+}
+
+#[test]
 fn write_that_was_not_sent_is_due_at_once() {
     let mut cluster = TestCluster::new();
     let id = cluster.patch(0).expect("an address");
