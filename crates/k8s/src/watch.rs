@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use tower::{BoxError, service_fn};
 
 use crate::client::{LIST_TIMEOUT, REQUEST_TIMEOUT, WatchError};
-use crate::kind::Kind;
+use crate::kind::{BgpConfs, BgpPeers, Kind};
 use crate::received::ReceivedObject;
 use crate::store::{Listing, Store};
 use crate::throttle::Throttle;
@@ -172,6 +172,11 @@ impl<K: Kind> Watch<K> {
         // Only an answer of the API server leads to `OutOfDate`.
         if has_lasted || matches!(error, WatchError::OutOfDate) {
             self.backoff.succeeded();
+        }
+        // A cluster with only Layer 2 needs no CRDs for BGP.
+        let is_optional = [BgpConfs::NAME, BgpPeers::NAME].contains(&K::NAME);
+        if is_optional && matches!(error, WatchError::NoSuchKind) && !self.store.has_listed() {
+            self.store.replace(Listing::new(), ResourceVersion(0));
         }
         let has_listed = self.store.has_listed();
         self.store.freshness(|freshness| match error {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use http::Response;
 
 use super::*;
-use crate::kind::Nodes;
+use crate::kind::{BgpPeers, Eips, Nodes};
 use crate::signal::Signal;
 
 /// The answer of the API server: a status and a text, or no answer.
@@ -15,6 +15,10 @@ const EMPTY_LIST: Answer = Some((200, r#"{"metadata": {"resourceVersion": "5"}, 
 
 /// The numbers of lists and watches that are requested in one minute.
 async fn requests_in_a_minute(list: Answer, watch: Answer) -> (u32, u32) {
+    watch_for_a_minute(Arc::new(Store::<Nodes>::new(Signal::default())), list, watch).await
+}
+
+async fn watch_for_a_minute<K: Kind>(store: Arc<Store<K>>, list: Answer, watch: Answer) -> (u32, u32) {
     let counts = Arc::new((AtomicU32::new(0), AtomicU32::new(0)));
     let counted = Arc::clone(&counts);
     let server = service_fn(move |request: Request<Body>| {
@@ -26,7 +30,6 @@ async fn requests_in_a_minute(list: Answer, watch: Answer) -> (u32, u32) {
             Response::builder().status(status).body(Body::from(text.as_bytes().to_vec()))
         }
     });
-    let store = Arc::new(Store::<Nodes>::new(Signal::default()));
     let watch = Watch::new(Client::new(server, "default"), Api::all, None, Throttle::default(), store);
     let (_sender, relists) = mpsc::channel(1);
     let ended = timeout(Duration::from_mins(1), watch.run(relists)).await;
@@ -64,4 +67,15 @@ async fn list_follows_if_a_change_may_be_lost() {
             "{answer:?}: {lists} lists, {watches} watches"
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn missing_crd_is_an_empty_list_only_for_an_optional_kind() {
+    async fn has_listed<K: Kind>() -> bool {
+        let store = Arc::new(Store::<K>::new(Signal::default()));
+        let (lists, _) = watch_for_a_minute(Arc::clone(&store), Some((404, r#"{"code": 404}"#)), None).await;
+        assert!(lists > 5, "the CRD may come back");
+        store.has_listed()
+    }
+    assert!(has_listed::<BgpPeers>().await && !has_listed::<Eips>().await);
 }
