@@ -85,16 +85,3 @@ spec:
                   matchLabels:
                     {{- include "ironlb.selectorLabels" $labels | nindent 20 }}
         {{- end }}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: ironlb-controller
-  namespace: {{ .Release.Namespace }}
-  {{- include "ironlb.metadata" $labels | nindent 2 }}
-spec:
-  # Not minAvailable: with one replica, the node could never be drained.
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      {{- include "ironlb.selectorLabels" $labels | nindent 6 }}
