@@ -85,7 +85,7 @@ controller:
   extraArgs: []
   # The PriorityClass of the pods.
   priorityClassName: system-cluster-critical
-  # No limits by default: a controller that is killed for memory allocates no addresses.
+  # The resources of the controller and the hooks. No limits by default: a controller that is killed for memory allocates no addresses.
   resources:
     requests: {cpu: 20m, memory: 32Mi}
   # The labels of the nodes on which the controller and the hooks may run.

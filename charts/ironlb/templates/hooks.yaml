@@ -97,7 +97,7 @@ spec:
             {{- toYaml .args | nindent 12 }}
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
-            requests: {cpu: 10m, memory: 16Mi}
+            {{- toYaml $.Values.controller.resources | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
