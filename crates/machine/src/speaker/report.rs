@@ -6,7 +6,7 @@ use std::time::Duration;
 use ironlb_announce::{Announcements, MAX_OWNED, drain};
 use ironlb_model::{Carrier, InterfaceName, Snapshot, SpeakerReport, Timestamp};
 
-use super::Speaker;
+use super::{Life, Speaker};
 use crate::Report;
 
 /// Hellos that are missing for a shorter time are not reported. Chosen: longer than a speaker needs for its restart.
@@ -18,11 +18,16 @@ impl Speaker {
         let interface = |name| self.interfaces.by_name.get(name);
         let answering = || self.memory.answering.iter().filter(|(_, name)| interface(*name).is_some_and(|own| own.up));
         let owned: BTreeMap<_, _> = answering().take(MAX_OWNED).map(|(vip, name)| (*vip, name.clone())).collect();
+        // A LAN without a carrier stays in the last report. Otherwise the next speaker would answer for its vips on another LAN.
+        let last = snapshot.speakers.get(&self.config.node).filter(|_| matches!(self.life, Life::Leaving { .. }));
+        let down =
+            last.into_iter().flat_map(|last| last.hears.keys()).filter(|name| self.down_since.contains_key(*name));
+        let hears = self.lans.iter().map(|(name, lan)| (name.clone(), lan.heard().cloned().collect()));
         let shared = SpeakerReport {
             owned_count: u64::try_from(answering().count()).unwrap_or(u64::MAX),
             taken: owned.keys().filter_map(|vip| Some((*vip, self.taken.get(vip)?.clone()))).collect(),
             owned,
-            hears: self.lans.iter().map(|(name, lan)| (name.clone(), lan.heard().cloned().collect())).collect(),
+            hears: down.map(|name| (name.clone(), [].into())).chain(hears).collect(),
             key_id: self.keys.newest_id().map(str::to_owned),
             conflicts: self.conflicts.counted(),
             ..std::mem::take(&mut decided.report)
