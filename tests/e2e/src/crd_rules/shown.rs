@@ -102,8 +102,14 @@ async fn speaker_columns(server: &Server, report: &mut Report) -> anyhow::Result
     let outcome = if read == status { Ok(()) } else { Err(difference(&applied["status"], &stored["status"])) };
     report.check("Speaker: the stored status equals the applied one", outcome);
     let table = done(server.table(&of).await?)?;
-    let columns = ["ready", "vips", "bgp", "withheld", "members", "version", "drain", "expired", "age"];
-    check_table(report, "Speaker", &table, &columns, &json!(["shown", true, 1, "1/2", 0, 2, "0.1.0", null, null]));
+    let columns = ["ready", "vips", "bgp", "withheld", "members", "forwarded", "version", "drain", "expired", "age"];
+    check_table(
+        report,
+        "Speaker",
+        &table,
+        &columns,
+        &json!(["shown", true, 1, "1/2", 0, 2, null, "0.1.0", null, null]),
+    );
     server.delete(&of, "shown").await
 }
 
