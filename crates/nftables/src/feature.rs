@@ -136,7 +136,7 @@ fn forward(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     table.chain("vip", None, [received].into_iter().chain(unknown));
 
     // A probe takes the path of a forwarded packet through the firewall, and ends before the interface.
-    let probe = || rule().is(Ttl, 1).is(Protocol, UDP).port_is(PROBE_PORT).is_in(&[Destination], "vips");
+    let probe = || rule().is(Ttl, 1).is(Protocol, UDP).port_is(PROBE_PORT).in_set(&[Destination], "vips");
     table.chain("output", Some(BEFORE_CONNTRACK), [probe().notrack()]);
     table.chain("postrouting", Some(OUTGOING), [probe().apply(Object::Counter(PROBES)).drop()]);
 
@@ -177,26 +177,26 @@ fn retry(table: &mut Table, vips: &[IpAddr]) {
     table.set("slow-ports", &[Protocol, Field::Port], SetKind::Dynamic(SLOW_PORT_FOR), []);
     table.set("slow", &[Destination], SetKind::Dynamic(SLOW_FOR), []);
     let syn =
-        Rule::new(family).has(CtState, NEW).is(Protocol, TCP).flags(SYN | ACK, SYN).is_in(&[InInterface], "external");
+        Rule::new(family).has(CtState, NEW).is(Protocol, TCP).flags(SYN | ACK, SYN).in_set(&[InInterface], "external");
     let syn = syn
-        .is_in(&[CtDestination], "vips")
-        .is_not_in(&[Protocol, Field::Port], "slow-ports")
-        .is_not_in(&[Destination], "slow");
+        .in_set(&[CtDestination], "vips")
+        .not_in_set(&[Protocol, Field::Port], "slow-ports")
+        .not_in_set(&[Destination], "slow");
     table.chain("routed", Some(FORWARDED), [syn.remember(&[Destination], "tried").apply(SHORT_SYN)]);
     let late = Rule::new(family).has(CtState, INVALID).is(Protocol, TCP).flags(SYN | ACK, SYN | ACK);
     table.chain(
         "prerouting",
         Some(BEFORE_NAT),
         [late
-            .is_in(&[Source], "tried")
+            .in_set(&[Source], "tried")
             .remember(&[Protocol, Field::SourcePort], "slow-ports")
             .remember(&[Source], "slow")],
     );
     // A client gives up if it hears that the network or the host of the pod is unreachable.
     let (unreachable, codes) = by_family(family, (3, [0, 1]), (1, [0, 3]));
     let error =
-        |code| icmp(family, unreachable).is(IcmpCode, code).is_in(&[OutInterface], "external").is(CtProtocol, TCP);
-    table.chain("postrouting", Some(OUTGOING), codes.map(|code| error(code).is_in(&[CtDestination], "vips").drop()));
+        |code| icmp(family, unreachable).is(IcmpCode, code).in_set(&[OutInterface], "external").is(CtProtocol, TCP);
+    table.chain("postrouting", Some(OUTGOING), codes.map(|code| error(code).in_set(&[CtDestination], "vips").drop()));
 }
 
 fn ping(table: &mut Table, rules: &Rules, own: IpAddr) {
@@ -229,16 +229,16 @@ fn reject(table: &mut Table, rules: &Rules, Rejected { aggregates, open_ports, o
     // Before routing, because the kernel sends an ICMP redirect there, and that suppresses the next ICMP error.
     table.chain("prerouting", Some(AFTER_NAT), [for_vip(rule().has(CtState, NEW).lacks(CtStatus, DNAT)).goto("ports")]);
     let returned =
-        rule().has(CtState, NEW | INVALID).is_in(&[OutInterface], "external").is_in(&[InInterface], "external");
+        rule().has(CtState, NEW | INVALID).in_set(&[OutInterface], "external").in_set(&[InInterface], "external");
     table.chain("routed", Some(FORWARDED), [returned.goto("returned")]);
-    table.chain("returned", None, ["vips", "aggregates"].map(|set| rule().is_in(&[Destination], set).goto("ports")));
+    table.chain("returned", None, ["vips", "aggregates"].map(|set| rule().in_set(&[Destination], set).goto("ports")));
     let ports = [
         // No node translates an invalid packet, so it would loop.
         rule().has(CtState, INVALID).drop(),
         rule()
             .lacks(CtStatus, DNAT)
-            .is_not_in(&[Destination], "open-addresses")
-            .is_not_in(&key, "open-ports")
+            .not_in_set(&[Destination], "open-addresses")
+            .not_in_set(&key, "open-ports")
             .goto("sources"),
     ];
     table.chain("ports", None, ports);
@@ -257,11 +257,11 @@ fn answer_allowed_sources(table: &mut Table, rules: &Rules, answer: impl IntoIte
         }
     }
     addresses(table, "restricted", rules.sources.keys());
-    let mut allowed = vec![Rule::new(family).is_not_in(&[Destination], "restricted")];
+    let mut allowed = vec![Rule::new(family).not_in_set(&[Destination], "restricted")];
     for ((length, netmask), elements) in by_length {
         let (name, key) = (format!("allowed-{length}"), [Destination, SourceNetwork(netmask)]);
         table.set(&name, &key, SetKind::Plain, elements);
-        allowed.push(Rule::new(family).is_in(&key, &name));
+        allowed.push(Rule::new(family).in_set(&key, &name));
     }
     table.chain("sources", None, allowed.into_iter().map(|rule| rule.goto("answer")).chain([Rule::new(family).drop()]));
     table.chain("answer", None, answer);
@@ -273,7 +273,7 @@ fn addresses<'a>(table: &mut Table, name: &str, addresses: impl IntoIterator<Ite
 }
 
 fn for_vip(rule: Rule) -> Rule {
-    rule.is_in(&[Destination], "vips").is_in(&[InInterface], "external")
+    rule.in_set(&[Destination], "vips").in_set(&[InInterface], "external")
 }
 
 fn tcp(family: IpFamily) -> Rule {

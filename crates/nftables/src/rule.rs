@@ -82,11 +82,11 @@ impl Rule {
         self.load(&[field]).mask(Register::Reg1, bits.to_ne_bytes().into()).test(Operator::Equal, vec![0; 4])
     }
 
-    pub(crate) fn is_in(self, key: &[Field], set: &str) -> Self {
+    pub(crate) fn in_set(self, key: &[Field], set: &str) -> Self {
         self.look_up(key, set, Lookup::Flags(0))
     }
 
-    pub(crate) fn is_not_in(self, key: &[Field], set: &str) -> Self {
+    pub(crate) fn not_in_set(self, key: &[Field], set: &str) -> Self {
         self.look_up(key, set, Lookup::Flags(libc::NFT_LOOKUP_F_INV.cast_unsigned()))
     }
 
