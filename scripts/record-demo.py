@@ -15,7 +15,7 @@ from itertools import takewhile
 from pathlib import Path
 
 # The titles of the steps in the picture. Each pattern must match at least one step.
-SHOWN = ["An Eip, and a Service", "The power of the owner is cut", "A BGP Eip", r"The power of n\d is cut"]
+SHOWN = ["An Eip, and a Service", "A download survives", "The power of the owner is cut", "A BGP Eip", r"The power of n\d is cut"]
 # A step is shown up to this text. The table after it is too wide for the README.
 END = "The Speaker objects"
 # The demo comes to this step only if all other steps have passed.

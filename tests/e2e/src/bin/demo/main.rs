@@ -6,9 +6,11 @@
 mod bgp;
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::mpsc::{self, TryRecvError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -26,6 +28,8 @@ use ironlb_lab::{Lifetime, Node, Sandbox, SiteSpec, Software, sandbox, visit, wa
 const EIP: &str = "layer2-pool";
 /// The number of connections that are counted by pod.
 const CONNECTIONS: usize = 100;
+/// How long the download continues after the drain. Chosen: without the client's ACKs, the pod would stop sending much earlier.
+const AFTER_DRAIN: Duration = Duration::from_secs(5);
 
 fn main() -> Result<ExitCode> {
     // First, because the nodes of the site start from this executable too.
@@ -119,6 +123,7 @@ async fn on_site(console: &mut Console, cluster: &TestCluster) -> Result<()> {
     spread(console, &ns, vip).await?;
     requested(console, &ns).await?;
     refused(console, &ns).await?;
+    drained(console, &ns, vip).await?;
     fail_over(console, &ns, vip, false).await?;
     fail_over(console, &ns, vip, true).await?;
     both_families(console, &ns).await?;
@@ -215,6 +220,59 @@ async fn refused(console: &mut Console, ns: &TestNamespace<'_>) -> Result<()> {
     console.fact(&format!("{} is {}: {}", condition.type_, condition.status, condition.reason));
     console.fact(&condition.message);
     ns.kubectl(&["delete", "service", "web-nowhere"]).await.map(drop)
+}
+
+async fn drained(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
+    console.step("A download survives the drain of the owner");
+    let cluster = ns.cluster();
+    let old_owner = owner::of(cluster, vip).await?;
+    let old = old_owner.name();
+    let other = cluster.site.nodes().iter().map(Node::name).find(|name| *name != old).context("one node only")?;
+    console.print(&format!("The pods are moved to {other}, because a download ends with its pod."));
+    let moved = async {
+        ns.move_web_to(other).await?;
+        web::none_is_terminating(ns).await
+    };
+    console.waiting("moving the pods", moved).await.0?;
+
+    console.print(&format!("{CLIENT} downloads http://{vip}/stream through {old}. The pod sends a line every 100 ms."));
+    let stream = cluster.site.netns(CLIENT).run(|| TcpStream::connect((vip, 80)))??;
+    let (stop, stopped) = mpsc::channel();
+    let download = tokio::task::spawn_blocking(move || download(stream, &stopped));
+    let drain = ["drain", old, "--ignore-daemonsets", "--delete-emptydir-data"];
+    let output = console.waiting("draining", cluster.site.kubectl(&drain)).await.0?;
+    console.command(&format!("kubectl {}", drain.join(" ")), &output);
+    let new = owner::moved_from(cluster, vip, old_owner).await?.name();
+    let moved_at = Instant::now();
+    console.fact(&format!("{new} now answers for {vip}, and its kernel forwards the packets of the download to {old}"));
+    let reported = wait_for(PATIENCE, "the Speaker to report forwarded packets", || async {
+        let status = owner::speakers(cluster).await?.remove(old);
+        let is_receiving = status.and_then(|status| status.forwarding?.receiving) == Some(true);
+        Ok((download.is_finished() || is_receiving && moved_at.elapsed() > AFTER_DRAIN).then_some(()))
+    });
+    console.waiting("downloading", reported).await.0?;
+    drop(stop);
+    let lines = download.await??;
+    let later = lines.iter().filter(|at| **at > moved_at).count();
+    let pause = lines.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default().as_millis();
+    console.fact(&format!(
+        "the same connection got {later} more lines; the longest time between two lines was {pause} ms"
+    ));
+    console.print(&format!("The Speaker objects show that a reboot of {old} would still end connections (FORWARDED):"));
+    kubectl(console, cluster, &["get", "speakers"]).await?;
+    kubectl(console, cluster, &["uncordon", old]).await
+}
+
+/// Reads `/stream` until the sender of `stopped` is dropped. Returns the time of each line. Fails if the connection ends earlier.
+fn download(mut stream: TcpStream, stopped: &mpsc::Receiver<()>) -> Result<Vec<Instant>> {
+    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.write_all(b"GET /stream HTTP/1.0\r\n\r\n")?;
+    let (mut lines, mut times) = (BufReader::new(stream).lines(), Vec::new());
+    while stopped.try_recv() == Err(TryRecvError::Empty) {
+        lines.next().context("the download has ended")?.context("the download has failed")?;
+        times.push(Instant::now());
+    }
+    Ok(times)
 }
 
 async fn fail_over(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr, is_api_down: bool) -> Result<()> {
@@ -334,7 +392,6 @@ fn kept(console: &mut Console, sandbox: &Sandbox) -> Result<()> {
     console.print("Try these commands, as root:");
     console.print(&format!("  {program} kubectl get services,eips,speakers -A"));
     console.print(&format!("  {program} exec {CLIENT} curl http://192.168.0.100/"));
-    console.print("The address does not answer ping, because kube-proxy forwards only the ports of a Service.");
     console.print("`make demo-down` removes the site.");
     Ok(())
 }
