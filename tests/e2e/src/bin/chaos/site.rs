@@ -1,6 +1,6 @@
 //! The site: its objects, its clients, and the commands for each fault.
 //!
-//! Three nodes have a second card, for the client `c1` and the router. Each has a speaker and a pod of the `Local` Services. A fourth node has
+//! Three nodes have a second NIC, for the client `c1` and the router. Each has a speaker and a pod of the `Local` Services. A fourth node has
 //! no speaker and no faults. The `Cluster` Services have a pod on all four nodes.
 
 use std::net::Ipv4Addr;
