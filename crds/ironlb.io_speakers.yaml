@@ -90,6 +90,11 @@ spec:
                     maximum: 4294967295.0
                     minimum: 0.0
                     type: integer
+                  booting:
+                    description: >-
+                      True if the node has just booted. It then advertises only the vips that its
+                      routers do not have from other nodes.
+                    type: boolean
                   established:
                     description: "How many of its sessions are established, of how many: `2/2`."
                     type: string
@@ -305,7 +310,7 @@ spec:
                       format: date-time
                       type: string
                     mac:
-                      description: The other host's Ethernet address.
+                      description: The other host's MAC address.
                       type: string
                     vip:
                       description: The address.
@@ -321,7 +326,7 @@ spec:
               expiredTime:
                 description: >-
                   When the controller found that the speaker no longer renews its Lease. The
-                  speaker has ended, or cannot reach the API server.
+                  speaker has exited, or cannot reach the API server.
                 format: date-time
                 type: string
               forwarding:
@@ -368,7 +373,7 @@ spec:
                       maxItems: 1000
                       type: array
                     mac:
-                      description: Its Ethernet address, `02:00:00:00:00:01`.
+                      description: Its MAC address, `02:00:00:00:00:01`.
                       type: string
                     name:
                       description: Its name.
@@ -387,6 +392,9 @@ spec:
                   type: object
                 maxItems: 256
                 type: array
+              ipvs:
+                description: True if kube-proxy has bound addresses to `kube-ipvs0`, as it does in IPVS mode.
+                type: boolean
               keyId:
                 description: >-
                   The ID of the newest key with which this speaker authenticates its hellos. The
@@ -454,19 +462,24 @@ spec:
                 description: When this was written.
                 format: date-time
                 type: string
+              otherAddresses:
+                description: >-
+                  The node's addresses on interfaces that cannot answer ARP, such as `lo` or a
+                  tunnel. The addresses of `kube-ipvs0` are left out.
+                items:
+                  type: string
+                maxItems: 100
+                type: array
               ready:
                 description: "True while this report counts: the speaker has started, and its report has not expired."
-                type: boolean
-              renewsLease:
-                description: >-
-                  True if the speaker renews a Lease. The report of an older speaker without a
-                  Lease never expires.
                 type: boolean
               version:
                 description: The speaker's version of ironlb.
                 type: string
               withheld:
-                description: The first 100 vips that the node could announce and does not, with the reason.
+                description: >-
+                  Up to 100 vips that the node could announce and does not, with the reason. Each
+                  namespace gets an equal share.
                 items:
                   description: A vip this node could announce and does not.
                   properties:

@@ -57,6 +57,11 @@ spec:
                   rule: >-
                     (oldSelf.hasValue() && oldSelf.value() == self) || (self.split(',', 512).all(p,
                     isCIDR(p.trim()) || p.trim().split('-', 2).all(q, isIP(q.trim()))))
+              allowNodeAddresses:
+                description: |-
+                  True: a Service can get an address that is on a node, if `address` lists it singly and not only in a range. ironlb does not announce
+                  such an address, so there is no failover. The Service can take a port of the node, such as SSH. Default: false.
+                type: boolean
               alsoBgp:
                 description: "True: with protocol `layer2` or `vip`, the nodes also advertise the addresses by BGP. Default: false."
                 type: boolean
@@ -473,6 +478,11 @@ spec:
                   rule: >-
                     (oldSelf.hasValue() && oldSelf.value() == self) || (self.split(',', 512).all(p,
                     isCIDR(p.trim()) || p.trim().split('-', 2).all(q, isIP(q.trim()))))
+              allowNodeAddresses:
+                description: |-
+                  True: a Service can get an address that is on a node, if `address` lists it singly and not only in a range. ironlb does not announce
+                  such an address, so there is no failover. The Service can take a port of the node, such as SSH. Default: false.
+                type: boolean
               alsoBgp:
                 description: "True: with protocol `layer2` or `vip`, the nodes also advertise the addresses by BGP. Default: false."
                 type: boolean

@@ -16,7 +16,7 @@ if [[ -z $helm ]]; then
     exit 0
 fi
 
-# Prints the lines of roles with an asterisk outside comments. A wildcard hides which rights a role grants, and the
+# Prints the lines of roles with an asterisk outside comments. A wildcard hides which permissions a role grants, and the
 # next version of Kubernetes may add more.
 wildcards() {
     awk '/^---/ { role = 0 }

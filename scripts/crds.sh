@@ -2,7 +2,8 @@
 # crds.sh [--check]: writes crds/*.yaml and docs/reference.md from the types in crates/api. With --check it only compares them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-generate() { cargo run --quiet --locked --package ironlb-api --example crds -- "$@"; }
+# Without --package, because cargo builds the dependencies again for each other set of packages.
+generate() { cargo run --quiet --locked --example crds -- "$@"; }
 
 if [[ ${1:-} != --check ]]; then
     mkdir -p crds

@@ -26,7 +26,7 @@ import sys
 REPO = pathlib.Path(__file__).resolve().parent.parent
 FORBIDDEN_CALLS = REPO / "scripts" / "pure-clippy.toml"
 
-PURE = {"model", "ipam", "announce", "publish", "membership", "machine", "layer2-proto", "bgp-proto", "bfd-proto", "api", "translate"}
+PURE = {"model", "ipam", "announce", "diagnose", "publish", "membership", "machine", "layer2-proto", "bgp-proto", "bfd-proto", "api", "translate", "migrate"}
 
 # crate -> our crates that it may use (normal and build dependencies).
 ARROWS = {
@@ -35,13 +35,15 @@ ARROWS = {
     "api": {"model"},
     "ipam": {"model"},
     "announce": {"model"},
-    "publish": {"ipam", "announce", "model"},
+    "diagnose": {"ipam", "model"},
+    "publish": {"diagnose", "ipam", "model"},
     "membership": {"model"},
     "machine": {"announce", "membership", "model"},
     "layer2-proto": {"model"},
     "bgp-proto": {"model"},
     "bfd-proto": {"model"},
     "translate": {"api", "model"},
+    "migrate": {"api", "diagnose", "ipam", "translate", "model"},
     # IO: each crate calls its pure crate
     "host": {"model"},
     "k8s": {"translate", "api", "model", "host", "telemetry"},
@@ -50,14 +52,14 @@ ARROWS = {
     "nftables": {"model"},
     "telemetry": set(),
     # loops: observe, decide, act
-    "controller": {"host", "k8s", "translate", "ipam", "publish", "model", "api", "telemetry"},
+    "controller": {"host", "k8s", "translate", "ipam", "diagnose", "publish", "model", "api", "telemetry"},
     "speaker": {
         "host", "k8s", "translate", "announce", "membership", "machine", "layer2", "layer2-proto", "bgp", "bgp-proto", "bfd-proto",
         "nftables", "model", "api", "telemetry",
     },
     # the binary
     "cli": {
-        "model", "api", "ipam", "announce", "publish", "membership", "layer2-proto", "translate",
+        "model", "api", "ipam", "announce", "diagnose", "membership", "layer2-proto", "translate", "migrate",
         "host", "k8s", "layer2", "bgp", "bgp-proto", "bfd-proto", "telemetry", "controller", "speaker",
     },
     # tests: they run the released programs, so they may use only their types
@@ -98,7 +100,7 @@ SUPPRESSION = re.compile(r"\b(allow|expect|warn)\s*\([^)]*clippy::(disallowed_|a
 def cargo(root, *arguments):
     """Runs cargo on the workspace at `root` and returns its output. Does not change the lock file."""
     command = ["cargo", *arguments, "--manifest-path", str(root / "Cargo.toml"), "--locked"]
-    done = subprocess.run(command, capture_output=True, text=True)
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         sys.exit(f"{' '.join(command)} failed:\n{done.stderr}")
     return done.stdout
@@ -146,17 +148,17 @@ def call_faults(packages):
         crate = short(package["name"])
         if crate not in PURE:
             continue
-        folder = pathlib.Path(package["manifest_path"]).parent
-        copy = folder / "clippy.toml"
+        directory = pathlib.Path(package["manifest_path"]).parent
+        copy = directory / "clippy.toml"
         if not copy.is_file() or copy.read_bytes() != wanted:
             yield f"{crate}: clippy.toml is not scripts/pure-clippy.toml; run scripts/purity.py --write"
-        manifest = (folder / "Cargo.toml").read_text()
+        manifest = (directory / "Cargo.toml").read_text()
         if not re.search(r"^\[lints\]\s*\nworkspace = true\s*$", manifest, re.MULTILINE):
             yield f"{crate}: does not inherit the workspace's lints, so clippy allows the calls in clippy.toml"
         # Examples and integration tests may read files, if they say why.
-        for source in sorted((folder / "src").rglob("*.rs")):
+        for source in sorted((directory / "src").rglob("*.rs")):
             if SUPPRESSION.search(source.read_text()):
-                yield f"{crate}: {source.relative_to(folder)} lifts the ban on impure calls"
+                yield f"{crate}: {source.relative_to(directory)} lifts the ban on impure calls"
 
 
 def lint_faults(root):
@@ -185,7 +187,7 @@ def fixture_fails(root):
     done = subprocess.run(
         ["cargo", "clippy", "--quiet", "--workspace", "--locked", "--offline", "--manifest-path", str(root / "Cargo.toml"),
          "--target-dir", str(target_directory() / "purity")],
-        capture_output=True, text=True)
+        capture_output=True, text=True, check=False)
     return done.stderr if done.returncode != 0 else ""
 
 
@@ -211,9 +213,9 @@ def check_fixtures(directory):
 
 def write():
     fixtures = sorted((REPO / "tests" / "fixtures" / "purity").glob("*/crates/*"))
-    for folder in [*(REPO / "crates" / crate for crate in sorted(PURE)), *(f for f in fixtures if f.name in PURE)]:
-        (folder / "clippy.toml").unlink(missing_ok=True)
-        (folder / "clippy.toml").symlink_to(os.path.relpath(FORBIDDEN_CALLS, folder))
+    for directory in [*(REPO / "crates" / crate for crate in sorted(PURE)), *(f for f in fixtures if f.name in PURE)]:
+        (directory / "clippy.toml").unlink(missing_ok=True)
+        (directory / "clippy.toml").symlink_to(os.path.relpath(FORBIDDEN_CALLS, directory))
 
 
 def main(arguments):

@@ -19,14 +19,13 @@ commonLabels: {}
 # Annotations for all objects of the chart. Pods and CRDs do not get them.
 commonAnnotations: {}
 
-# ironlb serves Services with this spec.loadBalancerClass, and never those with another class. If empty: ironlb.io/ironlb. The class of a
+# ironlb serves Services with this spec.loadBalancerClass. The class of a
 # Service cannot be changed, so a list also takes over the classes of a former load balancer: `[ironlb.io/ironlb, io.cilium/l2-announcer]`.
-# After you have set another class, an upgrade without this value is refused.
-loadBalancerClass: ""
+loadBalancerClass: ironlb.io/ironlb
 # Which Services without a class ironlb serves. `annotated`: those with the annotation lb.kubesphere.io/v1alpha1: openelb. `all`: every
 # Service of type LoadBalancer. If another load balancer serves Services without a class, ironlb gives them no new address.
-# If empty: `annotated`. After you have set `all`, an upgrade or a rollback without this value is refused.
-serviceSelection: ""
+# A change of this value or of the class takes no address from a Service.
+serviceSelection: annotated
 # The namespaces in which ironlb looks for OpenELB and other load balancers. It also looks in its own. List only namespaces in which
 # no tenant can create objects, and which no tenant can create.
 otherLoadBalancerNamespaces: [openelb-system, metallb-system, purelb, purelb-system, cilium, kube-system]
@@ -113,11 +112,15 @@ speaker:
   # announces. `ignore`: the label has no effect.
   # kubeadm labels every control-plane node.
   excludeLabel: prefer
+  # After a boot, a node waits for the health check of kube-proxy and then for this number of seconds (0 to 600) before it advertises by BGP.
+  # It waits only with addresses that other nodes advertise. Raise the value if your network plugin needs longer to forward traffic.
+  bootDelay: 10
   # Address and port of /metrics for Prometheus. Empty: no metrics. The speaker uses the node's network, so this is a port of the node.
   # Every host can read it.
   metricsAddress: ":7487"
-  # A folder on the node. A speaker that restarts while the API server is down reads its last data there, and at an upgrade the old
-  # speaker hands over to the new one. Use a folder that is empty after a reboot. If this value is empty, neither is possible.
+  # A directory on the node. A speaker that restarts while the API server is down reads its last data there, and at an upgrade the old
+  # speaker hands over to the new one. Use a directory that is empty after a reboot. If this value is empty, neither is possible,
+  # and each new pod waits as after a boot.
   stateDirectory: /run/ironlb
   # The Secrets in the release's namespace that speakers may read, for `passwordSecretRef` of the BgpPeers. One Secret can have a key
   # for each peer. The only other Secret that speakers can read is ironlb-hello-key.
@@ -175,7 +178,7 @@ monitoring:
     alerts: {}
     # The names of Eips that may be full without an alert.
     ignoredEips: []
-    # The folder with troubleshooting.md, for the link in each alert. The chart of a release has the URL of its own version.
+    # The directory with troubleshooting.md, for the link in each alert. The chart of a release has the URL of its own version.
     docsUrl: docs
   dashboard:
     # Installs the dashboard as a ConfigMap for Grafana's sidecar.

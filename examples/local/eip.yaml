@@ -1,4 +1,4 @@
-# This folder has its own pool, so that you can apply it alone. Any other pool works, too.
+# This directory has its own pool, so that you can apply it alone. Any other pool works, too.
 apiVersion: network.kubesphere.io/v1alpha2
 kind: Eip
 metadata:

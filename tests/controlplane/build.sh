@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# build.sh FOLDER: builds the newest Kubernetes from source, once, into a new folder in FOLDER. Prints the name of that folder.
+# build.sh DIRECTORY: builds the newest Kubernetes from source, once, into a new directory in DIRECTORY. Prints the name of that directory.
 # scripts/programs.sh calls it with a lock held. Progress goes to standard error.
 #
 #   etcd, kube-*, kubelet                       links to one program (main.go)

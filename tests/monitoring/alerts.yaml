@@ -8,22 +8,22 @@ tests:
     interval: 30s
     input_series:
       - {series: 'ironlb_controller_leading', values: 1x30}
-      - {series: 'ironlb_services_waiting{service_namespace="shop", reason="EipFull"}', values: 2x30}
-      - {series: 'ironlb_services_waiting{service_namespace="shop", reason="NotWritten"}', values: _x8 1 stale}
+      - {series: 'ironlb_services_waiting{service_namespace="shop", reason="NoFreeAddress"}', values: 2x30}
+      - {series: 'ironlb_services_waiting{service_namespace="shop", reason="StatusNotWritten"}', values: _x8 1 stale}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 5m
         exp_samples:
-          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceWaiting", severity="warning", service_namespace="shop", reason="EipFull"}
+          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceWaiting", severity="warning", service_namespace="shop", reason="NoFreeAddress"}
             value: 1
 
   - name: an address is not announced or not answered, and a change of the leader does not delay the alert
     interval: 30s
     input_series:
       - {series: 'ironlb_controller_leading', values: 1x30}
-      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="shop", reason="NotAnswered", pod="one"}', values: 1 1 stale}
-      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="shop", reason="NotAnswered", pod="two"}', values: _ _ 1x9}
-      - {series: 'ironlb_addresses_unannounced{eip="b", service_namespace="shop", reason="NoSession"}', values: 1x30}
+      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="shop", reason="NoArpReply", pod="one"}', values: 1 1 stale}
+      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="shop", reason="NoArpReply", pod="two"}', values: _ _ 1x9}
+      - {series: 'ironlb_addresses_unannounced{eip="b", service_namespace="shop", reason="BgpSessionDown"}', values: 1x30}
       - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="shop", reason="NoEndpoints"}', values: 1x30}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
@@ -32,22 +32,22 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 1m
         exp_samples:
-          - labels: ALERTS{alertstate="firing", alertname="IronlbAddressUnreachable", severity="critical", eip="a", reason="NotAnswered"}
+          - labels: ALERTS{alertstate="firing", alertname="IronlbAddressUnreachable", severity="critical", eip="a", reason="NoArpReply"}
             value: 1
-          - labels: ALERTS{alertstate="firing", alertname="IronlbAddressUnreachable", severity="critical", eip="b", reason="NoSession"}
+          - labels: ALERTS{alertstate="firing", alertname="IronlbAddressUnreachable", severity="critical", eip="b", reason="BgpSessionDown"}
             value: 1
 
   - name: the state of an address is unknown
     interval: 30s
     input_series:
       - {series: 'ironlb_controller_leading', values: 1x30}
-      - {series: 'ironlb_addresses_unknown{eip="a", service_namespace="shop", reason="OwnerCutOff"}', values: 1x30}
-      - {series: 'ironlb_addresses_unknown{eip="a", service_namespace="shop", reason="NotListed"}', values: 900x30}
+      - {series: 'ironlb_addresses_unknown{eip="a", service_namespace="shop", reason="ApiServerUnreachable"}', values: 1x30}
+      - {series: 'ironlb_addresses_unknown{eip="a", service_namespace="shop", reason="StatusTruncated"}', values: 900x30}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 5m
         exp_samples:
-          - labels: ALERTS{alertstate="firing", alertname="IronlbAddressUnknown", severity="warning", eip="a", reason="OwnerCutOff"}
+          - labels: ALERTS{alertstate="firing", alertname="IronlbAddressUnknown", severity="warning", eip="a", reason="ApiServerUnreachable"}
             value: 1
 
   - name: another host uses an address
@@ -86,21 +86,21 @@ tests:
           - labels: ALERTS{alertstate="firing", alertname="IronlbEipNearlyFull", severity="warning", eip="low", family="IPv4"}
             value: 1
 
-  - name: an administrator's object has a fault
+  - name: an administrator's object has a problem
     interval: 30s
     input_series:
       - {series: 'ironlb_controller_leading', values: 1x30}
-      - {series: 'ironlb_objects_faulty{kind="BgpPeer", reason="InvalidField"}', values: 1x30}
-      - {series: 'ironlb_objects_faulty{kind="BgpPeer", reason="ClearTextPassword"}', values: 1x30}
-      - {series: 'ironlb_objects_faulty{kind="Eip", reason="Overlapping"}', values: 1x30}
-      - {series: 'ironlb_objects_faulty{kind="Service", reason="InvalidField"}', values: 1x30}
+      - {series: 'ironlb_objects_with_problems{kind="BgpPeer", reason="InvalidField"}', values: 1x30}
+      - {series: 'ironlb_objects_with_problems{kind="BgpPeer", reason="PlaintextPassword"}', values: 1x30}
+      - {series: 'ironlb_objects_with_problems{kind="Eip", reason="EipOverlap"}', values: 1x30}
+      - {series: 'ironlb_objects_with_problems{kind="Service", reason="InvalidField"}', values: 1x30}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 5m
         exp_samples:
-          - labels: ALERTS{alertstate="firing", alertname="IronlbObjectFaulty", severity="warning", kind="BgpPeer", reason="InvalidField"}
+          - labels: ALERTS{alertstate="firing", alertname="IronlbObjectInvalid", severity="warning", kind="BgpPeer", reason="InvalidField"}
             value: 1
-          - labels: ALERTS{alertstate="firing", alertname="IronlbObjectFaulty", severity="warning", kind="Eip", reason="Overlapping"}
+          - labels: ALERTS{alertstate="firing", alertname="IronlbObjectInvalid", severity="warning", kind="Eip", reason="EipOverlap"}
             value: 1
 
   - name: no controller leads for long, also if none runs
@@ -179,13 +179,13 @@ tests:
     interval: 30s
     input_series:
       - {series: 'ironlb_controller_leading', values: 1x30}
-      - {series: 'ironlb_speaker_condition{speaker="n1", condition="KernelAnswers", reason="IpvsWithoutStrictArp"}', values: 1x30}
-      - {series: 'ironlb_speaker_condition{speaker="n1", condition="BadReturnPath", reason="NoRouteBack"}', values: 1x30}
+      - {series: 'ironlb_speaker_condition{speaker="n1", condition="StrictArpDisabled", reason="StrictArpDisabled"}', values: 1x30}
+      - {series: 'ironlb_speaker_condition{speaker="n1", condition="AsymmetricRouting", reason="AsymmetricRouting"}', values: 1x30}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 5m
         exp_samples:
-          - labels: ALERTS{alertstate="firing", alertname="IronlbSpeakerWarning", severity="warning", speaker="n1", condition="KernelAnswers", reason="IpvsWithoutStrictArp"}
+          - labels: ALERTS{alertstate="firing", alertname="IronlbSpeakerWarning", severity="warning", speaker="n1", condition="StrictArpDisabled", reason="StrictArpDisabled"}
             value: 1
 
   - name: a BGP session is down, but not while its speaker restarts
@@ -227,29 +227,44 @@ tests:
           - labels: ALERTS{alertstate="firing", alertname="IronlbBfdDown", severity="warning", speaker="n1", peer="r"}
             value: 1
 
-  - name: a tenant that changes its address all the time fires no critical alert
+  - name: a tenant that changes or chooses its address, or places its pods, fires no critical alert
     interval: 30s
     input_series:
       - {series: 'ironlb_controller_leading', values: 1x30}
       - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="NotYetAnnounced"}', values: 2x30}
+      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="NoLocalEndpoint"}', values: 2x30}
+      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="MultipleResponders"}', values: 2x30}
+      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="RejectedByPolicy"}', values: 2x30}
+      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="NoMatchingEip"}', values: 2x30}
+      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="AddressInUse"}', values: 2x30}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 5m
         exp_samples:
           - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="NotYetAnnounced"}
             value: 1
+          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="NoLocalEndpoint"}
+            value: 1
+          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="MultipleResponders"}
+            value: 1
+          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="RejectedByPolicy"}
+            value: 1
+          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="NoMatchingEip"}
+            value: 1
+          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="AddressInUse"}
+            value: 1
 
   - name: another Service lists an address in its externalIPs
     interval: 30s
     input_series:
       - {series: 'ironlb_controller_leading', values: 1x30}
-      - {series: 'ironlb_services_assigned{service_namespace="shop", reason="VipInExternalIps"}', values: 1x30}
+      - {series: 'ironlb_services_assigned{service_namespace="shop", reason="ExternalIpConflict"}', values: 1x30}
       - {series: 'ironlb_services_assigned{service_namespace="shop", reason="Shared"}', values: 1x30}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 5m
         exp_samples:
-          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceClash", severity="warning", service_namespace="shop", reason="VipInExternalIps"}
+          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceClash", severity="warning", service_namespace="shop", reason="ExternalIpConflict"}
             value: 1
 
   - name: the reports of all speakers have expired

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# build.sh FOLDER: gets the schemas of Grafana and of the Prometheus operator, once, into a new folder in FOLDER. Prints the name of that
-# folder. scripts/programs.sh calls it with a lock held.
+# build.sh DIRECTORY: gets the schemas of Grafana and of the Prometheus operator, once, into a new directory in DIRECTORY. Prints the name of that
+# directory. scripts/programs.sh calls it with a lock held.
 #
 #   check-dashboard        main.go, with Grafana's Foundation SDK
 #   prometheus-operator/   the CRDs ServiceMonitor and PrometheusRule

@@ -36,6 +36,7 @@ speaker:
   realtime: false
   nftables: false
   excludeLabel: strict
+  bootDelay: 30
   extraArgs: [--node-name=n1]
   affinity:
     nodeAffinity:

@@ -1,7 +1,7 @@
 # The alerts of ironlb, as a rule file for Prometheus. The chart makes a PrometheusRule of it. docs/monitoring.md says how to use both.
 #
 # `max by` drops the labels of the pod, so an alert stays the same after a change of the leader or an upgrade. It keeps `cluster` and
-# `namespace`, by which many sites route their alerts. Each `for` is longer than an upgrade or a takeover needs.
+# `namespace`, by which many sites route their alerts. Each `for` is longer than an upgrade or a failover needs.
 groups:
   - name: ironlb
     rules:
@@ -15,11 +15,12 @@ groups:
             Services in namespace {{ $labels.service_namespace }} that wait for an address with reason {{ $labels.reason }}:
             {{ $value }}. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbservicewaiting
-      # No tenant may fire a critical alert. So the reasons that the owner of a Service can cause belong to the next alert.
+      # No tenant may fire a critical alert. So the reasons that the owner of a Service can cause belong to the next alert: by its
+      # pods, its traffic policy, the address that it requests, or an address that it brings from another load balancer.
       - alert: IronlbAddressUnreachable
         expr: |-
           max by (cluster, namespace, eip, reason) (sum without (service_namespace) (
-            ironlb_addresses_unannounced{reason!~"NoEndpoints|NotYetAnnounced|NotListed|NoLocalEndpoint|KubeProxyNotReady|InConflict|PortClash"}
+            ironlb_addresses_unannounced{reason!~"NoEndpoints|NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|RejectedByPolicy|NoMatchingEip|AddressInUse"}
           ))
         for: 1m
         labels: {severity: critical}
@@ -33,7 +34,7 @@ groups:
       - alert: IronlbServiceNotAnnounced
         expr: |-
           max by (cluster, namespace, service_namespace, reason) (sum without (eip) (
-            ironlb_addresses_unannounced{reason=~"NotYetAnnounced|NotListed|NoLocalEndpoint|KubeProxyNotReady|InConflict|PortClash"}
+            ironlb_addresses_unannounced{reason=~"NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|RejectedByPolicy|NoMatchingEip|AddressInUse"}
           ))
         for: 2m
         labels: {severity: warning}
@@ -44,7 +45,7 @@ groups:
             {{ $value }}. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbservicenotannounced
       - alert: IronlbServiceClash
-        expr: max by (cluster, namespace, service_namespace, reason) (ironlb_services_assigned{reason=~"HeldInUse|SharedClash|VipInExternalIps"})
+        expr: max by (cluster, namespace, service_namespace, reason) (ironlb_services_assigned{reason=~"AddressInUse|PortConflict|ExternalIpConflict"})
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -53,9 +54,9 @@ groups:
             Services in namespace {{ $labels.service_namespace }} whose traffic may go elsewhere, with reason {{ $labels.reason }}:
             {{ $value }}. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbserviceclash
-      # NotListed only means that a speaker has more addresses than its report can list.
+      # StatusTruncated only means that a speaker has more addresses than its report can list.
       - alert: IronlbAddressUnknown
-        expr: max by (cluster, namespace, eip, reason) (sum without (service_namespace) (ironlb_addresses_unknown{reason!="NotListed"}))
+        expr: max by (cluster, namespace, eip, reason) (sum without (service_namespace) (ironlb_addresses_unknown{reason!="StatusTruncated"}))
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -87,19 +88,19 @@ groups:
           description: >-
             {{ $value | humanizePercentage }} of the {{ $labels.family }} addresses of Eip {{ $labels.eip }} are free. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbeipnearlyfull
-      # Tenants own the Services. A fault that keeps an address from a Service fires IronlbServiceWaiting.
-      - alert: IronlbObjectFaulty
+      # Tenants own the Services. A problem that keeps an address from a Service fires IronlbServiceWaiting.
+      - alert: IronlbObjectInvalid
         expr: |-
           max by (cluster, namespace, kind, reason) (
-            ironlb_objects_faulty{kind!="Service", reason=~"InvalidField|Unreadable|Overlapping|RouterIdClash"}
+            ironlb_objects_with_problems{kind!="Service", reason=~"InvalidField|EipOverlap|DuplicateRouterId"}
           ) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: An object has a fault.
+          summary: An object is invalid.
           description: >-
             Objects of kind {{ $labels.kind }} with reason {{ $labels.reason }}: {{ $value }}. Run ironlb doctor.
-          runbook_url: docs/troubleshooting.md#ironlbobjectfaulty
+          runbook_url: docs/troubleshooting.md#ironlbobjectinvalid
       - alert: IronlbNoLeader
         expr: absent(ironlb_controller_leading == 1)
         for: 2m
@@ -172,14 +173,14 @@ groups:
             The objects of {{ with $labels.speaker }}the speaker of node {{ . }}{{ else }}the controller {{ $labels.instance }}{{ end }}
             are {{ $value | humanizeDuration }} old, because it cannot read them from the API server. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbobjectsoutofdate
-      # StaleSnapshot fires IronlbObjectsOutOfDate. BadReturnPath concerns only clients that the site may not have.
-      # RulesMissing is permanent without kube-proxy or on an old kernel, and all addresses work.
+      # ApiServerUnreachable fires IronlbObjectsOutOfDate. AsymmetricRouting concerns only clients that the site may not have.
+      # NftablesRulesMissing is permanent without kube-proxy or on an old kernel, and all addresses work.
       - alert: IronlbSpeakerWarning
-        expr: max by (cluster, namespace, speaker, condition, reason) (ironlb_speaker_condition{condition!~"StaleSnapshot|BadReturnPath|RulesMissing"})
+        expr: max by (cluster, namespace, speaker, condition, reason) (ironlb_speaker_condition{condition!~"ApiServerUnreachable|AsymmetricRouting|NftablesRulesMissing"})
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: A speaker reports a fault of its node or its LAN.
+          summary: A speaker reports a problem of its node or its LAN.
           description: >-
             Speaker {{ $labels.speaker }} has the condition {{ $labels.condition }} with reason {{ $labels.reason }}. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbspeakerwarning

@@ -17,7 +17,7 @@ ironlb has no public image yet. Build the image and set its name:
      Without Docker or Podman, make image writes image/ironlb.tar.
   2. Load the file on every node, for example with kubeadm:
        ctr -n k8s.io images import ironlb.tar
-     README.md has the commands for k3s, RKE2, kind, Talos and your own registry.
+     docs/install.md has the steps for k3s, RKE2, kind, Talos and your own registry.
   3. Run helm again with:
        --set image.repository=localhost/ironlb/ironlb
      or with the name in your registry.
@@ -58,13 +58,8 @@ app.kubernetes.io/component: {{ .component }}
 - --log-level={{ .Values.logLevel }}
 - --address-metrics={{ .Values.monitoring.addressMetrics }}
 - --admin-socket=/run/ironlb/admin.sock
-{{- /* Only if they are set: see keep-selection.yaml. */}}
-{{- with .Values.loadBalancerClass }}
-- --load-balancer-class={{ join "," . }}
-{{- end }}
-{{- with .Values.serviceSelection }}
-- --service-selection={{ . }}
-{{- end }}
+- --load-balancer-class={{ join "," .Values.loadBalancerClass }}
+- --service-selection={{ .Values.serviceSelection }}
 {{- end }}
 
 {{/* The port of the metrics, or nothing. Call with .Values.controller or .Values.speaker. */}}

@@ -1,4 +1,5 @@
 {{- $labels := dict "root" $ "component" "controller" }}
+# controller-writes.yaml limits each write to the changes that the controller makes. A new permission to write needs a rule there.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -26,10 +26,10 @@
 {{- $labels := dict "root" $ "component" .component }}
 {{- $ofJob := dict "helm.sh/hook" .events "helm.sh/hook-weight" (toString .weight)
   "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" }}
-{{- /* After a failure the Job stays, because it has the log. Its rights need not stay. */}}
-{{- $ofRights := dict "helm.sh/hook" .events "helm.sh/hook-weight" "-10"
+{{- /* After a failure the Job stays, because it has the log. Its permissions need not stay. */}}
+{{- $ofPermissions := dict "helm.sh/hook" .events "helm.sh/hook-weight" "-10"
   "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
-{{- $metadata := include "ironlb.metadata" (merge (dict "annotations" $ofRights) $labels) }}
+{{- $metadata := include "ironlb.metadata" (merge (dict "annotations" $ofPermissions) $labels) }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -62,7 +62,7 @@ subjects:
   - {kind: ServiceAccount, name: ironlb-{{ .component }}, namespace: {{ $.Release.Namespace }}}
 {{- if $.Values.networkPolicy.enabled }}
 ---
-{{ include "ironlb.networkPolicy" (merge (dict "annotations" $ofRights) $labels) }}
+{{ include "ironlb.networkPolicy" (merge (dict "annotations" $ofPermissions) $labels) }}
 {{- end }}
 ---
 apiVersion: batch/v1

@@ -25,7 +25,7 @@ supplementalGroups: {type: RunAsAny}
 seLinuxContext:
   type: MustRunAs
   {{- if .Values.speaker.stateDirectory }}
-  # SELinux does not let an ordinary container write to a folder of the node.
+  # SELinux does not let an ordinary container write to a directory of the node.
   seLinuxOptions: {type: spc_t}
   {{- end }}
 volumes: [emptyDir, projected{{ if .Values.speaker.stateDirectory }}, hostPath{{ end }}]

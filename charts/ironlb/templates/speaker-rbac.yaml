@@ -1,5 +1,5 @@
 {{- $labels := dict "root" $ "component" "speaker" }}
-# Every node has a speaker, so an attacker on one node has these rights. RBAC cannot separate the objects of different
+# Every node has a speaker, so an attacker on one node has these permissions. RBAC cannot separate the objects of different
 # nodes. speaker-own-node.yaml limits each speaker to the objects of its node. No speaker can write a Service.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

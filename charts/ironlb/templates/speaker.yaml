@@ -51,6 +51,7 @@ spec:
             - --hello-interval={{ .Values.speaker.helloInterval }}
             - --hello-multiplier={{ .Values.speaker.helloMultiplier }}
             - --exclude-label={{ .Values.speaker.excludeLabel }}
+            - --boot-delay={{ .Values.speaker.bootDelay }}
             - --nftables={{ .Values.speaker.nftables }}
             {{- with .Values.speaker.extraArgs }}
             {{- toYaml . | nindent 12 }}

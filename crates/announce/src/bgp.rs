@@ -24,7 +24,7 @@ use std::time::Duration;
 use ironlb_model::{Policy, Snapshot, Timestamp};
 
 use crate::vips::Vip;
-use crate::{LocalView, Memory, Reason};
+use crate::{Cause, LocalView, Memory};
 pub(crate) use advertised::VipRoute;
 pub(crate) use advertised::advertised;
 pub use identity::BgpIdentity;
@@ -39,19 +39,21 @@ pub const SHUTDOWN_WAIT: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, PartialEq)]
 pub struct BgpPlan {
     /// This node's AS number and router ID. The error is the reason why this node has no sessions.
-    pub own: Result<BgpIdentity, Reason>,
+    pub own: Result<BgpIdentity, Cause>,
     /// The sessions that this node should have, by the name of the BgpPeer.
     pub sessions: BTreeMap<String, SessionSpec>,
     /// The BgpPeers that select this node and have no session, by name.
     pub refused: BTreeMap<String, RefusedPeer>,
     pub vips: BTreeMap<IpAddr, VipRoute>,
     pub policy: Option<Arc<Policy>>,
+    /// True if this node uses BGP and is booting (`boot.rs`).
+    pub is_booting: bool,
 }
 
 /// The plan, and the reason for each vip in BGP that this node does not advertise.
 pub(crate) struct BgpDecision {
     pub(crate) plan: BgpPlan,
-    pub(crate) withheld: BTreeMap<IpAddr, Reason>,
+    pub(crate) withheld: BTreeMap<IpAddr, Cause>,
     /// The vips in `withheld` whose reason this node reports, although other nodes may have another one.
     pub(crate) reported: BTreeSet<IpAddr>,
     pub(crate) wake_at: Option<Timestamp>,
@@ -76,7 +78,7 @@ pub(crate) fn plan<'v>(
     let policy = policy_of(snapshot);
     let mut reported = BTreeSet::new();
     // With `asPerRack`, other nodes may have an AS number.
-    if own == Err(Reason::BgpNotConfigured) && identity::default_conf(snapshot).is_some() {
+    if own == Err(Cause::BgpNotConfigured) && identity::default_conf(snapshot).is_some() {
         reported.extend(vips.clone().map(|vip| vip.address));
     }
     match own.as_ref().err().or(policy.as_ref().err()) {
@@ -94,14 +96,16 @@ pub(crate) fn plan<'v>(
         }
     }
     let policy = policy.ok().flatten();
-    BgpDecision { plan: BgpPlan { own, sessions, refused, vips: advertised_vips, policy }, withheld, reported, wake_at }
+    let is_booting = memory.boot.is_some() && own.is_ok();
+    let plan = BgpPlan { own, sessions, refused, vips: advertised_vips, policy, is_booting };
+    BgpDecision { plan, withheld, reported, wake_at }
 }
 
 /// The policy that the BgpConf names. If that policy is missing, this node advertises nothing, because the policy might reject any route.
-fn policy_of(snapshot: &Snapshot) -> Result<Option<Arc<Policy>>, Reason> {
+fn policy_of(snapshot: &Snapshot) -> Result<Option<Arc<Policy>>, Cause> {
     let Some(name) = identity::default_conf(snapshot).and_then(|conf| conf.policy.as_ref()) else { return Ok(None) };
     let read = snapshot.policies.get(name).cloned();
-    read.map(Some).ok_or_else(|| Reason::PolicyUnreadable { config_map: name.clone() })
+    read.map(Some).ok_or_else(|| Cause::PolicyUnreadable { config_map: name.clone() })
 }
 
 #[cfg(test)]

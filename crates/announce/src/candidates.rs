@@ -10,7 +10,7 @@ use ironlb_model::{InterfaceName, IpFamily, Node, NodeKey, NodeName, Snapshot, T
 use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
 use crate::node_set::NodeSet;
-use crate::{ExcludeLabel, LocalView, Memory, Reason};
+use crate::{Cause, ExcludeLabel, LocalView, Memory};
 
 /// How long a node must be NotReady before other nodes are preferred. Chosen, because the restart of a kubelet is no outage.
 pub(crate) const NOT_READY_FOR: Duration = Duration::from_secs(60);
@@ -51,7 +51,7 @@ pub(crate) struct Candidates<'a> {
     /// This node's index in `nodes`, if it is a candidate.
     pub(crate) own: Option<usize>,
     /// The reason if this node is no candidate.
-    pub(crate) why_not_candidate: Reason,
+    pub(crate) why_not_candidate: Cause,
     pub(crate) all: NodeSet,
     /// The nodes of each preference, best first.
     pub(crate) by_preference: Vec<NodeSet>,
@@ -138,9 +138,9 @@ impl<'a> Candidates<'a> {
             faults: Faults::new(view, memory, now),
             own: indexes.get(&view.node).copied(),
             why_not_candidate: match snapshot.nodes.get(&view.node) {
-                None => Reason::NodeMissing,
-                Some(node) if is_never_candidate(node, view) => Reason::ExcludedByLabel,
-                Some(_) => Reason::SpeakerNotReady,
+                None => Cause::NodeMissing,
+                Some(node) if is_never_candidate(node, view) => Cause::ExcludedByLabel,
+                Some(_) => Cause::SpeakerNotReady,
             },
             all: NodeSet::filtered(size, |_| true),
             tiers: tiers.collect(),

@@ -10,15 +10,15 @@ use ironlb_model::{
 
 use crate::bgp::{self, BgpPlan};
 use crate::candidates::{Candidate, Candidates, DISCONNECTED_FOR, NOT_READY_FOR};
+use crate::cause::Remark;
 use crate::elect::{VipCandidates, elect, rank};
 use crate::judge::Judge;
 use crate::node_set::NodeSet;
-use crate::reason::Remark;
 use crate::report::report;
 use crate::reporter::reports_for;
 use crate::return_path::{Arrivals, arrivals};
 use crate::vips::Vip;
-use crate::{LocalView, Memory, Reason, health};
+use crate::{Cause, LocalView, Memory, health};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layer2Spec {
@@ -45,9 +45,9 @@ pub struct Announcements {
     pub arrivals: Arrivals,
     /// What this node does in BGP.
     pub bgp: BgpPlan,
-    pub withheld: BTreeMap<IpAddr, Reason>,
+    pub withheld: BTreeMap<IpAddr, Cause>,
     /// Services for which a vip is not announced, because an older Service has the same port on the vip.
-    pub clashes: Vec<(IpAddr, Reason)>,
+    pub clashes: Vec<(IpAddr, Cause)>,
     /// The part of the report that follows from the decision alone.
     pub report: SpeakerReport,
     /// The time at which the decision may change without any other event.
@@ -96,7 +96,7 @@ pub(crate) fn decide_on(
     let (mut candidacies, mut new) = (Vec::new(), BTreeSet::new());
     let of_eips = judge.own_interfaces();
     let mut interfaces: BTreeSet<InterfaceName> = of_eips.iter().map(|(_, name)| name.clone()).collect();
-    let mut to_report: Vec<(IpAddr, Reason)> = Vec::new();
+    let mut to_report: Vec<(IpAddr, Cause)> = Vec::new();
     let is_current = |n: usize| candidates.nodes.get(n).is_some_and(|c| !health::may_replace(view, c.name));
     let with_api_server = NodeSet::filtered(candidates.nodes.len(), is_current);
     let elected = vip_candidates.iter().zip(elect(&vip_candidates, &candidates));
@@ -131,12 +131,12 @@ pub(crate) fn decide_on(
             layer2.insert(vip.address, Layer2Spec { interface, service, eip, remarks: remarks.into_iter().collect() });
         } else {
             let owner = view.owners.get(&vip.address);
-            let tested = view.wrong_answers.get(&vip.address).map(Reason::of_wrong_answers);
+            let tested = view.wrong_answers.get(&vip.address).map(Cause::of_wrong_answers);
             // An owner without the API server cannot report its vips.
             let stale = owner.filter(|owner| health::may_replace(view, owner));
             let tested = tested.or(stale
                 .filter(|_| reports_for(&with_api_server, vip.address, &candidates, view))
-                .map(|node| Reason::OwnerCutOff { node: node.clone() }));
+                .map(|node| Cause::OwnerCutOff { node: node.clone() }));
             let is_reported = reports || tested.is_some();
             let reason = tested.or(refusal).unwrap_or_else(|| reason_of_other_owner(&candidates, winner, owner));
             to_report.extend(is_reported.then(|| (vip.address, reason.clone())));
@@ -152,16 +152,16 @@ pub(crate) fn decide_on(
     let (advertised, unsent) = outcome.plan.sent(view, snapshot.nodes.get(&view.node).map(Arc::as_ref));
     to_report.extend(unsent);
     // One node reports a reason that all nodes have.
-    let is_reported = |(vip, reason): &(&IpAddr, &Reason)| {
+    let is_reported = |(vip, reason): &(&IpAddr, &Cause)| {
         outcome.reported.contains(vip)
             || reason.is_of_all_nodes() && reports_for(&candidates.all, **vip, &candidates, view)
     };
     // Layer 2 has reported the reasons that both protocols have.
-    outcome.withheld.retain(|vip, reason| in_layer2(*vip).is_none() || WithheldVip::is_of_bgp(reason.category()));
+    outcome.withheld.retain(|vip, reason| in_layer2(*vip).is_none() || WithheldVip::is_of_bgp(reason.reason().name()));
     to_report.extend(outcome.withheld.iter().filter(is_reported).map(|(vip, reason)| (*vip, reason.clone())));
     withheld.extend(outcome.withheld.into_iter().filter(|(vip, _)| in_layer2(*vip).is_none()));
     let bgp = outcome.plan;
-    let report = report(snapshot, view, &bgp, &advertised, to_report);
+    let report = report(snapshot, view, &bgp, &advertised, to_report, vips);
     // A map is built much faster from a sorted list than by single inserts.
     let (candidacies, withheld) = (BTreeMap::from_iter(candidacies), BTreeMap::from_iter(withheld));
     let arrivals = arrivals(&of_eips, &bgp, view);
@@ -193,11 +193,11 @@ fn candidacy(vip: &VipCandidates, elected: usize, view: &LocalView, candidates: 
 }
 
 /// The reason if another node owns the vip or is elected to own it.
-fn reason_of_other_owner(candidates: &Candidates<'_>, winner: Option<usize>, owner: Option<&NodeName>) -> Reason {
+fn reason_of_other_owner(candidates: &Candidates<'_>, winner: Option<usize>, owner: Option<&NodeName>) -> Cause {
     match winner.and_then(|n| candidates.nodes.get(n)).map(|c| c.name) {
-        Some(node) if Some(node) == owner => Reason::OwnedElsewhere { node: node.clone() },
-        Some(node) => Reason::ElectedElsewhere { node: node.clone() },
-        None => Reason::SpeakerNotReady,
+        Some(node) if Some(node) == owner => Cause::OwnedElsewhere { node: node.clone() },
+        Some(node) => Cause::ElectedElsewhere { node: node.clone() },
+        None => Cause::SpeakerNotReady,
     }
 }
 

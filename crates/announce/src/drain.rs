@@ -6,7 +6,7 @@ use std::fmt;
 use ironlb_model::{DrainCause, NodeName, Snapshot};
 
 use crate::Announcements;
-use crate::reason::Remark;
+use crate::cause::Remark;
 
 /// Why a node is drained, and what it still announces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub fn drain(snapshot: &Snapshot, node: &NodeName, announcements: &Announcements
     })
 }
 
-/// As `kubectl get speakers` shows it: `Annotation`, `Annotation, handing over 3`, `Annotation, DrainRefusedLast for 2`.
+/// As `kubectl get speakers` shows it: `Annotation`, `Annotation, handing over 3`, `Annotation, keeping 2`.
 impl fmt::Display for Drain {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.cause.category())?;
@@ -42,7 +42,7 @@ impl fmt::Display for Drain {
             write!(f, ", handing over {}", self.leaving)?;
         }
         if self.kept > 0 {
-            write!(f, ", {} for {}", Remark::DrainRefusedLast.category(), self.kept)?;
+            write!(f, ", keeping {}", self.kept)?;
         }
         Ok(())
     }
@@ -70,6 +70,6 @@ mod tests {
         edit_node(&mut site, 0, |node| node.drain = Some(DrainCause::Shutdown));
         assert_eq!(shown(&site, 2).as_deref(), Some("Shutdown"));
         // There is no other node.
-        assert_eq!(shown(&site, 1).as_deref(), Some("Shutdown, DrainRefusedLast for 3"));
+        assert_eq!(shown(&site, 1).as_deref(), Some("Shutdown, keeping 3"));
     }
 }

@@ -10,10 +10,10 @@ use std::net::IpAddr;
 
 use ironlb_model::{
     Eip, Interface, InterfaceChoice, InterfaceName, Interfaces, IpFamily, Node, Prefix, ReportedInterface,
-    SpeakerReport, is_subnet,
+    SpeakerReport, is_link_local, is_subnet, subnets,
 };
 
-use crate::{LocalView, Reason};
+use crate::{Cause, LocalView};
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Nic<'a> {
@@ -48,8 +48,7 @@ impl Nic<'_> {
     /// The subnets of the interface. The address of a host alone does not show its LAN, so all interfaces without a subnet have one
     /// subnet in common: the default prefix.
     pub(crate) fn subnets(&self) -> impl Iterator<Item = Prefix> {
-        let own = self.prefixes.iter().filter(|prefix| is_subnet(prefix) && !is_link_local(prefix));
-        let mut own = own.map(Prefix::trunc).peekable();
+        let mut own = subnets(self.prefixes).peekable();
         let unknown = own.peek().is_none().then(Prefix::default);
         own.chain(unknown)
     }
@@ -157,7 +156,7 @@ impl<'a> Choice<'a> {
         let mut with_vip = allowed.iter().filter(|nic| nic.narrowest(vip).is_some());
         match self {
             Self::Named(_) => with_vip.next().copied(),
-            // Of two cards on one subnet, the kernel usually routes through the one with the node's own address, and a strict
+            // Of two interfaces on one subnet, the kernel usually routes through the one with the node's own address, and a strict
             // `rp_filter` drops what arrives on the other. Otherwise the first name wins.
             Self::Any | Self::CanReach(_) => {
                 let is_own = |nic: &Nic<'_>| node.addresses.iter().any(|address| nic.has(*address));
@@ -167,28 +166,28 @@ impl<'a> Choice<'a> {
     }
 
     /// Why this node has no allowed interface.
-    pub(crate) fn reason(&self, view: &LocalView) -> Reason {
+    pub(crate) fn reason(&self, view: &LocalView) -> Cause {
         let known = |name: &InterfaceName| view.interfaces.by_name.values().find(|i| i.is_called(name));
         let unusable = |interface: &Interface| {
             let interface_name = interface.name.clone();
             if is_suitable(interface) {
-                Reason::InterfaceDown { interface: interface_name }
+                Cause::InterfaceDown { interface: interface_name }
             } else {
-                Reason::InterfaceUnsuitable { interface: interface_name }
+                Cause::InterfaceUnsuitable { interface: interface_name }
             }
         };
         match self {
-            Self::Any => Reason::NoSubnet,
+            Self::Any => Cause::NoSubnet,
             Self::Named(names) => match names.iter().find_map(|name| known(name)) {
                 Some(interface) => unusable(interface),
-                None => Reason::InterfaceMissing { wanted: names.iter().copied().cloned().collect() },
+                None => Cause::InterfaceMissing { wanted: names.iter().copied().cloned().collect() },
             },
             Self::CanReach(target) => {
                 let all = view.interfaces.by_name.values();
                 let having = all.filter(|i| is_suitable(i)).find(|i| Nic::from(*i).has(*target));
                 match having.or_else(|| view.can_reach.get(target).and_then(known)) {
                     Some(interface) if !interface.loopback => unusable(interface),
-                    _ => Reason::CannotReach { target: *target },
+                    _ => Cause::CannotReach { target: *target },
                 }
             }
         }
@@ -221,6 +220,20 @@ pub(crate) fn to_report<'a>(
     })
 }
 
+/// kube-proxy in IPVS mode binds the addresses of all Services to this interface.
+const IPVS: &str = "kube-ipvs0";
+
+pub(crate) fn has_ipvs(interfaces: &Interfaces) -> bool {
+    interfaces.by_name.get(&InterfaceName::from(IPVS)).is_some_and(|interface| !interface.prefixes.is_empty())
+}
+
+/// The node's own addresses that [`to_report`] leaves out. Providers often put a floating address on `lo`.
+pub(crate) fn other_addresses(interfaces: &Interfaces) -> impl Iterator<Item = IpAddr> {
+    let others = interfaces.by_name.values().filter(|one| !is_suitable(one) && one.name.as_str() != IPVS);
+    let prefixes = others.flat_map(|interface| &interface.prefixes).filter(|prefix| !is_link_local(prefix));
+    prefixes.map(Prefix::addr).filter(|address| !address.is_loopback())
+}
+
 pub(crate) fn reported(interface: &Interface) -> ReportedInterface {
     let mut prefixes: Vec<Prefix> =
         interface.prefixes.iter().filter(|prefix| !is_link_local(prefix)).copied().collect();
@@ -230,13 +243,6 @@ pub(crate) fn reported(interface: &Interface) -> ReportedInterface {
         alternative_names: interface.alternative_names.clone(),
         up: interface.up,
         prefixes,
-    }
-}
-
-pub(crate) fn is_link_local(prefix: &Prefix) -> bool {
-    match prefix.addr() {
-        IpAddr::V4(address) => address.is_link_local(),
-        IpAddr::V6(address) => address.is_unicast_link_local(),
     }
 }
 

@@ -12,11 +12,11 @@ use std::sync::Arc;
 use ironlb_model::{Announcement, Eip, InterfaceName, IpFamily, Node, Prefix, Snapshot, TrafficPolicy, is_subnet};
 
 use crate::candidates::{Candidates, is_never_candidate};
+use crate::cause::Remark;
 use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
 use crate::node_set::NodeSet;
-use crate::reason::Remark;
 use crate::vips::Vip;
-use crate::{LocalView, Reason};
+use crate::{Cause, LocalView};
 
 /// The rules for a node, in order: the first rule that the node fails gives the reason. BGP has only `Selector` and `Endpoint`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,24 +87,24 @@ impl Judgement<'_> {
     }
 
     /// Why this node may not announce the vip. `None` if it may, or if the only reason is that it is not on the owner's LAN.
-    pub(crate) fn of_own(&self) -> Option<Reason> {
+    pub(crate) fn of_own(&self) -> Option<Cause> {
         self.candidates.own.map_or_else(|| Some(self.candidates.why_not_candidate.clone()), |own| self.of(own))
     }
 
     /// Why a candidate may not announce the vip. If its interface is missing, the reason is the one that this node would have.
-    pub(crate) fn of(&self, node: usize) -> Option<Reason> {
+    pub(crate) fn of(&self, node: usize) -> Option<Cause> {
         if self.nodes.contains(node) {
             return None;
         }
         let (rule, _) = self.rules.iter().find(|(_, passing)| !passing.contains(node))?;
         Some(match rule {
-            Rule::Selector => Reason::NodeNotSelected { eip: self.eip.eip.name.clone() },
+            Rule::Selector => Cause::NodeNotSelected { eip: self.eip.eip.name.clone() },
             Rule::Interface => self.eip.no_interface.clone(),
-            Rule::Endpoint => Reason::NoLocalEndpoint { service: self.vip.service.id.clone() },
-            Rule::Subnet => Reason::NotOnSubnet,
-            Rule::Health => Reason::NoCarrier,
-            Rule::Network => Reason::NetworkUnavailable,
-            Rule::Drain => Reason::Draining { cause: self.candidates.nodes.get(node)?.node.drain? },
+            Rule::Endpoint => Cause::NoLocalEndpoint { service: self.vip.service.id.clone() },
+            Rule::Subnet => Cause::NotOnSubnet,
+            Rule::Health => Cause::NoCarrier,
+            Rule::Network => Cause::NetworkUnavailable,
+            Rule::Drain => Cause::Draining { cause: self.candidates.nodes.get(node)?.node.drain? },
             // The node is only preferred less. The election gives the reason.
             Rule::Label | Rule::Cordon | Rule::Contact => return None,
         })
@@ -133,7 +133,7 @@ impl<'a> Judge<'a> {
     }
 
     /// The nodes that may announce this vip. The error is a reason that all nodes have.
-    pub(crate) fn judge(&mut self, vip: &'a Vip<'a>) -> Result<Judgement<'_>, Reason> {
+    pub(crate) fn judge(&mut self, vip: &'a Vip<'a>) -> Result<Judgement<'_>, Cause> {
         let eip = self.check(vip)?;
         let Self { snapshot, view, candidates, is_layer2, .. } = *self;
         let mut remarks = BTreeSet::new();
@@ -180,16 +180,16 @@ impl<'a> Judge<'a> {
     }
 
     /// The Eip of the vip. The error is a reason that all nodes have.
-    fn check(&self, vip: &'a Vip<'a>) -> Result<&'a Arc<Eip>, Reason> {
+    fn check(&self, vip: &'a Vip<'a>) -> Result<&'a Arc<Eip>, Cause> {
         if let Some(workload) = self.snapshot.openelb.first() {
-            return Err(Reason::OpenElbRunning { workload: workload.clone() });
+            return Err(Cause::OpenElbRunning { workload: workload.clone() });
         }
-        let eip = vip.eip.as_ref().ok_or(Reason::NoPool)?;
+        let eip = vip.eip.as_ref().ok_or(Cause::NoPool)?;
         if let Some(host) = self.view.used.get(&vip.address).filter(|_| vip.is_new) {
-            return Err(Reason::InConflict { host: *host });
+            return Err(Cause::InConflict { host: *host });
         }
         // A node that announced this address would take the traffic of the node that has the address.
-        vip.node.map_or(Ok(eip), |node| Err(Reason::NodeAddress { node: node.clone() }))
+        vip.node.map_or(Ok(eip), |node| Err(Cause::NodeAddress { node: node.clone() }))
     }
 
     /// The interfaces of this node on which it could answer for an address of an Eip, each with such an address.
@@ -237,7 +237,7 @@ fn with_endpoints<'a>(
     candidates: &'a Candidates<'_>,
     vip: &Vip<'_>,
     remarks: &mut BTreeSet<Remark>,
-) -> Result<Cow<'a, NodeSet>, Reason> {
+) -> Result<Cow<'a, NodeSet>, Cause> {
     let family = IpFamily::of(vip.address);
     let mut union: Option<Cow<'_, NodeSet>> = None;
     for (service, endpoints) in &vip.served {
@@ -264,7 +264,7 @@ fn with_endpoints<'a>(
             Some(_) => {}
         }
     }
-    union.ok_or_else(|| Reason::NoEndpoints { service: vip.service.id.clone(), family })
+    union.ok_or_else(|| Cause::NoEndpoints { service: vip.service.id.clone(), family })
 }
 
 pub(crate) fn selects(eip: &Eip, node: &Node) -> bool {
@@ -294,7 +294,7 @@ struct EipRules<'a> {
     /// The interfaces of this node that the Eip allows.
     own_nics: Vec<Nic<'a>>,
     /// The reason for vips for which this node has no interface. Computed once, because a node has hundreds of interfaces.
-    no_interface: Reason,
+    no_interface: Cause,
 }
 
 impl<'a> EipRules<'a> {

@@ -16,25 +16,25 @@ use ironlb_model::{IpFamily, Node, Snapshot, Timestamp, TrafficPolicy};
 
 use crate::memory::Proxied;
 use crate::vips::{Served, Vip};
-use crate::{LocalView, Memory, ProxyQuestion};
+use crate::{LocalView, Memory, ProxyProbe};
 
 /// The longest wait for kube-proxy. Chosen, because kube-proxy programs a node once a second by default (`minSyncPeriod`), and some
 /// replacements of kube-proxy do not serve the port.
 pub(crate) const KUBE_PROXY_WAIT: Duration = Duration::from_secs(2);
 
-/// Updates `memory.proxied`, and returns the questions to kube-proxy for the vips that wait.
+/// Updates `memory.proxied`, and returns the probes to kube-proxy for the vips that wait.
 pub(crate) fn ask(
     vips: &[Vip<'_>],
     snapshot: &Snapshot,
     view: &LocalView,
     memory: &mut Memory,
     now: Timestamp,
-) -> BTreeSet<ProxyQuestion> {
+) -> BTreeSet<ProxyProbe> {
     let before = std::mem::take(&mut memory.proxied);
     let follows_another = std::mem::take(&mut memory.follows_another);
     let mut proxied = BTreeMap::new();
-    let mut questions = BTreeSet::new();
-    let Some(node) = snapshot.nodes.get(&view.node) else { return questions };
+    let mut probes = BTreeSet::new();
+    let Some(node) = snapshot.nodes.get(&view.node) else { return probes };
     for Vip { address: vip, served, .. } in vips {
         let addresses = served.iter().filter_map(|served| address_to_ask(node, *served, *vip));
         let addresses: Vec<SocketAddr> = addresses.collect();
@@ -45,19 +45,18 @@ pub(crate) fn ask(
         let begins = if is_announced || follows_another { Proxied::Served } else { Proxied::WaitsSince(now) };
         let mut state = before.get(vip).copied().unwrap_or(begins);
         if let Proxied::WaitsSince(since) = state {
-            let asked = addresses.into_iter().map(|address| ProxyQuestion { address, since });
-            let asked: Vec<ProxyQuestion> = asked.collect();
-            if now.since(since) >= KUBE_PROXY_WAIT || asked.iter().all(|question| view.proxy_serves.contains(question))
-            {
+            let asked = addresses.into_iter().map(|address| ProxyProbe { address, since });
+            let asked: Vec<ProxyProbe> = asked.collect();
+            if now.since(since) >= KUBE_PROXY_WAIT || asked.iter().all(|probe| view.proxy_serves.contains(probe)) {
                 state = Proxied::Served;
             } else {
-                questions.extend(asked);
+                probes.extend(asked);
             }
         }
         proxied.insert(*vip, state);
     }
     memory.proxied = proxied;
-    questions
+    probes
 }
 
 /// The address at which kube-proxy answers whether it serves this Service. `None` if the vip does not wait for kube-proxy.

@@ -5,7 +5,7 @@
 //! - `candidates`, `interface`, `health`, `judge`: which nodes may announce a vip, and why another node may not;
 //! - `elect`: which of these nodes owns a vip in Layer 2;
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
-//! - `kube_proxy`: whether this node can already forward connections;
+//! - `boot`, `kube_proxy`: whether this node can already forward connections;
 //! - `return_path`: whether the kernel of this node drops packets of clients;
 //! - `owners`, `rules`: which nodes may have connections to a vip, and the nftables rules of this node;
 //! - `report`: what the Speaker object shows;
@@ -15,7 +15,7 @@
 //! with different views may elect two. Then the node with the worse claim stops (crate `membership`).
 //!
 //! Invariants:
-//! - Every vip is in exactly one of `layer2`, `bgp` and `withheld`. Each withheld vip has a [`Reason`].
+//! - Every vip is in exactly one of `layer2`, `bgp` and `withheld`. Each withheld vip has a [`Cause`].
 //! - Among nodes with one view, exactly one has a vip in `layer2` if any node may announce the vip. There is one exception, before the
 //!   first claim: if a router leads to a `can_reach` target, each node knows only its own route and elects itself.
 //! - An owner that still may announce the vip is never replaced.
@@ -25,7 +25,9 @@
 #![forbid(unsafe_code)]
 
 mod bgp;
+mod boot;
 mod candidates;
+mod cause;
 mod decide;
 mod drain;
 mod elect;
@@ -37,7 +39,6 @@ mod local_view;
 mod memory;
 mod node_set;
 mod owners;
-mod reason;
 mod rebalance;
 mod report;
 mod reporter;
@@ -51,11 +52,12 @@ mod vips;
 mod site;
 
 pub use bgp::{BgpIdentity, BgpPlan, SHUTDOWN_WAIT, SessionSpec};
+pub use boot::Boot;
+pub use cause::Cause;
 pub use decide::Announcements;
 pub use drain::{Drain, drain};
-pub use local_view::{Established, ExcludeLabel, LocalView, ProxyQuestion};
+pub use local_view::{Established, ExcludeLabel, LocalView, ProxyProbe};
 pub use memory::Memory;
-pub use reason::Reason;
 pub use rebalance::{Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};

@@ -17,18 +17,31 @@ pub enum ExcludeLabel {
     Ignore,
 }
 
+impl ExcludeLabel {
+    /// The setting in the arguments of the speakers' container.
+    #[must_use]
+    pub fn from_arguments(arguments: &[String]) -> Self {
+        let words = arguments.iter().flat_map(|argument| argument.splitn(2, '='));
+        match words.skip_while(|word| *word != "--exclude-label").nth(1) {
+            Some("strict") => Self::Strict,
+            Some("ignore") => Self::Ignore,
+            _ => Self::default(),
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Established {
     pub local_address: IpAddr,
     pub families: BTreeSet<IpFamily>,
 }
 
-/// A question to kube-proxy on this node: does it serve this Service?
+/// A probe to kube-proxy on this node: does it serve this Service?
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ProxyQuestion {
+pub struct ProxyProbe {
     /// The node's address and the Service's `healthCheckNodePort`.
     pub address: SocketAddr,
-    /// When the vip began to wait. The answer to an earlier question does not count.
+    /// When the vip began to wait. The answer to an earlier probe does not count.
     pub since: Timestamp,
 }
 
@@ -51,7 +64,7 @@ pub struct LocalView {
     pub lans: Vec<BTreeSet<IpAddr>>,
     /// The owner of each vip, by the claims of the nodes that are alive.
     pub owners: BTreeMap<IpAddr, NodeName>,
-    /// New vips that a host outside the cluster uses, and the Ethernet address of the host.
+    /// New vips that a host outside the cluster uses, and the MAC address of the host.
     pub used: BTreeMap<IpAddr, MacAddr>,
     /// The vips of other nodes for which no host or several hosts answer, and the hosts that answer.
     pub wrong_answers: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
@@ -65,8 +78,8 @@ pub struct LocalView {
     pub established: BTreeMap<String, Established>,
     /// The aggregates without a discard route in the kernel. The node sends packets for their unused addresses back to a router.
     pub looping: BTreeSet<Prefix>,
-    /// The questions that kube-proxy on this node has answered with yes.
-    pub proxy_serves: BTreeSet<ProxyQuestion>,
+    /// The probes that kube-proxy on this node has answered with yes.
+    pub proxy_serves: BTreeSet<ProxyProbe>,
     pub exclude_label: ExcludeLabel,
 }
 

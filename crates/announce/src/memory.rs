@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ironlb_model::{Eip, InterfaceName, NodeName, Timestamp};
 
+use crate::Boot;
 use crate::owners::Owners;
 
 /// What a speaker remembers from one decision to the next. Lost when the process ends.
@@ -39,6 +40,8 @@ pub struct Memory {
     /// True before the first decision, if another speaker ran on this node since the last boot. Routers may still have the routes of that
     /// speaker, so no vip waits for kube-proxy.
     pub follows_another: bool,
+    /// Set while this node is booting.
+    pub boot: Option<Boot>,
 }
 
 /// Whether kube-proxy on this node serves a vip.

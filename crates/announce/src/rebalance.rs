@@ -7,11 +7,11 @@ use std::net::IpAddr;
 use ironlb_model::{NodeName, ServiceId, Snapshot, Timestamp};
 
 use crate::candidates::Candidates;
+use crate::cause::Remark;
 use crate::elect::best_of;
 use crate::judge::Judge;
-use crate::reason::Remark;
 use crate::vips::vips;
-use crate::{LocalView, Memory};
+use crate::{ExcludeLabel, LocalView, Memory};
 
 /// A vip that should get another owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,16 +29,15 @@ pub struct Move {
 ///
 /// A report lists only some vips of a node that owns very many. The others count for the largest group, but they do not move.
 ///
-/// The snapshot needs the endpoints of all Services.
+/// The snapshot needs the endpoints of all Services. `exclude_label` is the setting of the speakers.
 #[must_use]
-pub fn rebalance(snapshot: &Snapshot) -> Vec<Move> {
+pub fn rebalance(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> {
     let memory = Memory::default();
-    let is_ready = |node: &&NodeName| snapshot.speakers.get(*node).is_some_and(|report| report.ready);
-    let nodes = snapshot.nodes.values().filter(|node| node.ready).map(|node| &node.name);
     let reports = snapshot.speakers.values().filter(|report| report.ready);
     let view = LocalView {
-        candidates: nodes.filter(is_ready).cloned().collect(),
+        candidates: snapshot.nodes.keys().filter(|node| snapshot.is_electable(node)).cloned().collect(),
         owners: reports.flat_map(|r| r.owned.keys().map(|vip| (*vip, r.node.clone()))).collect(),
+        exclude_label,
         ..LocalView::new(NodeName::default())
     };
     let candidates = Candidates::new(snapshot, &view, &memory, Timestamp::ZERO);
@@ -100,7 +99,7 @@ mod tests {
     use crate::site::*;
 
     /// Four nodes. Each owns this number of vips. The first one owns `unlisted` more.
-    fn moved(owned: [usize; 4], unlisted: u64, cordoned: Option<u32>) -> (Vec<(NodeName, NodeName)>, [usize; 4]) {
+    fn owning(owned: [usize; 4], unlisted: u64) -> Snapshot {
         let count = owned.iter().sum::<usize>();
         let mut site = site(4, u32::try_from(count).unwrap());
         let owners = (0..4).flat_map(|n| std::iter::repeat_n(n, owned[usize::try_from(n).unwrap()]));
@@ -111,11 +110,16 @@ mod tests {
             report.owned_count += 1;
         }
         Arc::make_mut(site.speakers.get_mut(&node_name(0)).unwrap()).owned_count += unlisted;
+        site
+    }
+
+    fn moved(owned: [usize; 4], unlisted: u64, cordoned: Option<u32>) -> (Vec<(NodeName, NodeName)>, [usize; 4]) {
+        let mut site = owning(owned, unlisted);
         if let Some(node) = cordoned {
             edit_node(&mut site, node, |n| n.cordoned = true);
         }
         let mut after = owned;
-        let moves = rebalance(&site);
+        let moves = rebalance(&site, ExcludeLabel::default());
         let place = |name: &NodeName| (0..4).position(|n| node_name(n) == *name).unwrap();
         for found in &moves {
             after[place(&found.from)] -= 1;
@@ -142,6 +146,22 @@ mod tests {
     fn cordoned_node_gets_no_vips() {
         let (moves, after) = moved([6, 0, 0, 0], 0, Some(3));
         assert_eq!((moves.len(), after), (4, [2, 2, 2, 0]));
+    }
+
+    #[test]
+    fn a_node_with_the_exclude_label_counts_if_the_speakers_ignore_the_label() {
+        let mut site = owning([8, 0, 0, 0], 0);
+        edit_node(&mut site, 0, |n| n.excluded = true);
+        for (arguments, moves) in [
+            (&["speaker", "--exclude-label=ignore"][..], 6),
+            (&["--exclude-label", "ignore"], 6),
+            (&["--exclude-label=strict"], 0),
+            (&["--exclude-label=prefer"], 0),
+            (&[], 0),
+        ] {
+            let arguments: Vec<String> = arguments.iter().map(ToString::to_string).collect();
+            assert_eq!(rebalance(&site, ExcludeLabel::from_arguments(&arguments)).len(), moves, "{arguments:?}");
+        }
     }
 
     #[test]

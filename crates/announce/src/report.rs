@@ -3,10 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::{BgpReport, InterfaceName, Interfaces, MacAddr, Snapshot, SpeakerReport, WithheldVip};
+use ironlb_model::{
+    BgpReport, InterfaceName, Interfaces, MacAddr, NamespaceName, Snapshot, SpeakerReport, WithheldVip,
+};
 
-use crate::interface::{reported, to_report};
-use crate::{BgpPlan, LocalView, Reason};
+use crate::interface::{has_ipvs, other_addresses, reported, to_report};
+use crate::vips::Vip;
+use crate::{BgpPlan, Cause, LocalView};
 
 // How many owned vips, withheld vips and aggregates a report lists. The schema of the Speaker has these limits.
 pub const MAX_OWNED: usize = 1000;
@@ -18,32 +21,59 @@ pub(crate) fn report(
     view: &LocalView,
     bgp: &BgpPlan,
     advertised: &[IpAddr],
-    mut withheld: Vec<(IpAddr, Reason)>,
+    withheld: Vec<(IpAddr, Cause)>,
+    vips: &[Vip<'_>],
 ) -> SpeakerReport {
     let named = named_interfaces(snapshot);
-    withheld.sort_unstable();
     SpeakerReport {
         node: view.node.clone(),
         ready: true,
         macs: own_macs(&view.interfaces, &named).into_iter().collect(),
         interfaces: to_report(&view.interfaces, |name| named.contains(name)).map(reported).collect(),
+        other_addresses: other_addresses(&view.interfaces).take(SpeakerReport::MAX_OTHER_ADDRESSES).collect(),
+        ipvs: has_ipvs(&view.interfaces),
         kube_proxy: view.kube_proxy,
         forwards: view.forwards.clone(),
         gateways: view.gateways.clone(),
         bgp: bgp_report(bgp, view, advertised),
-        withheld: withheld
+        withheld_count: u64::try_from(withheld.len()).unwrap_or(u64::MAX),
+        withheld: listed(withheld, vips)
             .into_iter()
-            .take(MAX_WITHHELD)
-            .map(|(vip, reason)| WithheldVip { vip, reason: reason.category().to_owned(), message: reason.to_string() })
+            .map(|(vip, reason)| WithheldVip {
+                vip,
+                reason: reason.reason().name().to_owned(),
+                message: reason.to_string(),
+            })
             .collect(),
         // Crate `machine` adds what the node does on its LANs.
         ..SpeakerReport::default()
     }
 }
 
+/// The reasons that fit into the report, sorted by vip. The namespaces take turns, so one tenant cannot displace the reasons of others.
+/// `NoEndpoints` comes last in a namespace and in a turn, because many Services are scaled to zero on purpose.
+fn listed(mut withheld: Vec<(IpAddr, Cause)>, vips: &[Vip<'_>]) -> Vec<(IpAddr, Cause)> {
+    if withheld.len() > MAX_WITHHELD {
+        withheld.sort_by_key(|(vip, reason)| (matches!(reason, Cause::NoEndpoints { .. }), *vip));
+        let mut turns: BTreeMap<Option<&NamespaceName>, usize> = BTreeMap::new();
+        let mut in_turns = Vec::with_capacity(withheld.len());
+        for entry in withheld {
+            let vip = vips.binary_search_by_key(&entry.0, |vip| vip.address).ok().and_then(|n| vips.get(n));
+            let turn = turns.entry(vip.map(|vip| &vip.service.id.namespace)).or_default();
+            *turn += 1;
+            in_turns.push((*turn, entry));
+        }
+        in_turns.sort_by_key(|(turn, _)| *turn);
+        withheld = in_turns.into_iter().take(MAX_WITHHELD).map(|(_, entry)| entry).collect();
+    }
+    withheld.sort_unstable();
+    withheld
+}
+
 fn bgp_report(plan: &BgpPlan, view: &LocalView, advertised: &[IpAddr]) -> BgpReport {
     BgpReport {
         established: view.established.iter().map(|(peer, up)| (peer.clone(), up.families.clone())).collect(),
+        booting: plan.is_booting,
         down: BTreeMap::new(),
         refused: BTreeMap::new(),
         advertised_count: u64::try_from(advertised.len()).unwrap_or(u64::MAX),
@@ -56,7 +86,7 @@ fn bgp_report(plan: &BgpPlan, view: &LocalView, advertised: &[IpAddr]) -> BgpRep
     }
 }
 
-/// The Ethernet addresses from which this node may send: those of the reported interfaces and of their ports.
+/// The MAC addresses from which this node may send: those of the reported interfaces and of their ports.
 fn own_macs(interfaces: &Interfaces, named: &BTreeSet<&InterfaceName>) -> BTreeSet<MacAddr> {
     let reported: BTreeSet<&InterfaceName> =
         to_report(interfaces, |name| named.contains(name)).map(|interface| &interface.name).collect();

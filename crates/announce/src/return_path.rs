@@ -91,15 +91,6 @@ impl BadReturnPath {
         // Replies to other networks may take any way, and a cluster without a default route has no clients there.
         near.map(|client| Self::NoRouteBack { interface, client, other: route.first().cloned() })
     }
-
-    /// The reason of the Speaker's condition.
-    #[must_use]
-    pub fn category(&self) -> &'static str {
-        match self {
-            Self::Filter { .. } => "ReversePathFilter",
-            Self::NoRouteBack { .. } => "NoRouteBack",
-        }
-    }
 }
 
 impl fmt::Display for BadReturnPath {
@@ -135,7 +126,7 @@ mod tests {
 
     #[test]
     fn warning_follows_the_rules_of_the_kernel() {
-        let (filter, no_route) = (Some("ReversePathFilter"), Some("NoRouteBack"));
+        let (filter, no_route) = (Some("Filter"), Some("NoRouteBack"));
         let (own, other, both, none): (&[&str], &[&str], &[&str], &[&str]) =
             (&["eth1"], &["eth0"], &["eth0", "eth1"], &[]);
         // The vip, whether eth1 has an address, rp_filter of all and of eth1, the route to the vip's network, the default route.
@@ -166,7 +157,7 @@ mod tests {
             let interfaces = Interfaces { by_name: [(nic.name.clone(), nic)].into() };
             let found = BadReturnPath::find(&arrivals, &interfaces, &kernel);
             assert_eq!(
-                found.as_ref().map(BadReturnPath::category),
+                found.as_ref().map(crate::site::variant),
                 want,
                 "{vip} {has_address} {all} {eth1} {near:?} {far:?}"
             );
@@ -199,8 +190,9 @@ mod tests {
             withdraw_at: None,
             remarks: Vec::new(),
         };
-        let (own, vips) = (Err(crate::Reason::BgpNotConfigured), [(ip("10.0.0.0"), route)].into());
-        let plan = BgpPlan { own, sessions: BTreeMap::new(), refused: BTreeMap::new(), vips, policy: None };
+        let (own, vips) = (Err(crate::Cause::BgpNotConfigured), [(ip("10.0.0.0"), route)].into());
+        let plan =
+            BgpPlan { own, sessions: BTreeMap::new(), refused: BTreeMap::new(), vips, policy: None, is_booting: false };
         assert_eq!(arrivals(&[], &plan, &view), [("eth0".into(), [FAR].into())].into());
     }
 }

@@ -10,14 +10,13 @@ use std::net::IpAddr;
 
 use ironlb_model::{
     AddressRange, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, Pool, Prefix, Rejected, Rules, Snapshot,
-    SpeakerReport, TrafficPolicy, is_subnet,
+    SpeakerReport, TrafficPolicy, is_link_local, is_subnet,
 };
 
 pub use self::probes::NodeProbes;
 use self::ring::Rings;
-use crate::interface::is_link_local;
 use crate::vips::{Vip, vips};
-use crate::{Memory, Reason, Step};
+use crate::{Cause, Memory, Step};
 
 /// The limit for the ports of a family, and for its source ranges, because tenants choose these numbers. Further addresses reject nothing,
 /// or stay silent. Chosen: five for each of 10,000 Services.
@@ -67,7 +66,7 @@ impl RuleInputs<'_> {
         let withheld = &self.step.announcements.withheld;
         let is_foreign = |vip: &Vip<'_>| {
             let reason = withheld.get(&vip.address);
-            vip.node.is_some() || matches!(reason, Some(Reason::InConflict { .. } | Reason::NoPool))
+            vip.node.is_some() || matches!(reason, Some(Cause::InConflict { .. } | Cause::NoPool))
         };
         vips.retain(|vip| self.snapshot.openelb.is_empty() && !is_foreign(vip));
         let external = self.external_interfaces();

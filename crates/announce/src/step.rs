@@ -8,15 +8,15 @@ use ironlb_model::{Node, NodeName, Snapshot, Timestamp};
 use crate::decide::decide_on;
 use crate::owners::Owners;
 use crate::vips::{Vip, vips};
-use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyQuestion, health, kube_proxy};
+use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyProbe, health, kube_proxy};
 
 /// One decision of a speaker.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Step {
     pub announcements: Announcements,
-    /// The questions for kube-proxy on this node. The caller repeats each until the answer is yes, and puts it into
+    /// The probes for kube-proxy on this node. The caller repeats each until the answer is yes, and puts it into
     /// [`LocalView::proxy_serves`].
-    pub questions: BTreeSet<ProxyQuestion>,
+    pub probes: BTreeSet<ProxyProbe>,
     pub(crate) owners: Arc<Owners>,
     /// When the next round is due if nothing changes before.
     pub wake_at: Option<Timestamp>,
@@ -29,15 +29,20 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
     remember(&vips, snapshot, memory, now);
     remember_exclusion(snapshot, view, memory);
     health::remember_services(&vips, view, memory, now);
-    let questions = kube_proxy::ask(&vips, snapshot, view, memory, now);
+    memory.boot = memory.boot.and_then(|boot| boot.advanced(snapshot, view, now));
+    let probes = kube_proxy::ask(&vips, snapshot, view, memory, now);
     let mut announcements = decide_on(&vips, snapshot, view, memory, now);
     remember_routes(&announcements, memory);
     let before = memory.owners.take().unwrap_or_else(|| Arc::new(Owners::reported(snapshot, &view.node)));
     let owners = Arc::clone(memory.owners.insert(Arc::new(before.updated(&vips, view, now))));
     announcements.report.recently_owned =
         owners.all().filter(|(_, node)| **node == view.node).map(|(vip, _)| vip).collect();
-    let wake_at = [announcements.wake_at, memory.kube_proxy_due(), owners.next_change()].into_iter().flatten().min();
-    Step { announcements, questions, owners, wake_at }
+    let boot_ends_at = memory.boot.and_then(|boot| boot.ends_at);
+    let wake_at = [announcements.wake_at, memory.kube_proxy_due(), boot_ends_at, owners.next_change()]
+        .into_iter()
+        .flatten()
+        .min();
+    Step { announcements, probes, owners, wake_at }
 }
 
 fn remember_exclusion(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory) {

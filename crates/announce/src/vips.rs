@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::well_known::condition::{ANNOUNCED, LAYER2_AND_BGP};
+use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
-    ADDRESS_ASSIGNED, Announcement, ConflictDetection, Eip, Endpoints, NodeName, Pools, Port, Service, Snapshot,
-    is_subnet,
+    ADDRESS_ASSIGNED, Announcement, ConflictDetection, Eip, Endpoints, NodeName, Pools, Port, Reason, Service,
+    Snapshot, is_subnet,
 };
 
-use crate::reason::Remark;
-use crate::{Memory, Reason};
+use crate::{Cause, Memory};
 
 /// A Service and its endpoints.
 pub(crate) type Served<'a> = (&'a Service, Option<&'a Endpoints>);
@@ -24,8 +23,8 @@ pub(crate) struct Vip<'a> {
     pub(crate) service: &'a Service,
     /// The Services for which the vip is announced, in the order in which they got it.
     pub(crate) served: Vec<Served<'a>>,
-    /// A [`Reason::PortClash`] for each other Service.
-    pub(crate) clashes: Vec<Reason>,
+    /// A [`Cause::PortClash`] for each other Service.
+    pub(crate) clashes: Vec<Cause>,
     /// The Eip of the address. After that Eip was deleted: its last settings, if they are known.
     pub(crate) eip: Option<Arc<Eip>>,
     pub(crate) is_eip_deleted: bool,
@@ -46,12 +45,12 @@ impl Vip<'_> {
     }
 }
 
-/// Every vip, in the order of the addresses. A Service that is being deleted has none.
+/// Every vip, in the order of the addresses. A Service that is being deleted has none. An address that is on a node on purpose is none.
 pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
     let mut holders: Vec<(IpAddr, Served<'_>)> = Vec::new();
     // Both maps have the same order, so one pass over both replaces a search for each Service.
     let mut all_endpoints = snapshot.endpoints.iter().peekable();
-    for (id, service) in snapshot.services.iter().filter(|(_, s)| !s.deleting && snapshot.settings.selects(s)) {
+    for (id, service) in snapshot.services.iter().filter(|(_, s)| !s.deleting && snapshot.settings.serves(s)) {
         while all_endpoints.next_if(|(other, _)| *other < id).is_some() {}
         let endpoints = all_endpoints.next_if(|(other, _)| *other == id).map(|(_, endpoints)| endpoints.as_ref());
         for address in service.addresses().filter(|address| is_announced_by_us(service, *address)) {
@@ -69,6 +68,9 @@ pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> 
         let (service, _) = *served.first()?;
         let own = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
         let known = own.or_else(|| memory.last_eip.get(&address)).cloned();
+        if known.as_ref().is_some_and(|eip| snapshot.node_with(address, eip).is_some()) {
+            return None;
+        }
         let is_enforced = own.is_some_and(|eip| eip.conflict_detection == ConflictDetection::Enforce);
         Some(Vip {
             address,
@@ -76,7 +78,7 @@ pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> 
             clashes,
             eip: known.or_else(|| of_deleted_eip(snapshot, service, address).map(Arc::new)),
             is_eip_deleted: own.is_none(),
-            is_new: is_enforced && served.iter().all(|(service, _)| service.unannounced.contains(&address)),
+            is_new: is_enforced && served.iter().all(|(service, _)| service.record.unannounced.contains(&address)),
             node: nodes.get(&address).copied(),
             served,
         })
@@ -96,14 +98,14 @@ fn is_announced_by_us(service: &Service, vip: IpAddr) -> bool {
 ///
 /// Services may share an address while their ports are disjoint. But two leaders may allocate one address at the same time, and users
 /// change ports. Then the Service that got the address first is served.
-fn by_ports(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<Reason>) {
+fn by_ports(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<Cause>) {
     holders.sort_by(|(a, _), (b, _)| a.compare_allocation_time(b));
     holders.dedup_by_key(|(service, _)| &service.id);
-    let (mut served, mut clashes): (Vec<Served<'_>>, Vec<Reason>) = Default::default();
+    let (mut served, mut clashes): (Vec<Served<'_>>, Vec<Cause>) = Default::default();
     let mut users: BTreeMap<Port, &Service> = BTreeMap::new();
     for (service, endpoints) in holders {
         if let Some((port, older)) = service.ports.iter().find_map(|port| Some((*port, users.get(port)?))) {
-            clashes.push(Reason::PortClash { service: service.id.clone(), older: older.id.clone(), port });
+            clashes.push(Cause::PortClash { service: service.id.clone(), older: older.id.clone(), port });
         } else {
             users.extend(service.ports.iter().map(|port| (*port, service)));
             served.push((service, endpoints));
@@ -117,10 +119,10 @@ fn by_ports(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<Reason>) {
 ///
 /// Only the controller's condition proves that no Eip has the vip: a snapshot may have a Service and not yet its Eip.
 fn of_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr) -> Option<Eip> {
-    holder.condition(ADDRESS_ASSIGNED).filter(|condition| condition.reason == Remark::PoolMissing.category())?;
+    holder.condition(ADDRESS_ASSIGNED).filter(|condition| condition.reason == Reason::AddressNotInEip)?;
     let prefixes = snapshot.speakers.values().flat_map(|report| &report.interfaces).flat_map(|nic| &nic.prefixes);
     let is_on_subnet = prefixes.filter(|prefix| is_subnet(prefix)).any(|prefix| prefix.contains(&vip));
-    let also_bgp = holder.condition(ANNOUNCED).is_some_and(|condition| condition.reason == LAYER2_AND_BGP);
+    let also_bgp = holder.condition(ANNOUNCED).is_some_and(|condition| condition.reason == Reason::Layer2AndBgp);
     let announcement = if is_on_subnet || also_bgp { Announcement::Layer2 } else { Announcement::Bgp };
     Some(Eip { name: holder.eip_label.clone().unwrap_or_default(), announcement, also_bgp, ..Eip::default() })
 }
@@ -136,10 +138,23 @@ mod tests {
             [(ConflictDetection::Enforce, true), (ConflictDetection::Warn, false), (ConflictDetection::Off, false)]
         {
             let mut site = site(1, 1);
-            edit_service(&mut site, "s0", |service| service.unannounced = [vip(0)].into());
+            edit_service(&mut site, "s0", |service| service.record.unannounced = [vip(0)].into());
             edit_eip(&mut site, |eip| eip.conflict_detection = detection);
             assert_eq!(vips(&site, &Memory::default())[0].is_new, is_new, "{detection:?}");
         }
+    }
+
+    #[test]
+    fn address_that_the_eip_allows_on_a_node_is_a_vip_only_while_no_node_has_it() {
+        let mut site = site(2, 1);
+        edit_eip(&mut site, |eip| eip.node_addresses = [vip(0)].into());
+        assert_eq!(vips(&site, &Memory::default()).len(), 1);
+        let report = ironlb_model::SpeakerReport { other_addresses: vec![vip(0)], ..Default::default() };
+        site.speakers.insert(crate::site::node_name(1), Arc::new(report.trimmed()));
+        assert!(vips(&site, &Memory::default()).is_empty());
+        // Without the setting, a report stops no address.
+        edit_eip(&mut site, |eip| eip.node_addresses.clear());
+        assert_eq!(vips(&site, &Memory::default())[0].node, None);
     }
 
     /// A comparison of all pairs would need 2,000 million steps.
@@ -154,7 +169,7 @@ mod tests {
         };
         let services: Vec<Service> = (1..65_000).map(|n| with_port(n, n)).chain([with_port(65_000, 7)]).collect();
         let (served, clashes) = by_ports(services.iter().map(|service| (service, None)).collect());
-        let [Reason::PortClash { service, older, .. }] = clashes.as_slice() else { panic!("{clashes:?}") };
+        let [Cause::PortClash { service, older, .. }] = clashes.as_slice() else { panic!("{clashes:?}") };
         assert_eq!((served.len(), service, older), (64_999, &services[64_999].id, &services[6].id));
     }
 }

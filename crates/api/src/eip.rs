@@ -74,6 +74,10 @@ pub struct EipSpec {
     /// True: no Service gets an IPv4 address that ends in .0 or .255.
     #[serde(rename = "avoidBuggyIPs", skip_serializing_if = "Option::is_none")]
     pub avoid_buggy_ips: Option<bool>,
+    /// True: a Service can get an address that is on a node, if `address` lists it singly and not only in a range. ironlb does not announce
+    /// such an address, so there is no failover. The Service can take a port of the node, such as SSH. Default: false.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub allow_node_addresses: Option<bool>,
     /// Services with these labels get an address of this Eip if they name no Eip.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]

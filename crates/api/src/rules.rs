@@ -38,7 +38,7 @@ impl CrdRule {
     pub(crate) fn to_validation(self) -> ValidationRule {
         ValidationRule {
             // Kubernetes before 1.33 checks unchanged fields of the spec in each write of the status (kubernetes/kubernetes#129503). An
-            // object that is older than the rule could then get no condition that names its fault.
+            // object that is older than the rule could then get no condition that names its problem.
             rule: format!("(oldSelf.hasValue() && oldSelf.value() == self) || ({})", self.rule),
             optional_old_self: Some(true),
             message: Some(self.message.to_owned()),

@@ -63,16 +63,20 @@ pub struct SpeakerStatus {
     /// True while this report counts: the speaker has started, and its report has not expired.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready: Option<bool>,
-    /// True if the speaker renews a Lease. The report of an older speaker without a Lease never expires.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub renews_lease: Option<bool>,
-    /// When the controller found that the speaker no longer renews its Lease. The speaker has ended, or cannot reach the API server.
+    /// When the controller found that the speaker no longer renews its Lease. The speaker has exited, or cannot reach the API server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expired_time: Option<Time>,
     /// The node's network interfaces.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_INTERFACES))]
     pub interfaces: Option<Vec<SpeakerInterface>>,
+    /// The node's addresses on interfaces that cannot answer ARP, such as `lo` or a tunnel. The addresses of `kube-ipvs0` are left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = ironlb_model::SpeakerReport::MAX_OTHER_ADDRESSES))]
+    pub other_addresses: Option<Vec<String>>,
+    /// True if kube-proxy has bound addresses to `kube-ipvs0`, as it does in IPVS mode.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ipvs: Option<bool>,
     /// The node's default gateways. No Service gets one of their addresses.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_GATEWAYS))]
@@ -103,7 +107,7 @@ pub struct SpeakerStatus {
     /// The number of vips that the node could announce and does not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub withheld_count: Option<i64>,
-    /// The first 100 vips that the node could announce and does not, with the reason.
+    /// Up to 100 vips that the node could announce and does not, with the reason. Each namespace gets an equal share.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_WITHHELD))]
     pub withheld: Option<Vec<WithheldVip>>,
@@ -157,6 +161,7 @@ impl SpeakerStatus {
             cut(&mut interface.alternative_names, MAX_ALTERNATIVE_NAMES);
             cut(&mut interface.hears, MAX_NODES.min(longest));
         }
+        cut(&mut self.other_addresses, ironlb_model::SpeakerReport::MAX_OTHER_ADDRESSES);
         cut(&mut self.gateways, MAX_GATEWAYS);
         cut(&mut self.members, MAX_NODES.min(longest));
         cut(&mut self.withheld, MAX_WITHHELD.min(longest));
@@ -187,7 +192,7 @@ pub struct SpeakerInterface {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_ALTERNATIVE_NAMES))]
     pub alternative_names: Option<Vec<String>>,
-    /// Its Ethernet address, `02:00:00:00:00:01`.
+    /// Its MAC address, `02:00:00:00:00:01`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mac: Option<String>,
     /// It is up and has carrier.
@@ -266,6 +271,9 @@ pub struct SpeakerBgp {
     /// Why it has no sessions at all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// True if the node has just booted. It then advertises only the vips that its routers do not have from other nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub booting: Option<bool>,
     /// Where routers can connect to.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_LISTENERS))]
@@ -424,7 +432,7 @@ pub struct WithheldVip {
 pub struct VipConflict {
     /// The address.
     pub vip: String,
-    /// The other host's Ethernet address.
+    /// The other host's MAC address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mac: Option<String>,
     /// When it was last seen.

@@ -11,9 +11,9 @@ use check::{Quote, faults, of_crate, quotes};
 
 /// Reads `specs/exceptions`. Each file has one sentence that ironlb does not follow on purpose. Returns the section and the words of each
 /// sentence, and the errors in the files.
-fn exceptions(folder: &Path) -> (Vec<Quote>, Vec<String>) {
+fn exceptions(directory: &Path) -> (Vec<Quote>, Vec<String>) {
     let (mut all, mut wrong) = (Vec::new(), Vec::new());
-    for entry in std::fs::read_dir(folder.join("specs/exceptions")).unwrap().flatten() {
+    for entry in std::fs::read_dir(directory.join("specs/exceptions")).unwrap().flatten() {
         let (name, text) = (entry.path(), std::fs::read_to_string(entry.path()).unwrap());
         let section = text.lines().next().and_then(|line| line.strip_prefix("# ")).unwrap_or_default();
         let words: Vec<&str> =
@@ -40,11 +40,11 @@ fn each_quoted_sentence_has_code_and_a_test() {
 
 #[test]
 fn exceptions_have_a_reason_and_are_not_quoted_at_code() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let (broken, wrong) = exceptions(folder);
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let (broken, wrong) = exceptions(directory);
     assert!(wrong.is_empty(), "{wrong:?}");
     assert!(!broken.is_empty());
-    let (kept, _) = of_crate(folder);
+    let (kept, _) = of_crate(directory);
     for (section, words) in &broken {
         assert!(
             kept.iter().all(|(of, sentence)| of != section || !sentence.contains(words.as_str())),

@@ -305,7 +305,8 @@ impl Task {
         }
         if !path.is_known() {
             tracing::warn!(
-                peer = %path.remote,
+                peer = &*self.report.name(),
+                address = %path.remote,
                 "the interface of the connection is not known yet; delaying routes that need its addresses as next hop"
             );
         }

@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Parser;
-use ironlb_k8s::once::{self, Controller, Missing};
-use ironlb_k8s::{Clients, ClusterArgs, Selection, Source, TrustedNamespaces, USUAL_NAMESPACES};
-use ironlb_model::{ServiceSelection, Settings};
+use ironlb_k8s::once::{self};
+use ironlb_k8s::{Clients, ClusterArgs, Selection, Source, TrustedNamespaces};
+use ironlb_model::well_known::USUAL_NAMESPACES;
+use ironlb_model::{Controller, Missing, ServiceSelection, Settings};
 use kube::Client;
 
 /// Which cluster to read, and with which user.
@@ -115,7 +116,7 @@ impl Connection {
 }
 
 /// The settings in a controller's arguments. Other flags are ignored, because the controller may have another version.
-pub(crate) fn known(arguments: &[String]) -> Option<ClusterArgs> {
+fn known(arguments: &[String]) -> Option<ClusterArgs> {
     #[derive(Debug, Parser)]
     struct Known {
         #[command(flatten)]
@@ -138,7 +139,7 @@ pub(crate) fn known(arguments: &[String]) -> Option<ClusterArgs> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ironlb_k8s::once::Part;
+    use ironlb_model::Part;
 
     fn connection() -> Connection {
         let cluster = Kubeconfig { kubeconfig: None, context: None };

@@ -1,14 +1,7 @@
-//! `ironlb doctor`: what is wrong now and what people often get wrong, each with its mend.
-//!
-//! The checks are pure functions of [`Facts`]. They read the conditions and reports that the controller and the speakers write, and decide
-//! only what no other part decides. A check stays silent if its objects could not be read: the missing part is a finding of its own.
+//! `ironlb doctor`: prints the findings of crate `diagnose`, and tests the addresses as a client.
 
-mod bgp;
-mod eips;
+mod connect;
 mod findings;
-mod installation;
-mod nodes;
-mod services;
 
 use std::process::ExitCode;
 
@@ -20,6 +13,10 @@ pub(crate) use self::findings::Findings;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
+    /// Open no TCP connections to the announced addresses.
+    #[arg(long)]
+    no_connect: bool,
+
     /// The output format.
     #[arg(long, short, value_enum, default_value = "text")]
     output: Output,
@@ -30,19 +27,22 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let clients = args.connection.connect().await?;
-    let findings = examine(&Facts::read_all(&args.connection, &clients.ordinary).await);
+    let facts = Facts::read_all(&args.connection, &clients).await;
+    let mut findings = examine(&facts);
+    if !args.no_connect {
+        let (found, test) = connect::test(&facts).await;
+        findings.add_test(found, test);
+    }
     args.output.print(|| findings.text(), || findings.json())?;
     Ok(findings.exit_code().into())
 }
 
-/// Runs all checks. Causes come before their effects: the installation first, the Services last.
+/// Runs all checks that open no connection.
 pub(crate) fn examine(facts: &Facts) -> Findings {
-    let mut found = Findings::default();
-    for check in [installation::check, nodes::check, bgp::check, eips::check, services::check] {
-        check(facts, &mut found);
-    }
-    found
+    Findings::new(ironlb_diagnose::findings(&facts.snapshot, &facts.installation))
 }
 
+#[cfg(test)]
+mod agreement;
 #[cfg(test)]
 mod tests;

@@ -6,9 +6,9 @@ mod text;
 mod words;
 
 use anyhow::bail;
-use ironlb_k8s::once::{EndpointsOf, Missing, Part, read_cluster};
-use ironlb_model::{ServiceId, Snapshot};
-use ironlb_publish::{Explanation, explain};
+use ironlb_diagnose::{Explanation, explain};
+use ironlb_k8s::once::{EndpointsOf, read_cluster};
+use ironlb_model::{Missing, Part, ServiceId, Snapshot};
 
 use crate::cluster::{Connection, Running};
 use crate::output::Output;
@@ -97,7 +97,7 @@ fn service_id(args: &ServiceArgs, default_namespace: &str) -> anyhow::Result<Ser
 fn nothing_to_explain(id: &ServiceId, snapshot: &Snapshot, missing: &[Missing], server: &str) -> String {
     match missing.iter().find(|missing| missing.part == Part::Services) {
         Some(missing) if missing.is_forbidden => format!(
-            "cannot read Service {id}: there is none, or you lack the right to get services in namespace {} ({})",
+            "cannot read Service {id}: there is none, or you lack the permission to get services in namespace {} ({})",
             id.namespace, missing.error
         ),
         Some(missing) => format!("cannot read the Services at {server}: {}", missing.error),

@@ -1,52 +1,96 @@
 //! What `status`, `doctor` and `report` read of a cluster.
 
-use ironlb_k8s::once::{Details, EndpointsOf, Leader, Missing, Part, leader, read_cluster, read_details};
-use ironlb_model::Snapshot;
+use ironlb_diagnose::{Installation, SessionDetails, SpeakerDetails};
+use ironlb_k8s::Clients;
+use ironlb_k8s::once::{Details, EndpointsOf, SpeakerStatuses, leader, read_cluster, read_details};
+use ironlb_model::{Missing, Part, Snapshot};
 use jiff::Timestamp;
-use kube::Client;
 
+use crate::bgp::sessions;
 use crate::cluster::{Connection, Running};
 
-/// The cluster at about one moment. A part that is in `missing` is empty.
+/// The cluster at about one moment.
 #[derive(Debug)]
 pub(crate) struct Facts {
     pub(crate) running: Running,
-    pub(crate) leader: Option<Leader>,
     pub(crate) snapshot: Snapshot,
-    pub(crate) details: Details,
-    pub(crate) missing: Vec<Missing>,
+    pub(crate) installation: Installation,
+    pub(crate) statuses: SpeakerStatuses,
     pub(crate) now: Timestamp,
 }
 
 impl Facts {
-    /// Reads what `status` shows. The details and the BGP objects stay empty, because they need more rights.
-    pub(crate) async fn read_overview(connection: &Connection, client: &Client) -> Self {
-        Self::read(connection, client, false).await
+    /// Reads what `status` shows. The details and the BGP objects stay empty, because they need more permissions.
+    pub(crate) async fn read_overview(connection: &Connection, clients: &Clients) -> Self {
+        Self::read(connection, clients, false).await
     }
 
-    pub(crate) async fn read_all(connection: &Connection, client: &Client) -> Self {
-        Self::read(connection, client, true).await
+    pub(crate) async fn read_all(connection: &Connection, clients: &Clients) -> Self {
+        Self::read(connection, clients, true).await
     }
 
-    async fn read(connection: &Connection, client: &Client, has_details: bool) -> Self {
+    async fn read(connection: &Connection, clients: &Clients, has_details: bool) -> Self {
+        let client = &clients.ordinary;
         let running = connection.settings(client).await;
         let trusted = running.trusted();
         let leader = if running.controller.is_some() { leader(client, &trusted.own).await } else { Ok(None) };
         let mut view = read_cluster(client, &running.settings, &trusted, EndpointsOf::None).await;
         let details = if has_details { read_details(client, &trusted, &mut view).await } else { Details::default() };
         let missing = view.missing.into_iter().chain(running.missing.clone()).chain(leader.clone().err()).collect();
-        Self {
-            running,
-            leader: leader.ok().flatten(),
-            snapshot: view.snapshot,
-            details,
+        let mut facts = Self::new(running, view.snapshot, details, missing, Timestamp::now());
+        (facts.installation.server, facts.installation.leader) = (clients.server.clone(), leader.ok().flatten());
+        facts
+    }
+
+    pub(crate) fn new(
+        running: Running,
+        snapshot: Snapshot,
+        details: Details,
+        missing: Vec<Missing>,
+        now: Timestamp,
+    ) -> Self {
+        let Details { statuses, daemon_set, pods, services, refusals } = details;
+        let speakers = statuses.iter().map(|(node, status)| {
+            let problems = status.conditions.iter().flatten().filter(|condition| condition.status == "True");
+            let mut listeners = status.bgp.iter().flat_map(|bgp| bgp.listeners.iter().flatten());
+            let details = SpeakerDetails {
+                problems: problems.map(|condition| (condition.type_.clone(), condition.message.clone())).collect(),
+                drain: status.drain.clone(),
+                has_expired: status.expired_time.is_some(),
+                is_receiving: status.forwarding.as_ref().is_some_and(|forwarding| forwarding.receiving == Some(true)),
+                listen_error: listeners.find_map(|listener| listener.message.clone()),
+                sessions: Vec::new(),
+            };
+            (node.clone(), details)
+        });
+        let (namespace, controller) = (running.trusted().own, running.controller.clone());
+        let speakers = speakers.collect();
+        let mut installation = Installation {
+            namespace,
+            controller,
+            daemon_set,
+            pods,
+            speakers,
+            services,
+            refusals,
             missing,
-            now: Timestamp::now(),
+            ..Installation::default()
+        };
+        for session in sessions(&statuses) {
+            installation.speakers.entry(session.node.clone()).or_default().sessions.push(SessionDetails {
+                peer: session.reported.peer.clone(),
+                why_down: session.why_down(),
+                why_bfd_is_down: session.why_bfd_is_down(),
+                recent_end: session.recent_end(now),
+                has_bfd: session.reported.bfd.is_some(),
+                has_graceful_restart: session.reported.graceful_restart == Some(true),
+            });
         }
+        Self { running, snapshot, installation, statuses, now }
     }
 
     /// True if all these parts could be read.
     pub(crate) fn has(&self, parts: &[Part]) -> bool {
-        self.missing.iter().all(|missing| !parts.contains(&missing.part))
+        self.installation.has(parts)
     }
 }

@@ -15,6 +15,8 @@ mod migrate;
 mod named;
 mod output;
 mod plugin;
+#[cfg(test)]
+mod reasons_page;
 mod rebalance;
 mod report;
 mod status;
@@ -50,7 +52,7 @@ enum Command {
     Explain(explain::Command),
     /// Whether ironlb works in this cluster, and which Services have no address or no announcement.
     Status(status::Args),
-    /// Find faults and common mistakes, each with its mend. The exit code is 1 for a fault, and 3 if a part cannot be read.
+    /// List problems and how to fix them, and connect to each announced address. The exit code is 1 for an error, and 3 if a check has no result.
     Doctor(doctor::Args),
     /// The BGP sessions: one line for each node and peer.
     Bgp(bgp::Args),
@@ -72,7 +74,7 @@ enum Command {
     Crds(crds::Command),
     /// Ask an ironlb process for its state. The exit code is 0 if the answer is yes.
     Probe {
-        /// The question: whether the process is alive, or whether it is ready.
+        /// The probe: whether the process is alive, or whether it is ready.
         #[arg(value_enum)]
         endpoint: Endpoint,
         /// The process's unix socket.

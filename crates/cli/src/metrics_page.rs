@@ -11,7 +11,7 @@ const HEAD: &str = "# Metrics
 
 <!-- `make metrics-page` generates this page from the code. -->
 
-[Monitoring](monitoring.md) says how Prometheus gets these metrics. [Troubleshooting](troubleshooting.md) explains each value of the label
+[Monitoring](monitoring.md) says how Prometheus gets these metrics. [Reasons](reasons.md) explains each value of the label
 `reason`. A gauge by reason has no series while its count is 0. The value `monitoring.addressMetrics` switches off the metrics for each address.
 ";
 

@@ -1,39 +1,24 @@
 //! `ironlb migrate metallb`: converts MetalLB's configuration, and checks the migration. It changes nothing in the cluster.
-//!
-//! `input.rs` reads, `documents.rs` finds the objects, `convert.rs` decides, and `render.rs` makes the files.
 
-mod check;
-mod convert;
-mod documents;
-mod field;
 mod input;
-mod installation;
-mod peers;
-mod pools;
-mod render;
-mod selectors;
-#[cfg(test)]
-mod tests;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::{fs, io};
 
 use anyhow::{Context, anyhow, bail};
-use ironlb_k8s::once::Part;
-use ironlb_model::{Settings, Snapshot};
-use ironlb_publish::counted;
+use ironlb_diagnose::counted;
+use ironlb_migrate::check::{self, Record, Row, joined, suppose};
+use ironlb_migrate::render::{self, HEADER};
+use ironlb_migrate::{Cluster, Converted, Level, Note, Notes, convert, documents};
+use ironlb_model::{Part, Settings, Severity, Snapshot};
 use kube::Client;
 use serde_json::Value;
 
-use self::check::Record;
-use self::convert::{Cluster, Converted, convert};
-use self::field::{Level, Notes};
-use self::render::HEADER;
-use crate::cluster::{Connection, known};
+use crate::cluster::Connection;
 use crate::facts::Facts;
 use crate::output::{Screen, Tone, escaped, print};
+use crate::table::Table;
 
 /// The file with the addresses before the migration.
 const RECORD: &str = "addresses.txt";
@@ -82,13 +67,14 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
         }
         return write(&valid(convert(&objects, None, &notes))?, None, &args.to);
     }
-    let client = args.connection.connect().await?.ordinary;
+    let clients = args.connection.connect().await?;
+    let client = clients.ordinary.clone();
     let speakers = input::speakers(&client).await?;
     if args.check {
         // The overview has no BgpPeers.
-        return check(&args, &client, &speakers, Facts::read_all(&args.connection, &client).await).await;
+        return check(&args, &client, &speakers, Facts::read_all(&args.connection, &clients).await).await;
     }
-    let facts = Facts::read_overview(&args.connection, &client).await;
+    let facts = Facts::read_overview(&args.connection, &clients).await;
     let converted = convert_cluster(&args, &client, &speakers, &facts).await?;
     // After the migration, the addresses are not those from before it.
     let is_recorded = facts.has(&[Part::Services]) && is_before(&speakers, &facts);
@@ -124,7 +110,7 @@ fn valid(converted: Converted) -> anyhow::Result<Converted> {
         return Ok(converted);
     }
     // A skipped file may be the reason why there is no pool.
-    let is_shown = |note: &&field::Note| {
+    let is_shown = |note: &&Note| {
         note.level == Level::Error
             || converted.objects.is_empty() && (note.level == Level::Loss || note.place.is_some())
     };
@@ -203,7 +189,7 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: Facts) -
         Part::Eips | Part::BgpPeers | Part::Speakers => is_installed,
         _ => [Part::Services, Part::Namespaces, Part::Nodes, Part::Controller].contains(&part),
     };
-    if let Some(missing) = facts.missing.iter().find(|missing| is_needed(missing.part)) {
+    if let Some(missing) = facts.installation.missing.iter().find(|missing| is_needed(missing.part)) {
         bail!("{missing}");
     }
     let (mut screen, path) = (Screen::default(), args.to.join(RECORD));
@@ -234,7 +220,7 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: Facts) -
         screen.line(Tone::Heading, &format!("After the migration, compared with {}", path.display()));
         (check::interfaces(&facts.snapshot, is_installed), check::after(&record, &facts.snapshot))
     };
-    let is_good = check::show(&rows, &interfaces, is_before, &mut screen);
+    let is_good = show(&rows, &interfaces, is_before, &mut screen);
     if let Some((namespace, name)) = &controller {
         let fix = format!("kubectl -n {namespace} scale deployment {name} --replicas=0");
         screen.paragraph(
@@ -246,16 +232,63 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: Facts) -
     Ok(if is_good && controller.is_none() { ExitCode::SUCCESS } else { DIFFERS.into() })
 }
 
-/// Takes from the conversion what the cluster does not have yet.
-fn suppose(snapshot: &mut Snapshot, converted: &Converted, has_settings: bool) {
-    if snapshot.eips.is_empty() {
-        let eips = converted.objects.iter().filter(|object| object["kind"] == "Eip");
-        let eips = eips.filter_map(|object| serde_json::from_value(object.clone()).ok());
-        snapshot.eips =
-            eips.map(|eip| ironlb_translate::eip(&eip).0).map(|eip| (eip.name.clone(), Arc::new(eip))).collect();
+/// Adds the table and its sum to the screen. Returns true if the user has nothing to fix.
+fn show(rows: &[Row], interfaces: &[(Severity, String)], is_before: bool, screen: &mut Screen) -> bool {
+    let mut table = Table::new(&["SERVICE", "BEFORE", if is_before { "WITH IRONLB" } else { "NOW" }, "RESULT"]);
+    for Row { service, before, after, severity, result } in rows {
+        table.row(Tone::of(*severity), [service.to_string(), joined(before, ","), joined(after, ","), result.clone()]);
     }
-    let class = converted.class.as_ref().map(|class| format!("--load-balancer-class={class}"));
-    if let Some(arguments) = known(&[class.unwrap_or("--service-selection=all".to_owned())]).filter(|_| !has_settings) {
-        snapshot.settings = arguments.settings();
+    screen.line(Tone::Plain, "");
+    screen.table(&table);
+    screen.section("Interfaces", interfaces.iter().map(|(severity, text)| (Tone::of(*severity), text.clone())));
+    let count = |severity| rows.iter().filter(|row| row.severity == severity).count();
+    let bad = count(Severity::Error) + interfaces.iter().filter(|(severity, _)| *severity == Severity::Error).count();
+    let (all, problems) = (counted(rows.len(), "Service"), counted(bad, "problem"));
+    let sum = match (bad, is_before) {
+        (0, true) => format!("Checked {all}: no address and no sharing will change."),
+        (0, false) => format!("Checked {all}: no address has changed. Announced: {}.", count(Severity::Info)),
+        (_, true) => format!("Checked {all}: fix {problems} before you stop MetalLB."),
+        (_, false) => format!("Checked {all}: fix {problems} before you remove MetalLB."),
+    };
+    screen.paragraph(Tone::good_if(bad == 0), &sum);
+    bad == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_run_leaves_no_script_for_a_password_that_is_gone() {
+        let directory = std::env::temp_dir().join(format!("ironlb-migrate-{}", std::process::id()));
+        let has_script = |password: &str| {
+            let start = "apiVersion: metallb.io/v1beta1, metadata: {name: a}, kind";
+            let text = format!(
+                "{{{start}: IPAddressPool, spec: {{addresses: [192.0.2.0/24]}}}}\n---\n\
+                 {{{start}: BGPPeer, spec: {{myASN: 1, peerASN: 2, peerAddress: 10.0.0.1{password}}}}}"
+            );
+            let notes = Notes::default();
+            let objects = documents::objects(&[documents::File { path: "f.yaml".into(), text }], None, &notes);
+            write(&convert(&objects, None, &notes), None, &directory).unwrap();
+            directory.join(render::SECRETS).exists()
+        };
+        let found = [has_script(", password: x"), has_script("")];
+        fs::write(directory.join(render::SECRETS), "the user's own").unwrap();
+        let keeps_the_users = has_script("");
+        fs::remove_dir_all(&directory).unwrap();
+        assert_eq!((found, keeps_the_users), ([true, false], true));
+    }
+
+    #[test]
+    fn a_loss_and_a_mistyped_flag_have_different_exit_codes() {
+        let mistyped =
+            <crate::Cli as clap::Parser>::try_parse_from(["ironlb", "migrate", "metallb", "-?"]).unwrap_err();
+        assert_ne!(mistyped.exit_code(), i32::from(DIFFERS));
+    }
+
+    #[test]
+    fn only_an_error_about_an_interface_fails_the_check() {
+        let is_good = |severity| show(&[], &[(severity, String::new())], true, &mut Screen::default());
+        assert_eq!([Severity::Error, Severity::Warning].map(is_good), [false, true]);
     }
 }

@@ -34,10 +34,10 @@ const OTHER_PROGRAMS: [&str; 17] = [
     "skopeo",
 ];
 /// Flags of other programs that pages name without the program.
-const FLAGS_OF_OTHERS: [&str; 6] = ["cascade", "disable", "lb-class", "no-deploy", "set", "sync-policy"];
+const FLAGS_OF_OTHERS: [&str; 7] = ["cascade", "disable", "lb-class", "no-deploy", "node-ip", "set", "sync-policy"];
 
 /// Fields of Kubernetes' own objects that pages name.
-const KUBERNETES_FIELDS: [&str; 18] = [
+const KUBERNETES_FIELDS: [&str; 20] = [
     "spec.clusterIPs",
     "spec.externalIPs",
     "spec.externalTrafficPolicy",
@@ -51,11 +51,13 @@ const KUBERNETES_FIELDS: [&str; 18] = [
     "spec.loadBalancerIP",
     "spec.nodeName",
     "spec.renewTime",
+    "spec.replicas",
     "spec.selector",
     "spec.type",
     "spec.unschedulable",
     "status.conditions",
     "status.loadBalancer",
+    "status.readyReplicas",
 ];
 
 pub(crate) fn repository(path: &str) -> PathBuf {
@@ -170,14 +172,14 @@ fn lines() -> Result<Vec<Line>> {
 /// Fails with every name that does not exist, and its line. `sample` is a line with such a name, and `unknown` must find that name.
 pub(crate) fn all_exist(sample: &str, unknown: impl Fn(&str) -> Vec<String>) -> Result<()> {
     ensure!(!unknown(sample).is_empty(), "the test finds nothing in {sample:?}");
-    let faults: Vec<String> = lines()?
+    let problems: Vec<String> = lines()?
         .iter()
         .flat_map(|line| {
             let place = format!("{}: {}", line.file.display(), line.text.trim());
             unknown(&line.text).into_iter().map(move |name| format!("{name}\n    {place}"))
         })
         .collect();
-    ensure!(faults.is_empty(), "these do not exist:\n{}", faults.join("\n"));
+    ensure!(problems.is_empty(), "these do not exist:\n{}", problems.join("\n"));
     Ok(())
 }
 
@@ -327,6 +329,8 @@ fn fields_exist() -> Result<()> {
     all_exist("correct spec.bgp.weight", |line| {
         let is_part = |c: char| c == '.' || c.is_ascii_alphanumeric() || c == '_' || c == '$';
         let fields = ["spec.", "status."].iter().flat_map(|start| names(line, start, is_part));
+        // A call is a function of CEL.
+        let fields = fields.filter(|field| !line.contains(&format!("{field}(")));
         let fields = fields.map(|field| field.trim_end_matches('.')).filter(|field| field.contains('.'));
         let unknown = fields.filter(|field| {
             let path: Vec<&str> = field.split('.').collect();

@@ -4,8 +4,9 @@ use std::fmt::{self, Write as _};
 use std::io::{self, Write as _};
 
 use anstyle::{AnsiColor, Style};
-pub(crate) use ironlb_publish::escaped;
-use ironlb_publish::needs_escape;
+pub(crate) use ironlb_diagnose::escaped;
+use ironlb_diagnose::needs_escape;
+use ironlb_model::Severity;
 use serde_json::Value;
 
 use crate::table::Table;
@@ -49,6 +50,14 @@ pub(crate) enum Tone {
 impl Tone {
     pub(crate) fn good_if(is_good: bool) -> Self {
         if is_good { Self::Good } else { Self::Bad }
+    }
+
+    pub(crate) fn of(severity: Severity) -> Self {
+        match severity {
+            Severity::Error => Self::Bad,
+            Severity::Unknown | Severity::Warning => Self::Warning,
+            Severity::Info => Self::Good,
+        }
     }
 
     fn style(self) -> Style {
@@ -130,7 +139,7 @@ mod tests {
 
     use super::*;
 
-    const HOSTILE: &str = "a\u{1b}[2J\u{9b}31m\u{7f}\r\nNo fault\u{202e}ö";
+    const HOSTILE: &str = "a\u{1b}[2J\u{9b}31m\u{7f}\r\nNo problem\u{202e}ö";
 
     #[test]
     fn no_text_of_an_object_commands_the_terminal() {
@@ -139,7 +148,7 @@ mod tests {
         screen.section(HOSTILE, [(Tone::Plain, HOSTILE.to_owned())]);
         screen.table(&table);
         let text = screen.to_string();
-        assert_eq!(text.lines().next(), Some(r"a\u{1b}[2J\u{9b}31m\u{7f}\r\nNo fault\u{202e}ö"));
+        assert_eq!(text.lines().next(), Some(r"a\u{1b}[2J\u{9b}31m\u{7f}\r\nNo problem\u{202e}ö"));
         assert_eq!(text.chars().filter(|letter| needs_escape(*letter)).collect::<String>(), "\n".repeat(4));
 
         let value = json!({HOSTILE: HOSTILE});

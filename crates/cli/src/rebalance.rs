@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use ironlb_announce::{Move, rebalance};
+use ironlb_announce::{ExcludeLabel, Move, rebalance};
+use ironlb_diagnose::counted;
 use ironlb_k8s::Writer;
-use ironlb_k8s::once::{EndpointsOf, read_cluster};
+use ironlb_k8s::once::{EndpointsOf, read_cluster, read_speaker_set};
 use ironlb_model::well_known::annotation;
 use ironlb_model::{NodeName, Snapshot};
-use ironlb_publish::counted;
 use kube::Client;
 
 use crate::cluster::{Connection, Running};
@@ -35,7 +35,8 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let client = &clients.ordinary;
     let running = args.connection.settings(client).await;
     let snapshot = read(client, &running).await?;
-    let moves = rebalance(&snapshot);
+    let speakers = read_speaker_set(client, &running.trusted()).await.map_err(|missing| anyhow!("{missing}"))?;
+    let moves = rebalance(&snapshot, ExcludeLabel::from_arguments(&speakers.unwrap_or_default().arguments));
     // An earlier run may have been killed before it removed its annotations.
     let annotated = snapshot.nodes.iter().filter(|(_, node)| !node.takes.is_empty()).map(|(name, _)| name);
     let annotated: BTreeSet<&NodeName> = annotated.chain(moves.iter().map(|found| &found.to)).collect();
@@ -85,7 +86,7 @@ fn has_unlisted(snapshot: &Snapshot, node: &NodeName) -> bool {
 async fn read(client: &Client, running: &Running) -> anyhow::Result<Snapshot> {
     let view = read_cluster(client, &running.settings, &running.trusted(), EndpointsOf::All).await;
     match view.missing.first() {
-        Some(missing) => bail!("you need the right to {} ({})", missing.part.right(), missing.error),
+        Some(missing) => bail!("you need the permission to {} ({})", missing.part.permission(), missing.error),
         None => Ok(view.snapshot),
     }
 }

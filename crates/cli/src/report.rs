@@ -46,7 +46,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let is_piped = path.as_os_str() == "-";
     ensure!(!is_piped || !std::io::stdout().is_terminal(), "the archive is no text: redirect it into a file");
     let clients = args.connection.connect().await?;
-    let facts = Facts::read_all(&args.connection, &clients.ordinary).await;
+    let facts = Facts::read_all(&args.connection, &clients).await;
     let (collected, left_out) = collect(&clients.ordinary, &facts).await;
     let archive = archive(&name, now, collected)?;
     if is_piped {
@@ -81,7 +81,7 @@ async fn collect(client: &Client, facts: &Facts) -> (Collected, Vec<String>) {
         ("overview.txt", Content::Text(status::screen(facts).to_string())),
         ("doctor.txt", Content::Text(findings.text().to_string())),
         ("doctor.json", Content::Json(findings.json())),
-        ("bgp.json", Content::Json(bgp::json(&facts.details.statuses, facts.now))),
+        ("bgp.json", Content::Json(bgp::json(&facts.statuses, facts.now))),
     ]
     .map(|(name, content)| (name.to_owned(), Ok(content)))
     .into();
@@ -155,8 +155,8 @@ fn runs(pod: &Value) -> Vec<(String, String, bool)> {
     run(false).into_iter().chain(run(true).filter(|_| has_restarted)).collect()
 }
 
-/// A compressed tar file with the files in one folder, without their secrets.
-fn archive(folder: &str, now: Timestamp, collected: Collected) -> std::io::Result<Vec<u8>> {
+/// A compressed tar file with the files in one directory, without their secrets.
+fn archive(directory: &str, now: Timestamp, collected: Collected) -> std::io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
     for (name, text) in secrets::removed(collected) {
         let mut header = tar::Header::new_gnu();
@@ -165,7 +165,7 @@ fn archive(folder: &str, now: Timestamp, collected: Collected) -> std::io::Resul
         header.set_uid(0);
         header.set_gid(0);
         header.set_mtime(u64::try_from(now.as_second()).unwrap_or_default());
-        archive.append_data(&mut header, format!("{folder}/{name}"), text.as_bytes())?;
+        archive.append_data(&mut header, format!("{directory}/{name}"), text.as_bytes())?;
     }
     archive.into_inner()?.finish()
 }

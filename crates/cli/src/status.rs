@@ -1,20 +1,19 @@
 //! `ironlb status`: whether ironlb works in this cluster, and which Services have no address or no announcement.
 //!
-//! This command decides nothing. It prints what the objects contain: the Deployment and Lease of the controller, the reports of the
-//! speakers, and the conditions of Eips and Services. With `--wait`, the checks of `doctor` say whether all is well.
+//! The states of the Services come from crate `diagnose`, as in `doctor`. With `--wait`, all checks of `doctor` run, except the connection test.
 
-mod json;
+pub(crate) mod json;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ironlb_k8s::once::{Leader, Missing, Part};
+use ironlb_diagnose::{ServiceState, named, service_states};
+use ironlb_model::well_known::condition::READY;
 use ironlb_model::{
-    Condition, ConditionStatus, Eip, InterfaceName, NodeName, Prefix, Service, Snapshot, SpeakerReport, is_subnet,
+    Condition, ConditionStatus, Eip, InterfaceName, Leader, Missing, NodeName, Part, Reason, Severity, Snapshot,
+    SpeakerReport,
 };
-use ironlb_publish::{ADDRESS_ASSIGNED, ANNOUNCED, READY};
 use jiff::SignedDuration;
 use tokio::time::Instant;
 
@@ -32,7 +31,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Wait until `ironlb doctor` would find no fault. The exit code is 0 only then.
+    /// Wait until `ironlb doctor` would find no error in the cluster. The exit code is 0 only then.
     #[arg(long)]
     wait: bool,
 
@@ -55,7 +54,7 @@ fn duration(text: &str) -> Result<Duration, &'static str> {
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let clients = args.connection.connect().await?;
-    let (connection, client) = (&args.connection, &clients.ordinary);
+    let (connection, client) = (&args.connection, &clients);
     let (facts, findings) = if args.wait {
         let (facts, findings) = wait(args.timeout, async || Facts::read_all(connection, client).await).await;
         (facts, Some(findings))
@@ -64,11 +63,16 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     };
     let text = || {
         let mut screen = screen(&facts);
-        findings.iter().for_each(|findings| findings.show_problems(&mut screen));
+        findings.iter().for_each(|findings| findings.show(&mut screen, Severity::Unknown));
         screen
     };
     let json = || {
-        let mut page = json::render(&facts.snapshot, &facts.running, facts.leader.as_ref(), &facts.missing);
+        let mut page = json::render(
+            &facts.snapshot,
+            &facts.running,
+            facts.installation.leader.as_ref(),
+            &facts.installation.missing,
+        );
         findings.iter().for_each(|findings| page["doctor"] = findings.json());
         page
     };
@@ -76,20 +80,20 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     Ok(findings.as_ref().map_or(0, Findings::exit_code).into())
 }
 
-/// Reads the cluster until all is well or the time is over. Returns the last result.
+/// Reads the cluster until it is healthy or the time is over. Returns the last result.
 ///
-/// All must be well twice in a row, because the statuses do not yet show a change that was made just before the command.
+/// It must be healthy twice in a row, because the statuses do not yet show a change that was made just before the command.
 pub(crate) async fn wait(timeout: Duration, mut read: impl AsyncFnMut() -> Facts) -> (Facts, Findings) {
-    let (start, mut was_well, mut shown) = (Instant::now(), false, String::new());
+    let (start, mut was_healthy, mut shown) = (Instant::now(), false, String::new());
     loop {
         let facts = read().await;
         let (findings, left) = (examine(&facts), timeout.saturating_sub(start.elapsed()));
-        if left.is_zero() || was_well && findings.is_well() {
+        if left.is_zero() || was_healthy && findings.is_healthy() {
             return (facts, findings);
         }
-        was_well = findings.is_well();
+        was_healthy = findings.is_healthy();
         let problems = findings.problems().join(", ");
-        if !was_well && problems != shown {
+        if !was_healthy && problems != shown {
             eprintln!("waiting: {}", escaped(&problems));
             shown = problems;
         }
@@ -98,7 +102,7 @@ pub(crate) async fn wait(timeout: Duration, mut read: impl AsyncFnMut() -> Facts
 }
 
 pub(crate) fn screen(facts: &Facts) -> Screen {
-    render(&facts.snapshot, &facts.running, facts.leader.as_ref(), &facts.missing)
+    render(&facts.snapshot, &facts.running, facts.installation.leader.as_ref(), &facts.installation.missing)
 }
 
 fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Screen {
@@ -113,7 +117,7 @@ fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missi
         screen.section("Eips", eips(snapshot));
     }
     if !lacks(Part::Services) {
-        services(&mut screen, snapshot);
+        services(&mut screen, snapshot, missing);
     }
     screen.section("Left out", missing.iter().map(|missing| (Tone::Warning, missing.to_string())));
     screen
@@ -160,7 +164,7 @@ fn others(snapshot: &Snapshot) -> Lines {
     });
     let what = snapshot.late_openelb.clone();
     let openelb =
-        (!what.is_empty()).then(|| (Tone::Bad, ironlb_ipam::Reason::OpenElbAfterTakeOver { what }.to_string()));
+        (!what.is_empty()).then(|| (Tone::Bad, ironlb_ipam::Cause::OpenElbAfterTakeOver { what }.to_string()));
     openelb.into_iter().chain(lines).collect()
 }
 
@@ -175,7 +179,7 @@ fn leads(leader: &Leader) -> String {
             seconds(lasts)
         ),
         Some(ago) if leader.is_late() => format!(
-            "{holder} leads if clocks differ: it renewed its Lease {} s ago, and it lasts {} s",
+            "{holder} holds the Lease, but has not renewed it for {} s of {} s (or the clocks are skewed)",
             seconds(ago),
             seconds(lasts)
         ),
@@ -228,8 +232,8 @@ fn speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
         };
         let [hears, answers, advertises, conflicts] = cells;
         let speaker = speaker_is(report).to_owned();
-        let is_well = node == "ready" && report.is_some_and(|report| report.ready && report.conflicts.is_empty());
-        let tone = if is_well { Tone::Plain } else { Tone::Warning };
+        let is_healthy = node == "ready" && report.is_some_and(|report| report.ready && report.conflicts.is_empty());
+        let tone = if is_healthy { Tone::Plain } else { Tone::Warning };
         table.row(tone, [name.to_string(), node.to_owned(), speaker, hears, answers, advertises, conflicts]);
     }
     table.lines()
@@ -237,39 +241,26 @@ fn speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
 
 /// The other speakers on the LAN of an interface.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Lan<'a> {
+struct Lan<'a> {
     interface: &'a InterfaceName,
     heard: usize,
     /// The nodes with a ready speaker and an interface on the same subnet that are not heard.
-    pub(crate) missing: Vec<&'a NodeName>,
+    missing: Vec<&'a NodeName>,
 }
 
 impl fmt::Display for Lan<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { interface, heard, missing } = self;
         write!(f, "{heard}/{} on {interface}", heard + missing.len())?;
-        match missing.as_slice() {
-            [] => Ok(()),
-            [one] => write!(f, " (not {one})"),
-            [first, ..] => write!(f, " (not {first}, ...)"),
-        }
+        if missing.is_empty() { Ok(()) } else { write!(f, " (not {})", named(missing.iter())) }
     }
 }
 
-pub(crate) fn lans<'a>(snapshot: &'a Snapshot, report: &'a SpeakerReport) -> Vec<Lan<'a>> {
-    let subnets = |report: &SpeakerReport, name: &InterfaceName| -> Vec<Prefix> {
-        let interface = report.interfaces.iter().filter(|interface| interface.name == *name);
-        interface.flat_map(|interface| &interface.prefixes).filter(|p| is_subnet(p)).map(Prefix::trunc).collect()
-    };
-    let lan = |(interface, heard): (&'a InterfaceName, &BTreeSet<NodeName>)| {
-        let own = subnets(report, interface);
-        let is_here = |other: &&SpeakerReport| {
-            other.hears.keys().any(|name| subnets(other, name).iter().any(|subnet| own.contains(subnet)))
-        };
-        let others =
-            snapshot.speakers.values().map(AsRef::as_ref).filter(|other| other.ready && other.node != report.node);
-        let missing = others.filter(is_here).map(|other| &other.node).filter(|node| !heard.contains(*node)).collect();
-        Lan { interface, heard: heard.len(), missing }
+fn lans<'a>(snapshot: &'a Snapshot, report: &'a SpeakerReport) -> Vec<Lan<'a>> {
+    let lan = |(interface, heard): (&'a InterfaceName, &std::collections::BTreeSet<NodeName>)| Lan {
+        interface,
+        heard: heard.len(),
+        missing: snapshot.unheard(report, interface),
     };
     report.hears.iter().map(lan).collect()
 }
@@ -297,7 +288,7 @@ fn conditions(eip: &Eip) -> String {
     let needs_attention = |c: &&Condition| (c.kind == READY) == (c.status != ConditionStatus::True);
     let unusual: Vec<String> =
         shown.iter().filter(needs_attention).map(|c| format!("{}={}", c.kind, c.status.as_str())).collect();
-    if unusual.is_empty() { "Ready".to_owned() } else { unusual.join(", ") }
+    if unusual.is_empty() { READY.to_owned() } else { unusual.join(", ") }
 }
 
 /// A Service without address or announcement: its name, and the reason and message of its condition.
@@ -312,31 +303,24 @@ struct Served {
 }
 
 impl Served {
-    fn of(snapshot: &Snapshot) -> Self {
+    fn of(snapshot: &Snapshot, missing: &[Missing]) -> Self {
         let mut served = Self::default();
-        let services = snapshot.services.values().map(AsRef::as_ref);
-        for service in services.filter(|s| snapshot.settings.selects(s) && !s.deleting) {
+        for ServiceState { service, assigned, announced } in service_states(snapshot, missing) {
             served.all += 1;
-            let lacking = |c: &Condition| (service.id.to_string(), c.reason.to_string(), c.message.clone());
-            match service.condition(ADDRESS_ASSIGNED) {
-                Some(assigned) if assigned.status == ConditionStatus::True => {
-                    let announced = service.condition(ANNOUNCED).filter(|c| c.status == ConditionStatus::False);
-                    served.not_announced.extend(announced.map(lacking));
-                }
-                Some(assigned) => served.without_address.push(lacking(assigned)),
-                None => served.without_address.push(not_written(service)),
+            let lacking = |c: Condition| (service.id.to_string(), c.reason.to_string(), c.message);
+            if assigned.status == ConditionStatus::True {
+                let is_error = |c: &Condition| Reason::named(&c.reason).severity() == Severity::Error;
+                served.not_announced.extend(announced.filter(is_error).map(lacking));
+            } else {
+                served.without_address.push(lacking(assigned));
             }
         }
         served
     }
 }
 
-fn not_written(service: &Service) -> Lacking {
-    (service.id.to_string(), String::new(), "the controller has not written it yet".to_owned())
-}
-
-fn services(screen: &mut Screen, snapshot: &Snapshot) {
-    let Served { all, without_address, not_announced } = Served::of(snapshot);
+fn services(screen: &mut Screen, snapshot: &Snapshot, missing: &[Missing]) {
+    let Served { all, without_address, not_announced } = Served::of(snapshot, missing);
     let with_address = all - without_address.len();
     let summary =
         format!("{with_address} of {all} have their address; {} of those are not announced", not_announced.len());

@@ -1,7 +1,7 @@
 //! Carries out the controller's writes.
 
 use ironlb_k8s::Writer;
-use ironlb_model::{Event, EventType, Issue, WriteOutcome};
+use ironlb_model::{Event, EventType, Issue, Reason, WriteOutcome};
 use ironlb_publish::Action;
 
 /// Carries out an action. `reconcile.rs` sends the Events.
@@ -22,5 +22,5 @@ pub(crate) async fn act(writer: &Writer, action: Action) -> WriteOutcome {
 
 pub(crate) fn unreadable_event(issue: Issue, uid: String) -> Event {
     let Issue { object, message, .. } = issue;
-    Event { object, uid, kind: EventType::Warning, reason: "Unreadable", message }
+    Event { object, uid, kind: EventType::Warning, reason: Reason::InvalidField.name(), message }
 }

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use ironlb_diagnose::{AddressState, Capacity, EipState, Overview};
 use ironlb_model::{ConditionStatus, EipName, PoolSize};
-use ironlb_publish::{AddressState, Capacity, EipState, Overview};
 use ironlb_telemetry::{Metric, Series};
 
 pub(crate) static CLUSTER: &[Metric<Overview>] = &[
@@ -51,13 +51,13 @@ pub(crate) static CLUSTER: &[Metric<Overview>] = &[
     Metric::gauge(
         "ironlb_services_waiting",
         &["service_namespace", "reason"],
-        "Services that wait for an address. `NotWritten`: there is an address, but the controller has not written it into the status.",
+        "Services that wait for an address. `StatusNotWritten`: there is an address, but the controller has not written it into the status.",
         |all, series| all.waiting.iter().for_each(|((namespace, reason), n)| series.add(&[namespace, reason], *n)),
     ),
     Metric::gauge(
         "ironlb_addresses_announced",
         &["eip", "service_namespace", "reason"],
-        "Addresses that nodes announce: `Layer2`, `OffSubnet`, `Bgp` or `Layer2AndBgp`.",
+        "Addresses that nodes announce: `Layer2`, `AddressOutsideSubnet`, `Bgp` or `Layer2AndBgp`.",
         |all, series| of_addresses(all, series, ConditionStatus::True),
     ),
     Metric::gauge(
@@ -73,10 +73,10 @@ pub(crate) static CLUSTER: &[Metric<Overview>] = &[
         |all, series| of_addresses(all, series, ConditionStatus::Unknown),
     ),
     Metric::gauge(
-        "ironlb_objects_faulty",
+        "ironlb_objects_with_problems",
         &["kind", "reason"],
-        "Objects with a fault, such as `InvalidField`, `Unreadable`, `Overlapping` or `RouterIdClash`.",
-        |all, series| all.faulty.iter().for_each(|((kind, reason), n)| series.add(&[kind, reason], *n)),
+        "Objects with a problem, such as `InvalidField`, `EipOverlap` or `DuplicateRouterId`.",
+        |all, series| all.problems.iter().for_each(|((kind, reason), n)| series.add(&[kind, reason], *n)),
     ),
     Metric::gauge(
         "ironlb_speakers",

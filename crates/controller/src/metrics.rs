@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use ironlb_diagnose::{Overview, overview};
 use ironlb_ipam::{Overlay, Plan};
 use ironlb_k8s::{Events, Stores};
 use ironlb_model::Snapshot;
-use ironlb_publish::{Overview, overview};
 use ironlb_telemetry::{Description, Metric, Metrics, describe};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 

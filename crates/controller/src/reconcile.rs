@@ -32,8 +32,6 @@ const WRITES_AT_ONCE: usize = 32;
 /// Changes within this time lead to one round. Chosen: a list of 10,000 objects makes a few rounds, and no user notices the delay.
 const MERGE: Duration = Duration::from_millis(5);
 
-const LIST_LIMIT: Duration = Duration::from_secs(60);
-
 /// After the API server could not be reached, writes pause for this time. Chosen: a tenth of the time that a restart of the API server
 /// takes.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -133,8 +131,8 @@ async fn prepared(context: &Context, term: &Term, ended: &CancellationToken) -> 
     }
     loop {
         let lists = async {
-            context.stores.services.list_fresh(LIST_LIMIT).await?;
-            context.stores.eips.list_fresh(LIST_LIMIT).await
+            context.stores.services.list_fresh().await?;
+            context.stores.eips.list_fresh().await
         };
         let failed = tokio::select! {
             () = ended.cancelled() => return false,
@@ -292,7 +290,7 @@ impl Leader {
     fn list_again(&mut self, now: Timestamp) {
         if self.lists.is_empty() {
             let stores = Arc::clone(&self.context.stores);
-            self.lists.spawn(async move { (now, stores.services.list_fresh(LIST_LIMIT).await.is_ok()) });
+            self.lists.spawn(async move { (now, stores.services.list_fresh().await.is_ok()) });
         }
     }
 

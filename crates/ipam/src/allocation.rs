@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{EipIndex, IpFamily, NodeName, Service, ServiceId, Snapshot};
+use ironlb_model::{EipIndex, IpFamily, NodeName, Reason, Service, ServiceId, Snapshot};
 
 use crate::allocatable::{AllocatablePools, most_first};
+use crate::cause::{Cause, OtherService};
 use crate::keep::{Need, Pass};
 use crate::overlay::{AddressConflict, Overlay};
 use crate::precedence::Precedence;
 use crate::quota::Quotas;
-use crate::reason::{OtherService, Reason, STATUS_CONTENDED};
 use crate::reserved::Reserved;
 use crate::sharing;
 use crate::taken::{FreeCursor, PoolPart, Taken};
@@ -19,7 +19,7 @@ use crate::verdict::Vip;
 /// `EipFull` names at most this many nodes for each Eip. Chosen, as in other messages.
 const MAX_REPORTERS: usize = 3;
 
-pub(crate) type AllocationResult = Result<(IpAddr, EipIndex), Reason>;
+pub(crate) type AllocationResult = Result<(IpAddr, EipIndex), Cause>;
 
 /// Records how a plan is made, for `ironlb explain`. An observer does not change the plan.
 pub(crate) trait Observer {
@@ -60,6 +60,25 @@ pub(crate) struct Allocation<'a> {
 }
 
 impl<'a> Allocation<'a> {
+    /// Blocks the addresses that a Service with a write in flight gets in a later plan: the one that it requests, and the one that it had
+    /// before its status was lost. This plan allocates nothing to the Service, but the Eip may be newer than the write, or the write may fail.
+    pub(crate) fn block_for_later(&mut self, service: &'a Service, written: &[IpAddr]) {
+        for family in IpFamily::ALL {
+            let is_of_family = |address: &IpAddr| IpFamily::of(*address) == family;
+            let requested =
+                service.requested.iter().copied().find(is_of_family).filter(|_| !written.iter().any(is_of_family));
+            let requested = requested.map(|address| (address, self.precedence.for_requested(service, address).ok()));
+            let former = service.record.all().find(is_of_family).filter(|former| !written.contains(former));
+            let former = former.map(|address| (address, self.precedence.for_remembered(service, address, &self.taken)));
+            for (address, eip) in requested.into_iter().chain(former) {
+                if let Some(eip) = eip.filter(|eip| self.check_address(service, address, *eip, written).is_ok()) {
+                    self.taken.block(address);
+                    self.quotas.add(eip, address, service);
+                }
+            }
+        }
+    }
+
     /// The requested address, or why the Service does not get it.
     pub(crate) fn allocate_requested(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         Some(self.allocate_address(service, need, need.requested?))
@@ -91,16 +110,16 @@ impl<'a> Allocation<'a> {
         address: IpAddr,
         eip: EipIndex,
         replaces: &[IpAddr],
-    ) -> Result<(), Reason> {
+    ) -> Result<(), Cause> {
         let given = self.pools.eip(eip);
         if let Some(entry) = self.reserved.against(address, service) {
-            return Err(Reason::Reserved { address, eip: given.name.clone(), index: entry.reservation.index });
+            return Err(Cause::Reserved { address, eip: given.name.clone(), index: entry.reservation.index });
         }
         if let Some(by) = self.overlay.released.get(&address).filter(|released| !released.by.contains(&service.id))
             && let Some(by) = by.by.first()
         {
             let (eip, by, delay) = (given.name.clone(), OtherService::new(by.clone(), service), given.reuse_delay);
-            return Err(Reason::ReuseDelayed { address, eip, by, delay });
+            return Err(Cause::ReuseDelayed { address, eip, by, delay });
         }
         // A reservation overrides the quota, because the administrator made it for certain Services.
         if self.reserved.of(address).is_some() {
@@ -110,11 +129,11 @@ impl<'a> Allocation<'a> {
     }
 
     /// Error if another host uses this address and the Eip enforces conflict detection.
-    pub(crate) fn check_conflict(&self, address: IpAddr, eip: EipIndex) -> Result<(), Reason> {
+    pub(crate) fn check_conflict(&self, address: IpAddr, eip: EipIndex) -> Result<(), Cause> {
         match self.overlay.conflicts.get(&address).filter(|_| self.taken.is_in_conflict(address)) {
             None => Ok(()),
             Some(AddressConflict { mac, node }) => {
-                Err(Reason::InConflict { address, eip: self.precedence.name(eip), mac: *mac, node: node.clone() })
+                Err(Cause::InConflict { address, eip: self.precedence.name(eip), mac: *mac, node: node.clone() })
             }
         }
     }
@@ -125,22 +144,22 @@ impl<'a> Allocation<'a> {
         let address = need.remembered?;
         let may_wait = need.outcome.is_none() && !self.overlay.waited.contains(&service.id);
         if may_wait && self.taken.is_free(address) && self.precedence.lacks_eip_of(service, address) {
-            return Some(Err(Reason::WaitingForEip { address }));
+            return Some(Err(Cause::WaitingForEip { address }));
         }
         let eip = self.precedence.for_remembered(service, address, &self.taken)?;
         self.check_address(service, address, eip, &need.replaces).ok()?;
         Some(Ok((address, eip)))
     }
 
-    /// The address that another program has cleared from the status. It comes before all requests, because they may have waited for it.
+    /// The address that another controller has cleared from the status. It comes before all requests, because they may have waited for it.
     ///
     /// ironlb's own record counts here only with the condition, which a copied manifest does not have.
     pub(crate) fn allocate_cleared(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
-        let was_ours = service.is_assigned() || sharing::has_reason(service, STATUS_CONTENDED);
+        let was_ours = service.is_assigned() || crate::sharers::has_reason(service, Reason::WritesReverted);
         let is_wanted = |address: &IpAddr| need.requested.is_none_or(|requested| requested == *address);
         let old = need
             .remembered
-            .filter(|address| (was_ours || service.inherited.contains(address)) && is_wanted(address))?;
+            .filter(|address| (was_ours || service.record.inherited.contains(address)) && is_wanted(address))?;
         let is_old = |result: &AllocationResult| result.as_ref().is_ok_and(|(address, _)| *address == old);
         // Another Service that shared the address may have it back already.
         let shared =
@@ -190,7 +209,7 @@ impl<'a> Allocation<'a> {
             Ok(candidates) => candidates,
             Err(reason) => return Some(Err(reason)),
         };
-        let mut refused: Option<Reason> = None;
+        let mut refused: Option<Cause> = None;
         for eip in candidates {
             match self.allocate_from(eip, service, need) {
                 Ok(address) => return Some(Ok((address, eip))),
@@ -206,7 +225,7 @@ impl<'a> Allocation<'a> {
     }
 
     /// The lowest free address of this Eip. Error if the quota of the namespace is used up, or the Eip is full.
-    pub(crate) fn allocate_from(&mut self, eip: EipIndex, service: &Service, need: &Need) -> Result<IpAddr, Reason> {
+    pub(crate) fn allocate_from(&mut self, eip: EipIndex, service: &Service, need: &Need) -> Result<IpAddr, Cause> {
         self.quotas.check(self.pools, &self.taken, eip, service, None, &need.replaces)?;
         let (given, family) = (self.pools.eip(eip), need.family);
         let (place, pool) = (PoolPart::Open(eip), self.reserved.open(self.pools, eip));
@@ -226,7 +245,7 @@ impl<'a> Allocation<'a> {
                     most_first(&reported).into_iter().take(MAX_REPORTERS).map(|(node, _)| node.clone()).collect(),
                 )
             });
-            Reason::EipFull {
+            Cause::EipFull {
                 eips: vec![given.name.clone()],
                 used,
                 total,
@@ -247,11 +266,11 @@ impl<'a> Allocation<'a> {
 
 /// The reason to report if two Eips have no address. Full Eips are reported together. An exceeded quota comes before a full Eip, because a
 /// larger Eip would not help. Otherwise the first reason is reported.
-fn both(before: Reason, next: Reason) -> Reason {
+fn both(before: Cause, next: Cause) -> Cause {
     match (before, next) {
         (
-            Reason::EipFull { mut eips, used, total, reserved, reuse_delayed, in_conflict, mut reporters },
-            Reason::EipFull {
+            Cause::EipFull { mut eips, used, total, reserved, reuse_delayed, in_conflict, mut reporters },
+            Cause::EipFull {
                 eips: more,
                 used: also,
                 total: of,
@@ -264,7 +283,7 @@ fn both(before: Reason, next: Reason) -> Reason {
             eips.extend(more);
             other_reporters.retain(|node| !reporters.contains(node));
             reporters.extend(other_reporters);
-            Reason::EipFull {
+            Cause::EipFull {
                 eips,
                 used: used.saturating_add(also),
                 total: total.saturating_add(of),
@@ -274,7 +293,7 @@ fn both(before: Reason, next: Reason) -> Reason {
                 reporters,
             }
         }
-        (Reason::EipFull { .. }, next @ Reason::QuotaExceeded { .. }) => next,
+        (Cause::EipFull { .. }, next @ Cause::QuotaExceeded { .. }) => next,
         (before, _) => before,
     }
 }

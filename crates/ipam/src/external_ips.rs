@@ -1,46 +1,12 @@
-//! What an entry in `spec.externalIPs` means for the addresses of Eips.
-//!
-//! kube-proxy sends traffic for such an address to the Service that lists it, so ironlb avoids the address. But each tenant can list any
-//! address. So an entry blocks only an address that its namespace could also get.
+//! Notes about entries in `spec.externalIPs`. `in_use.rs` decides which entries block an address.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{EipIndex, NamespaceName, Pools, Service, Snapshot};
+use ironlb_model::Pools;
 
-use crate::plan::ServiceVerdict;
-use crate::precedence::matches_namespace;
-use crate::reason::{OtherService, Reason};
-
-/// The entries that block an address, each with its Service.
-pub(crate) fn blocking<'a>(snapshot: &'a Snapshot, pools: &Pools<'_>) -> Vec<(IpAddr, &'a Service)> {
-    let services = || snapshot.services.values().map(AsRef::as_ref);
-    let entries = services().flat_map(|service| service.external_ips.iter().map(move |address| (*address, service)));
-    let mut entries: Vec<(IpAddr, &Service)> =
-        entries.filter(|(address, _)| pools.spanning(*address).is_some()).collect();
-    if entries.is_empty() {
-        return entries;
-    }
-    let held: BTreeSet<IpAddr> = services().flat_map(Service::addresses).collect();
-    let mut blocked: BTreeMap<(EipIndex, &NamespaceName), BTreeSet<IpAddr>> = BTreeMap::new();
-    entries.retain(|(address, service)| {
-        let Some(index) = pools.spanning(*address) else { return false };
-        let (eip, namespace) = (pools.eip(index), &service.id.namespace);
-        // `serviceSelector` does not matter, because a tenant chooses the labels of its Services.
-        let may_use = !eip.enforce_selectors || matches_namespace(eip, namespace, snapshot);
-        let is_reserved = || eip.reservations.iter().any(|reservation| reservation.addresses.contains(*address));
-        // A Service whose status was lost gets its address back. Its annotation is no proof, because a tenant can write it.
-        let was_held =
-            || eip.status.used.get(address).into_iter().flatten().any(|id| snapshot.services.contains_key(id));
-        if !may_use || held.contains(address) || was_held() || is_reserved() {
-            return false;
-        }
-        let Some(quota) = eip.addresses_per_namespace else { return true };
-        let blocked = blocked.entry((index, namespace)).or_default();
-        u64::try_from(blocked.len()).is_ok_and(|count| count < quota) && blocked.insert(*address)
-    });
-    entries
-}
+use crate::cause::{Cause, OtherService};
+use crate::verdict::ServiceVerdict;
 
 /// Adds notes about the entries of the Services at the places `listing`. A Service gets each kind of note once, however long the lists are.
 ///
@@ -55,7 +21,7 @@ pub(crate) fn note(services: &mut [ServiceVerdict], listing: &[usize], pools: &P
     }
     // For each listed vip, the first Service that lists it.
     let mut listed: BTreeMap<IpAddr, usize> = BTreeMap::new();
-    let mut notes: Vec<(usize, Reason)> = Vec::new();
+    let mut notes: Vec<(usize, Cause)> = Vec::new();
     let other =
         |of: usize, reader: usize| OtherService::new(services[of].service.id.clone(), &services[reader].service);
     for place in listing.iter().copied() {
@@ -64,10 +30,10 @@ pub(crate) fn note(services: &mut [ServiceVerdict], listing: &[usize], pools: &P
         for address in service.external_ips.iter().copied().filter(|a| verdict.addresses().all(|own| own != *a)) {
             if let Some(holder) = holders.get(&address).and_then(|holders| holders.first()) {
                 listed.entry(address).or_insert(place);
-                taken.get_or_insert_with(|| Reason::ExternalIpTaken { address, by: other(*holder, place) });
+                taken.get_or_insert_with(|| Cause::ExternalIpTaken { address, by: other(*holder, place) });
             } else if let Some(eip) = pools.spanning(address).filter(|_| service.requested.is_empty()) {
                 let eip = &pools.eip(eip).name;
-                unannounced.get_or_insert_with(|| Reason::ExternalIpNotAnnounced { address, eip: eip.clone() });
+                unannounced.get_or_insert_with(|| Cause::ExternalIpNotAnnounced { address, eip: eip.clone() });
             }
         }
         if verdict.ours.is_ok() {
@@ -76,7 +42,7 @@ pub(crate) fn note(services: &mut [ServiceVerdict], listing: &[usize], pools: &P
     }
     for (address, by) in listed {
         let holders = holders.get(&address).into_iter().flatten();
-        notes.extend(holders.map(|holder| (*holder, Reason::VipInExternalIps { address, by: other(by, *holder) })));
+        notes.extend(holders.map(|holder| (*holder, Cause::VipInExternalIps { address, by: other(by, *holder) })));
     }
     for (place, note) in notes {
         services[place].verdict.notes.push(note);

@@ -2,16 +2,16 @@
 //!
 //! No Service gets such an address: `AllocatablePools` removes them from each Eip. A Service that holds one already keeps it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ironlb_model::{
-    AddressRange, EipName, InterfaceChoice, InterfaceName, Neighbor, NodeName, Pool, Pools, Prefix, ServiceId,
-    Snapshot, is_subnet,
+    AddressRange, EipIndex, EipName, InterfaceChoice, InterfaceName, NamespaceName, Neighbor, NodeName, Pool, Pools,
+    Prefix, Service, ServiceId, Snapshot, is_subnet,
 };
 
-use crate::external_ips;
+use crate::binding::matches_namespace;
 
 /// Who uses an address that no Service can get.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,6 +20,8 @@ pub enum User {
     Node(NodeName),
     /// A network interface of a node has the address.
     Interface { node: NodeName, interface: InterfaceName },
+    /// An interface without ARP, such as `lo`, of this node has the address.
+    OtherInterface(NodeName),
     /// The node of this name has the address as its default gateway.
     Gateway(NodeName),
     /// The BgpPeer of this name has the address as its neighbor.
@@ -34,11 +36,19 @@ pub enum User {
     NoHost,
 }
 
+impl User {
+    /// True if `allowNodeAddresses` lets a Service have the address.
+    pub(crate) fn is_node(&self) -> bool {
+        matches!(self, Self::Node(_) | Self::Interface { .. } | Self::OtherInterface(_))
+    }
+}
+
 impl fmt::Display for User {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Node(node) => write!(f, "the address of node {node}"),
             Self::Interface { node, interface } => write!(f, "an address of interface {interface} of node {node}"),
+            Self::OtherInterface(node) => write!(f, "an address of an interface of node {node}"),
             Self::Gateway(node) => write!(f, "the default gateway of node {node}"),
             Self::Router(peer) => write!(f, "the address of the router in BgpPeer {peer}"),
             Self::CanReach(eip) => write!(f, "the can_reach address in spec.interface of Eip {eip}"),
@@ -85,11 +95,10 @@ pub(crate) struct InUse {
 impl InUse {
     /// Reads the snapshot, except the statuses of Services.
     pub(crate) fn new(snapshot: &Snapshot, pools: &Pools<'_>) -> Self {
-        let is_listed = |address| pools.spanning(address).is_some();
-        let mut certain = Users { users: BTreeMap::new(), is_listed: &is_listed };
+        let mut certain = Users { users: BTreeMap::new(), pools };
         // These uses do not count for an address that a Service holds. A load balancer may have bound a vip on an interface, and the
         // address in `can_reach` may be any on the LAN.
-        let mut uncertain = Users { users: BTreeMap::new(), is_listed: &is_listed };
+        let mut uncertain = Users { users: BTreeMap::new(), pools };
         for node in snapshot.nodes.values() {
             for address in node.all_addresses() {
                 certain.add(address, || User::Node(node.name.clone()));
@@ -114,7 +123,7 @@ impl InUse {
                 uncertain.add(*address, || User::Service(service.id.clone()));
             }
         }
-        for (address, service) in external_ips::blocking(snapshot, pools) {
+        for (address, service) in blocking_external_ips(snapshot, pools) {
             uncertain.add(address, || User::Service(service.id.clone()));
         }
         let (mut users, mut uncertain) = (certain.users, uncertain.users);
@@ -138,7 +147,10 @@ impl InUse {
     /// The addresses that are in use only by the report of a speaker, with its node.
     pub(crate) fn reported(&self) -> impl Iterator<Item = (IpAddr, &NodeName)> {
         self.users.iter().filter_map(|(address, user)| match user {
-            User::Interface { node, .. } | User::Gateway(node) | User::SubnetEnd { node, .. } => Some((*address, node)),
+            User::Interface { node, .. }
+            | User::OtherInterface(node)
+            | User::Gateway(node)
+            | User::SubnetEnd { node, .. } => Some((*address, node)),
             _ => None,
         })
     }
@@ -151,13 +163,15 @@ impl InUse {
 /// Addresses with their users. The first user of an address counts.
 struct Users<'f> {
     users: BTreeMap<IpAddr, User>,
-    is_listed: &'f dyn Fn(IpAddr) -> bool,
+    pools: &'f Pools<'f>,
 }
 
 impl Users<'_> {
     fn add(&mut self, address: IpAddr, user: impl FnOnce() -> User) {
-        if (self.is_listed)(address) {
-            self.users.entry(address).or_insert_with(user);
+        let Some(eip) = self.pools.spanning(address) else { return };
+        let user = user();
+        if !(user.is_node() && self.pools.eip(eip).node_addresses.contains(&address)) {
+            self.users.entry(address).or_insert(user);
         }
     }
 }
@@ -170,6 +184,9 @@ fn add_reported(snapshot: &Snapshot, certain: &mut Users<'_>, uncertain: &mut Us
     for (node, report) in present {
         for gateway in &report.gateways {
             certain.add(*gateway, || User::Gateway(node.name.clone()));
+        }
+        for address in &report.other_addresses {
+            uncertain.add(*address, || User::OtherInterface(node.name.clone()));
         }
         // kube-proxy in IPVS mode binds the vips on an interface that has no subnet.
         for interface in report.interfaces.iter().filter(|interface| interface.prefixes.iter().any(is_subnet)) {
@@ -195,6 +212,39 @@ fn add_reported(snapshot: &Snapshot, certain: &mut Users<'_>, uncertain: &mut Us
             certain.add(end, || User::SubnetEnd { subnet, node: node.clone() });
         }
     }
+}
+
+/// The entries of `spec.externalIPs` that block an address, each with its Service.
+///
+/// kube-proxy sends traffic for such an address to the Service that lists it. But each tenant can list any address, so an entry blocks only
+/// an address that its namespace could also get.
+fn blocking_external_ips<'a>(snapshot: &'a Snapshot, pools: &Pools<'_>) -> Vec<(IpAddr, &'a Service)> {
+    let services = || snapshot.services.values().map(AsRef::as_ref);
+    let entries = services().flat_map(|service| service.external_ips.iter().map(move |address| (*address, service)));
+    let mut entries: Vec<(IpAddr, &Service)> =
+        entries.filter(|(address, _)| pools.spanning(*address).is_some()).collect();
+    if entries.is_empty() {
+        return entries;
+    }
+    let held: BTreeSet<IpAddr> = services().flat_map(Service::addresses).collect();
+    let mut blocked: BTreeMap<(EipIndex, &NamespaceName), BTreeSet<IpAddr>> = BTreeMap::new();
+    entries.retain(|(address, service)| {
+        let Some(index) = pools.spanning(*address) else { return false };
+        let (eip, namespace) = (pools.eip(index), &service.id.namespace);
+        // `serviceSelector` does not matter, because a tenant chooses the labels of its Services.
+        let may_use = !eip.enforce_selectors || matches_namespace(eip, namespace, snapshot);
+        let is_reserved = || eip.reservations.iter().any(|reservation| reservation.addresses.contains(*address));
+        // A Service whose status was lost gets its address back. Its annotation is no proof, because a tenant can write it.
+        let was_held =
+            || eip.status.used.get(address).into_iter().flatten().any(|id| snapshot.services.contains_key(id));
+        if !may_use || held.contains(address) || was_held() || is_reserved() {
+            return false;
+        }
+        let Some(quota) = eip.addresses_per_namespace else { return true };
+        let blocked = blocked.entry((index, namespace)).or_default();
+        u64::try_from(blocked.len()).is_ok_and(|count| count < quota) && blocked.insert(*address)
+    });
+    entries
 }
 
 #[cfg(test)]

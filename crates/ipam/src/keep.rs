@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{ADDRESS_ASSIGNED, Eip, IpFamily, OptIn, Service, ServiceId, ShortVec, Snapshot};
+use ironlb_model::{ADDRESS_ASSIGNED, Eip, IpFamily, OptIn, Reason, Service, ServiceId, ShortVec, Snapshot};
 
 use crate::allocatable::AllocatablePools;
+use crate::cause::{Cause, OtherService};
 use crate::overlay::Overlay;
-use crate::reason::{HELD_BY_OLDER_RULE, OtherService, Reason};
-use crate::requested::{named_at_allocation, names, names_same_eips, wanted_families};
+use crate::requested::{has_changed_eip, names, wanted_families};
 use crate::reserved::Reserved;
-use crate::selection::{check_ours, was_ours};
+use crate::selection::{check_ours, has_left};
 use crate::sharing::{Clash, SharingState, sharing_state};
 use crate::taken::Taken;
 use crate::verdict::{Verdict, Vip};
@@ -22,7 +22,7 @@ use crate::verdict::{Verdict, Vip};
 /// use up the Eip.
 const REPLACEMENTS: usize = 3;
 
-/// The passes of a plan, in order. `Remembered` also runs first, for the addresses that another program has cleared.
+/// The passes of a plan, in order. `Remembered` also runs first, for the addresses that another controller has cleared.
 /// Each pass looks at every need that is still open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Pass {
@@ -46,7 +46,7 @@ pub(crate) struct Need {
     /// The address that the Service held before its status was lost. It comes before any other address.
     pub(crate) remembered: Option<IpAddr>,
     pub(crate) replaces: Vec<IpAddr>,
-    pub(crate) outcome: Option<Result<(), Reason>>,
+    pub(crate) outcome: Option<Result<(), Cause>>,
 }
 
 impl Need {
@@ -99,14 +99,14 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
     }
     let is_contended = view.overlay.contended.contains_key(&service.id);
     let only_observes = !view.snapshot.openelb.is_empty();
-    if draft.verdict.ours.is_err() {
-        if !is_contended && !only_observes && was_ours(service) {
+    if let Err(why) = draft.verdict.ours {
+        if !only_observes && has_left(service, why) {
             draft.verdict.no_longer_ours = true;
             draft.verdict.released = if service.is_load_balancer || !service.ingress.is_empty() {
                 service.addresses().filter(|a| is_written_by_us(service, *a, view)).collect()
             } else {
                 // The API server has removed the status together with the type. ironlb still sends an Event about the released address.
-                service.remembered.to_vec()
+                service.record.allocated().collect()
             };
         }
         return draft;
@@ -118,21 +118,24 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
         }
     }
     if only_observes {
-        draft.verdict.unmet.push(Reason::OpenElbRunning { what: view.snapshot.openelb.clone() });
+        draft.verdict.unmet.push(Cause::OpenElbRunning { what: view.snapshot.openelb.clone() });
     } else if is_contended {
         let by = view.overlay.contended.get(&service.id).cloned().flatten();
-        draft.refuse(Reason::StatusContended { by }, view);
+        draft.refuse(Cause::StatusContended { by }, view);
     } else if let Some(foreign) = draft.foreign().filter(|_| draft.verdict.vips.is_empty()) {
         let by = view.snapshot.also_served_by(service).cloned();
-        draft.verdict.unmet.push(Reason::HeldByOther { address: foreign, by });
+        draft.verdict.unmet.push(Cause::HeldByOther { address: foreign, by });
     } else if let Some(text) = &service.requested_unreadable {
         draft.note_sharing(view);
-        draft.refuse(Reason::WishUnreadable { text: text.clone() }, view);
+        draft.refuse(Cause::RequestUnreadable { text: text.clone() }, view);
     } else {
         draft.note_sharing(view);
         draft.note_needs(view);
     }
     draft.note_foreign_requests();
+    if !view.snapshot.settings.judge(service).1 {
+        draft.verdict.notes.push(Cause::NotSelected { class: service.load_balancer_class.clone() });
+    }
     draft
 }
 
@@ -163,11 +166,11 @@ impl Draft<'_> {
                         Some(Clash::Port(port)) => Some(port),
                         Some(Clash::Owner) | None => None,
                     };
-                    notes.push(Reason::SharedClash { address: vip.address, with: with_other(with), port });
+                    notes.push(Cause::SharedClash { address: vip.address, with: with_other(with), port });
                     true
                 }
                 SharingState::Tolerated { with } => {
-                    notes.push(Reason::SharedByOlderRule { address: vip.address, with: with_other(with) });
+                    notes.push(Cause::SharedByOlderRule { address: vip.address, with: with_other(with) });
                     true
                 }
                 SharingState::MustRelease => {
@@ -186,13 +189,13 @@ impl Draft<'_> {
         let (served, other_family): (Vec<IpAddr>, Vec<IpAddr>) =
             self.service.requested.iter().partition(|requested| families.contains(&IpFamily::of(**requested)));
         if let Some(address) = other_family.first().copied() {
-            let reason = Reason::WishWrongFamily { address };
+            let reason = Cause::RequestWrongFamily { address };
             if served.is_empty() {
                 self.verdict.unmet.push(reason);
                 return;
             }
             let (family, because) = (IpFamily::of(address), Box::new(reason));
-            self.verdict.notes.push(Reason::SecondFamilyMissing { family, because });
+            self.verdict.notes.push(Cause::SecondFamilyMissing { family, because });
         }
         for family in families.iter().copied() {
             if let Some(need) = self.need(family, view) {
@@ -202,7 +205,7 @@ impl Draft<'_> {
     }
 
     /// The Service gets no new address. It still gets back the addresses that it held before its status was lost.
-    fn refuse(&mut self, reason: Reason, view: &View<'_>) {
+    fn refuse(&mut self, reason: Cause, view: &View<'_>) {
         let needs = wanted_families(self.service).iter().filter_map(|family| self.need(*family, view));
         let lost = needs.filter(|need| need.remembered.is_some());
         self.needs = lost.map(|need| Need { outcome: Some(Err(reason.clone())), ..need }).collect();
@@ -237,15 +240,15 @@ impl Draft<'_> {
         let requested =
             held.and_then(|held| self.service.requested.iter().find(|w| IpFamily::of(**w) == IpFamily::of(held)));
         if let (Some(address), Some(requested)) = (held, requested) {
-            self.verdict.notes.insert(0, Reason::HeldByOlderRule { address, requested: *requested });
+            self.verdict.notes.insert(0, Cause::HeldByOlderRule { address, requested: *requested });
         }
     }
 
     fn note_foreign_requests(&mut self) {
         let Some(foreign) = &self.service.foreign else { return };
         let ignored =
-            foreign.ignored.as_ref().map(|(by, all)| Reason::RequestIgnored { by: *by, requested: all.to_vec() });
-        let disagreement = foreign.disagreement.map(|(counts, ignored)| Reason::RequestsDisagree { counts, ignored });
+            foreign.ignored.as_ref().map(|(by, all)| Cause::RequestIgnored { by: *by, requested: all.to_vec() });
+        let disagreement = foreign.disagreement.map(|(counts, ignored)| Cause::RequestsDisagree { counts, ignored });
         self.verdict.notes.extend(ignored.into_iter().chain(disagreement));
     }
 
@@ -267,27 +270,27 @@ impl Draft<'_> {
         for vip in &self.verdict.vips {
             let address = vip.address;
             match &vip.eip {
-                None => self.verdict.notes.push(Reason::PoolMissing { address }),
+                None => self.verdict.notes.push(Cause::PoolMissing { address }),
                 Some(eip) if view.pools.spanning(address).is_none() => {
-                    self.verdict.notes.push(Reason::HeldOutsideEip { address, eip: eip.clone() });
-                }
-                Some(eip) if !self.verdict.outdated.contains(&address) => {
-                    // The first comparison only saves time: it skips the search in the usual case.
-                    if self.service.wanted_eip.as_ref() != Some(eip)
-                        && !is_in_named_eip(self.service, address, view)
-                        && let Some(named) = names(self.service).next()
-                    {
-                        let (eip, named) = (eip.clone(), named.into());
-                        self.verdict.notes.push(Reason::HeldInOtherEip { address, eip, named });
-                    }
+                    self.verdict.notes.push(Cause::HeldOutsideEip { address, eip: eip.clone() });
                 }
                 Some(_) => {}
             }
+            // The first comparison only saves time: it skips the search in the usual case.
+            if self.service.wanted_eip != vip.eip
+                && !self.verdict.outdated.contains(&address)
+                && !is_in_named_eip(self.service, address, view)
+                && let Some(named) =
+                    names(self.service).find(|name| vip.eip.is_some() || view.pools.named(name).is_some())
+            {
+                let (eip, named) = (vip.eip.clone(), named.into());
+                self.verdict.notes.push(Cause::HeldInOtherEip { address, eip, named });
+            }
             if let Some(by) = view.pools.user(address) {
-                self.verdict.notes.push(Reason::HeldInUse { address, by: by.clone() });
+                self.verdict.notes.push(Cause::HeldInUse { address, by: by.clone() });
             }
             if let Some(entry) = view.reserved.against(address, self.service) {
-                self.verdict.notes.push(Reason::HeldAgainstReservation {
+                self.verdict.notes.push(Cause::HeldAgainstReservation {
                     address,
                     eip: view.pools.eip(entry.eip).name.clone(),
                     index: entry.reservation.index,
@@ -296,26 +299,27 @@ impl Draft<'_> {
         }
     }
 
-    /// The address of this family that the Service held before its status was lost. Its own annotations count before OpenELB's record.
+    /// The address of this family that the Service held before its status was lost. Its own record overrides that of OpenELB.
     ///
-    /// The address of another load balancer counts only after the removal of that program.
+    /// The address of another load balancer counts only after the removal of that load balancer.
     fn remembered(&self, family: IpFamily, view: &View<'_>) -> Option<IpAddr> {
         let is_released = |address: &IpAddr| self.verdict.released.contains(address);
         let listed =
             view.listed.get(&self.service.id).filter(|_| self.service.ingress.is_empty()).into_iter().flatten();
-        let inherited = self.service.inherited.iter().filter(|_| view.snapshot.also_served_by(self.service).is_none());
-        let mut recorded = self.service.remembered.iter().chain(inherited).chain(listed).copied();
+        let inherited =
+            self.service.record.inherited.iter().filter(|_| view.snapshot.also_served_by(self.service).is_none());
+        let mut recorded = self.service.record.allocated().chain(inherited.chain(listed).copied());
         recorded.find(|a| IpFamily::of(*a) == family && !is_released(a))
     }
 }
 
 /// The refusal for a Service that another load balancer serves, too. OpenELB goes by the annotation and ignores the class.
-fn other_server(service: &Service, snapshot: &Snapshot) -> Option<Reason> {
+fn other_server(service: &Service, snapshot: &Snapshot) -> Option<Cause> {
     if service.opt_in == OptIn::Ours && !snapshot.late_openelb.is_empty() {
-        return Some(Reason::OpenElbAfterTakeOver { what: snapshot.late_openelb.clone() });
+        return Some(Cause::OpenElbAfterTakeOver { what: snapshot.late_openelb.clone() });
     }
     let other = snapshot.also_served_by(service)?.clone();
-    Some(Reason::OtherLoadBalancer { other, class: snapshot.settings.first_class().to_owned() })
+    Some(Cause::OtherLoadBalancer { other, class: snapshot.settings.first_class().to_owned() })
 }
 
 /// True if ironlb keeps this address of the status. Either ironlb or OpenELB allocated it, or an Eip can allocate it and no other load
@@ -336,7 +340,9 @@ pub fn is_held(service: &Service, address: IpAddr, snapshot: &Snapshot, pools: &
 fn is_held_by_older_rule(service: &Service, address: IpAddr) -> bool {
     let is_adopted = || {
         service.has_openelb_finalizer
-            || service.condition(ADDRESS_ASSIGNED).is_some_and(|condition| condition.reason == HELD_BY_OLDER_RULE)
+            || service
+                .condition(ADDRESS_ASSIGNED)
+                .is_some_and(|condition| condition.reason == Reason::ConflictingRequests)
     };
     service.overruled_request == Some(address) && is_adopted()
 }
@@ -344,17 +350,16 @@ fn is_held_by_older_rule(service: &Service, address: IpAddr) -> bool {
 /// True if ironlb removes this address from a Service that is no longer ours. Another load balancer may have written its own address, so
 /// ironlb removes only an address that it recorded.
 fn is_written_by_us(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
-    let is_recorded = !service.remembered.is_empty() || view.pools.eip_of(address, &service.id).is_some();
+    let is_recorded = !service.record.addresses.is_empty() || view.pools.eip_of(address, &service.id).is_some();
     is_recorded && service.was_allocated(address)
 }
 
 /// True if the user has named another Eip since the Service got this address, and that Eip does not have the address.
 ///
 /// Only the record on the Service shows what the user has changed. The Eip that has the address now does not show this, because users edit
-/// Eips. Without a record, nothing counts as changed. Neither does an annotation that the writer of the record did not read.
+/// Eips. Without a record, nothing counts as changed.
 fn is_requested_elsewhere(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
-    named_at_allocation(service, address).is_some_and(|text| !names_same_eips(service, text))
-        && (service.ignored_record.is_some() || service.foreign_eip_source().is_none())
+    has_changed_eip(service, address) == Some(true)
         && names(service).next().is_some()
         && !is_in_named_eip(service, address, view)
 }
@@ -363,9 +368,9 @@ fn is_requested_elsewhere(service: &Service, address: IpAddr, view: &View<'_>) -
 fn is_used_by_other_host(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
     let is_earlier = |other: &&IpAddr| **other != address && IpFamily::of(**other) == IpFamily::of(address);
     view.taken.is_in_conflict(address)
-        && service.unannounced.contains(&address)
+        && service.record.unannounced.contains(&address)
         && !service.requested.contains(&address)
-        && service.unannounced.iter().filter(is_earlier).count() < REPLACEMENTS
+        && service.record.unannounced.iter().filter(is_earlier).count() < REPLACEMENTS
         && !view.snapshot.speakers.values().any(|report| report.owned.contains_key(&address))
 }
 

@@ -6,6 +6,7 @@
 //! The rules, in the order in which [`plan()`] applies them:
 //!
 //! 1. A Service is ours by its class, else by the annotation that opts in, else by `--service-selection` ([`check_ours()`]).
+//!    A Service with an address stays ours if only the settings change.
 //! 2. **A Service keeps its addresses**, whatever happens to their Eip. Only the user moves an address: by a new request that can be
 //!    granted, by opting out, by changing the type or the families, by deleting the Service.
 //! 3. Requested addresses come next: by annotation or by `loadBalancerIP`. The oldest Service comes first, then the name decides. A Service
@@ -14,7 +15,7 @@
 //! 5. Then reserved addresses, and those that a Service of the same name released a short time ago.
 //! 6. Then any address: the lowest free one of the first Eip with room. The order of Eips: named by the Service, bound to it, default, of
 //!    the requested protocol (OpenELB 0.5), bound to no Service. Within each group the priority decides, then the name.
-//! 7. A Service that does not get what it requests has a [`Reason`], which says what to do.
+//! 7. A Service that does not get what it requests has a [`Cause`], which says what to do.
 //!
 //! Invariants:
 //! - Two Services hold one address only if sharing allows it, or if they held it before ironlb was installed.
@@ -30,6 +31,8 @@
 
 mod allocatable;
 mod allocation;
+mod binding;
+mod cause;
 mod conflict;
 mod external_ips;
 mod in_use;
@@ -38,25 +41,26 @@ mod overlay;
 mod plan;
 mod precedence;
 mod quota;
-mod reason;
 mod requested;
 mod reserved;
 mod restore;
 mod reuse;
 mod selection;
+mod sharers;
 mod sharing;
 mod taken;
 mod trace;
 mod verdict;
 
 pub use allocatable::AllocatablePools;
+pub use binding::by_priority;
+pub use cause::{Cause, OtherService};
 pub use conflict::{ConflictMemory, reported_conflicts};
 pub use in_use::User;
 pub use keep::is_held;
 pub use overlay::{AddressConflict, Overlay, Released};
-pub use plan::{Plan, ServiceVerdict, plan};
-pub use precedence::{NotOffered, Offer, by_priority};
-pub use reason::{OtherService, Reason};
+pub use plan::{Plan, plan};
+pub use precedence::{NotOffered, Offer};
 pub use requested::{names, wanted_families};
 pub use reserved::Reserved;
 pub use restore::RestoreWaits;
@@ -64,7 +68,7 @@ pub use reuse::Reuse;
 pub use selection::{NotOurs, check_ours, how_to_opt_in};
 pub use taken::{buggy_in, is_buggy};
 pub use trace::{AddressSearch, EipReport, Finding, LostAddress, Sought, trace};
-pub use verdict::{Record, Verdict, VerdictKind, Vip};
+pub use verdict::{ServiceVerdict, Verdict, VerdictKind, Vip};
 
 #[cfg(test)]
 mod testing;

@@ -4,14 +4,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Duration;
 
 use ironlb_model::{MacAddr, NodeName, ServiceId, Timestamp};
+
+/// How long a restored Service waits for the Eip of its address. Chosen: a tool restores thousands of objects in this time, and a copied manifest does not wait for long.
+pub(crate) const RESTORE_WAIT: Duration = Duration::from_mins(5);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Overlay {
     /// The addresses that the controller wrote to a Service, while the snapshot shows an older version of the Service.
     pub written: BTreeMap<ServiceId, Vec<IpAddr>>,
-    /// Services whose status another program keeps changing back, with the program's name if the API server knows it.
+    /// Services whose status another controller keeps changing back, with the controller's name if the API server knows it.
     pub contended: BTreeMap<ServiceId, Option<String>>,
     /// Addresses that were released a short time ago, if their Eip has a `reuseDelay`.
     pub released: BTreeMap<IpAddr, Released>,

@@ -7,22 +7,16 @@ use ironlb_model::{FamilyPolicy, IpFamily, Service, ServiceId, ShortVec, Snapsho
 
 use crate::allocatable::AllocatablePools;
 use crate::allocation::{Allocation, AllocationResult, Observer};
+use crate::cause::Cause;
 use crate::external_ips;
 use crate::keep::{self, Draft, Need, Pass, View};
 use crate::overlay::Overlay;
 use crate::precedence::Precedence;
 use crate::quota::Quotas;
-use crate::reason::Reason;
 use crate::requested::wanted_families;
 use crate::reserved::Reserved;
 use crate::taken::{FreeCursor, Taken};
-use crate::verdict::{Verdict, Vip};
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ServiceVerdict {
-    pub service: Arc<Service>,
-    pub verdict: Verdict,
-}
+use crate::verdict::{ServiceVerdict, Verdict, Vip};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Plan {
@@ -41,7 +35,7 @@ impl Plan {
     #[must_use]
     pub fn waits_for_reuse(&self) -> bool {
         let reasons = |entry: &ServiceVerdict| {
-            entry.verdict.unmet.iter().chain(&entry.verdict.notes).any(Reason::may_end_with_reuse_delay)
+            entry.verdict.unmet.iter().chain(&entry.verdict.notes).any(Cause::may_end_with_reuse_delay)
         };
         self.services.iter().any(reasons)
     }
@@ -100,6 +94,11 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
         released_by,
         reporters: BTreeMap::new(),
     };
+    for (id, written) in &overlay.written {
+        if let Some(service) = snapshot.services.get(id).filter(|service| snapshot.settings.serves(service)) {
+            allocation.block_for_later(service, written);
+        }
+    }
     let passes: [(Pass, bool, Allocate<'_>); 6] = [
         (Pass::Remembered, has_remembered, Allocation::allocate_cleared),
         (Pass::Requested, has_requests, Allocation::allocate_requested),
@@ -167,7 +166,7 @@ fn conclude(verdict: &mut Verdict, service: &Service, needs: impl Iterator<Item 
                     && need.requested.is_none()
                     && need.replaces.is_empty() =>
             {
-                verdict.notes.push(Reason::SecondFamilyMissing { family: need.family, because: Box::new(because) });
+                verdict.notes.push(Cause::SecondFamilyMissing { family: need.family, because: Box::new(because) });
             }
             Some(Err(reason)) => {
                 // `push` alone would allocate room for four reasons, for each of thousands of pending Services.

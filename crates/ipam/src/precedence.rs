@@ -1,6 +1,5 @@
 //! Which Eip is tried first.
 
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -9,9 +8,10 @@ use ironlb_model::{
 };
 
 use crate::allocatable::{AllocatablePools, most_first};
+use crate::binding::{by_priority, is_bound, matches_namespace, matches_service};
+use crate::cause::Cause;
 use crate::in_use::User;
-use crate::reason::Reason;
-use crate::requested::{names, names_as_at_allocation};
+use crate::requested::{has_changed_eip, names};
 use crate::taken::{Taken, is_buggy};
 
 /// Why an Eip is offered to a Service, in the order of precedence. ironlb tries only one kind: the first with an Eip that can serve the
@@ -37,20 +37,6 @@ pub enum NotOffered {
     OtherNamespaces,
     OtherServices,
     OtherProtocol,
-}
-
-impl NotOffered {
-    /// The name in `explain -o json` and in the docs.
-    #[must_use]
-    pub fn category(self) -> &'static str {
-        match self {
-            Self::OthersNamed => "OthersNamed",
-            Self::OnRequestOnly => "OnRequestOnly",
-            Self::OtherNamespaces => "OtherNamespaces",
-            Self::OtherServices => "OtherServices",
-            Self::OtherProtocol => "OtherProtocol",
-        }
-    }
 }
 
 /// The Eips that are offered to a Service. Those of each kind are in the order in which they are tried.
@@ -87,7 +73,7 @@ impl<'a> Precedence<'a> {
     }
 
     /// The Eips to try for an address of this family, in order. Error if there is none.
-    pub(crate) fn candidates(&mut self, service: &'a Service, family: IpFamily) -> Result<Vec<EipIndex>, Reason> {
+    pub(crate) fn candidates(&mut self, service: &'a Service, family: IpFamily) -> Result<Vec<EipIndex>, Cause> {
         let mut refused = None;
         for (_, offered) in self.offers(service)? {
             if offered.is_empty() {
@@ -100,13 +86,13 @@ impl<'a> Precedence<'a> {
             }
         }
         Err(refused.unwrap_or(match wanted_protocol(service) {
-            Some(protocol) => Reason::NoEipForProtocol { protocol, family },
-            None => Reason::NoEip { family },
+            Some(protocol) => Cause::NoEipForProtocol { protocol, family },
+            None => Cause::NoEip { family },
         }))
     }
 
     /// The Eips that are offered to this Service. A Service that names Eips is offered no other. Error if a named Eip does not exist.
-    pub(crate) fn offers(&mut self, service: &'a Service) -> Result<Offers, Reason> {
+    pub(crate) fn offers(&mut self, service: &'a Service) -> Result<Offers, Cause> {
         let named = self.named(service)?;
         let (bound, defaults, of_protocol, open) = match wanted_protocol(service) {
             _ if !named.is_empty() => (Vec::new(), Vec::new(), Vec::new(), Vec::new()),
@@ -143,34 +129,34 @@ impl<'a> Precedence<'a> {
     }
 
     /// The Eip that must allocate this requested address.
-    pub(crate) fn eip_of_request(&self, service: &Service, address: IpAddr) -> Result<EipIndex, Reason> {
+    pub(crate) fn eip_of_request(&self, service: &Service, address: IpAddr) -> Result<EipIndex, Cause> {
         let named = self.named(service)?;
         if let Some(one) = named.first() {
-            let outside = || Reason::WishOutsideEip { address, eip: self.name(*one) };
+            let outside = || Cause::RequestOutsideEip { address, eip: self.name(*one) };
             named.iter().copied().find(|i| self.pools.eip(*i).spans(address)).ok_or_else(outside)
         } else {
-            self.pools.spanning(address).ok_or(Reason::WishOutsideEveryEip { address })
+            self.pools.spanning(address).ok_or(Cause::RequestOutsideEveryEip { address })
         }
     }
 
     /// The Eip from which the Service can get this address. Error if no Eip can allocate the address to the Service.
-    pub(crate) fn for_requested(&self, service: &Service, address: IpAddr) -> Result<EipIndex, Reason> {
+    pub(crate) fn for_requested(&self, service: &Service, address: IpAddr) -> Result<EipIndex, Cause> {
         self.check_requested(self.eip_of_request(service, address)?, service, address)
     }
 
-    fn check_requested(&self, eip: EipIndex, service: &Service, address: IpAddr) -> Result<EipIndex, Reason> {
+    fn check_requested(&self, eip: EipIndex, service: &Service, address: IpAddr) -> Result<EipIndex, Cause> {
         let first = self.pools.spanning(address);
         self.check(eip, service)?;
         // A Service may list its own vip in spec.externalIPs.
         if let Some(by) = self.pools.user(address).filter(|by| **by != User::Service(service.id.clone())) {
-            return Err(Reason::AddressInUse { address, by: by.clone() });
+            return Err(Cause::AddressInUse { address, by: by.clone() });
         }
         let pool = self.pools.eip(eip);
         if !pool.pool.contains(address) || pool.avoid_buggy_ips && is_buggy(address) {
-            return Err(Reason::WishExcluded { address, eip: self.name(eip) });
+            return Err(Cause::RequestExcluded { address, eip: self.name(eip) });
         }
         match first.filter(|first| *first != eip) {
-            Some(first) => Err(Reason::WishInOverlap { address, eip: self.name(eip), first: self.name(first) }),
+            Some(first) => Err(Cause::RequestInOverlap { address, eip: self.name(eip), first: self.name(first) }),
             None => Ok(eip),
         }
     }
@@ -178,7 +164,7 @@ impl<'a> Precedence<'a> {
     /// The Eip from which the Service can get back this address. If the user still names the same Eip, the address may be in another Eip
     /// now.
     pub(crate) fn for_remembered(&self, service: &Service, address: IpAddr, taken: &Taken<'_>) -> Option<EipIndex> {
-        let is_unchanged = names_as_at_allocation(service, address);
+        let is_unchanged = has_changed_eip(service, address) == Some(false);
         let eip = if is_unchanged { self.pools.spanning(address) } else { self.eip_of_request(service, address).ok() };
         self.check_requested(eip?, service, address).ok().filter(|_| taken.is_free(address))
     }
@@ -187,8 +173,10 @@ impl<'a> Precedence<'a> {
     /// missing, the Service waits for that one without a limit.
     pub(crate) fn lacks_eip_of(&self, service: &Service, address: IpAddr) -> bool {
         self.pools.spanning(address).is_none()
-            && service.recorded().any(|recorded| recorded == address)
-            && self.named(service).is_ok_and(|named| named.is_empty() || names_as_at_allocation(service, address))
+            && service.record.all().any(|recorded| recorded == address)
+            && self
+                .named(service)
+                .is_ok_and(|named| named.is_empty() || has_changed_eip(service, address) == Some(false))
     }
 
     pub(crate) fn name(&self, eip: EipIndex) -> EipName {
@@ -196,9 +184,9 @@ impl<'a> Precedence<'a> {
     }
 
     /// The Eips that the annotation names. Error if one does not exist.
-    fn named(&self, service: &Service) -> Result<Vec<EipIndex>, Reason> {
+    fn named(&self, service: &Service) -> Result<Vec<EipIndex>, Cause> {
         names(service)
-            .map(|name| self.pools.named(name).ok_or_else(|| Reason::EipNotFound { eip: name.into() }))
+            .map(|name| self.pools.named(name).ok_or_else(|| Cause::EipNotFound { eip: name.into() }))
             .collect::<Result<_, _>>()
     }
 
@@ -213,7 +201,7 @@ impl<'a> Precedence<'a> {
     }
 
     /// The Eips in this list that can serve this Service. Error with the first reason if none can.
-    fn usable(&self, mut eips: Vec<EipIndex>, service: &Service, family: IpFamily) -> Result<Vec<EipIndex>, Reason> {
+    fn usable(&self, mut eips: Vec<EipIndex>, service: &Service, family: IpFamily) -> Result<Vec<EipIndex>, Cause> {
         let mut refused = None;
         eips.retain(|eip| {
             let Err(reason) = self.may_serve(*eip, service, family) else { return true };
@@ -234,32 +222,32 @@ impl<'a> Precedence<'a> {
     }
 
     /// Error if this Eip can never allocate an address of this family to this Service. A full Eip is no error.
-    pub(crate) fn may_serve(&self, index: EipIndex, service: &Service, family: IpFamily) -> Result<(), Reason> {
+    pub(crate) fn may_serve(&self, index: EipIndex, service: &Service, family: IpFamily) -> Result<(), Cause> {
         self.check(index, service)?;
         self.check_family(index, family)
     }
 
     /// Error if this Eip allocates no new address, or none to this Service.
-    fn check(&self, index: EipIndex, service: &Service) -> Result<(), Reason> {
+    fn check(&self, index: EipIndex, service: &Service) -> Result<(), Cause> {
         let eip = self.pools.eip(index);
         let name = || eip.name.clone();
         if eip.deleting {
-            return Err(Reason::EipDeleting { eip: name() });
+            return Err(Cause::EipDeleting { eip: name() });
         }
         if eip.disabled {
-            return Err(Reason::EipDisabled { eip: name() });
+            return Err(Cause::EipDisabled { eip: name() });
         }
         if eip.span.is_empty() || eip.withholds {
-            return Err(Reason::EipUnreadable { eip: name() });
+            return Err(Cause::EipUnreadable { eip: name() });
         }
         let matches = || matches_namespace(eip, &service.id.namespace, self.snapshot) && matches_service(eip, service);
         if eip.enforce_selectors && !matches() {
-            return Err(Reason::EipNotForService { eip: name() });
+            return Err(Cause::EipNotForService { eip: name() });
         }
         Ok(())
     }
 
-    fn check_family(&self, index: EipIndex, family: IpFamily) -> Result<(), Reason> {
+    fn check_family(&self, index: EipIndex, family: IpFamily) -> Result<(), Cause> {
         if self.pools.pool(index).size_of(family) > 0 {
             return Ok(());
         }
@@ -270,9 +258,9 @@ impl<'a> Precedence<'a> {
         let reported = self.pools.reported(index, family).and_then(|all| most_first(all).first()?.1.first().copied());
         let in_use = reported.or(in_use);
         Err(match (overlap, in_use.and_then(|address| Some((address, self.pools.user(address)?)))) {
-            (Some(overlap), _) => Reason::EipInOverlap { eip, first: self.name(overlap.owner) },
-            (None, Some((address, by))) => Reason::AddressInUse { address, by: by.clone() },
-            (None, None) => Reason::WrongFamily { eip, family },
+            (Some(overlap), _) => Cause::EipInOverlap { eip, first: self.name(overlap.owner) },
+            (None, Some((address, by))) => Cause::AddressInUse { address, by: by.clone() },
+            (None, None) => Cause::WrongFamily { eip, family },
         })
     }
 }
@@ -280,38 +268,6 @@ impl<'a> Precedence<'a> {
 /// The protocol that limits the choice of an Eip. As in OpenELB 0.5, only Services that opt in by annotation have this limit.
 fn wanted_protocol(service: &Service) -> Option<Announcement> {
     service.wanted_protocol.filter(|_| service.opt_in == OptIn::Ours)
-}
-
-/// Orders Eips by priority, then by name.
-#[must_use]
-pub fn by_priority(a: &Eip, b: &Eip) -> Ordering {
-    (a.priority, &a.name).cmp(&(b.priority, &b.name))
-}
-
-/// True if the Eip is only for certain namespaces or Services.
-fn is_bound(eip: &Eip) -> bool {
-    has_namespaces(eip) || eip.service_selector.is_some()
-}
-
-fn has_namespaces(eip: &Eip) -> bool {
-    !eip.namespaces.is_empty() || !eip.namespace_selector.is_empty()
-}
-
-/// True if the Eip serves this namespace: the Eip lists it, selects its labels, or has no limit.
-pub(crate) fn matches_namespace(eip: &Eip, namespace: &NamespaceName, snapshot: &Snapshot) -> bool {
-    let has_labels = || {
-        let labels = snapshot.namespaces.get(namespace).map(|n| &n.labels);
-        !eip.namespace_selector.is_empty()
-            && eip
-                .namespace_selector
-                .iter()
-                .all(|(key, value)| labels.is_some_and(|l| l.get(key) == Some(value.as_str())))
-    };
-    !has_namespaces(eip) || eip.namespaces.contains(namespace) || has_labels()
-}
-
-fn matches_service(eip: &Eip, service: &Service) -> bool {
-    eip.service_selector.as_ref().is_none_or(|selector| selector.matches(&service.labels))
 }
 
 #[cfg(test)]

@@ -10,9 +10,9 @@ use std::net::IpAddr;
 use ironlb_model::{EipIndex, NamespaceName, Service, Snapshot};
 
 use crate::allocatable::AllocatablePools;
+use crate::cause::Cause;
 use crate::keep::is_held;
 use crate::overlay::Overlay;
-use crate::reason::Reason;
 use crate::taken::Taken;
 
 /// The addresses that each namespace holds, of the Eips with a quota.
@@ -65,7 +65,7 @@ impl<'a> Quotas<'a> {
         service: &Service,
         address: Option<IpAddr>,
         replaces: &[IpAddr],
-    ) -> Result<(), Reason> {
+    ) -> Result<(), Cause> {
         let given = pools.eip(eip);
         let (Some(limit), Some(namespaces)) = (given.addresses_per_namespace, self.held.get(&eip)) else {
             return Ok(());
@@ -85,7 +85,7 @@ impl<'a> Quotas<'a> {
             return Ok(());
         }
         let reuse_delayed = !given.reuse_delay.is_zero();
-        Err(Reason::QuotaExceeded { eip: given.name.clone(), namespace: namespace.clone(), used, limit, reuse_delayed })
+        Err(Cause::QuotaExceeded { eip: given.name.clone(), namespace: namespace.clone(), used, limit, reuse_delayed })
     }
 }
 

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use ironlb_model::{AddressRange, EipIndex, Pool, Reservation, Reservee, Service, ServiceId};
 
 use crate::allocatable::AllocatablePools;
-use crate::precedence::by_priority;
+use crate::binding::by_priority;
 
 #[derive(Debug)]
 pub struct Entry<'a> {

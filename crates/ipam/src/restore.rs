@@ -4,15 +4,12 @@
 //! For a new leader, the wait begins again. So it does with the first Eip, because the other Eips may be a moment behind it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use ironlb_model::{Service, ServiceId, Snapshot, Timestamp};
 
+use crate::cause::Cause;
+use crate::overlay::RESTORE_WAIT;
 use crate::plan::Plan;
-use crate::reason::Reason;
-
-/// Chosen: a tool restores thousands of objects in this time, and a copied manifest does not wait for long.
-pub(crate) const WAIT: Duration = Duration::from_mins(5);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RestoreWaits {
@@ -28,7 +25,7 @@ impl RestoreWaits {
         if self.has_eips && !had_eips {
             self.waits.clear();
         }
-        let misses_one = |service: &Service| service.recorded().any(|old| service.addresses().all(|a| a != old));
+        let misses_one = |service: &Service| service.record.all().any(|old| service.addresses().all(|a| a != old));
         self.waits.retain(|id, (uid, _)| snapshot.services.get(id).is_some_and(|s| s.uid == *uid && misses_one(s)));
         self.waits.iter().filter(|(_, (_, until))| *until <= now).map(|(id, _)| id.clone()).collect()
     }
@@ -36,8 +33,10 @@ impl RestoreWaits {
     /// Begins the wait of the Services that wait in this plan for the first time. Returns the time at which the next wait ends.
     pub fn note(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
         for entry in &plan.services {
-            if entry.verdict.unmet.iter().chain(&entry.verdict.notes).any(Reason::is_wait_for_eip) {
-                self.waits.entry(entry.service.id.clone()).or_insert_with(|| (entry.service.uid.clone(), now + WAIT));
+            if entry.verdict.unmet.iter().chain(&entry.verdict.notes).any(Cause::is_wait_for_eip) {
+                self.waits
+                    .entry(entry.service.id.clone())
+                    .or_insert_with(|| (entry.service.uid.clone(), now + RESTORE_WAIT));
             }
         }
         self.waits.values().map(|(_, until)| *until).filter(|until| *until > now).min()

@@ -14,20 +14,6 @@ pub enum NotOurs {
     NotAnnotated,
 }
 
-impl NotOurs {
-    /// The name in metric labels and in `explain`.
-    #[must_use]
-    pub fn category(self) -> &'static str {
-        match self {
-            Self::Deleting => "Deleting",
-            Self::NotLoadBalancer => "NotLoadBalancer",
-            Self::OtherClass => "OtherClass",
-            Self::OtherAnnotation => "OtherAnnotation",
-            Self::NotAnnotated => "NotAnnotated",
-        }
-    }
-}
-
 /// Checks whether the Service is ours.
 ///
 /// # Errors
@@ -36,20 +22,23 @@ pub fn check_ours(service: &Service, settings: &Settings) -> Result<(), NotOurs>
     if service.deleting {
         return Err(NotOurs::Deleting);
     }
-    match settings.judge(service) {
-        (_, true) => Ok(()),
-        (SelectionRule::Type, false) => Err(NotOurs::NotLoadBalancer),
-        (SelectionRule::Class, false) => Err(NotOurs::OtherClass),
-        (SelectionRule::Annotation, false) => Err(NotOurs::OtherAnnotation),
-        (SelectionRule::Selection, false) => Err(NotOurs::NotAnnotated),
+    if settings.serves(service) {
+        return Ok(());
     }
+    Err(match settings.judge(service).0 {
+        SelectionRule::Type => NotOurs::NotLoadBalancer,
+        SelectionRule::Class => NotOurs::OtherClass,
+        SelectionRule::Annotation => NotOurs::OtherAnnotation,
+        SelectionRule::Selection => NotOurs::NotAnnotated,
+    })
 }
 
 /// What to change on a Service that is not ours for this reason, but is plainly meant for ironlb. `None` for any other Service, and if
 /// another load balancer serves it.
 #[must_use]
 pub fn how_to_opt_in(service: &Service, why: NotOurs, snapshot: &Snapshot) -> Option<String> {
-    if !service.ingress.is_empty() || snapshot.also_served_by(service).is_some() {
+    // With the label, the address is from OpenELB or ironlb.
+    if !service.ingress.is_empty() && service.eip_label.is_none() || snapshot.also_served_by(service).is_some() {
         return None;
     }
     match why {
@@ -80,9 +69,15 @@ fn asks_for_an_eip(service: &Service, snapshot: &Snapshot) -> bool {
         || snapshot.eips.values().any(|eip| eip.is_default || service.requested.iter().any(|a| eip.spans(*a)))
 }
 
-/// True if ironlb or OpenELB ever wrote on this Service. ironlb changes nothing on other Services.
+/// True if ironlb or OpenELB wrote on this Service, and its owner has taken it away since. It then releases its addresses.
 ///
-/// The label proves nothing, because manifests in Git may have it.
-pub(crate) fn was_ours(service: &Service) -> bool {
-    service.has_openelb_finalizer || !service.conditions.is_empty() || !service.remembered.is_empty()
+/// If only the settings do not select the Service, they may be a mistake. So its addresses and its record stay. The label proves nothing,
+/// because manifests in Git may have it.
+pub(crate) fn has_left(service: &Service, why: NotOurs) -> bool {
+    match why {
+        NotOurs::OtherClass | NotOurs::NotAnnotated => service.has_changed_opt_in(),
+        NotOurs::Deleting | NotOurs::NotLoadBalancer | NotOurs::OtherAnnotation => {
+            service.has_openelb_finalizer || !service.conditions.is_empty() || !service.record.addresses.is_empty()
+        }
+    }
 }

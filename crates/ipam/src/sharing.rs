@@ -6,17 +6,14 @@
 //! nodes have ready endpoints.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::well_known::annotation::WANTED_ADDRESS;
-use ironlb_model::{
-    ADDRESS_ASSIGNED, OptIn, Port, RequestSource, Service, ServiceId, Settings, Sharing, TrafficPolicy, WallTime,
-};
+use ironlb_model::{Port, Reason, Service, ServiceId, Settings, Sharing};
 
 use crate::allocatable::AllocatablePools;
-use crate::reason::{ASSIGNED, OtherService, Reason, SHARED, SHARED_BY_OLDER_RULE};
+use crate::cause::{Cause, OtherService};
 use crate::selection::check_ours;
+use crate::sharers::{has_reason, has_reason_assigned, have_same_nodes, offers_without_key, order};
 use crate::taken::Taken;
 
 /// Why two Services cannot share an address.
@@ -38,80 +35,6 @@ impl Clash {
     }
 }
 
-/// True if the same nodes can announce an address for both Services.
-fn have_same_nodes(a: &Service, b: &Service) -> bool {
-    a.traffic_policy == b.traffic_policy
-        && (a.traffic_policy == TrafficPolicy::Cluster || a.selector == b.selector && a.id.namespace == b.id.namespace)
-}
-
-/// A Service is compared with each of this many holders of its address. Chosen: few addresses have more.
-const COMPARED: usize = 16;
-
-/// The holders of a shared address with which a Service is compared. A tenant can put thousands of Services on one address, so a plan
-/// cannot compare all pairs.
-///
-/// Of the holders after the first [`COMPARED`], some stand for all: if a Service cannot share with a holder, it cannot share with one of
-/// [`Sharers::compared_with`].
-#[derive(Debug, Default)]
-pub(crate) struct Sharers<'a> {
-    ids: BTreeSet<&'a ServiceId>,
-    first: Vec<&'a Service>,
-    /// For each rule of sharing except that of ports: a later holder that breaks the rule, or differs from the first holder.
-    unlike: [Option<&'a Service>; 6],
-    /// The later holders that use each port. Two are enough, because one may be the Service that asks.
-    ports: BTreeMap<Port, [Option<&'a Service>; 2]>,
-}
-
-impl<'a> Sharers<'a> {
-    pub(crate) fn new(address: IpAddr, mut holders: Vec<&'a Service>, settings: &Settings) -> Self {
-        // Each holder must be compared with the one that came first.
-        if holders.len() > COMPARED {
-            holders.sort_by_cached_key(|holder| order(holder));
-        }
-        let mut sharers = Self::default();
-        for holder in holders {
-            sharers.add(address, holder, settings);
-        }
-        sharers
-    }
-
-    /// Adds a holder. Returns false if the Service is a holder already.
-    pub(crate) fn add(&mut self, address: IpAddr, service: &'a Service, settings: &Settings) -> bool {
-        if !self.ids.insert(&service.id) {
-            return false;
-        }
-        let Some(first) = self.first.first().filter(|_| self.first.len() == COMPARED) else {
-            self.first.push(service);
-            return true;
-        };
-        let differences = [
-            check_ours(service, settings).is_err(),
-            !service.requested.contains(&address),
-            !offers_without_key(service),
-            service.sharing_key() != first.sharing_key(),
-            service.id.namespace != first.id.namespace,
-            !have_same_nodes(service, first),
-        ];
-        for (unlike, differs) in self.unlike.iter_mut().zip(differences) {
-            *unlike = unlike.or(differs.then_some(service));
-        }
-        for port in &service.ports {
-            if let Some(free) = self.ports.entry(*port).or_default().iter_mut().find(|user| user.is_none()) {
-                *free = Some(service);
-            }
-        }
-        true
-    }
-
-    /// The other holders with which this Service is compared. Their number has a limit.
-    pub(crate) fn compared_with(&self, service: &Service) -> impl Iterator<Item = &'a Service> {
-        let is_other = |holder: &&'a Service| holder.id != service.id;
-        let same_port =
-            service.ports.iter().filter_map(|port| self.ports.get(port)).flatten().flatten().copied().find(is_other);
-        self.first.iter().chain(self.unlike.iter().flatten()).copied().filter(is_other).chain(same_port)
-    }
-}
-
 /// True if the rule of the Eip lets these two Services share an address.
 fn lets_share(sharing: Sharing, a: &Service, b: &Service) -> bool {
     match sharing {
@@ -123,13 +46,6 @@ fn lets_share(sharing: Sharing, a: &Service, b: &Service) -> bool {
 
 fn have_same_key(a: &Service, b: &Service) -> bool {
     a.sharing_key().is_some() && a.sharing_key() == b.sharing_key()
-}
-
-/// True if the Service has one of OpenELB's annotations. In OpenELB a request of an address was also an offer to share it. In MetalLB and
-/// Cilium only a key is.
-fn offers_without_key(service: &Service) -> bool {
-    let source = service.request_source.and_then(RequestSource::annotation);
-    service.sharing_key().is_none() && (service.opt_in == OptIn::Ours || source == Some(WANTED_ADDRESS))
 }
 
 /// True if both Services ask to share this address.
@@ -145,27 +61,27 @@ pub(crate) fn may_join(
     sharing: Sharing,
     taken: &Taken<'_>,
     settings: &Settings,
-) -> Result<(), Reason> {
+) -> Result<(), Cause> {
     for holder in taken.compared(address, service) {
         let by = || OtherService::new(holder.id.clone(), service);
         if check_ours(holder, settings).is_err() {
-            return Err(Reason::WishTaken { address, by: by(), port: None });
+            return Err(Cause::RequestTaken { address, by: by(), port: None });
         }
         if !lets_share(sharing, holder, service) {
-            return Err(Reason::SharingForbidden { address, by: by(), sharing });
+            return Err(Cause::SharingForbidden { address, by: by(), sharing });
         }
         let consents = both_consent(holder, service, address);
         // The other refusals reveal which ports the holder uses. Only its own namespace may learn them before the holder consents.
         if !consents && holder.id.namespace != service.id.namespace {
-            return Err(Reason::SharingNotRequested { address, by: by() });
+            return Err(Cause::SharingNotRequested { address, by: by() });
         }
         match Clash::between(holder, service) {
             None => {}
-            Some(Clash::Port(port)) => return Err(Reason::WishTaken { address, by: by(), port: Some(port) }),
-            Some(Clash::Owner) => return Err(Reason::SharingWouldMoveOwner { address, by: by() }),
+            Some(Clash::Port(port)) => return Err(Cause::RequestTaken { address, by: by(), port: Some(port) }),
+            Some(Clash::Owner) => return Err(Cause::SharingWouldMoveOwner { address, by: by() }),
         }
         if !consents {
-            return Err(Reason::SharingNotRequested { address, by: by() });
+            return Err(Cause::SharingNotRequested { address, by: by() });
         }
     }
     Ok(())
@@ -180,7 +96,7 @@ pub(crate) enum SharingState {
     Shares { with: ServiceId },
     /// Two Services hold the address and cannot share it. Both keep it: OpenELB allocated it to both, or a user has changed a port since.
     Clashes { with: ServiceId, clash: Option<Clash> },
-    /// The Service shares an address that it could not join today. OpenELB or an earlier ironlb allowed it, so both keep the address.
+    /// The Service shares an address that it could not join today. OpenELB or an earlier setting of the Eip allowed it, so both keep the address.
     Tolerated { with: ServiceId },
     /// Two leaders allocated the address at the same time, and this Service got it later.
     MustRelease,
@@ -243,7 +159,7 @@ pub(crate) fn sharing_state(
         return SharingState::Tolerated { with: with.id.clone() };
     }
     let first = first.filter(|first| comes_first(first, service));
-    let has_joined = has_reason(service, SHARED) || has_reason(service, SHARED_BY_OLDER_RULE);
+    let has_joined = has_reason(service, Reason::Shared) || has_reason(service, Reason::SharingNotAllowed);
     match first.or(pending.filter(|_| has_joined)) {
         Some(first) => SharingState::Shares { with: first.id.clone() },
         None => SharingState::First,
@@ -256,7 +172,7 @@ fn must_release(service: &Service, other: &Service, address: IpAddr, between: Op
     if service.was_allocated(address) != other.was_allocated(address) {
         // Both may have the address from another load balancer. Then ironlb has only recorded it on one of them so far, or the owner of that
         // one has written the record.
-        let is_inherited = service.inherited.contains(&address) || have_same_key(service, other);
+        let is_inherited = service.record.inherited.contains(&address) || have_same_key(service, other);
         return between.is_some() && other.was_allocated(address) && !is_inherited;
     }
     let may_share = between.is_none() && consents;
@@ -266,15 +182,6 @@ fn must_release(service: &Service, other: &Service, address: IpAddr, between: Op
         && other.compare_allocation_time(service) == Ordering::Less
 }
 
-/// True if the condition says that no other Service shares the address.
-fn has_reason_assigned(service: &Service) -> bool {
-    has_reason(service, ASSIGNED)
-}
-
-pub(crate) fn has_reason(service: &Service, reason: &str) -> bool {
-    service.condition(ADDRESS_ASSIGNED).is_some_and(|c| c.reason == reason)
-}
-
 fn shows(service: &Service, address: IpAddr) -> bool {
     service.addresses().any(|held| held == address)
 }
@@ -282,10 +189,6 @@ fn shows(service: &Service, address: IpAddr) -> bool {
 /// True if `a` comes before `b` on a shared address. The Service with the reason `Assigned` comes first, so that the order never changes.
 fn comes_first(a: &Service, b: &Service) -> bool {
     order(a) < order(b)
-}
-
-fn order(service: &Service) -> (bool, WallTime, &ServiceId) {
-    (!has_reason_assigned(service), service.created, &service.id)
 }
 
 #[cfg(test)]

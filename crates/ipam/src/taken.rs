@@ -10,7 +10,7 @@ use ironlb_model::{
 
 use crate::allocatable::AllocatablePools;
 use crate::overlay::Overlay;
-use crate::sharing::Sharers;
+use crate::sharers::Sharers;
 
 /// A Service tries this many addresses of its sharing key in its own namespace, and as many in all. Chosen: a key has several addresses only
 /// if ports clash, and a tenant can put one key on thousands of Services.
@@ -71,19 +71,13 @@ impl<'a> Taken<'a> {
             for address in addresses {
                 taken.add(*address, service);
             }
-            // This plan allocates nothing to the Service. The next plan can: the Eip may be newer than the last write.
-            // One address for each family, so that a long annotation does not block a pool.
-            let of = |family| move |address: &&IpAddr| IpFamily::of(**address) == family;
-            for family in IpFamily::ALL {
-                if !addresses.iter().any(|address| of(family)(&address)) {
-                    taken.blocked.extend(service.requested.iter().find(of(family)));
-                }
-                // If the write fails, a Service whose status was lost gets its former address again.
-                let former = service.recorded().find(|address| of(family)(&address));
-                taken.blocked.extend(former.filter(|former| !addresses.contains(former)));
-            }
         }
         taken
+    }
+
+    /// Keeps this address from Services that accept any address.
+    pub(crate) fn block(&mut self, address: IpAddr) {
+        self.blocked.insert(address);
     }
 
     pub(crate) fn add(&mut self, address: IpAddr, service: &'a Service) {

@@ -21,5 +21,5 @@ pub(crate) fn vips(plan: &Plan, id: &str) -> Vec<IpAddr> {
 pub(crate) fn reasons(plan: &Plan, id: &str) -> Vec<&'static str> {
     let id = ServiceId::parse(id).expect("namespace/name");
     let verdict = plan.verdict(&id).unwrap_or_else(|| panic!("no verdict on {id}"));
-    verdict.unmet.iter().chain(&verdict.notes).map(|reason| reason.category()).collect()
+    verdict.unmet.iter().chain(&verdict.notes).map(variant).collect()
 }

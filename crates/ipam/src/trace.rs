@@ -10,11 +10,12 @@ use std::sync::Arc;
 use ironlb_model::{Eip, EipIndex, IpFamily, PoolSize, Service, ServiceId, Snapshot};
 
 use crate::allocation::{Allocation, AllocationResult, Observer};
+use crate::binding::by_priority;
+use crate::cause::Cause;
 use crate::keep::{Need, Pass};
 use crate::overlay::Overlay;
 use crate::plan::{Plan, observed_plan};
-use crate::precedence::{NotOffered, Offer, by_priority};
-use crate::reason::Reason;
+use crate::precedence::{NotOffered, Offer};
 use crate::requested::wanted_families;
 use crate::verdict::Verdict;
 
@@ -39,7 +40,7 @@ pub struct AddressSearch {
     pub lost: Option<LostAddress>,
     /// Every Eip. Those that are offered come first, in the order in which they are tried. The others follow by priority and name.
     pub eips: Vec<EipReport>,
-    pub outcome: Option<Result<IpAddr, Reason>>,
+    pub outcome: Option<Result<IpAddr, Cause>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +48,7 @@ pub enum Sought {
     /// No address: the Service has what it requests, or the verdict says why it gets none.
     Nothing,
     /// The requested address.
-    Wish(IpAddr),
+    Requested(IpAddr),
     /// The address that the Service held before its status was lost.
     Remembered(IpAddr),
     /// An address that is reserved for the Service.
@@ -63,7 +64,7 @@ pub enum Sought {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LostAddress {
     pub address: IpAddr,
-    pub because: Option<Reason>,
+    pub because: Option<Cause>,
     pub held_by: Vec<ServiceId>,
 }
 
@@ -87,15 +88,15 @@ pub enum Finding {
     Holds(Vec<IpAddr>),
     Gives(IpAddr),
     /// The Eip was tried and has no address for the Service.
-    Refused(Reason),
+    Refused(Cause),
     /// An Eip before this one allocated an address.
     AfterGiver,
     /// Eips with this kind of offer can serve the Service, so only those are tried.
     AfterOffer(Offer),
     /// The Eip does not have the requested address, so it was not tried.
-    WithoutWish,
+    WithoutRequest,
     /// The Eip has the requested address, but the address belongs to this other Eip.
-    WishIsIn(Arc<Eip>),
+    RequestIsIn(Arc<Eip>),
     NotOffered(NotOffered),
     NotAsked,
 }
@@ -107,12 +108,12 @@ impl Finding {
         match self {
             Self::Holds(_) => "Holds",
             Self::Gives(_) => "Gives",
-            Self::Refused(reason) => reason.category(),
+            Self::Refused(cause) => cause.reason().name(),
             Self::AfterGiver => "AfterGiver",
             Self::AfterOffer(_) => "AfterOffer",
-            Self::WithoutWish => "WithoutWish",
-            Self::WishIsIn(_) => "WishIsIn",
-            Self::NotOffered(why) => why.category(),
+            Self::WithoutRequest => "WithoutRequest",
+            Self::RequestIsIn(_) => "RequestIsIn",
+            Self::NotOffered(_) => "NotOffered",
             Self::NotAsked => "NotAsked",
         }
     }
@@ -146,7 +147,7 @@ impl Observer for Trace<'_> {
         };
         let sought = match (pass, outcome) {
             (_, Ok((address, _))) if is_shared => Sought::Shared(*address),
-            (Pass::Requested, _) => need.requested.map_or(Sought::Any, Sought::Wish),
+            (Pass::Requested, _) => need.requested.map_or(Sought::Any, Sought::Requested),
             (Pass::Remembered, _) => need.remembered.map_or(Sought::Any, Sought::Remembered),
             (Pass::Reserved, Ok((address, _))) => Sought::Reserved(*address),
             (Pass::Released, Ok((address, _))) => Sought::Again(*address),
@@ -277,9 +278,9 @@ fn eip_of_request<'a>(
         }
         match asked {
             Some(first) if allocation.pools.eip(eip).spans(address) => {
-                Finding::WishIsIn(Arc::clone(allocation.pools.eip(first)))
+                Finding::RequestIsIn(Arc::clone(allocation.pools.eip(first)))
             }
-            _ => Finding::WithoutWish,
+            _ => Finding::WithoutRequest,
         }
     })
 }

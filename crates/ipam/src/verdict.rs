@@ -1,12 +1,19 @@
 //! The result for one Service.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
-use ironlb_model::{EipName, FamilyPolicy, IpFamily, Service, ServiceId, ShortVec};
+use ironlb_model::{Allocated, EipName, FamilyPolicy, IpFamily, Reason, Record, Service, ServiceId, ShortVec};
 
-use crate::reason::{ASSIGNED, Reason, SHARED};
-use crate::requested::{named_at_allocation, vip_text, wanted_families};
+use crate::cause::Cause;
+use crate::requested::wanted_families;
 use crate::selection::NotOurs;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServiceVerdict {
+    pub service: Arc<Service>,
+    pub verdict: Verdict,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Vip {
@@ -60,9 +67,9 @@ pub struct Verdict {
     /// Held addresses that ironlb replaces as soon as the Eip that the user names now has a free address.
     pub outdated: Vec<IpAddr>,
     /// Why the Service does not get what it requests, the most important reason first.
-    pub unmet: Vec<Reason>,
+    pub unmet: Vec<Cause>,
     /// Remarks on a Service that has what it requests.
-    pub notes: Vec<Reason>,
+    pub notes: Vec<Cause>,
     /// True if the Service was ours or OpenELB's and is not ours now. ironlb then removes everything that ironlb or OpenELB wrote on it.
     pub no_longer_ours: bool,
     /// True if the snapshot does not show the last write on this Service yet. Nothing is decided until then.
@@ -98,14 +105,18 @@ impl Verdict {
         self.vips.iter().map(|vip| vip.address)
     }
 
-    /// The reason of the condition `ironlb.io/AddressAssigned`. The next plan reads it.
+    /// The reason of the condition `ironlb.io/AddressAssigned`. The next plan reads it: only a Service with `Assigned` gives way after a
+    /// race of two leaders.
     #[must_use]
-    pub fn reason(&self) -> &'static str {
-        let note = self.notes.iter().find(|note| !matches!(note, Reason::SecondFamilyMissing { .. }));
-        match self.unmet.first().or(note) {
-            Some(reason) => reason.category(),
-            None if self.vips.iter().any(|vip| vip.shared_with.is_some()) => SHARED,
-            None => ASSIGNED,
+    pub fn reason(&self) -> Reason {
+        let notes = self.notes.iter().filter(|note| !matches!(note, Cause::SecondFamilyMissing { .. }));
+        let note = notes.min_by_key(|note| matches!(note, Cause::NotSelected { .. }));
+        // The commands learn only from the reason that a wait is not over.
+        let unmet = self.unmet.iter().min_by_key(|cause| cause.reason() != Reason::WaitingForEip);
+        match unmet.or(note) {
+            Some(cause) => cause.reason(),
+            None if self.vips.iter().any(|vip| vip.shared_with.is_some()) => Reason::Shared,
+            None => Reason::Assigned,
         }
     }
 
@@ -122,61 +133,32 @@ impl Verdict {
     pub fn record(&self, service: &Service) -> Record {
         let families = wanted_families(service);
         let is_lost = |address: &IpAddr| families.contains(&IpFamily::of(*address)) && !self.released.contains(address);
-        let lost = service.remembered.iter().copied().filter(is_lost);
-        let mut addresses = ShortVec::new();
-        for address in self.addresses().chain(lost) {
-            if addresses.iter().all(|other| IpFamily::of(*other) != IpFamily::of(address)) {
-                addresses.push(address);
+        let mut addresses = ShortVec::<Allocated>::new();
+        for ip in self.addresses().chain(service.record.allocated().filter(is_lost)) {
+            if addresses.iter().all(|other| IpFamily::of(other.ip) != IpFamily::of(ip)) {
+                // An address that waits to move to another Eip, or that the Service has lost, keeps its old entry.
+                let is_settled = self.addresses().any(|held| held == ip) && !self.outdated.contains(&ip);
+                let old = service.record.addresses.iter().find(|old| !is_settled && old.ip == ip).cloned();
+                addresses.push(old.unwrap_or_else(|| Allocated { ip, requested_eip: service.wanted_eip.clone() }));
             }
         }
-        let mut texts: ShortVec<&str> = addresses.iter().map(|address| self.named(service, *address)).collect();
-        texts.dedup();
-        let requested_eip = (!texts.is_empty()).then(|| texts.join(";").into());
         let new = self.vips.iter().filter(|vip| vip.is_new && !vip.is_restored).map(|vip| vip.address);
-        let mut unannounced = service.unannounced.clone();
-        unannounced.extend(new.filter(|address| !service.unannounced.contains(address)));
+        let mut unannounced = service.record.unannounced.clone();
+        unannounced.extend(new.filter(|address| !service.record.unannounced.contains(address)));
         let ignored = service.foreign.iter().flat_map(|foreign| &foreign.ignored).flat_map(|(_, all)| all);
-        let ignored = (!addresses.is_empty()).then(|| ignored.map(ToString::to_string).collect::<Vec<_>>().join(","));
-        Record { addresses, requested_eip, ignored, unannounced, inherited: self.inherited(service) }
+        let ignored_requests = ignored.copied().filter(|_| !addresses.is_empty()).collect();
+        Record { addresses, ignored_requests, unannounced, inherited: self.inherited(service) }
     }
 
     /// The addresses of another load balancer to record. The record outlasts the status, and ends when ironlb serves the Service.
     fn inherited(&self, service: &Service) -> Vec<IpAddr> {
         match self.unmet.first() {
             _ if !self.vips.is_empty() => Vec::new(),
-            Some(Reason::HeldByOther { by: Some(_), .. }) => {
+            Some(Cause::HeldByOther { by: Some(_), .. }) => {
                 let first_of = |family| service.addresses().find(|address| IpFamily::of(*address) == family);
                 IpFamily::ALL.into_iter().filter_map(first_of).collect()
             }
-            _ => service.inherited.clone(),
+            _ => service.record.inherited.clone(),
         }
     }
-
-    /// How the message of the condition `ironlb.io/AddressAssigned` shows this vip. The next plan may read it.
-    #[must_use]
-    pub fn vip_text(&self, service: &Service, vip: &Vip) -> String {
-        vip_text(vip.address, vip.eip.as_ref(), self.named(service, vip.address))
-    }
-
-    /// The Eips to record for this address. An address that waits to move to another Eip, or that the Service has lost, keeps its old text.
-    fn named<'s>(&self, service: &'s Service, address: IpAddr) -> &'s str {
-        let now = service.wanted_eip.as_ref().map_or("", EipName::as_str);
-        let is_settled = self.addresses().any(|held| held == address) && !self.outdated.contains(&address);
-        if is_settled { now } else { named_at_allocation(service, address).unwrap_or(now) }
-    }
-}
-
-/// What the annotations of a Service say about its addresses. Later plans read it.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Record {
-    /// Annotation `ironlb.io/addresses`: an address of each family that the Service holds, or held before its status was lost.
-    pub addresses: ShortVec<IpAddr>,
-    /// Annotation `ironlb.io/requested-eip`: the Eips that the Service named when it got the addresses.
-    pub requested_eip: Option<EipName>,
-    /// Annotation `ironlb.io/ignored-addresses`: requests that must not replace the addresses.
-    pub ignored: Option<String>,
-    /// Annotation `ironlb.io/unannounced`: the addresses that the Service got and that no node has announced yet.
-    pub unannounced: Vec<IpAddr>,
-    /// Annotation `ironlb.io/inherited-addresses`: an address of each family that another load balancer gave the Service.
-    pub inherited: Vec<IpAddr>,
 }

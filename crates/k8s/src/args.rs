@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
+use ironlb_model::well_known::USUAL_NAMESPACES;
 use ironlb_model::{ServiceSelection, Settings};
 
 use crate::client::Source;
 use crate::stores::Scope;
-use crate::trusted::USUAL_NAMESPACES;
 
 /// Which cluster ironlb works in, and which Services are ours. All roles need the same values.
 #[derive(Debug, Clone, clap::Args)]

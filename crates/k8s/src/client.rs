@@ -22,7 +22,7 @@ use crate::utf8;
 /// leader must end in these 5 s, and 1 s is reserve.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The time limit for one page of a list. Chosen, because a page has 500 objects and a busy API server sends 10,000 Services in a few
+/// The time limit for one page of a list. Chosen, because a page has up to 500 objects and a busy API server sends 10,000 Services in a few
 /// seconds.
 pub const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -55,7 +55,7 @@ impl fmt::Display for CrdLine {
             CrdOutcome::NewerInstalled { installed } => {
                 write!(
                     f,
-                    "{name}: not changed, because version {installed} is installed and this program has {CRD_VERSION}"
+                    "{name}: not changed, because version {installed} is installed and this binary has {CRD_VERSION}"
                 )
             }
         }
@@ -65,7 +65,7 @@ impl fmt::Display for CrdLine {
 /// Why a CRD could not be installed. The operator has to act.
 #[derive(Debug, thiserror::Error)]
 pub enum CrdError {
-    #[error("{name}: the API server refused it")]
+    #[error("{name}: the request failed")]
     Request { name: String, source: Box<kube::Error> },
     #[error("{name}: no answer from the API server within {ANSWER_TIMEOUT:?}")]
     Timeout { name: String },

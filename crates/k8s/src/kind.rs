@@ -27,12 +27,12 @@ pub trait Kind: Clone + Debug + Send + Sync + 'static {
 
     fn key(metadata: &ObjectMeta) -> Self::Key;
 
-    /// The object on which faults are reported. `None` for a kind whose faults are not reported.
+    /// The object on which problems are reported. `None` for a kind whose problems are not reported.
     fn object(_key: &Self::Key) -> Option<ObjectRef> {
         None
     }
 
-    /// Translates an object. Faults become issues.
+    /// Translates an object. Problems become issues.
     fn read(object: Self::Object) -> Reading<Self>;
 
     /// The parts of the object that speakers write, with the name of each speaker's node.
@@ -103,7 +103,7 @@ fn service_id(metadata: &ObjectMeta) -> ServiceId {
 }
 
 /// Declares a kind: its types, the field of the value that has the key, how the key is read from the metadata, the [`ObjectRef`] on which
-/// faults are reported, the translation, what speakers read, and after `;` what speakers write.
+/// problems are reported, the translation, what speakers read, and after `;` what speakers write.
 macro_rules! kind {
     ($kind:ident, $name:literal, $object:ty => $value:ty, $id:ident: $key:ty, $key_of:expr, $reference:expr, $read:expr $(, $trimmed:expr)? $(; $statuses:expr)?) => {
         #[derive(Debug, Clone)]

@@ -1,16 +1,15 @@
-//! Reads the cluster once, with the rights of the user. Parts may be missing.
+//! Reads the cluster once, with the permissions of the user. Parts may be missing.
 
 mod details;
 pub mod raw;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use http::StatusCode;
 use http::header::DATE;
-use ironlb_model::{Issue, OtherLoadBalancer, ServiceId, Settings, Snapshot};
+use ironlb_model::{Controller, Issue, Leader, Missing, OtherLoadBalancer, Part, ServiceId, Settings, Snapshot};
 use jiff::fmt::rfc2822;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -21,7 +20,7 @@ use kube::client::Body;
 use kube::{Api, Client, Resource};
 use tokio::time::timeout;
 
-pub use self::details::{Details, POD_LABELS, PodState, SpeakerSet, SpeakerStatuses, read_details, speaker_statuses};
+pub use self::details::{Details, POD_LABELS, SpeakerStatuses, read_details, read_speaker_set, speaker_statuses};
 use crate::client::{REQUEST_TIMEOUT, WatchError, answered};
 use crate::kind::{Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers};
 use crate::received::ReceivedObject;
@@ -43,76 +42,6 @@ pub const DEFAULT_NAMESPACE: &str = "ironlb-system";
 pub struct ClusterView {
     pub snapshot: Snapshot,
     pub missing: Vec<Missing>,
-}
-
-/// A part of the cluster that could not be read. The snapshot has at most the objects of the requested Service.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Missing {
-    pub part: Part,
-    pub error: String,
-    /// True if the user has no right to read this part.
-    pub is_forbidden: bool,
-}
-
-impl fmt::Display for Missing {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let begins = if self.is_forbidden { "you lack the right to" } else { "cannot" };
-        write!(f, "{begins} {} ({})", self.part.right(), self.error)
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Part {
-    Services,
-    Eips,
-    Namespaces,
-    Nodes,
-    /// The status of each speaker.
-    Speakers,
-    /// The endpoints of the requested Service, or of all.
-    Endpoints,
-    /// The objects of OpenELB.
-    OpenElb,
-    /// Other load balancers in the cluster.
-    OtherLoadBalancers,
-    Controller,
-    /// The Lease of the controller that leads.
-    Leader,
-    BgpConfs,
-    BgpPeers,
-    /// The DaemonSet of the speakers.
-    SpeakerSet,
-    /// The pods of the controller and of the speakers.
-    Pods,
-}
-
-impl Part {
-    /// The right that the user needs.
-    #[must_use]
-    pub fn right(self) -> &'static str {
-        match self {
-            Self::Services => "list services in all namespaces",
-            Self::Eips => "list eips.network.kubesphere.io",
-            Self::Namespaces => "list namespaces",
-            Self::Nodes => "list nodes",
-            Self::Speakers => "list speakers.ironlb.io",
-            Self::Endpoints => "list endpointslices.discovery.k8s.io in the Service's namespace",
-            Self::OpenElb => {
-                "list deployments.apps, daemonsets.apps, validatingwebhookconfigurations.admissionregistration.k8s.io and \
-                 mutatingwebhookconfigurations.admissionregistration.k8s.io in all namespaces, and get configmaps \
-                 ironlb-take-over in the namespace ironlb runs in"
-            }
-            Self::OtherLoadBalancers => {
-                "list daemonsets.apps and leases.coordination.k8s.io in all namespaces, and read Cilium's configuration"
-            }
-            Self::BgpConfs => "list bgpconfs.network.kubesphere.io",
-            Self::BgpPeers => "list bgppeers.network.kubesphere.io",
-            Self::SpeakerSet => "get daemonsets.apps ironlb-speaker in the namespace ironlb runs in",
-            Self::Pods => "list pods in the namespace ironlb runs in",
-            Self::Leader => "get leases.coordination.k8s.io ironlb-controller in the namespace ironlb runs in",
-            Self::Controller => "get deployments.apps ironlb-controller in the namespace ironlb runs in",
-        }
-    }
 }
 
 /// The Services whose endpoints are read.
@@ -203,18 +132,9 @@ async fn read_requested(
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Controller {
-    /// The Deployment, as `namespace/name`.
-    pub deployment: String,
-    pub arguments: Vec<String>,
-    pub wanted: i32,
-    pub ready: i32,
-}
-
 /// Finds the Deployment of the controller in all namespaces. `None` if there is none.
 ///
-/// Without the right to do so, it looks in the default namespace, and then in the user's own. In a pod of the controller, this is
+/// Without the permission to do so, it looks in the default namespace, and then in the user's own. In a pod of the controller, this is
 /// ironlb's namespace.
 pub async fn controller(client: &Client) -> Result<Option<Controller>, Missing> {
     let get = async |namespace: &str| {
@@ -263,53 +183,24 @@ async fn controller_namespace(client: &Client) -> Result<String, WatchError> {
     Ok(namespaces.into_iter().next().unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned()))
 }
 
-/// The holder of the Lease of the controllers.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Leader {
-    /// The identity of the holder. It begins with the name of its pod.
-    pub holder: String,
-    /// The duration of the Lease after a renewal.
-    pub lasts: Duration,
-    /// The time since the last renewal, by the clock of the API server. `None` if the answer or the Lease has no time.
-    pub renewed_ago: Option<Duration>,
-}
-
-/// The largest expected difference between the clocks of the holder and the API server. Chosen: a larger difference causes other errors
-/// first.
-const MAX_CLOCK_DIFFERENCE: Duration = Duration::from_mins(1);
-
-impl Leader {
-    /// True if the Lease has expired, unless the clocks differ.
-    #[must_use]
-    pub fn is_late(&self) -> bool {
-        self.renewed_ago.is_some_and(|ago| ago > self.lasts)
-    }
-
-    /// True if the Lease has expired, even if the clocks differ by 1 min.
-    #[must_use]
-    pub fn is_expired(&self) -> bool {
-        self.renewed_ago.is_some_and(|ago| ago > self.lasts + MAX_CLOCK_DIFFERENCE)
-    }
-
-    /// Reads a Lease. `date` is the date header of the answer.
-    fn read(lease: Lease, date: Option<&str>) -> Option<Self> {
-        let spec = lease.spec?;
-        let holder = spec.holder_identity.filter(|holder| !holder.is_empty())?;
-        let lasts = spec.lease_duration_seconds.and_then(|seconds| u64::try_from(seconds).ok()).unwrap_or_default();
-        let now = date.and_then(|date| rfc2822::DateTimeParser::new().parse_timestamp(date).ok());
-        let renewed_ago = now.zip(spec.renew_time).map(|(now, renewed)| {
-            // The date has whole seconds, and the clock of the holder may be ahead.
-            let ago = now.as_second().saturating_sub(renewed.0.as_second());
-            Duration::from_secs(u64::try_from(ago).unwrap_or_default())
-        });
-        Some(Self { holder, lasts: Duration::from_secs(lasts), renewed_ago })
-    }
+/// Reads a Lease. `date` is the date header of the answer.
+fn read_leader(lease: Lease, date: Option<&str>) -> Option<Leader> {
+    let spec = lease.spec?;
+    let holder = spec.holder_identity.filter(|holder| !holder.is_empty())?;
+    let lasts = spec.lease_duration_seconds.and_then(|seconds| u64::try_from(seconds).ok()).unwrap_or_default();
+    let now = date.and_then(|date| rfc2822::DateTimeParser::new().parse_timestamp(date).ok());
+    let renewed_ago = now.zip(spec.renew_time).map(|(now, renewed)| {
+        // The date has whole seconds, and the clock of the holder may be ahead.
+        let ago = now.as_second().saturating_sub(renewed.0.as_second());
+        Duration::from_secs(u64::try_from(ago).unwrap_or_default())
+    });
+    Some(Leader { holder, lasts: Duration::from_secs(lasts), renewed_ago })
 }
 
 /// The holder of the Lease of the controllers. `None` if the Lease is free.
 pub async fn leader(client: &Client, namespace: &str) -> Result<Option<Leader>, Missing> {
     match timeout(REQUEST_TIMEOUT, dated_lease(client, namespace)).await {
-        Ok(Ok(found)) => Ok(found.and_then(|(lease, date)| Leader::read(lease, date.as_deref()))),
+        Ok(Ok(found)) => Ok(found.and_then(|(lease, date)| read_leader(lease, date.as_deref()))),
         Ok(Err(error)) => Err(missing(Part::Leader, &error)),
         Err(_) => Err(missing(Part::Leader, &WatchError::Timeout(REQUEST_TIMEOUT))),
     }
@@ -317,7 +208,7 @@ pub async fn leader(client: &Client, namespace: &str) -> Result<Option<Leader>, 
 
 /// The Lease of the controllers and the date header of the answer, which [`Api`] does not return.
 async fn dated_lease(client: &Client, namespace: &str) -> Result<Option<(Lease, Option<String>)>, WatchError> {
-    let unreadable = |error: &dyn fmt::Display| WatchError::Unreadable(error.to_string());
+    let unreadable = |error: &dyn std::fmt::Display| WatchError::Unreadable(error.to_string());
     let request = kube::core::Request::new(Lease::url_path(&(), Some(namespace)));
     let request = request.get(CONTROLLER, &GetParams::default()).map_err(|error| unreadable(&error))?;
     let answer = client.send(request.map(Body::from)).await?;
@@ -391,7 +282,7 @@ mod tests {
             (Some("yesterday"), None, false),
             (None, None, false),
         ] {
-            let found = Leader::read(lease("a-pod_1", renewed), date).unwrap();
+            let found = read_leader(lease("a-pod_1", renewed), date).unwrap();
             let want = Leader {
                 holder: "a-pod_1".to_owned(),
                 lasts: Duration::from_secs(15),
@@ -399,7 +290,7 @@ mod tests {
             };
             assert_eq!((&found, found.is_expired()), (&want, is_expired), "{date:?}");
         }
-        assert_eq!(Leader::read(lease("", renewed), None), None);
-        assert_eq!(Leader::read(Lease::default(), None), None);
+        assert_eq!(read_leader(lease("", renewed), None), None);
+        assert_eq!(read_leader(Lease::default(), None), None);
     }
 }

@@ -27,7 +27,7 @@ const REMOVAL_INTERVAL: Duration = Duration::from_secs(1);
 /// The other load balancers in the trusted namespaces, except k3s ServiceLB: the Nodes show that one ([`OtherLoadBalancer::service_lb`]).
 ///
 /// # Errors
-/// [`WatchError`] if the API server did not answer. Without the right to search, the result is empty, and ironlb continues.
+/// [`WatchError`] if the API server did not answer. Without the permission to search, the result is empty, and ironlb continues.
 pub async fn find(client: &Client, trusted: &TrustedNamespaces) -> Result<Vec<OtherLoadBalancer>, WatchError> {
     search(client, trusted, Forbidden::IsEmpty).await
 }
@@ -50,7 +50,7 @@ pub async fn removal(client: &Client, trusted: &TrustedNamespaces, others: &[Oth
     }
 }
 
-/// What a search does if it lacks a right.
+/// What a search does if it lacks a permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Forbidden {
     IsEmpty,

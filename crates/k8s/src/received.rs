@@ -130,7 +130,7 @@ fn slim(text: &str) -> Option<String> {
     serde_json::to_string(&object).ok()
 }
 
-/// True if another program wrote the status with this entry, and the entry cannot make the object unreadable. Everyone who may change an
+/// True if another controller wrote the status with this entry, and the entry cannot make the object unreadable. Everyone who may change an
 /// object chooses its entries. An unreadable Service would keep its address while ironlb gives the address to another Service.
 fn is_of_another_writer(entry: &RawValue) -> bool {
     #[derive(Deserialize)]

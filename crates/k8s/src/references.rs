@@ -1,7 +1,7 @@
 //! Reads the objects in the namespace of ironlb that BGP objects name: a ConfigMap with a policy file, and Secrets with passwords.
 //!
 //! Both are read by name and never listed, so the role can be limited to these names. ironlb continues to use the last valid content
-//! while an object cannot be read, is deleted or has a fault. So a session keeps its password while the API server does not answer, and a
+//! while an object cannot be read, is deleted or has a problem. So a session keeps its password while the API server does not answer, and a
 //! policy still stops routes after a typing error.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -368,12 +368,12 @@ mod tests {
             message(&references)
         );
         let in_force = references.policies();
-        for fault in
+        for problem in
             [Err("there is no ConfigMap p".to_owned()), Ok(ConfigMap::default()), Ok(map("= [")), Ok(map("[zebr]"))]
         {
-            references.take_policy("p", fault.clone());
-            assert_eq!(references.policies(), in_force, "{fault:?}: the last valid policy is still used");
-            assert_eq!(message(&references).last().map(String::as_str), Some(POLICY_FALLBACK), "{fault:?}");
+            references.take_policy("p", problem.clone());
+            assert_eq!(references.policies(), in_force, "{problem:?}: the last valid policy is still used");
+            assert_eq!(message(&references).last().map(String::as_str), Some(POLICY_FALLBACK), "{problem:?}");
         }
         references.take_policy("p", Ok(map("[global.apply-policy.config]\ndefault-export-policy = \"reject-route\"")));
         assert!(references.policies() != in_force && message(&references).is_empty());

@@ -136,7 +136,7 @@ impl Observer {
             match self.list().await {
                 Ok(leases) => {
                     let reports = speakers.objects().into_iter();
-                    let nodes = reports.filter(|(_, report)| report.ready && report.renews_lease).map(|(node, _)| node);
+                    let nodes = reports.filter(|(_, report)| report.ready).map(|(node, _)| node);
                     self.was_refused = false;
                     return self.silence.observe(leases, nodes, now());
                 }
@@ -210,8 +210,8 @@ pub async fn expire_reports(
     }
 }
 
-/// The speakers that a cordoned or drained node finds silent itself. Such a node withdraws routes because of the reports of others, and no
-/// controller may run to mark them.
+/// The speakers that a cordoned, drained or booting node finds silent itself. Such a node withholds routes because of the reports of others,
+/// and no controller may run to mark them.
 #[derive(Debug)]
 pub(crate) struct Doubted {
     own: NodeName,
@@ -238,7 +238,7 @@ impl Doubted {
                     if nodes.is_empty() {
                         info!("no speaker is silent any more");
                     } else {
-                        info!(nodes, "this node withdraws no route in favour of these silent speakers");
+                        info!(nodes, "this node withholds no route in favour of these silent speakers");
                     }
                     signal.raise();
                 }
@@ -268,7 +268,9 @@ impl Doubted {
     /// Takes the reports of silent speakers as expired. Starts or stops the lists, as the state of this node needs it.
     pub(crate) fn apply(&self, snapshot: &mut Snapshot) {
         let steps_back = snapshot.nodes.get(&self.own).is_some_and(|node| node.cordoned || node.drain.is_some());
-        let is_wanted = steps_back && !snapshot.bgp_peers.is_empty();
+        // After a power cut of the whole cluster, all reports look current.
+        let is_booting = snapshot.speakers.get(&self.own).is_some_and(|report| report.bgp.booting);
+        let is_wanted = (steps_back || is_booting) && !snapshot.bgp_peers.is_empty();
         self.is_wanted.send_if_modified(|was_wanted| std::mem::replace(was_wanted, is_wanted) != is_wanted);
         let silent = locked(&self.silent).clone();
         for node in silent.iter().filter(|node| is_wanted && **node != self.own) {

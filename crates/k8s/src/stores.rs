@@ -1,7 +1,6 @@
 //! The stores of a process, and the [`Snapshot`] of their contents.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use ironlb_host::clock::now;
 use ironlb_model::{Issue, NodeName, OtherLoadBalancer, Settings, Snapshot, Timestamp};
@@ -115,15 +114,13 @@ impl<K: Kind> Watched<K> {
     /// Reads all objects in a consistent list that begins after this call. Returns when the list is in the store.
     ///
     /// # Errors
-    /// [`WatchError`] if the list failed or took longer than `limit`. The store is then unchanged.
-    pub async fn list_fresh(&self, limit: Duration) -> Result<(), WatchError> {
+    /// [`WatchError`] if the list failed. The store is then unchanged. Each page has a time limit. The whole list has none, because a
+    /// list that always exceeds it would stop the controller for ever.
+    pub async fn list_fresh(&self) -> Result<(), WatchError> {
         let relists = self.relists.as_ref().ok_or(WatchError::Stopped)?;
         let (sender, receiver) = oneshot::channel();
-        let asked = async {
-            relists.send(sender).await.map_err(|_| WatchError::Stopped)?;
-            receiver.await.map_err(|_| WatchError::Stopped)?
-        };
-        tokio::time::timeout(limit, asked).await.unwrap_or(Err(WatchError::Timeout(limit)))
+        relists.send(sender).await.map_err(|_| WatchError::Stopped)?;
+        receiver.await.map_err(|_| WatchError::Stopped)?
     }
 }
 

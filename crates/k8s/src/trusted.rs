@@ -8,10 +8,6 @@ use serde::Deserialize;
 
 use crate::client::{WatchError, answered};
 
-/// The namespaces in the manifests and guides of OpenELB, MetalLB, PureLB, Cilium and kube-vip. The chart has the same list.
-pub const USUAL_NAMESPACES: [&str; 6] =
-    ["openelb-system", "metallb-system", "purelb", "purelb-system", "cilium", "kube-system"];
-
 /// The namespaces in which only administrators create objects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TrustedNamespaces {

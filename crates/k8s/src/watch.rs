@@ -14,11 +14,12 @@ use kube::client::Body;
 use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Client};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tower::{BoxError, service_fn};
 
 use crate::client::{LIST_TIMEOUT, REQUEST_TIMEOUT, WatchError};
 use crate::kind::{BgpConfs, BgpPeers, Kind};
+use crate::page::PageSize;
 use crate::received::ReceivedObject;
 use crate::store::{Listing, Store};
 use crate::throttle::Throttle;
@@ -51,6 +52,7 @@ pub(crate) struct Watch<K: Kind> {
     throttle: Throttle,
     store: Arc<Store<K>>,
     backoff: Backoff,
+    page: PageSize,
 }
 
 impl<K: Kind> Watch<K> {
@@ -63,7 +65,8 @@ impl<K: Kind> Watch<K> {
         store: Arc<Store<K>>,
     ) -> Self {
         let objects = scope(observed(client, Arc::clone(&store)));
-        Self { objects, labels, throttle, store, backoff: Backoff::new(FIRST_DELAY, LONGEST_DELAY) }
+        let backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
+        Self { objects, labels, throttle, store, backoff, page: PageSize::LARGEST }
     }
 
     /// Runs until aborted, and then leaves the store as it was.
@@ -106,8 +109,14 @@ impl<K: Kind> Watch<K> {
     }
 
     /// Fills the store with one list, and watches nothing.
-    pub(crate) async fn list_once(&self) -> Result<(), WatchError> {
-        self.list(&mut self.events()).await
+    pub(crate) async fn list_once(mut self) -> Result<(), WatchError> {
+        loop {
+            let (page, mut events) = (self.page, self.events());
+            match self.list(&mut events).await {
+                Err(_) if self.page != page => {}
+                listed => return listed,
+            }
+        }
     }
 
     fn events(&self) -> Events<K> {
@@ -115,17 +124,23 @@ impl<K: Kind> Watch<K> {
         let seconds = u32::try_from(time.as_secs()).unwrap_or(u32::MAX);
         let config =
             watcher::Config { label_selector: self.labels.clone(), ..watcher::Config::default().timeout(seconds) };
-        watcher(self.objects.clone(), config).boxed()
+        watcher(self.objects.clone(), config.page_size(self.page.objects())).boxed()
     }
 
     /// Reads the newest state of all objects, and replaces the contents of the store in one step.
-    async fn list(&self, events: &mut Events<K>) -> Result<(), WatchError> {
+    async fn list(&mut self, events: &mut Events<K>) -> Result<(), WatchError> {
         let mut listing = Listing::new();
         // `watcher` does not pass on the version of the list itself. The version of the store may be of an etcd before its restore.
         let mut version = ResourceVersion(0);
+        let mut slowest = Duration::ZERO;
         loop {
-            // Each event costs at most one request: for a page of 500 objects.
-            let event = timeout(LIST_TIMEOUT, events.next()).await.map_err(|_| WatchError::Timeout(LIST_TIMEOUT))?;
+            // Each event costs at most one request, for a page.
+            let begun = Instant::now();
+            let Ok(event) = timeout(LIST_TIMEOUT, events.next()).await else {
+                self.page = self.page.after_timeout();
+                return Err(WatchError::Timeout(LIST_TIMEOUT));
+            };
+            slowest = slowest.max(begun.elapsed());
             match event.ok_or(WatchError::Stopped)?? {
                 Event::InitApply(object) => {
                     version = version.max(object.version);
@@ -134,6 +149,7 @@ impl<K: Kind> Watch<K> {
                 Event::InitDone => {
                     tracing::debug!(kind = K::NAME, objects = listing.len(), %version, "listed");
                     self.store.replace(listing, version);
+                    self.page = self.page.after_list(slowest);
                     return Ok(());
                 }
                 Event::Init | Event::Apply(_) | Event::Delete(_) => {}

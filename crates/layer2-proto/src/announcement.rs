@@ -66,7 +66,7 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// `pace` limits the announced vips: their rate and their burst. After the repeats, each vip is announced again after each `refresh`.
+    /// `pace` limits the announced vips: their rate and their burst. After the repeats, the announcement of each vip is repeated after each `refresh`.
     pub(crate) fn new(pace: Rate, refresh: Option<Duration>) -> Self {
         Self { pace, refresh, bucket: Bucket::default(), pending: BTreeMap::new(), queue: BTreeSet::new() }
     }

@@ -1,7 +1,7 @@
 //! The frames in which speakers send messages to each other: UDP over IPv4, to all hosts on the LAN.
 //!
-//! The Ethernet address is the broadcast address, as in an ARP request. So each switch forwards the frame as it forwards ARP requests. A host
-//! that is no speaker ignores the frame, because no program has the port.
+//! The MAC address is the broadcast address, as in an ARP request. So each switch forwards the frame as it forwards ARP requests. A host
+//! that is no speaker ignores the frame, because no process has the port.
 //!
 //! Only a host on the LAN can make such a frame. A pod or a host behind a router cannot, because its packets are forwarded.
 
@@ -132,7 +132,7 @@ mod tests {
         good[40..42].fill(0);
         assert!(parse(&good).is_some());
         for (what, place, bytes) in [
-            ("to one Ethernet address", 0, &[2, 0, 0, 0, 0, 2][..]),
+            ("to one MAC address", 0, &[2, 0, 0, 0, 0, 2][..]),
             ("forwarded once", 22, &[254]),
             ("forwarded with the last hop", 22, &[1]),
             ("to one host", 30, &[192, 0, 2, 2]),

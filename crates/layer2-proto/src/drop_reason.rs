@@ -21,9 +21,9 @@ pub enum DropReason {
     WrongChecksum,
     /// The message breaks another rule of RFC 4861 section 7.1.1 or 7.1.2.
     InvalidNdp,
-    /// The interface has no Ethernet address, or the address is not known yet.
+    /// The interface has no MAC address, or the address is not known yet.
     NoMac,
-    /// The sender's Ethernet address is a group address or zero, so an answer would not reach the sender alone.
+    /// The sender's MAC address is a group address or zero, so an answer would not reach the sender alone.
     SenderNotUnicast,
     /// An ARP reply or a Neighbour Advertisement needs no answer.
     Reply,

@@ -1,57 +1,17 @@
 //! Ethernet frames with the packets that resolve addresses: ARP for IPv4, Neighbour Discovery for IPv6.
 
 pub mod arp;
+mod frame;
 pub mod ndp;
 
 use std::net::IpAddr;
 
 use ironlb_model::MacAddr;
 use pnet_packet::Packet as _;
-use pnet_packet::ethernet::{EtherType, EtherTypes, EthernetPacket, MutableEthernetPacket};
+use pnet_packet::ethernet::{EtherTypes, EthernetPacket};
 
+pub use self::frame::{Frame, Header};
 use crate::DropReason;
-
-/// Bytes of an Ethernet header. The kernel has removed a VLAN tag.
-const HEADER_LEN: usize = 14;
-/// Bytes of the longest frame that ironlb sends, a Neighbour Advertisement.
-const LONGEST: usize = 86;
-
-/// The addresses in an Ethernet header.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Header {
-    /// The receiver of the frame.
-    pub destination: MacAddr,
-    /// The sender of the frame.
-    pub source: MacAddr,
-}
-
-/// A complete frame: Ethernet header and packet.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Frame {
-    bytes: [u8; LONGEST],
-    length: usize,
-}
-
-impl Frame {
-    fn new(header: Header, ether_type: EtherType, payload: &[u8]) -> Self {
-        let mut bytes = [0; LONGEST];
-        if let Some(mut ethernet) = MutableEthernetPacket::new(&mut bytes) {
-            ethernet.set_destination(header.destination.0.into());
-            ethernet.set_source(header.source.0.into());
-            ethernet.set_ethertype(ether_type);
-        }
-        for (byte, value) in bytes.iter_mut().skip(HEADER_LEN).zip(payload) {
-            *byte = *value;
-        }
-        Self { bytes, length: HEADER_LEN.saturating_add(payload.len()) }
-    }
-
-    /// The bytes to send.
-    #[must_use]
-    pub fn as_bytes(&self) -> &[u8] {
-        self.bytes.get(..self.length).unwrap_or(&self.bytes)
-    }
-}
 
 impl std::fmt::Debug for Frame {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -59,7 +19,7 @@ impl std::fmt::Debug for Frame {
     }
 }
 
-/// A packet with which a station asks for an address, or says that it has one.
+/// A packet with which a station requests an address, or says that it has one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Packet {
     /// For IPv4.
@@ -87,7 +47,7 @@ impl Packet {
         Ok((header, packet))
     }
 
-    /// The question whether `address` is free. It changes no host's table of neighbours.
+    /// A probe that checks whether `address` is free. It changes no host's table of neighbours.
     #[must_use]
     pub fn probe(mac: MacAddr, address: IpAddr) -> Self {
         match address {
@@ -112,7 +72,7 @@ impl Packet {
         }
     }
 
-    /// The answer to this question. `mac` is the station that has the address.
+    /// The answer to this request. `mac` is the station that has the address.
     #[must_use]
     pub fn answer(&self, mac: MacAddr) -> Self {
         match self {
@@ -139,7 +99,7 @@ impl Packet {
         destination == mac || destination == group
     }
 
-    /// The Ethernet address that belongs to the sender's address.
+    /// The MAC address that belongs to the sender's address.
     #[must_use]
     pub fn sender_mac(&self) -> MacAddr {
         match self {
@@ -160,7 +120,7 @@ impl Packet {
         Some(address).filter(|address: &IpAddr| !address.is_unspecified())
     }
 
-    /// The address that the sender asks for. `None` if the packet is an answer or an announcement.
+    /// The address that the sender requests. `None` if the packet is an answer or an announcement.
     #[must_use]
     pub fn requested(&self) -> Option<IpAddr> {
         match self {

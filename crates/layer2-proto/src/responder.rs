@@ -15,7 +15,7 @@ use crate::rate::{Bucket, Rate, Sources};
 /// delay the first report of another vip.
 const CONFLICT_REPEAT: Duration = Duration::from_secs(1);
 
-/// At most this number of hosts is reported for a vip in [`CONFLICT_REPEAT`]. One host can send frames with many Ethernet addresses.
+/// At most this number of hosts is reported for a vip in [`CONFLICT_REPEAT`]. One host can send frames with many MAC addresses.
 const CONFLICTING_HOSTS: usize = 4;
 
 /// Limits for the frames that a responder sends.
@@ -33,7 +33,8 @@ pub struct Config {
     /// Announced vips, with two frames for an IPv4 vip, one more for each gateway, and one frame for an IPv6 vip. The default is 500 a second. Chosen: access switches
     /// limit ARP to about 1,000 frames a second. The default for a burst is 50 vips, because small limiters hold that many frames.
     pub announcements: Rate,
-    /// Announces each vip again after this time, for routers that forget it. Off by default: hosts ask again by themselves.
+    /// Repeats the gratuitous ARP or Neighbour Advertisement of each vip after this time, for routers that forget it. Off by
+    /// default: hosts repeat their requests.
     pub refresh: Option<Duration>,
 }
 
@@ -52,13 +53,13 @@ impl Default for Config {
 /// The kernel's classification of a received frame (packet(7), `sll_pkttype`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PacketType {
-    /// To this host's Ethernet address.
+    /// To this host's MAC address.
     Host,
     /// To the broadcast address.
     Broadcast,
     /// To a multicast group.
     Multicast,
-    /// To another station. The card is promiscuous, or the switch flooded the frame.
+    /// To another station. The interface is promiscuous, or the switch flooded the frame.
     OtherHost,
     /// Sent by this host.
     Outgoing,
@@ -70,15 +71,15 @@ pub enum Input<'a> {
     /// All vips for which this interface answers. A vip that is no longer in the set is not answered or announced any more. A new
     /// vip is announced.
     SetVips(BTreeSet<IpAddr>),
-    /// Announces these vips again, as if they were new. Other vips are ignored.
+    /// Sends gratuitous ARP or unsolicited Neighbour Advertisements for these vips, as if they were new. Other vips are ignored.
     Announce(BTreeSet<IpAddr>),
     /// Announces these vips once, because another host uses them.
     Defend(BTreeSet<IpAddr>),
-    /// The Ethernet address of the interface. `None` if there is none. After a change, every vip is announced.
+    /// The MAC address of the interface. `None` if there is none. After a change, every vip is announced.
     SetMac(Option<MacAddr>),
-    /// The Ethernet addresses of all interfaces of this host. Their frames are neither answered nor conflicts.
+    /// The MAC addresses of all interfaces of this host. Their frames are neither answered nor conflicts.
     SetHostMacs(BTreeSet<MacAddr>),
-    /// The IPv4 gateways on the LAN. Some routers ignore announcements and learn only from requests, so each IPv4 vip also asks for them.
+    /// The IPv4 gateways on the LAN. Some routers ignore announcements and learn only from requests, so each IPv4 vip also sends requests for them.
     SetGateways(BTreeSet<Ipv4Addr>),
     /// Whether the interface can send frames. It cannot without a carrier or socket, or if it is down. When the link comes up,
     /// every vip is announced.
@@ -105,8 +106,8 @@ pub enum Purpose {
     Answer {
         /// The requested address.
         vip: IpAddr,
-        /// The station that asked.
-        asker: MacAddr,
+        /// The sender of the request.
+        requester: MacAddr,
     },
     /// The frame announces a vip.
     Announcement {
@@ -174,7 +175,7 @@ pub struct Responder {
 }
 
 impl Responder {
-    /// A responder without vips and without an Ethernet address. Its link is down.
+    /// A responder without vips and without a MAC address. Its link is down.
     #[must_use]
     pub fn new(config: Config) -> Self {
         Self {
@@ -366,7 +367,7 @@ impl Responder {
         //# Send the packet to the (new) target hardware address on
         //# the same hardware on which the request was received.
         let frame = packet.answer(mac).frame_to(sender);
-        Ok(Output::Send { frame, purpose: Purpose::Answer { vip, asker: sender } })
+        Ok(Output::Send { frame, purpose: Purpose::Answer { vip, requester: sender } })
     }
 
     fn spend(&mut self, sender: MacAddr, is_probe: bool) -> Result<(), DropReason> {

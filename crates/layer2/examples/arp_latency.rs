@@ -23,7 +23,7 @@ use ironlb_model::{InterfaceName, MacAddr};
 const NIC: &str = "lan0";
 const PEER_NIC: &str = "peer0";
 const STATION: MacAddr = MacAddr([2, 0, 0, 0, 0, 0xc1]);
-/// An address of the kernel, the vip, and the address of the host that asks.
+/// An address of the kernel, the vip, and the address of the client.
 const IPV4: [&str; 3] = ["10.77.0.1", "10.77.0.200", "10.77.0.9"];
 const IPV6: [&str; 3] = ["fd00:77::1", "fd00:77::200", "fd00:77::9"];
 
@@ -186,16 +186,16 @@ fn measure(socket: &PacketSocket, station: IpAddr, target: IpAddr, pause: Durati
     let mut buffer = [0; FRAME_BUFFER];
     for _ in 0..BLOCK {
         while socket.receive(&mut buffer)?.is_some() {}
-        let asked = now();
+        let sent_at = now();
         socket.send(request.as_bytes())?;
         let latency = loop {
-            let taken = now().since(asked);
+            let taken = now().since(sent_at);
             let answered = socket.receive(&mut buffer)?.is_some_and(|(bytes, _)| {
                 Packet::parse_frame(bytes)
                     .is_ok_and(|(header, packet)| header.destination == STATION && packet.claimed() == Some(target))
             });
             if answered {
-                break Some(now().since(asked));
+                break Some(now().since(sent_at));
             }
             if taken > ANSWER_TIMEOUT {
                 break None;
@@ -205,7 +205,7 @@ fn measure(socket: &PacketSocket, station: IpAddr, target: IpAddr, pause: Durati
             Some(latency) => sample.latencies.push(latency),
             None => sample.lost += 1,
         }
-        std::thread::sleep(pause.saturating_sub(now().since(asked)));
+        std::thread::sleep(pause.saturating_sub(now().since(sent_at)));
     }
     Ok(())
 }

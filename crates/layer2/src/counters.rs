@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use ironlb_layer2_proto::DropReason;
 
-use crate::layer2::lock;
+use crate::mailbox::lock;
 
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
@@ -30,7 +30,7 @@ pub(crate) struct VipCounters(Arc<[OfVip]>);
 #[derive(Debug)]
 pub(crate) struct OfVip {
     vip: IpAddr,
-    pub(crate) asked: Counter,
+    pub(crate) requests: Counter,
     pub(crate) answered: Counter,
     pub(crate) announced: Counter,
 }
@@ -62,7 +62,7 @@ impl Counters {
             let copy = |of: fn(&OfVip) -> &Counter| Counter(before.of(*vip).map_or(0, |old| of(old).read()).into());
             OfVip {
                 vip: *vip,
-                asked: copy(|v| &v.asked),
+                requests: copy(|v| &v.requests),
                 answered: copy(|v| &v.answered),
                 announced: copy(|v| &v.announced),
             }
@@ -74,9 +74,9 @@ impl Counters {
 
     pub(crate) fn read_vips(&self) -> Vec<VipMetrics> {
         let vips = lock(&self.vips).clone();
-        let read = |OfVip { vip, asked, answered, announced }: &OfVip| VipMetrics {
+        let read = |OfVip { vip, requests, answered, announced }: &OfVip| VipMetrics {
             vip: *vip,
-            asked: asked.read(),
+            requests: requests.read(),
             answered: answered.read(),
             announcement_frames: announced.read(),
         };
@@ -133,7 +133,7 @@ pub struct InterfaceMetrics {
 pub struct VipMetrics {
     pub vip: IpAddr,
     /// Requests that were to be answered. Those above a rate limit do not count.
-    pub asked: u64,
+    pub requests: u64,
     pub answered: u64,
     pub announcement_frames: u64,
 }

@@ -327,9 +327,9 @@ impl Driver {
                         self.count(of_vip, purpose, sent.is_ok());
                     }
                     match (sent, purpose) {
-                        (Ok(()), Purpose::Answer { vip, asker }) => {
+                        (Ok(()), Purpose::Answer { vip, requester }) => {
                             self.counters.answered.add_one();
-                            trace!(iface = %self.interface, %vip, %asker, "answered");
+                            trace!(iface = %self.interface, %vip, %requester, "answered");
                         }
                         (Ok(()), Purpose::Announcement { vip }) => {
                             self.counters.announced.add_one();
@@ -357,7 +357,7 @@ impl Driver {
     fn count(&self, of_vip: &OfVip, purpose: Purpose, is_sent: bool) {
         match purpose {
             Purpose::Answer { .. } => {
-                of_vip.asked.add_one();
+                of_vip.requests.add_one();
                 if is_sent {
                     of_vip.answered.add_one();
                 }

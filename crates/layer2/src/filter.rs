@@ -80,7 +80,7 @@ impl Protocol {
                 SockFilter::new(JUMP, 0, 0, 1),
                 SockFilter::new(RETURN, 0, 0, 0),
             ],
-            // A forwarded packet has the Ethernet address of a node or a router. It must not count as a flood of that host.
+            // A forwarded packet has the MAC address of a node or a router. It must not count as a flood of that host.
             Self::Hello => vec![
                 SockFilter::new(LOAD_BYTE, 0, 0, PACKET_TYPE),
                 SockFilter::new(JUMP_IF_EQUAL, 0, 10, libc::PACKET_BROADCAST.into()),
@@ -118,7 +118,7 @@ pub(crate) fn program(index: u32, protocol: Protocol, flooders: &BTreeSet<MacAdd
     const INTERFACE: u32 = 0xffff_f008;
     // SKF_AD_OFF (-0x1000) + SKF_AD_RANDOM (56).
     const RANDOM: u32 = 0xffff_f038;
-    // A socket on a card also gets the frames of the card's VLANs, without their tags. They have the index of the VLAN's interface.
+    // A socket on an interface also gets the frames of the interface's VLANs, without their tags. They have the index of the VLAN's interface.
     let mut program = vec![
         SockFilter::new(LOAD_WORD, 0, 0, INTERFACE),
         SockFilter::new(JUMP_IF_EQUAL, 1, 0, index),

@@ -1,7 +1,7 @@
 //! Membership in the solicited-node groups of IPv6 vips.
 //!
-//! Network cards, and switches with MLD snooping, pass a solicitation only to members of its group. If an ordinary IPv6 socket joins the
-//! group, the kernel sets the filter of the card and sends MLD reports to the switch. A packet socket cannot do this.
+//! NICs, and switches with MLD snooping, pass a solicitation only to members of its group. If an ordinary IPv6 socket joins the
+//! group, the kernel sets the filter of the interface and sends MLD reports to the switch. A packet socket cannot do this.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

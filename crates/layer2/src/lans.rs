@@ -1,4 +1,4 @@
-//! The messages between speakers, and questions to other hosts, on each LAN.
+//! The messages between speakers, and probes of other hosts, on each LAN.
 //!
 //! Packet sockets send and receive past the firewall of the node, as for ARP.
 
@@ -21,7 +21,7 @@ use tracing::{debug, warn};
 
 use crate::raw::{FRAME_BUFFER, PacketSocket, Protocol};
 
-/// After the last question, answers of other hosts are read for this long. Chosen: longer than a speaker needs to find out whether a node is
+/// After the last probe, answers of other hosts are read for this long. Chosen: longer than a speaker needs to find out whether a node is
 /// dead.
 const ANSWERS: Duration = Duration::from_secs(3);
 
@@ -53,7 +53,7 @@ pub enum Heard {
 struct Sockets {
     index: u32,
     hellos: Listener,
-    /// Open while questions are asked.
+    /// Open while probes are sent.
     hosts: BTreeMap<Protocol, Listener>,
     /// When the sockets in `hosts` are closed.
     hosts_until: Timestamp,
@@ -99,10 +99,10 @@ impl Lans {
         self.open(interface, facts.index)?.hellos.send(&frame)
     }
 
-    /// Asks the LAN who has these addresses.
-    pub fn ask(&mut self, interface: &InterfaceName, addresses: &BTreeSet<IpAddr>) {
-        if let Err(error) = self.try_ask(interface, addresses, false) {
-            warn!(iface = %interface, %error, "cannot ask the LAN whether a node is alive");
+    /// Probes these addresses by ARP or NDP.
+    pub fn probe(&mut self, interface: &InterfaceName, addresses: &BTreeSet<IpAddr>) {
+        if let Err(error) = self.try_probe(interface, addresses, false) {
+            warn!(iface = %interface, %error, "cannot send an ARP or NDP probe");
         }
     }
 
@@ -111,10 +111,10 @@ impl Lans {
     /// # Errors
     /// The interface is missing or cannot send now.
     pub fn resolve(&mut self, interface: &InterfaceName, address: IpAddr) -> io::Result<()> {
-        self.try_ask(interface, &[address].into(), true)
+        self.try_probe(interface, &[address].into(), true)
     }
 
-    fn try_ask(&mut self, interface: &InterfaceName, addresses: &BTreeSet<IpAddr>, is_node: bool) -> io::Result<()> {
+    fn try_probe(&mut self, interface: &InterfaceName, addresses: &BTreeSet<IpAddr>, is_node: bool) -> io::Result<()> {
         let facts = self.interfaces.borrow().by_name.get(interface).cloned().ok_or(io::ErrorKind::NotFound)?;
         let mac = facts.mac.ok_or(io::ErrorKind::AddrNotAvailable)?;
         let sockets = self.open(interface, facts.index)?;
@@ -126,7 +126,7 @@ impl Lans {
                 Entry::Vacant(missing) => missing.insert(Listener::open(facts.index, protocol)?),
             };
             let own = facts.prefixes.iter().find(|own| own.contains(address)).map(Prefix::addr);
-            let question = match (own, address) {
+            let probe = match (own, address) {
                 // A node that starts takes a probe of its own new address for another host with this address.
                 (Some(IpAddr::V6(own)), IpAddr::V6(address)) if is_node || address.is_unicast_link_local() => {
                     Packet::Ndp(ndp::Packet { source: own, ..ndp::Packet::probe(mac, *address) })
@@ -136,7 +136,7 @@ impl Lans {
                 }
                 _ => Packet::probe(mac, *address),
             };
-            socket.send(question.frame_to(MacAddr::BROADCAST).as_bytes())?;
+            socket.send(probe.frame_to(MacAddr::BROADCAST).as_bytes())?;
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
 use ironlb_host::interfaces::{self, ReadError};
@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use crate::counters::{Counters, InterfaceMetrics, VipCounters, VipMetrics};
 use crate::driver::{Driver, Observation};
 use crate::groups;
-use crate::mailbox::{Fence, Mailbox, applied};
+use crate::mailbox::{Fence, Mailbox, applied, lock};
 use crate::raw::PacketSocket;
 
 /// Observations that wait for a reader. Chosen: a speaker announces at most 500 vips a second, and its loop reads within some milliseconds.
@@ -185,7 +185,9 @@ impl Layer2 {
         }
     }
 
-    /// Announces these vips again, as if they were new. Also joins the multicast groups of IPv6 vips again.
+    /// Sends gratuitous ARP or unsolicited Neighbour Advertisements for these vips, as if they were new.
+    ///
+    /// Also joins the multicast groups of IPv6 vips again.
     pub fn announce(&self, interface: &InterfaceName, vips: &BTreeSet<IpAddr>) {
         // Fails only when the runtime ends.
         let _ = self.again.send((interface.clone(), vips.clone()));
@@ -348,9 +350,4 @@ async fn wake_on_change(mut interfaces: watch::Receiver<Arc<Interfaces>>, worker
             worker.mailbox.waker.wake();
         }
     }
-}
-
-/// Values behind a poisoned lock are complete: each is written in one step.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,7 +2,7 @@
 //!
 //! - [`Layer2::set`] says which vips to answer for, on which interface. New vips are announced.
 //! - [`Layer2::set_valid_until`] says until when. From that time on, the threads send nothing, also in a process that was frozen.
-//! - [`Lans`] carries the messages between speakers, and asks which host has an address.
+//! - [`Lans`] carries the messages between speakers, and probes addresses by ARP and NDP.
 //! - [`Observation`] reports claims of other hosts, [`Layer2::metrics`] counts frames.
 //!
 //! The rules of the protocol are in `layer2-proto`. This crate does not decide which vips to answer for. It adds no address to an

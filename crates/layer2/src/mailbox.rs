@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use ironlb_host::thread::Waker;
 use ironlb_model::Timestamp;
@@ -39,7 +39,7 @@ pub(crate) struct Wanted {
     /// Grows with each change. The thread reports which generation it has applied.
     pub(crate) generation: u64,
     pub(crate) vips: BTreeSet<IpAddr>,
-    /// Vips to announce again. The thread takes them.
+    /// Vips that need gratuitous ARP or an unsolicited Neighbour Advertisement. The thread takes them.
     pub(crate) again: BTreeSet<IpAddr>,
     /// Vips to announce once. The thread takes them.
     pub(crate) defended: BTreeSet<IpAddr>,
@@ -62,7 +62,7 @@ impl Mailbox {
     /// Returns the generation of this change.
     pub(crate) fn change(&self, change: impl FnOnce(&mut Wanted)) -> u64 {
         let generation = {
-            let mut wanted = self.wanted.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut wanted = lock(&self.wanted);
             change(&mut wanted);
             wanted.generation += 1;
             wanted.generation
@@ -72,7 +72,7 @@ impl Mailbox {
     }
 
     pub(crate) fn newer_than(&self, applied: u64) -> Option<Wanted> {
-        let mut wanted = self.wanted.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut wanted = lock(&self.wanted);
         (wanted.generation > applied).then(|| {
             let (again, defended) = (std::mem::take(&mut wanted.again), std::mem::take(&mut wanted.defended));
             Wanted { again, defended, ..wanted.clone() }
@@ -80,7 +80,7 @@ impl Mailbox {
     }
 
     pub(crate) fn vips(&self) -> BTreeSet<IpAddr> {
-        let wanted = self.wanted.lock().unwrap_or_else(PoisonError::into_inner);
+        let wanted = lock(&self.wanted);
         wanted.vips.clone()
     }
 }
@@ -88,6 +88,11 @@ impl Mailbox {
 /// Waits until the thread has applied this generation. False if the thread ended before.
 pub(crate) async fn applied(progress: &mut watch::Receiver<u64>, generation: u64) -> bool {
     progress.wait_for(|applied| *applied >= generation).await.is_ok()
+}
+
+/// Values behind a poisoned lock are complete: each is written in one step.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

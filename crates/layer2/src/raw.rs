@@ -149,7 +149,7 @@ impl AsRawFd for PacketSocket {
 
 fn link_address(address: &SockAddr) -> libc::sockaddr_ll {
     // SAFETY: a SockAddr is a zeroed sockaddr_storage that the kernel has written into; it is larger than a sockaddr_ll, every bit
-    // pattern is a valid one, and `read_unaligned` asks for no alignment.
+    // pattern is a valid one, and `read_unaligned` needs no alignment.
     unsafe { address.as_ptr().cast::<libc::sockaddr_ll>().read_unaligned() }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_announce::{Drain, Established, ProxyQuestion, Step};
+use ironlb_announce::{Drain, Established, ProxyProbe, Step};
 use ironlb_membership::Notice;
 use ironlb_model::{
     Carrier, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix, ServiceId, Snapshot,
@@ -21,7 +21,7 @@ pub struct Facts {
     pub gateways: BTreeSet<IpAddr>,
     pub established: BTreeMap<String, Established>,
     pub looping: BTreeSet<Prefix>,
-    pub proxy_serves: BTreeSet<ProxyQuestion>,
+    pub proxy_serves: BTreeSet<ProxyProbe>,
     pub kube_proxy: Option<bool>,
     pub forwards: BTreeSet<IpFamily>,
     pub receives_forwarded: bool,
@@ -64,7 +64,7 @@ pub enum Input<'a> {
         interface: &'a InterfaceName,
         /// The address of the host.
         address: IpAddr,
-        /// The Ethernet address of the host.
+        /// The MAC address of the host.
         source: MacAddr,
     },
     /// Another host announces a vip of this node.
@@ -73,7 +73,7 @@ pub enum Input<'a> {
         interface: &'a InterfaceName,
         /// The vip.
         vip: IpAddr,
-        /// The Ethernet address of the host.
+        /// The MAC address of the host.
         source: MacAddr,
     },
     /// The answer to [`Output::TakeLock`] or [`Output::SkipLock`]: announce, and go on with the claims of the last speaker.
@@ -155,7 +155,7 @@ pub struct Decision {
     /// The content of the Speaker object.
     pub report: Report,
     /// The claims and the keys for the next speaker of this node. `None` if this speaker ends. Then it writes no file and corrects no
-    /// write of another program, because that may be the next speaker.
+    /// write of another process, because that may be the next speaker.
     pub kept: Option<(HandOver, Vec<HelloKey>)>,
 }
 
@@ -164,7 +164,7 @@ pub struct Decision {
 pub struct Report {
     /// What the controller and other speakers read.
     pub shared: SpeakerReport,
-    /// The Ethernet address of each reported interface.
+    /// The MAC address of each reported interface.
     pub macs: BTreeMap<InterfaceName, MacAddr>,
     /// The nodes whose speakers are ready on a LAN of this node, this one included.
     pub members: BTreeSet<NodeName>,

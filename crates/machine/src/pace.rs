@@ -1,4 +1,4 @@
-//! When a speaker writes an object or a file: at once after a change, but not too often. Also when it corrects the write of another program.
+//! When a speaker writes an object or a file: at once after a change, but not too often. Also when it corrects the write of another process.
 
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{ExcludeLabel, Memory, step};
+use ironlb_announce::{Boot, ExcludeLabel, Memory, step};
 use ironlb_membership::{Config, Keys, Lan};
 use ironlb_model::{InterfaceName, Interfaces, MacAddr, Snapshot, Taken, Timestamp, WallTime};
 
@@ -37,7 +37,7 @@ const STALE_AFTER: Duration = Duration::from_secs(5);
 /// The wait after [`Input::AnswerFailed`]. Chosen: short, because vips are unreachable meanwhile.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The shortest time between two decisions on a cluster of this size. A takeover does not wait. More frequent snapshots would be useless.
+/// The shortest time between two decisions on a cluster of this size. A failover does not wait. More frequent snapshots would be useless.
 #[must_use]
 pub fn pause_after(snapshot: &Snapshot) -> Duration {
     PAUSE_FOR_EACH.saturating_mul(u32::try_from(snapshot.services.len() + snapshot.nodes.len()).unwrap_or(u32::MAX))
@@ -97,9 +97,9 @@ pub struct Speaker {
 }
 
 impl Speaker {
-    /// A speaker that knows nothing. `follows_another` is true if a speaker ran on this node since the last boot.
+    /// A speaker that knows nothing. `boot` is `None` if another speaker ran on this node since the last boot.
     #[must_use]
-    pub fn new(config: Config, exclude_label: ExcludeLabel, follows_another: bool, now: Timestamp) -> Self {
+    pub fn new(config: Config, exclude_label: ExcludeLabel, boot: Option<Boot>, now: Timestamp) -> Self {
         let booted = WallTime(config.boot_time.as_secs().cast_signed());
         Self {
             config,
@@ -120,7 +120,7 @@ impl Speaker {
             cluster_link: ClusterLink::default(),
             facts: Facts { booted, ..Facts::default() },
             keys: Keys::default(),
-            memory: Memory { follows_another, ..Memory::default() },
+            memory: Memory { follows_another: boot.is_none(), boot, ..Memory::default() },
             lans: BTreeMap::new(),
             taken: BTreeMap::new(),
             used: BTreeMap::new(),

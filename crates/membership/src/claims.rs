@@ -4,14 +4,14 @@ use std::net::IpAddr;
 
 use ironlb_model::{NodeName, compare_preference};
 
-/// Orders the claims on one vip. Each takeover has an epoch that is one higher than all epochs that the new owner has seen.
+/// Orders the claims on one vip. Each failover has an epoch that is one higher than all epochs that the new owner has seen.
 ///
 /// Epochs are serial numbers (RFC 1982): 0 follows the largest value. So no hello can use up the epochs of a vip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Epoch(pub u32);
 
 impl Epoch {
-    /// The epoch of the next takeover.
+    /// The epoch of the next failover.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0.wrapping_add(1))

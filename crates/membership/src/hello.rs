@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use ironlb_model::{Carrier, Health, NodeName};
 
+use crate::claims::{Claim, Epoch};
 use crate::keys::TRAILER;
-use crate::{Claim, Epoch};
 
 /// The first bytes of every hello. The last one is the format. It changes only if older speakers must ignore the hello.
 const MAGIC: [u8; 4] = *b"ilb\x02";
@@ -170,8 +170,7 @@ impl Hello {
         let node = NodeName::from(str::from_utf8(bytes.take_slice(length.into())?).ok()?);
         let claims = u16::from_be_bytes(bytes.take()?);
         let claims: Option<Vec<(IpAddr, Claim)>> = (0..claims).map(|_| bytes.take_claim()).collect();
-        // Earlier versions do not send this field.
-        let stale_for = Duration::from_secs(bytes.take().map_or(0, u16::from_be_bytes).into());
+        let stale_for = Duration::from_secs(u16::from_be_bytes(bytes.take()?).into());
         let is_complete = interval > Duration::ZERO && multiplier > 0 && index < count && !node.as_str().is_empty();
         let part = Part { generation, index, count, claims: claims? };
         is_complete.then_some(Self {
@@ -269,12 +268,6 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_hello_of_an_earlier_version_is_not_stale() {
-        let bytes = hello(Vec::new()).encode();
-        assert!(!Hello::parse(&bytes[..bytes.len() - 2]).unwrap().health.is_stale());
-    }
-
     proptest! {
         #[test]
         fn a_hello_is_read_as_it_was_written(claims in prop::collection::vec((any::<IpAddr>(), any_claim()), 0..50)) {
@@ -287,7 +280,7 @@ mod tests {
         }
 
         #[test]
-        fn a_shorter_hello_is_none(claims in prop::collection::vec((any::<IpAddr>(), any_claim()), 0..5), cut in 3..200_usize) {
+        fn a_shorter_hello_is_none(claims in prop::collection::vec((any::<IpAddr>(), any_claim()), 0..5), cut in 1..200_usize) {
             let bytes = hello(claims).encode();
             prop_assert_eq!(Hello::parse(&bytes[..bytes.len().saturating_sub(cut)]), None);
         }

@@ -3,12 +3,24 @@
 //! [`Lan`] is the protocol on one LAN. [`Hello`] is its message, and [`Keys`] authenticates it. Crate `announce` decides which node should
 //! own a vip, and this crate decides when the node may answer. Crate `machine` connects the two.
 //!
+//! [`Lan`] passes each input to its parts. Each part uses only parts that are below it in this table.
+//!
+//! | file | decides |
+//! |---|---|
+//! | `claimer.rs` | when this node claims a free vip |
+//! | `watched.rs` | on a LAN without hellos, whether the owner of a vip still answers |
+//! | `self_test.rs` | whether exactly one host answers for each vip of another node |
+//! | `owners.rs` | which node owns each vip, and when this node yields |
+//! | `sender.rs` | when a hello is due, and until when this node may answer |
+//! | `members.rs`, `member.rs` | which other speakers are alive |
+//! | `prober.rs` | when an ARP or NDP probe is sent, and which answers count |
+//!
 //! Invariants:
 //! - a node answers only for a short time after its own last hello, which is less than other nodes wait before they take its vips;
 //! - of several claims on a vip, exactly one wins ([`wins`]), and a speaker that hears a better claim stops at once;
-//! - a hello counts only with a valid MAC, and no hello has an effect for longer than 30 s;
+//! - a hello counts only with a valid HMAC, and no hello has an effect for longer than 30 s;
 //! - a process that did not run finds no other node dead;
-//! - the kernel of a silent node is asked before another node takes its vips;
+//! - the kernel of a silent node is probed before another node takes its vips;
 //! - a new vip is probed before its first answer, and not claimed if another host uses it;
 //! - a node that comes back takes no vip back.
 //!
@@ -17,22 +29,29 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs, clippy::missing_errors_doc)]
 
+mod claimer;
 mod claims;
 mod hello;
+mod io;
 mod keys;
 mod lan;
 mod member;
 mod members;
 mod notice;
-mod probe;
+mod owners;
+mod prober;
 mod self_test;
+mod sender;
 mod table;
 mod timing;
 mod watched;
 
 pub use claims::{Claim, Epoch, wins};
 pub use hello::{Hello, Part, State};
+pub use io::{Config, Election, Expected, Link, Output};
 pub use keys::Keys;
-pub use lan::{Config, Expected, Lan, Link, Output};
+pub use lan::Lan;
+pub use members::Members;
 pub use notice::{Cause, Notice};
+pub use owners::Owners;
 pub use timing::Timing;

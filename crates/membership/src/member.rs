@@ -1,19 +1,18 @@
 //! Another speaker on the LAN: whether it is alive.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_model::Health;
 
 use crate::hello::{Hello, State};
+use crate::prober::{KernelProbes, Prober};
 use crate::table::ReceivedTable;
-use crate::timing::{
-    BETWEEN_KERNEL_PROBES, BETWEEN_ROUNDS, FAST_ROUNDS, FIRST_PARTS_WITHIN, LONGEST_TICK, PARTS_WITHIN, QUESTIONS,
-    SPEAKER_RESTARTS, Timing,
-};
+use crate::timing::{FIRST_PARTS_WITHIN, PARTS_WITHIN, SPEAKER_RESTARTS, Timing};
 
 /// Another speaker on the LAN. Times are the time that this process ran since its start.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Member {
     incarnation: u64,
     sequence: u64,
@@ -32,21 +31,9 @@ pub(crate) struct Member {
     is_stale: bool,
     is_gone: bool,
     has_left: bool,
-    questions: Questions,
-}
-
-/// The questions to the kernel of a silent node.
-#[derive(Debug, Clone, Copy, Default)]
-struct Questions {
-    /// The number of questions in this round.
-    asked: u8,
-    /// The number of rounds before this one.
-    rounds: u8,
-    first_at: Duration,
-    next_at: Duration,
-    /// True if another host was heard in this round, so this node is not cut off.
-    is_host_heard: bool,
-    is_answered: bool,
+    /// True if its kernel has answered since its last hello.
+    pub(crate) has_kernel: bool,
+    probes: KernelProbes,
 }
 
 /// What a hello changed.
@@ -65,22 +52,7 @@ pub(crate) enum Heard {
 impl Member {
     /// A speaker that was never heard. It has no claims.
     pub(crate) fn new(incarnation: u64) -> Self {
-        Self {
-            incarnation,
-            sequence: 0,
-            sequence_until: Duration::ZERO,
-            timing: Timing::default(),
-            addresses: Vec::new(),
-            health: Health::default(),
-            hears: true,
-            table: ReceivedTable::default(),
-            heard_at: Duration::ZERO,
-            incomplete_since: None,
-            is_stale: false,
-            is_gone: true,
-            has_left: false,
-            questions: Questions::default(),
-        }
+        Self { incarnation, hears: true, is_gone: true, ..Self::default() }
     }
 
     /// Takes a hello. `own`: the timing of this speaker. `has_room`: new claims are stored.
@@ -96,7 +68,7 @@ impl Member {
         match hello.state {
             State::Starting => {
                 // The node is alive, and the speaker before this one may have had claims. They count for `SPEAKER_RESTARTS`.
-                self.questions.is_answered = true;
+                self.has_kernel = true;
                 return Heard::Alive;
             }
             State::Leaving => {
@@ -131,7 +103,8 @@ impl Member {
 
     /// The silence begins now. The next hello shows whether the claims are the same.
     pub(crate) fn restart_silence(&mut self, awake: Duration) {
-        (self.heard_at, self.questions, self.is_stale) = (awake, Questions::default(), true);
+        (self.heard_at, self.is_stale) = (awake, true);
+        (self.has_kernel, self.probes) = (false, KernelProbes::default());
     }
 
     /// After this time without a hello, it is silent.
@@ -139,8 +112,8 @@ impl Member {
         self.timing.silence()
     }
 
-    /// When the questions to its kernel begin, if no hello comes.
-    pub(crate) fn questions_begin(&self) -> Duration {
+    /// When the probes to its kernel begin, if no hello comes.
+    pub(crate) fn probes_begin(&self) -> Duration {
         self.heard_at + self.timing.suspicion()
     }
 
@@ -151,44 +124,17 @@ impl Member {
 
     /// A host has answered for this address.
     pub(crate) fn hear_host(&mut self, address: IpAddr) {
-        self.questions.is_answered |= self.addresses.contains(&address);
+        self.has_kernel |= self.addresses.contains(&address);
     }
 
-    /// The addresses to ask for now, because the speaker is silent.
-    pub(crate) fn ask(&mut self, awake: Duration, host_heard_at: Duration) -> Option<&[IpAddr]> {
-        let is_suspicious = awake >= self.questions_begin();
-        let questions = &mut self.questions;
-        let has_heard = questions.asked > 0 && host_heard_at >= questions.first_at;
-        questions.is_host_heard |= has_heard && awake <= questions.next_at + LONGEST_TICK;
-        if self.is_gone || !is_suspicious || awake < questions.next_at {
-            return None;
-        }
-        if questions.asked >= QUESTIONS {
-            let is_resting = questions.rounds >= FAST_ROUNDS && awake < questions.next_at + BETWEEN_ROUNDS;
-            if questions.is_host_heard || is_resting && !has_heard {
-                return None;
-            }
-            // No host was heard, so the fault may be at this node. All questions begin again, at once if a host is heard now.
-            (questions.asked, questions.rounds) = (0, questions.rounds.saturating_add(1));
-        }
-        if questions.asked == 0 {
-            (questions.first_at, questions.is_host_heard) = (awake, host_heard_at >= awake);
-        }
-        questions.asked += 1;
-        questions.next_at = awake + BETWEEN_KERNEL_PROBES;
-        Some(&self.addresses)
-    }
-
-    /// True if the node is dead from now on: it sends no hellos, its kernel does not answer, and another host does.
-    pub(crate) fn is_found_gone(&mut self, awake: Duration) -> bool {
-        let silent = self.silent(awake);
-        let Questions { asked, next_at, is_host_heard, is_answered, .. } = self.questions;
-        let is_asked = asked >= QUESTIONS && awake >= next_at && is_host_heard;
-        let silence = self.silence();
-        let limit = if is_answered { SPEAKER_RESTARTS.max(silence) } else { silence };
-        let is_found = !self.is_gone && is_asked && silent >= limit;
-        self.is_gone |= is_found;
-        is_found
+    /// Probes the kernel of a silent node. Returns true if the node is dead from now on: it sends no hellos, its kernel does not answer,
+    /// and another host does.
+    pub(crate) fn find_gone(&mut self, awake: Duration, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
+        let limit = if self.has_kernel { SPEAKER_RESTARTS.max(self.silence()) } else { self.silence() };
+        let addresses = self.addresses.iter().chain(gateways);
+        let is_probed = awake >= self.probes_begin() && prober.probe_kernel(&mut self.probes, addresses);
+        self.is_gone |= is_probed && self.silent(awake) >= limit;
+        self.is_gone
     }
 
     pub(crate) fn is_gone(&self) -> bool {
@@ -198,11 +144,6 @@ impl Member {
     /// True if no hello has come for some time.
     pub(crate) fn is_silent(&self, awake: Duration) -> bool {
         self.is_gone || self.silent(awake) >= self.timing.suspicion()
-    }
-
-    /// True if its kernel has answered since its last hello.
-    pub(crate) fn has_kernel(&self) -> bool {
-        self.questions.is_answered
     }
 
     /// True if its speaker has said that it ends.
@@ -275,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_that_never_come_prevent_takeovers_for_a_limited_time() {
+    fn parts_that_never_come_prevent_failovers_for_a_limited_time() {
         let mut member = Member::new(1);
         let incomplete = |sequence| Hello {
             part: Part { count: 2, generation: sequence, ..Part::default() },
@@ -292,16 +233,16 @@ mod tests {
     fn gone_at(host: Option<u64>, kernel: Option<u64>) -> Option<u64> {
         let mut member = Member::new(1);
         member.hear(&hello(1, 1, State::Ready), Timing::default(), at(0), true);
-        let mut heard = at(0);
+        let mut prober = Prober::new(at(0));
         (0..5000).find(|now| {
+            prober.set_time(at(*now));
             if host.is_some_and(|host| *now >= host) || Some(*now) == kernel {
-                heard = at(*now);
+                prober.hear_any();
             }
             if Some(*now) == kernel {
                 member.hear_host(ADDRESS.into());
             }
-            member.ask(at(*now), heard);
-            member.is_found_gone(at(*now))
+            member.find_gone(at(*now), &BTreeSet::new(), &mut prober)
         })
     }
 
@@ -309,15 +250,21 @@ mod tests {
     fn a_node_is_dead_only_if_another_host_is_heard_and_its_kernel_is_not() {
         assert_eq!(gone_at(Some(0), None), Some(300));
         assert_eq!(gone_at(None, None), None, "the fault is at this node");
-        assert_eq!(gone_at(Some(900), None), Some(960), "after three more questions");
+        assert_eq!(gone_at(Some(900), None), Some(960), "after three more probes");
         assert_eq!(gone_at(Some(0), Some(230)), Some(2000));
     }
 
     #[test]
-    fn a_lan_without_other_hosts_gets_few_questions() {
+    fn a_lan_without_other_hosts_gets_few_probes() {
         let mut member = Member::new(1);
         member.hear(&hello(1, 1, State::Ready), Timing::default(), at(0), true);
-        let questions = (0..10_000).filter(|now| member.ask(at(*now), at(0)).is_some()).count();
-        assert!((30..=42).contains(&questions), "{questions} in ten seconds");
+        let mut prober = Prober::new(at(0));
+        let is_probed = |now: &u64| {
+            prober.set_time(at(*now));
+            member.find_gone(at(*now), &BTreeSet::new(), &mut prober);
+            !prober.take_probes().is_empty()
+        };
+        let probes = (0..10_000).filter(is_probed).count();
+        assert!((30..=42).contains(&probes), "{probes} in ten seconds");
     }
 }

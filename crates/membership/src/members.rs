@@ -6,11 +6,14 @@ use std::time::Duration;
 
 use ironlb_model::{Health, NodeName};
 
+use crate::claims::{Claim, Epoch};
 use crate::hello::{Hello, State};
+use crate::io::Expected;
 use crate::member::{Heard, Member};
+use crate::notice::{Cause, Notice};
+use crate::prober::Prober;
 use crate::table::{MAX_CLAIMS, ReceivedTable};
-use crate::timing::{BETWEEN_ROUNDS, DEAF, LONGEST_TICK, QUESTIONS, Timing};
-use crate::{Cause, Claim, Epoch, Notice};
+use crate::timing::{DEAF, LONGEST_TICK, START, Timing, pause};
 
 /// More speakers than this on a LAN are ignored. Chosen: twice the number of nodes that ironlb is built for.
 const MAX_MEMBERS: usize = 2_000;
@@ -22,37 +25,74 @@ const MAX_INTERFACES: usize = 4;
 /// LAN has ten hellos in 10 ms.
 const GAPS: usize = 10;
 
+/// A node that hears no speaker probes this many other nodes. Chosen: they are seldom all dead, and the LAN gets few frames.
+const NEIGHBOURS: usize = 3;
+
+/// The other speakers on a LAN, by their hellos and by their Speaker objects.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Members {
+pub struct Members {
+    /// The setting of this speaker.
+    timing: Timing,
     /// By node and interface.
     all: BTreeMap<(NodeName, u32), Member>,
     /// The number of stored claims.
     claims: usize,
-    /// See [`Members::count`]. Each hello needs this number several times.
+    /// The number of other speakers that may send hellos. A dead node counts until its Node object is deleted: all nodes behind a partition
+    /// come back in the same moment.
     count: usize,
+    /// The number of other speakers whose Speaker objects show this LAN. This node may never have heard those behind a partition.
+    reported: usize,
+    /// The number of other speakers with an address on the LAN. It counts during the start.
+    at_start: usize,
     /// The length of the start.
     start: Duration,
     /// No living speaker is silent before this time. So a hello does not cause a search through all speakers.
     next_search: Duration,
     /// The time that this process ran since the start. A process that was suspended does not find other nodes dead.
     awake: Duration,
-    /// When another host was heard.
-    host_heard_at: Duration,
-    /// The probes for any host since one was heard, and the time of the next probe.
-    unanswered: u8,
-    next_probe: Duration,
     /// The senders of the last hellos, if each of these hellos came after a gap.
     after_gap: BTreeSet<NodeName>,
     /// The other nodes whose speakers should be on this LAN.
-    pub(crate) expected: BTreeSet<NodeName>,
+    expected: BTreeSet<NodeName>,
+    /// The addresses of some of these nodes.
+    neighbours: Vec<IpAddr>,
     /// True if a speaker on this LAN has no key in common with this one.
-    pub(crate) lack_key: bool,
+    lack_key: bool,
 }
 
 impl Members {
-    /// No speakers. `start`: the time in which this node hears all other speakers.
-    pub(crate) fn new(start: Duration) -> Self {
-        Self { start, next_probe: start / 5, ..Self::default() }
+    /// No speakers. `at_start`: the number of other speakers on the LAN, by their Speaker objects.
+    pub(crate) fn new(timing: Timing, at_start: usize) -> Self {
+        Self { timing, at_start, start: START.max(timing.for_speakers(at_start + 1).listen()), ..Self::default() }
+    }
+
+    /// Notes which other speakers should be on this LAN.
+    pub(crate) fn expect(&mut self, others: Vec<Expected>) {
+        self.reported = others.iter().filter(|other| other.sends_hellos).count();
+        let alive = || others.iter().filter(|other| other.is_alive);
+        self.neighbours = alive().filter_map(|other| other.address).take(NEIGHBOURS).collect();
+        self.lack_key = alive().any(|other| !other.has_key && !self.is_alive(&other.node));
+        self.expected = others.into_iter().filter(|other| other.is_alive).map(|other| other.node).collect();
+    }
+
+    /// The number of speakers on the LAN, this one included.
+    fn speakers(&self) -> usize {
+        self.count.max(self.reported).max(if self.is_starting() { self.at_start } else { 0 }) + 1
+    }
+
+    /// The timing of this speaker on a LAN of this size.
+    pub(crate) fn timing(&self) -> Timing {
+        self.timing.for_speakers(self.speakers())
+    }
+
+    /// The shortest time between two hellos of this speaker.
+    pub(crate) fn pause(&self) -> Duration {
+        pause(self.speakers())
+    }
+
+    /// During the start, the time between two probes for any host. So a node that hears no host knows it when the start ends.
+    pub(crate) fn between_first_probes(&self) -> Duration {
+        self.start / 5
     }
 
     /// The time that this process ran since the start.
@@ -67,13 +107,15 @@ impl Members {
         was_starting && !self.is_starting()
     }
 
-    /// True during the start. Until its end, some speakers may not have been heard.
-    pub(crate) fn is_starting(&self) -> bool {
+    /// True in the first second, or longer on a large LAN. Until then, some speakers may not have been heard.
+    #[must_use]
+    pub fn is_starting(&self) -> bool {
         self.awake < self.start
     }
 
-    /// Takes a hello. `own`: the timing of this speaker. Returns what changed, and a notice if the speaker came or left.
-    pub(crate) fn hear(&mut self, hello: &Hello, own: Timing) -> (Heard, Option<Notice>) {
+    /// Takes a hello. Returns what changed, and a notice if the speaker came or left.
+    pub(crate) fn hear(&mut self, hello: &Hello) -> (Heard, Option<Notice>) {
+        let own = self.timing();
         let key = (hello.node.clone(), hello.interface);
         let is_new = !self.all.contains_key(&key);
         let is_full =
@@ -101,7 +143,7 @@ impl Members {
         let others = self.claims.saturating_sub(member.table.len());
         let heard = member.hear(hello, own, self.awake, others < MAX_CLAIMS);
         self.claims = others + member.table.len();
-        self.next_search = self.next_search.min(member.questions_begin());
+        self.next_search = self.next_search.min(member.probes_begin());
         let node = || hello.node.clone();
         let notice = match (was_gone, member.is_gone()) {
             (true, false) => Some(Notice::Joined { node: node() }),
@@ -112,21 +154,6 @@ impl Members {
             self.count_again();
         }
         (heard, notice.filter(|_| heard == Heard::Change))
-    }
-
-    /// A host has sent a frame.
-    pub(crate) fn hear_any(&mut self) {
-        (self.host_heard_at, self.unanswered, self.next_probe) = (self.awake, 0, self.awake + BETWEEN_ROUNDS);
-    }
-
-    /// True if this node must probe now whether it hears any host. Without living speakers, no other probe shows that.
-    pub(crate) fn must_probe_hosts(&mut self) -> bool {
-        let is_due = self.awake >= self.next_probe && self.misses_all();
-        if is_due {
-            self.unanswered = self.unanswered.saturating_add(1);
-            self.next_probe = self.awake + if self.is_starting() { self.start / 5 } else { BETWEEN_ROUNDS };
-        }
-        is_due
     }
 
     /// True if other speakers should be on this LAN, and none is alive.
@@ -143,7 +170,6 @@ impl Members {
     pub(crate) fn restart_silence(&mut self) {
         let awake = self.awake;
         self.all.values_mut().filter(|member| !member.is_gone()).for_each(|member| member.restart_silence(awake));
-        self.host_heard_at = awake;
         self.after_gap.clear();
     }
 
@@ -153,13 +179,13 @@ impl Members {
     }
 
     /// True if this node hears no host, although other speakers should be there.
-    pub(crate) fn is_deaf(&self) -> bool {
-        self.has_lost_all_hosts() || self.unanswered > QUESTIONS && self.misses_all()
+    pub(crate) fn is_deaf(&self, prober: &Prober) -> bool {
+        self.has_lost_all_hosts(prober) || prober.finds_no_host() && self.misses_all()
     }
 
     /// True if no host was heard for [`DEAF`], and at least one other speaker still counts as alive.
-    pub(crate) fn has_lost_all_hosts(&self) -> bool {
-        let silent = self.awake.saturating_sub(self.host_heard_at);
+    pub(crate) fn has_lost_all_hosts(&self, prober: &Prober) -> bool {
+        let silent = self.awake.saturating_sub(prober.host_heard_at());
         let longest = || self.all.values().filter(|member| !member.is_gone()).map(Member::silence).max();
         silent > DEAF && longest().is_some_and(|silence| silent > silence)
     }
@@ -169,18 +195,24 @@ impl Members {
         self.all.values().all(|member| member.is_silent(self.awake))
     }
 
-    /// See [`Lan::lacks_hellos`](crate::Lan::lacks_hellos).
-    pub(crate) fn lack_hellos(&self) -> bool {
+    /// True if a speaker on this LAN cannot be heard, because [the LAN drops hellos](Members::are_hellos_dropped) or a key is missing.
+    ///
+    /// Then the answers to probes show which vips have an owner.
+    #[must_use]
+    pub fn lack_hellos(&self) -> bool {
         // Of each node only the interface that was heard last counts. Another one may not exist any more.
         let members = || self.expected.iter().filter_map(|node| self.of(node).min_by_key(|one| one.silent(self.awake)));
-        let has_kernel = || members().next().is_none() || members().any(Member::has_kernel);
+        let has_kernel = || members().next().is_none() || members().any(|member| member.has_kernel);
         !self.is_starting() && (self.lack_key || !self.expected.is_empty() && self.are_silent() && has_kernel())
     }
 
-    /// The number of other speakers that may send hellos. A dead node counts until its Node object is deleted: all nodes behind a partition
-    /// come back in the same moment.
-    pub(crate) fn count(&self) -> usize {
-        self.count
+    /// True if the LAN seems to drop hellos.
+    ///
+    /// Speaker objects show other speakers on it, and no hello arrives. The kernel of a silent node answers, or this node has heard no
+    /// speaker yet.
+    #[must_use]
+    pub fn are_hellos_dropped(&self) -> bool {
+        self.lack_hellos() && !self.lack_key
     }
 
     /// Counts the claims and the speakers. Each living interface of a node counts. A node without a living interface counts once, unless its
@@ -193,12 +225,12 @@ impl Members {
     }
 
     /// The nodes whose speakers are alive.
-    pub(crate) fn heard(&self) -> impl Iterator<Item = &NodeName> {
+    pub fn heard(&self) -> impl Iterator<Item = &NodeName> {
         self.all.iter().filter(|(_, member)| !member.is_gone()).map(|((node, _), _)| node)
     }
 
     /// The nodes that can own vips.
-    pub(crate) fn ready(&self) -> impl Iterator<Item = (&NodeName, Health)> {
+    pub fn ready(&self) -> impl Iterator<Item = (&NodeName, Health)> {
         self.all.iter().filter(|(_, member)| member.is_ready()).map(|((node, _), member)| (node, member.health))
     }
 
@@ -208,7 +240,7 @@ impl Members {
     }
 
     /// True if the speaker of `node` was heard, and is not dead.
-    pub(crate) fn is_alive(&self, node: &NodeName) -> bool {
+    fn is_alive(&self, node: &NodeName) -> bool {
         self.of(node).any(|member| !member.is_gone())
     }
 
@@ -230,28 +262,27 @@ impl Members {
         self.all.len() != before
     }
 
-    /// The addresses to ask for now, and the nodes that are dead from now on, with the time since their last hello.
-    ///
-    /// The addresses are those of nodes with silent speakers, and the gateways.
-    pub(crate) fn find_gone(&mut self, gateways: &BTreeSet<IpAddr>) -> (BTreeSet<IpAddr>, Vec<(NodeName, Duration)>) {
-        let (awake, host_heard_at) = (self.awake, self.host_heard_at);
-        let (mut questions, mut gone) = (BTreeSet::new(), Vec::new());
-        if awake < self.next_search {
-            return (questions, gone);
-        }
-        self.next_search = Duration::MAX;
-        for ((node, _), member) in self.all.iter_mut().filter(|(_, member)| !member.is_gone()) {
-            self.next_search = self.next_search.min(member.questions_begin());
-            if let Some(addresses) = member.ask(awake, host_heard_at) {
-                questions.extend(addresses.iter().chain(gateways));
-            } else if member.is_found_gone(awake) {
-                gone.push((node.clone(), member.silent(awake)));
+    /// Probes silent nodes. Returns a notice for each node that is dead from now on.
+    pub(crate) fn find_gone(&mut self, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> Vec<Notice> {
+        let mut gone = Vec::new();
+        if self.awake >= self.next_search {
+            self.next_search = Duration::MAX;
+            for ((node, _), member) in self.all.iter_mut().filter(|(_, member)| !member.is_gone()) {
+                self.next_search = self.next_search.min(member.probes_begin());
+                if member.find_gone(self.awake, gateways, prober) {
+                    gone.push(Notice::Gone { node: node.clone(), silent: member.silent(self.awake) });
+                }
             }
         }
         if !gone.is_empty() {
             self.count_again();
         }
-        (questions, gone)
+        // Without living speakers, no other probe shows whether this node hears any host.
+        if self.misses_all() {
+            let pause = self.is_starting().then(|| self.between_first_probes());
+            prober.probe_hosts(gateways.iter().chain(&self.neighbours), pause);
+        }
+        gone
     }
 
     /// The claims by which nodes own vips.
@@ -321,11 +352,11 @@ mod tests {
     #[test]
     fn a_host_with_the_key_cannot_fill_the_memory() {
         let mut members = Members::default();
-        let hear = |members: &mut Members, hello| _ = members.hear(&hello, Timing::default());
+        let hear = |members: &mut Members, hello| _ = members.hear(&hello);
         for interface in 0..10 {
             hear(&mut members, hello("n0", interface, Part { count: 1, ..Part::default() }));
         }
-        assert_eq!(members.count(), MAX_INTERFACES);
+        assert_eq!(members.count, MAX_INTERFACES);
         let part = |index: u16, count: u16| {
             let vips = (0..100).map(|n| IpAddr::from((u32::from(index) * 100 + n).to_be_bytes()));
             let claim = Claim { epoch: Epoch(1), is_offered: false };
@@ -338,10 +369,12 @@ mod tests {
         }
         assert_eq!(members.claims, 60_000, "the tables of two nodes");
         // The limit must not last longer than these speakers.
+        let mut prober = Prober::new(Duration::ZERO);
         for _ in 0..20 {
             members.pass(LONGEST_TICK);
-            members.hear_any();
-            members.find_gone(&BTreeSet::new());
+            prober.set_time(members.awake());
+            prober.hear_any();
+            members.find_gone(&BTreeSet::new(), &mut prober);
         }
         hear(&mut members, hello("n6", 1, part(0, 1)));
         assert_eq!(members.valid_claims().count(), 100);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ironlb_model::{NodeName, Timestamp};
 
-use crate::Epoch;
+use crate::claims::Epoch;
 
 /// Why this node took a vip.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub enum Cause {
     New,
     /// The owner is dead.
     Dead(NodeName),
-    /// The owner's speaker has ended.
+    /// The owner's speaker has exited.
     Ended(NodeName),
     /// The owner did not want the vip any longer: it was drained, or it could not announce the vip.
     HandedOver(NodeName),

@@ -1,6 +1,6 @@
-//! The self-test: a node asks for the vips of other nodes and checks that exactly one host answers.
+//! The self-test: a node probes the vips of other nodes and checks that exactly one host answers.
 //!
-//! Only one node asks for each vip, so a large LAN gets few questions.
+//! Only one node probes each vip, so a large LAN gets few probes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -8,98 +8,46 @@ use std::time::Duration;
 
 use ironlb_model::MacAddr;
 
-use crate::probe::NO_HOST;
+use crate::prober::{Answers, NO_HOST, Prober, Purpose};
 
-/// The shortest time between two questions for the same vip. Chosen: a fault is found within 30 s, also with 100 vips.
+/// The shortest time between two probes for the same vip. Chosen: a fault is found within 30 s, also with 100 vips.
 const CYCLE: Duration = Duration::from_secs(10);
-
-/// A fault counts if this number of questions in a row shows one. So further vips with a fault need one question each. Chosen: frames are lost,
-/// and vips move.
-const REPEATED: u8 = 3;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SelfTest {
-    /// The address of the last question.
-    asked: Option<IpAddr>,
-    answers: BTreeSet<MacAddr>,
-    /// The number of questions in a row that showed a fault.
-    repeated: u8,
-    next_at: Duration,
-    cycle_began: Duration,
-    /// Hosts that do proxy ARP. They answer for every address.
-    proxies: BTreeSet<MacAddr>,
-    /// The vips with a fault, and the hosts that answer for each.
-    faults: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
+    /// The address that is probed now. Each cycle begins with [`NO_HOST`], to find the hosts that do proxy ARP.
+    current: Option<IpAddr>,
+    next_cycle: Duration,
+    /// True if the last vip had a fault. Then one probe is enough to show a fault of the next vip.
+    is_failing: bool,
+    /// The vips for which not exactly one host answers, and the hosts that answer.
+    pub(crate) faults: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
 }
 
 impl SelfTest {
-    /// The vips for which not exactly one host answers, and the hosts that answer.
-    pub(crate) fn faults(&self) -> &BTreeMap<IpAddr, BTreeSet<MacAddr>> {
-        &self.faults
-    }
-
-    /// Ends the test of other vips.
-    pub(crate) fn retain(&mut self, is_tested: impl Fn(IpAddr) -> bool) {
-        self.faults.retain(|vip, _| is_tested(*vip));
-    }
-
-    /// A host has answered for this address.
-    pub(crate) fn hear(&mut self, address: IpAddr, host: MacAddr) {
-        if self.asked == Some(address) {
-            self.answers.insert(host);
-        }
-    }
-
-    /// The address to ask for now. `pause` is the time between two questions. `vip_after` returns the next vip to test, or the first for `None`.
-    pub(crate) fn next(
-        &mut self,
-        now: Duration,
-        pause: Duration,
-        vip_after: impl Fn(Option<IpAddr>) -> Option<IpAddr>,
-    ) -> Option<IpAddr> {
-        if now < self.next_at {
-            return None;
-        }
-        let answers = std::mem::take(&mut self.answers);
+    /// Continues the test. `vip_after` returns the next vip to test, or the first for `None`.
+    pub(crate) fn run(&mut self, prober: &mut Prober, vip_after: impl Fn(Option<IpAddr>) -> Option<IpAddr>) {
         let [ipv4, ipv6] = NO_HOST;
-        let next = match self.asked {
-            None => {
-                self.cycle_began = now;
-                vip_after(None).map(|_| ipv4)
-            }
-            Some(address) if NO_HOST.contains(&address) => {
-                self.proxies.extend(answers);
-                if address == ipv4 { Some(ipv6) } else { vip_after(None) }
-            }
-            Some(vip) => self.evaluate(vip, &answers).or_else(|| vip_after(Some(vip))),
-        };
-        self.asked = next;
-        self.next_at = if next.is_some() { now + pause } else { (self.cycle_began + CYCLE).max(now) };
-        if next.is_none() {
-            self.proxies.clear();
+        if self.current.is_none() && prober.now() >= self.next_cycle {
+            (self.current, self.next_cycle) = (vip_after(None).map(|_| ipv4), prober.now() + CYCLE);
         }
-        next
-    }
-
-    /// Returns the vip if it must be asked for again.
-    fn evaluate(&mut self, vip: IpAddr, answers: &BTreeSet<MacAddr>) -> Option<IpAddr> {
-        let hosts: BTreeSet<MacAddr> = answers.difference(&self.proxies).copied().collect();
-        self.repeated = if hosts.len() == 1 { 0 } else { self.repeated.saturating_add(1) };
-        if self.repeated == 0 {
-            self.faults.remove(&vip);
-        } else if self.repeated < REPEATED {
-            return Some(vip);
-        } else {
-            self.faults.insert(vip, hosts);
+        while let Some(address) = self.current {
+            let is_vip = !NO_HOST.contains(&address);
+            let is_enough = |answers: &Answers| !is_vip || self.is_failing || answers.hosts.len() == 1;
+            let Some(Answers { hosts, .. }) = prober.probe(Purpose::Test, address, is_enough) else { return };
+            if is_vip {
+                self.is_failing = hosts.len() != 1;
+                self.faults.remove(&address);
+                self.faults.extend(self.is_failing.then_some((address, hosts)));
+            }
+            self.current = if address == ipv4 { Some(ipv6) } else { vip_after(is_vip.then_some(address)) };
         }
-        None
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::watched::BETWEEN_PERIODIC_PROBES;
 
     fn vip(n: u8) -> IpAddr {
         IpAddr::from([192, 0, 2, n])
@@ -108,32 +56,34 @@ mod tests {
     const OWNER: MacAddr = MacAddr([2; 6]);
     const OTHER: MacAddr = MacAddr([4; 6]);
 
-    /// Runs the test for a minute. Returns when each fault was found, and the number of questions. `answers` says who answers for an address.
+    /// Runs the test for a minute. Returns when each fault was found, and the number of probes. `answers` says who answers for an address.
     fn run(vips: u8, answers: impl Fn(IpAddr) -> Vec<MacAddr>) -> (BTreeMap<IpAddr, u64>, usize) {
-        let mut test = SelfTest::default();
-        let (mut found, mut questions) = (BTreeMap::new(), 0);
+        let (mut test, mut prober) = (SelfTest::default(), Prober::new(Duration::ZERO));
+        let (mut found, mut probes) = (BTreeMap::new(), 0);
         let all: BTreeSet<IpAddr> = (0..vips).map(vip).collect();
         for millis in (0..60_000).step_by(25) {
             let after = |vip: Option<IpAddr>| all.iter().find(|other| vip.is_none_or(|vip| **other > vip)).copied();
-            if let Some(address) = test.next(Duration::from_millis(millis), BETWEEN_PERIODIC_PROBES, after) {
-                questions += 1;
-                answers(address).into_iter().for_each(|host| test.hear(address, host));
+            prober.set_time(Duration::from_millis(millis));
+            test.run(&mut prober, after);
+            for address in prober.take_probes() {
+                probes += 1;
+                answers(address).into_iter().for_each(|host| prober.hear(address, host, false));
             }
-            test.faults().keys().for_each(|vip| _ = found.entry(*vip).or_insert(millis));
+            test.faults.keys().for_each(|vip| _ = found.entry(*vip).or_insert(millis));
         }
-        (found, questions)
+        (found, probes)
     }
 
     #[test]
     fn a_vip_without_an_answer_or_with_two_is_found_within_30_seconds() {
-        let (found, questions) = run(100, |address| match address {
+        let (found, probes) = run(100, |address| match address {
             _ if NO_HOST.contains(&address) || address == vip(99) => Vec::new(),
             _ if address == vip(98) => vec![OWNER, OTHER],
             _ => vec![OWNER],
         });
         assert_eq!(found.keys().copied().collect::<Vec<_>>(), [vip(98), vip(99)]);
         assert!(found.values().all(|at| *at < 30_000), "{found:?}");
-        assert!(questions <= 5 * 60, "{questions} questions in a minute");
+        assert!(probes <= 5 * 60, "{probes} probes in a minute");
     }
 
     #[test]
@@ -152,8 +102,8 @@ mod tests {
     }
 
     #[test]
-    fn few_vips_need_few_questions() {
-        let (_, questions) = run(1, |address| if address == vip(0) { vec![OWNER] } else { Vec::new() });
-        assert_eq!(questions, 6 * 3);
+    fn few_vips_need_few_probes() {
+        let (_, probes) = run(1, |address| if address == vip(0) { vec![OWNER] } else { Vec::new() });
+        assert_eq!(probes, 6 * 3);
     }
 }

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 
+use crate::claims::{Claim, Epoch};
 use crate::hello::{Part, length};
-use crate::{Claim, Epoch};
 
 /// More parts than this are ignored. Chosen: 17,000 IPv6 vips of one node.
 const MAX_PARTS: u16 = 300;
@@ -47,10 +47,6 @@ impl OwnTable {
 
     /// Changes claims. `None` removes one. All parts are sent again, those with these vips first.
     pub(crate) fn change(&mut self, changes: impl IntoIterator<Item = (IpAddr, Option<Claim>)>, room: usize) {
-        let mut changes = changes.into_iter().peekable();
-        if changes.peek().is_none() {
-            return;
-        }
         self.generation = self.generation.wrapping_add(1);
         for (vip, claim) in changes {
             match claim {
@@ -204,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn a_takeover_wins_over_any_last_claim() {
+    fn a_failover_wins_over_any_last_claim() {
         let mut epochs = Epochs::default();
         for last in [u32::MAX - 1, u32::MAX, 0, 1 << 30].map(Epoch) {
             epochs.note(vip(1), last);

@@ -50,7 +50,7 @@ impl Timing {
         self.interval * u32::from(self.multiplier)
     }
 
-    /// After this time without a hello, other speakers ask the kernel of the speaker's node. One hello is missing less than for silence.
+    /// After this time without a hello, other speakers probe the kernel of the speaker's node. One hello is missing less than for silence.
     pub(crate) fn suspicion(self) -> Duration {
         self.silence().saturating_sub(self.interval)
     }
@@ -95,20 +95,10 @@ pub(crate) const TICK: Duration = Duration::from_millis(25);
 pub(crate) const LONGEST_TICK: Duration = Duration::from_millis(50);
 
 /// The vips of a silent speaker stay with its node for this long if the kernel of the node answers. The node still forwards connections
-/// of all clients that know its Ethernet address. Chosen: a speaker that was killed runs again by then.
+/// of all clients that know its MAC address. Chosen: a speaker that was killed runs again by then.
 pub(crate) const SPEAKER_RESTARTS: Duration = Duration::from_secs(2);
 
-/// The number of questions to the kernel of a silent node, and the time between them. If a LAN loses one frame in
-/// a hundred, all three questions are lost once in a million cases.
-pub(crate) const QUESTIONS: u8 = 3;
-pub(crate) const BETWEEN_KERNEL_PROBES: Duration = Duration::from_millis(20);
-
-/// If no host answers, all questions begin again: at once for these rounds, later after this pause. Chosen: a LAN without other hosts gets few
-/// frames, and ARP policers close no port.
-pub(crate) const FAST_ROUNDS: u8 = 3;
-pub(crate) const BETWEEN_ROUNDS: Duration = Duration::from_secs(1);
-
-/// After this time, the missing parts of a changed table do not prevent takeovers. Chosen: ten times as long as the parts of 10,000 vips need.
+/// After this time, the missing parts of a changed table do not prevent failovers. Chosen: ten times as long as the parts of 10,000 vips need.
 pub(crate) const PARTS_WITHIN: Duration = Duration::from_secs(1);
 
 /// The same if no table of the speaker was complete yet. Chosen: twice the time in which a speaker sends the most parts once.
@@ -153,7 +143,6 @@ mod tests {
             // A hello arrives before the fence of the last one ends, even if a call is late.
             assert!(timing.interval + LONGEST_TICK < timing.fence());
         }
-        assert!(Timing::default().silence() + u32::from(QUESTIONS) * BETWEEN_KERNEL_PROBES < SPEAKER_RESTARTS);
     }
 
     #[test]

@@ -1,74 +1,66 @@
-//! Vips of nodes whose hellos do not arrive, although the LAN passes ARP. This node asks for them, one after another.
+//! Vips of nodes whose hellos do not arrive, although the LAN passes ARP. This node probes them, one after another.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// The time between two questions of a node: at most 5 frames a second, however many vips and LANs there are.
-pub(crate) const BETWEEN_PERIODIC_PROBES: Duration = Duration::from_millis(200);
+use ironlb_model::MacAddr;
 
-/// A vip has no owner if this number of questions gets no answer.
-const UNANSWERED: u8 = 3;
+use crate::prober::{BETWEEN_ROUNDS, Prober, Purpose};
+
+/// The MAC address of the node that has answered for a vip. `None` if this node has yielded the vip and not probed it yet.
+type Owner = Option<MacAddr>;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Watched {
-    /// The first one is asked for now.
-    vips: VecDeque<IpAddr>,
-    has_asked: bool,
-    is_answered: bool,
-    unanswered: u8,
-    next_at: Duration,
-}
-
-/// What to do now.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Next {
-    Ask(IpAddr),
-    /// No node answers for this vip. It is not watched any longer.
-    Free(IpAddr),
+    /// The last answer for each vip.
+    pub(crate) vips: BTreeMap<IpAddr, (Duration, Owner)>,
+    /// The vip that is probed now.
+    current: Option<IpAddr>,
+    /// Every second turn goes to the owner after this one. So the time to find a dead node does not depend on the number of vips.
+    last_owner: Owner,
+    is_turn_of_owner: bool,
+    /// The owner that did not answer for the last vip, and when the first of its vips was found free.
+    silent: Option<(Owner, Duration)>,
 }
 
 impl Watched {
-    pub(crate) fn add(&mut self, vip: IpAddr) {
-        if !self.contains(vip) {
-            self.vips.push_back(vip);
-        }
-    }
-
-    pub(crate) fn contains(&self, vip: IpAddr) -> bool {
-        self.vips.contains(&vip)
-    }
-
-    pub(crate) fn retain(&mut self, is_kept: impl Fn(IpAddr) -> bool) {
-        let first = self.vips.front().copied();
-        self.vips.retain(|vip| is_kept(*vip));
-        if self.vips.front().copied() != first {
-            (self.has_asked, self.unanswered) = (false, 0);
-        }
-    }
-
-    /// A node has answered for this address.
-    pub(crate) fn hear(&mut self, address: IpAddr) {
-        self.is_answered |= self.vips.front() == Some(&address);
-    }
-
-    /// `pause` is the time between two questions.
-    pub(crate) fn next(&mut self, now: Duration, pause: Duration) -> Option<Next> {
-        if now < self.next_at || self.vips.is_empty() {
-            return None;
-        }
-        if self.has_asked && self.is_answered {
-            self.unanswered = 0;
-            self.vips.rotate_left(1);
-        } else if self.has_asked {
-            self.unanswered += 1;
-            if self.unanswered == UNANSWERED {
-                (self.has_asked, self.unanswered) = (false, 0);
-                return self.vips.pop_front().map(Next::Free);
+    /// Continues the probes. Returns the vips for which no node answers. They are not watched any longer.
+    pub(crate) fn find_free(&mut self, prober: &mut Prober) -> Vec<IpAddr> {
+        let (mut free, now) = (Vec::new(), prober.now());
+        loop {
+            self.current = self.current.filter(|vip| self.vips.contains_key(vip)).or_else(|| self.next());
+            let Some(vip) = self.current else { return free };
+            let Some(answers) = prober.probe(Purpose::Watch, vip, |answers| !answers.nodes.is_empty()) else {
+                return free;
+            };
+            self.current = None;
+            if let Some(owner) = answers.nodes.first() {
+                self.vips.insert(vip, (now, Some(*owner)));
+                self.silent = None;
+            } else if let Some((_, owner)) = self.vips.remove(&vip) {
+                free.push(vip);
+                let (_, since) = *self.silent.get_or_insert((owner, now));
+                // One silent vip may have been withdrawn, and a node that hears no host may be cut off. Otherwise the owner is dead.
+                if now >= since + BETWEEN_ROUNDS && prober.host_heard_at() > since {
+                    free.extend(self.vips.extract_if(.., |_, (_, other)| *other == owner).map(|(vip, _)| vip));
+                }
             }
         }
-        (self.has_asked, self.is_answered, self.next_at) = (true, false, now + pause);
-        self.vips.front().copied().map(Next::Ask)
+    }
+
+    /// The vip with the oldest answer: of a silent owner, or else in turn of the next owner and of all.
+    fn next(&mut self) -> Option<IpAddr> {
+        let owners = || self.vips.values().map(|(_, owner)| *owner);
+        self.silent = self.silent.filter(|(silent, _)| owners().any(|owner| owner == *silent));
+        let mut only = self.silent.map(|(owner, _)| owner);
+        self.is_turn_of_owner = !self.is_turn_of_owner;
+        if only.is_none() && self.is_turn_of_owner {
+            self.last_owner = owners().min_by_key(|owner| (*owner <= self.last_owner, *owner))?;
+            only = Some(self.last_owner);
+        }
+        let vips = self.vips.iter().filter(|(_, (_, owner))| only.is_none_or(|only| only == *owner));
+        vips.min_by_key(|(_, (at, _))| *at).map(|(vip, _)| *vip)
     }
 }
 
@@ -76,28 +68,58 @@ impl Watched {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_vip_is_free_after_three_questions_without_an_answer() {
-        let [one, two] = [1, 2].map(|n| IpAddr::from([192, 0, 2, n]));
-        let mut watched = Watched::default();
-        watched.add(one);
-        watched.add(two);
-        let mut seen = Vec::new();
-        for millis in (0..1500).step_by(25) {
-            match watched.next(Duration::from_millis(millis), BETWEEN_PERIODIC_PROBES) {
-                Some(Next::Ask(vip)) => {
-                    seen.push((millis, vip, "ask"));
-                    if vip == one {
-                        watched.hear(one);
-                    }
-                }
-                Some(Next::Free(vip)) => seen.push((millis, vip, "free")),
-                None => {}
+    fn vip(n: u16) -> IpAddr {
+        u32::from(n).to_be_bytes().into()
+    }
+
+    /// Each node owns a hundred vips.
+    fn owner(n: u16) -> MacAddr {
+        MacAddr([u8::try_from(n / 100).unwrap(); 6])
+    }
+
+    /// Watches these vips for two minutes. Returns when each vip was found free, in milliseconds.
+    fn run(vips: u16, is_silent: impl Fn(u16) -> bool, hears_hosts: bool) -> Vec<u64> {
+        let all = (0..vips).map(|n| (vip(n), (Duration::ZERO, Some(owner(n)))));
+        let mut watched = Watched { vips: all.collect(), ..Watched::default() };
+        let (mut prober, mut times, mut probes) = (Prober::new(Duration::ZERO), Vec::new(), 0);
+        for millis in (0..120_000).step_by(25) {
+            prober.set_time(Duration::from_millis(millis));
+            for free in watched.find_free(&mut prober) {
+                assert!((0..vips).any(|n| vip(n) == free && is_silent(n)), "a node answers for {free}");
+                times.push(millis);
             }
+            for probed in prober.take_probes() {
+                probes += 1;
+                (0..vips)
+                    .filter(|n| vip(*n) == probed && !is_silent(*n))
+                    .for_each(|n| prober.hear(probed, owner(n), true));
+            }
+            if hears_hosts {
+                prober.hear_any();
+            }
+            assert!(probes <= 1 + millis / 200, "{probes} probes after {millis} ms");
         }
-        let asked = [(0, one), (200, two), (400, two), (600, two)].map(|(at, vip)| (at, vip, "ask"));
-        assert_eq!(seen[..4], asked);
-        assert_eq!(seen[4], (800, two, "free"));
-        assert!(seen[5..].iter().all(|(_, vip, _)| *vip == one), "{seen:?}");
+        times
+    }
+
+    #[test]
+    fn one_silent_vip_is_free_after_three_probes_and_frees_no_other() {
+        assert_eq!(run(2, |n| n == 1, true), [800]);
+        assert_eq!(run(300, |n| n == 250, true).len(), 1);
+    }
+
+    #[test]
+    fn all_vips_of_a_dead_node_are_free_after_three_of_them_were_silent() {
+        for dead in 0..3 {
+            let times = run(300, |n| n / 100 == dead, true);
+            assert_eq!(times.len(), 100);
+            assert!(times.iter().all(|at| *at <= times[0] + 1200 && *at <= 3000), "node {dead}: {times:?}");
+            assert_eq!(times[1..3], [times[0] + 600, times[0] + 1200]);
+        }
+    }
+
+    #[test]
+    fn a_node_that_hears_no_host_probes_each_vip() {
+        assert_eq!(run(100, |_| true, false), (1..=100).map(|n| n * 600).collect::<Vec<_>>());
     }
 }

@@ -186,6 +186,8 @@ pub struct Eip {
     pub auto_assign: bool,
     /// `avoidBuggyIPs`.
     pub avoid_buggy_ips: bool,
+    /// With `allowNodeAddresses`: the addresses that `address` lists singly. A Service can have them although they are on a node.
+    pub node_addresses: BTreeSet<IpAddr>,
     /// `serviceSelector`; `None` when the field is absent.
     pub service_selector: Option<Selector>,
     /// `nodeSelector`; `None` when the field is absent.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{EipName, NodeName, ServiceId};
+use crate::{EipName, NodeName, Reason, ServiceId};
 
 /// A reference to an object.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -52,15 +52,13 @@ pub enum IssueReason {
 }
 
 impl IssueReason {
-    /// The name in conditions, Events and metric labels.
+    /// The row of this case in the table of reasons.
     #[must_use]
-    pub fn category(self) -> &'static str {
+    pub fn reason(self) -> Reason {
         match self {
-            Self::InvalidField => "InvalidField",
-            Self::Unreadable => "Unreadable",
-            Self::SpellingsDisagree => "SpellingsDisagree",
-            Self::Ignored => "Ignored",
-            Self::ClearTextPassword => "ClearTextPassword",
+            Self::InvalidField | Self::Unreadable => Reason::InvalidField,
+            Self::SpellingsDisagree | Self::Ignored => Reason::FieldIgnored,
+            Self::ClearTextPassword => Reason::PlaintextPassword,
         }
     }
 }
@@ -76,4 +74,12 @@ pub struct Issue {
     pub reason: IssueReason,
     /// What is wrong, and what to write instead.
     pub message: String,
+}
+
+impl Issue {
+    /// The field and the message.
+    #[must_use]
+    pub fn text(&self) -> String {
+        if self.field.is_empty() { self.message.clone() } else { format!("{}: {}", self.field, self.message) }
+    }
 }

@@ -23,6 +23,7 @@ mod endpoints;
 mod event;
 mod hash;
 mod hello_key;
+mod installation;
 mod issue;
 mod labels;
 mod mac;
@@ -34,6 +35,8 @@ mod patch;
 mod peering;
 mod policy;
 mod pools;
+mod reason;
+mod record;
 mod rendezvous;
 mod request;
 mod route;
@@ -44,6 +47,7 @@ mod settings;
 mod snapshot;
 mod speaker;
 mod time;
+mod topology;
 pub mod well_known;
 
 pub use address::{AddressRange, IpFamily, Pool, PoolSize, Prefix, is_subnet, successor};
@@ -53,6 +57,7 @@ pub use endpoints::{Endpoint, Endpoints, PodKey};
 pub use event::{Event, EventType};
 pub use hash::{SplitMix64, fnv, seeded_fnv};
 pub use hello_key::HelloKey;
+pub use installation::{Controller, Leader, Missing, Part, PodState, ServiceDetails, SpeakerSet};
 pub use issue::{Issue, IssueReason, ObjectRef};
 pub use labels::Labels;
 pub use mac::MacAddr;
@@ -72,6 +77,8 @@ pub use policy::{
     Statement,
 };
 pub use pools::{EipIndex, Overlap, Pools};
+pub use reason::{Reason, Severity};
+pub use record::{Allocated, Record};
 pub use rendezvous::{NodeKey, VipKey, compare_preference};
 pub use request::{ForeignRequests, Request, RequestSource};
 pub use route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
@@ -87,4 +94,5 @@ pub use speaker::{
     SpeakerReport, Taken, WithheldVip,
 };
 pub use time::{ResourceVersion, Timestamp, WallTime};
-pub use well_known::condition::ADDRESS_ASSIGNED;
+pub use topology::{is_link_local, is_same_lan, subnets};
+pub use well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};

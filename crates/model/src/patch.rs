@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Condition, EipName, IngressAddress, ObjectRef, ResourceVersion, ServiceId, WallTime};
+use crate::{Condition, EipName, IngressAddress, ObjectRef, Record, ResourceVersion, ServiceId, WallTime};
 
-/// A change of a label or an annotation.
+/// A change of a label.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change<T> {
     /// Sets this value.
@@ -25,16 +25,8 @@ pub struct ServicePatch {
     pub ingress: Option<Vec<IngressAddress>>,
     /// Label `eip.openelb.kubesphere.io/v1alpha2`.
     pub label: Option<Change<EipName>>,
-    /// Annotation `ironlb.io/addresses`.
-    pub addresses: Option<Change<String>>,
-    /// Annotation `ironlb.io/requested-eip`.
-    pub requested_eip: Option<Change<EipName>>,
-    /// Annotation `ironlb.io/ignored-addresses`.
-    pub ignored_addresses: Option<Change<String>>,
-    /// Annotation `ironlb.io/unannounced`.
-    pub unannounced: Option<Change<String>>,
-    /// Annotation `ironlb.io/inherited-addresses`.
-    pub inherited: Option<Change<String>>,
+    /// Annotation `ironlb.io/allocation`. An empty record removes it.
+    pub record: Option<Record>,
     /// `status.conditions`, merged by type.
     pub conditions: Vec<ConditionWrite>,
     /// Remove OpenELB's finalizer.
@@ -133,7 +125,7 @@ pub enum WriteOutcome {
     Conflict,
     /// The object does not exist. Nothing was written.
     Gone,
-    /// The API server refused the write: a policy, a validation, a missing right, or too many requests. Nothing was written.
+    /// The API server refused the write: a policy, a validation, a missing permission, or too many requests. Nothing was written.
     Refused {
         /// The HTTP status: 4xx.
         code: u16,

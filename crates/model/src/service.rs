@@ -7,8 +7,11 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use crate::well_known::condition::{ADDRESS_ASSIGNED, LAYER2_AND_BGP};
-use crate::{EipName, ForeignRequests, IpFamily, Labels, Prefix, RequestSource, ResourceVersion, ServiceId, WallTime};
+use crate::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN};
+use crate::{
+    EipName, ForeignRequests, IpFamily, Labels, Prefix, Reason, Record, RequestSource, ResourceVersion, ServiceId,
+    WallTime,
+};
 
 /// A list that mostly has one element, and then needs no memory on the heap.
 ///
@@ -32,6 +35,18 @@ pub enum OptIn {
     Mistaken,
     /// The annotation has another value.
     Other,
+}
+
+impl OptIn {
+    /// The status of condition `ironlb.io/OptedIn`. A Service without the annotation does not have the condition.
+    #[must_use]
+    pub fn status(self) -> Option<ConditionStatus> {
+        match self {
+            Self::Absent => None,
+            Self::Ours => Some(ConditionStatus::True),
+            Self::Mistaken | Self::Other => Some(ConditionStatus::False),
+        }
+    }
 }
 
 /// `spec.externalTrafficPolicy`.
@@ -81,7 +96,7 @@ pub struct Port {
 pub enum IngressAddress {
     /// An address.
     Ip(IpAddr),
-    /// A host name or another text. Another program wrote it, and ironlb keeps it.
+    /// A host name or another text. Another controller wrote it, and ironlb keeps it.
     Foreign(String),
 }
 
@@ -154,25 +169,12 @@ pub struct Service {
     pub requested_unreadable: Option<String>,
     /// `None` if no annotation of another load balancer adds anything, as on most Services.
     pub foreign: Option<Box<ForeignRequests>>,
-    /// Annotation `ironlb.io/ignored-addresses`: the addresses in [`ForeignRequests::ignored`] at the last write, with commas. `None` if no
-    /// ironlb that reads the annotations of other load balancers has recorded an address on the Service.
-    pub ignored_record: Option<Box<str>>,
-    /// Annotation `ironlb.io/addresses`: the addresses that the Service had, for example before a backup was restored. ironlb
-    /// treats them as a request, not as proof.
-    pub remembered: ShortVec<IpAddr>,
+    /// Annotation `ironlb.io/allocation`.
+    pub record: Record,
     /// `spec.clusterIPs`. kube-proxy handles them on every node.
     pub cluster_addresses: Vec<IpAddr>,
     /// `spec.externalIPs`. kube-proxy handles them on every node, and the owner of the Service can write any address here.
     pub external_ips: Vec<IpAddr>,
-    /// Annotation `ironlb.io/requested-eip`: the Eip that the Service requested when it got the addresses of `remembered`. Empty
-    /// if it requested none. If the text differs by address, `;` separates the texts. `None` if nothing was recorded.
-    pub requested_eip: Option<EipName>,
-    /// Annotation `ironlb.io/unannounced`: the addresses that the Service got and that no node has announced yet, the oldest first. Also
-    /// those that the Service has lost, because another host uses them.
-    pub unannounced: Vec<IpAddr>,
-    /// Annotation `ironlb.io/inherited-addresses`: the addresses that another load balancer gave the Service. That program may clear the
-    /// status while it is removed.
-    pub inherited: Vec<IpAddr>,
     /// `spec.ipFamilies`, in order.
     pub families: ShortVec<IpFamily>,
     /// `spec.ipFamilyPolicy`.
@@ -195,8 +197,8 @@ pub struct Service {
     pub has_openelb_finalizer: bool,
     /// `status.loadBalancer.ingress`. It alone decides which addresses the Service holds.
     pub ingress: ShortVec<IngressAddress>,
-    /// The last other program that wrote the status, from `managedFields`. A program that wrote the addresses comes first. The
-    /// API server does not record a program that only removes fields.
+    /// The last other controller that wrote the status, from `managedFields`. A controller that wrote the addresses comes first. The
+    /// API server does not record a controller that only removes fields.
     pub status_writer: Option<String>,
     /// The conditions that ironlb writes.
     pub conditions: Vec<Condition>,
@@ -232,19 +234,28 @@ impl Service {
         self.conditions.iter().find(|c| c.kind == kind)
     }
 
-    /// True if ironlb or OpenELB allocated this address to the Service. Other programs can write the status, too.
+    /// True if ironlb or OpenELB allocated this address to the Service. Other controllers can write the status, too.
     #[must_use]
     pub fn was_allocated(&self, address: IpAddr) -> bool {
-        match self.remembered.as_slice() {
+        match self.record.addresses.as_slice() {
             // `kubectl replace` removes the annotation, but not the condition.
             [] => self.has_openelb_finalizer || self.is_assigned(),
-            given => given.contains(&address),
+            given => given.iter().any(|allocated| allocated.ip == address),
         }
     }
 
-    /// The addresses that the annotations record: ironlb's own first, then those of another load balancer.
-    pub fn recorded(&self) -> impl Iterator<Item = IpAddr> + '_ {
-        self.remembered.iter().chain(&self.inherited).copied()
+    /// True if the status shows an address, and that ironlb served it. A tenant can write annotations, but not the status.
+    #[must_use]
+    pub fn has_address_from_ironlb(&self) -> bool {
+        // A Service that requires two families and has one is not "assigned".
+        let is_served = self.is_assigned() || self.condition(ANNOUNCED).is_some();
+        self.is_load_balancer && is_served && self.addresses().next().is_some()
+    }
+
+    /// True if the opt-in annotation has changed since ironlb last wrote the conditions.
+    #[must_use]
+    pub fn has_changed_opt_in(&self) -> bool {
+        !self.conditions.is_empty() && self.condition(OPTED_IN).map(|shown| shown.status) != self.opt_in.status()
     }
 
     /// The order of the Services that hold one address: the Service that got the address first, then the older Service, then the name.
@@ -260,18 +271,19 @@ impl Service {
     pub fn trimmed(mut self) -> Option<Self> {
         self.addresses().next().or(self.external_ips.first().copied())?;
         (self.uid, self.version, self.status_writer) = (String::new(), ResourceVersion(0), None);
-        (self.wanted_eip, self.requested_eip, self.requested_unreadable) = (None, None, None);
-        (self.foreign, self.ignored_record, self.request_source) = (None, None, None);
+        (self.wanted_eip, self.requested_unreadable, self.foreign, self.request_source) = (None, None, None, None);
         (self.requested, self.cluster_addresses, self.families) = (Vec::new(), Vec::new(), ShortVec::new());
         (self.selector, self.labels) = (Labels::default(), Labels::default());
         if let Some(first_unread) = self.ports.iter().nth(SPEAKER_PORTS).copied() {
             self.ports.split_off(&first_unread);
         }
-        // After the Eip was deleted, only this reason tells a new speaker that the address has both protocols.
-        self.conditions.retain(|condition| condition.kind == ADDRESS_ASSIGNED || condition.reason == LAYER2_AND_BGP);
+        // `Announced` changes often. It stays only if it is the proof that ironlb serves the Service, or that an address without an Eip has
+        // both protocols.
+        let is_assigned = self.is_assigned();
+        self.conditions.retain(|shown| shown.kind != ANNOUNCED || !is_assigned || shown.reason == Reason::Layer2AndBgp);
         self.conditions.shrink_to_fit();
-        self.inherited = Vec::new();
-        self.remembered.shrink_to_fit();
+        self.record =
+            Record { unannounced: std::mem::take(&mut self.record.unannounced), ..Record::of(self.record.allocated()) };
         self.ingress.shrink_to_fit();
         for condition in &mut self.conditions {
             condition.message = String::new();

@@ -47,13 +47,13 @@ impl Settings {
         self.classes().next().unwrap_or_default()
     }
 
-    /// True if ironlb serves this Service.
+    /// True if ironlb serves this Service: the settings select it, or it has an address from ironlb and its owner has not opted out since.
     #[must_use]
-    pub fn selects(&self, service: &Service) -> bool {
-        self.judge(service).1
+    pub fn serves(&self, service: &Service) -> bool {
+        self.judge(service).1 || service.has_address_from_ironlb() && !service.has_changed_opt_in()
     }
 
-    /// The rule that decides, and whether ironlb serves the Service.
+    /// The rule that decides, and whether the settings select the Service.
     #[must_use]
     pub fn judge(&self, service: &Service) -> (SelectionRule, bool) {
         if !service.is_load_balancer {

@@ -1,6 +1,7 @@
 //! The cluster at one moment.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use crate::{
@@ -46,10 +47,18 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// True if the node is Ready, or if only its kubelet has failed: its speaker renews a Lease, and its report has not expired.
+    /// The node that has this address, if the Eip allows that. ironlb then does not announce the address. A node that is alive comes first.
     #[must_use]
-    pub fn is_alive(&self, node: &Node) -> bool {
-        node.ready || self.speakers.get(&node.name).is_some_and(|report| report.ready && report.renews_lease)
+    pub fn node_with(&self, address: IpAddr, eip: &Eip) -> Option<&Node> {
+        eip.node_addresses.get(&address)?;
+        let has_it = |node: &&Node| {
+            let reported = self.speakers.get(&node.name).into_iter().flat_map(|report| {
+                let prefixes = report.interfaces.iter().flat_map(|interface| &interface.prefixes);
+                prefixes.map(|prefix| prefix.addr()).chain(report.other_addresses.iter().copied())
+            });
+            node.all_addresses().chain(reported).any(|own| own == address)
+        };
+        self.nodes.values().map(Arc::as_ref).filter(has_it).min_by_key(|node| !self.is_alive(node))
     }
 
     /// The other load balancer that also serves this Service: it has no `spec.loadBalancerClass`, or a class that ironlb takes over.
@@ -57,7 +66,7 @@ impl Snapshot {
     pub fn also_served_by(&self, service: &Service) -> Option<&OtherLoadBalancer> {
         let serves = |other: &&OtherLoadBalancer| match service.load_balancer_class.as_deref() {
             None => other.serves_classless,
-            Some(class) => self.settings.selects(service) && other.has_class(class, self.settings.first_class()),
+            Some(class) => self.settings.serves(service) && other.has_class(class, self.settings.first_class()),
         };
         self.other_load_balancers.iter().filter(|_| service.is_load_balancer).find(serves)
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{InterfaceName, IpFamily, MacAddr, NodeName, Prefix, WallTime};
+use crate::{InterfaceName, IpFamily, MacAddr, NodeName, Prefix, Reason, WallTime};
 
 /// A conflict counts for this long after the other host was last heard. Chosen: common hosts send an ARP request, which names their own
 /// address, about once a minute. So the conflict stays while the host uses the address, and ends soon after the host has stopped.
@@ -20,11 +20,11 @@ pub const MAX_CONFLICTS: usize = 100;
 pub struct Interface {
     /// The name.
     pub name: InterfaceName,
-    /// The alternative names (`ip link property`). systemd gives them to most network cards.
+    /// The alternative names (`ip link property`). systemd gives them to most network interfaces.
     pub alternative_names: Vec<InterfaceName>,
     /// The kernel's index. An interface that is created again gets a new one.
     pub index: u32,
-    /// The Ethernet address. `None` if the interface has none.
+    /// The MAC address. `None` if the interface has none.
     pub mac: Option<MacAddr>,
     /// True if the interface is up and has a carrier.
     pub up: bool,
@@ -74,7 +74,7 @@ pub struct Interfaces {
 pub struct WithheldVip {
     /// The address.
     pub vip: IpAddr,
-    /// The reason: a variant of `announce`'s enum.
+    /// The name of a [`Reason`]. A later version may report others.
     pub reason: String,
     /// The message.
     pub message: String,
@@ -84,8 +84,16 @@ impl WithheldVip {
     /// True for the reasons that only BGP has. A node reports each other reason of a vip with both protocols for Layer 2.
     #[must_use]
     pub fn is_of_bgp(reason: &str) -> bool {
-        ["BgpNotConfigured", "PolicyUnreadable", "NoBgpPeer", "NoSession", "FamilyNotCarried", "RejectedByPolicy"]
-            .contains(&reason)
+        use Reason::*;
+        [BgpNotConfigured, NoBgpPeer, BgpSessionDown, AddressFamilyNotEnabled, RejectedByPolicy]
+            .iter()
+            .any(|one| reason == *one)
+    }
+
+    /// True if another node owns the vip, and this node's probes did not get exactly one reply.
+    #[must_use]
+    pub fn is_failed_probe(&self) -> bool {
+        self.reason == Reason::NoArpReply || self.reason == Reason::MultipleResponders
     }
 }
 
@@ -94,7 +102,7 @@ impl WithheldVip {
 pub struct ReportedConflict {
     /// The address.
     pub vip: IpAddr,
-    /// The other host's Ethernet address.
+    /// The other host's MAC address.
     pub mac: MacAddr,
     /// When the host was last heard, by the node's clock. Only a change of the value matters, because the clocks of nodes differ.
     pub last_heard: WallTime,
@@ -118,11 +126,12 @@ pub struct ReportedInterface {
 pub struct BgpReport {
     /// The BgpPeers with an established session, by name, and the negotiated families.
     pub established: BTreeMap<String, BTreeSet<IpFamily>>,
+    /// True if the node has just booted. It then advertises only the vips that its routers do not have from other nodes.
+    pub booting: bool,
     /// The BgpPeers whose session is not established, by name, and the cause if it is known. Only set in reports that were read
     /// from a Speaker object.
     pub down: BTreeMap<String, Option<String>>,
-    /// The BgpPeers in `down` that select the node but cannot have a session, by name, and the reason: a variant of `announce`'s
-    /// enum.
+    /// The BgpPeers in `down` that select the node but cannot have a session, by name, and the name of the [`Reason`].
     pub refused: BTreeMap<String, String>,
     /// The vips that the node advertises in an established session. The list has a limit.
     pub advertised: BTreeSet<IpAddr>,
@@ -147,15 +156,17 @@ pub struct Taken {
 pub struct SpeakerReport {
     /// The node.
     pub node: NodeName,
-    /// True if this report counts: the speaker has started, and the report has not expired. The speaker of an expired report has ended, or
+    /// True if this report counts: the speaker has started, and the report has not expired. The speaker of an expired report has exited, or
     /// has only lost the API server and still serves.
     pub ready: bool,
-    /// True if the speaker renews a Lease, so that its report can expire.
-    pub renews_lease: bool,
-    /// The Ethernet addresses of the node's interfaces. They show that a frame comes from a node of the cluster.
+    /// The MAC addresses of the node's interfaces. They show that a frame comes from a node of the cluster.
     pub macs: Vec<MacAddr>,
     /// The interfaces on which the speaker could answer. Other speakers read here which nodes are in a vip's subnet.
     pub interfaces: Vec<ReportedInterface>,
+    /// The addresses on the other interfaces, such as `lo`, except those of kube-proxy. The list has a limit.
+    pub other_addresses: Vec<IpAddr>,
+    /// True if kube-proxy binds the addresses of Services on this node, as it does in IPVS mode.
+    pub ipvs: bool,
     /// True if kube-proxy on the node answers. `None` if this is not known.
     pub kube_proxy: Option<bool>,
     /// The default gateways of the node.
@@ -178,24 +189,28 @@ pub struct SpeakerReport {
     pub bgp: BgpReport,
     /// The vips that the node does not announce, with the reason. The list has a limit.
     pub withheld: Vec<WithheldVip>,
+    /// Number of entries that `withheld` would have without its limit.
+    pub withheld_count: u64,
     /// The vips that a host outside the cluster uses. The list has a limit.
     pub conflicts: Vec<ReportedConflict>,
 }
 
 impl SpeakerReport {
-    /// The limit of `withheld`, as in the schema of the Speaker. A full list has the lowest vips.
+    /// The limit of `withheld`, as in the schema of the Speaker.
     pub const MAX_WITHHELD: usize = 100;
+
+    /// The limit of `other_addresses`. Chosen: providers route a few floating addresses to a server.
+    pub const MAX_OTHER_ADDRESSES: usize = 100;
 
     /// What other speakers read of a report. Then changes of the other fields cause no decision on their nodes.
     #[must_use]
     pub fn trimmed(self) -> Self {
-        let Self { node, ready, renews_lease, macs, interfaces, kube_proxy, key_id, withheld, .. } = self;
-        let bgp = BgpReport { established: self.bgp.established, ..BgpReport::default() };
+        let Self { node, ready, macs, interfaces, kube_proxy, key_id, withheld, .. } = self;
+        let bgp = BgpReport { established: self.bgp.established, booting: self.bgp.booting, ..BgpReport::default() };
         let hears = self.hears.into_keys().map(|interface| (interface, BTreeSet::new())).collect();
         Self {
             node,
             ready,
-            renews_lease,
             macs,
             interfaces,
             kube_proxy,
@@ -205,6 +220,7 @@ impl SpeakerReport {
             bgp,
             recently_owned: self.recently_owned,
             forwards: self.forwards,
+            other_addresses: self.other_addresses,
             ..Self::default()
         }
     }

@@ -8,6 +8,10 @@ pub const LOAD_BALANCER_CLASS: &str = "ironlb.io/ironlb";
 /// ironlb uses only the BgpConf with this name.
 pub const BGP_CONF_NAME: &str = "default";
 
+/// The namespaces in the manifests and guides of OpenELB, MetalLB, PureLB, Cilium and kube-vip. The chart has the same list.
+pub const USUAL_NAMESPACES: [&str; 6] =
+    ["openelb-system", "metallb-system", "purelb", "purelb-system", "cilium", "kube-system"];
+
 /// Annotations.
 pub mod annotation {
     /// On a Service: ironlb serves the Service if the value is [`OPT_IN_VALUE`], and does not serve it for any other value.
@@ -23,18 +27,8 @@ pub mod annotation {
     /// On an Eip: `true` makes it the default Eip, for Services that name none.
     pub const DEFAULT_EIP: &str = "eip.openelb.kubesphere.io/is-default-eip";
 
-    /// On a Service: the addresses that it has, with commas. ironlb reads them only as a request.
-    pub const ADDRESSES: &str = "ironlb.io/addresses";
-    /// On a Service: the value of [`WANTED_EIP`] when the Service got its addresses, or empty. If the two differ, the user has changed
-    /// the request.
-    pub const REQUESTED_EIP: &str = "ironlb.io/requested-eip";
-    /// On a Service: the addresses that an annotation of another load balancer requested when ironlb first read it, if the Service had
-    /// others. Mostly empty. If the Service has this annotation, any other request is the user's change.
-    pub const IGNORED_ADDRESSES: &str = "ironlb.io/ignored-addresses";
-    /// On a Service: the addresses that it got and that no node has announced yet, with commas. ironlb may still replace them.
-    pub const UNANNOUNCED: &str = "ironlb.io/unannounced";
-    /// On a Service: the addresses that another load balancer gave it, with commas. ironlb reads them only as a request.
-    pub const INHERITED: &str = "ironlb.io/inherited-addresses";
+    /// On a Service: the [`Record`](crate::Record) of its addresses, in JSON. ironlb writes it.
+    pub const ALLOCATION: &str = "ironlb.io/allocation";
     /// On a Node: drains the node. Its speaker hands over its vips and takes no new ones.
     pub const DRAIN: &str = "ironlb.io/drain";
     /// On a Node: it takes these vips from their owners, with commas. `ironlb rebalance` sets and removes the annotation.
@@ -89,36 +83,26 @@ pub mod manager {
     pub const CONTROLLER: &str = "ironlb-controller";
 }
 
-/// Condition types.
+/// Condition types. A condition that exists only during a problem has the name of its [`Reason`](crate::Reason) as its type.
 pub mod condition {
     /// Of a Service: it has an address.
     pub const ADDRESS_ASSIGNED: &str = "ironlb.io/AddressAssigned";
     /// Of a Service: its addresses are announced.
     pub const ANNOUNCED: &str = "ironlb.io/Announced";
-    /// The reason of [`ANNOUNCED`] while a node answers for the address and nodes advertise it.
-    pub const LAYER2_AND_BGP: &str = "Layer2AndBgp";
+    /// Of a Service with [the opt-in annotation](super::annotation::OPT_IN): whether its value selected ironlb at the last write.
+    pub const OPTED_IN: &str = "ironlb.io/OptedIn";
     /// Of an Eip or BgpConf: it is valid and in use.
     pub const READY: &str = "Ready";
-    /// Of an Eip: some of its addresses belong to an older Eip.
-    pub const OVERLAPPING: &str = "Overlapping";
-    /// Of an Eip: it has no free address.
-    pub const EXHAUSTED: &str = "Exhausted";
-    /// Of an Eip: Services have addresses that are reserved for other Services.
-    pub const RESERVATION_HELD: &str = "ReservationHeld";
-    /// Of an Eip: another host uses one of its addresses.
-    pub const CONFLICT: &str = "Conflict";
-    /// Of an Eip: packets for unused addresses of an aggregate loop between a node and a router.
-    pub const DISCARD_ROUTE_MISSING: &str = "DiscardRouteMissing";
     /// Of a BgpConf or BgpPeer: its fields are valid.
     pub const ACCEPTED: &str = "Accepted";
     /// Of a BgpPeer: every selected node has its session.
     pub const ESTABLISHED: &str = "Established";
-    /// Of an Eip: `status.used` does not list all addresses. The counters are exact.
-    pub const USED_TRUNCATED: &str = "UsedTruncated";
 }
 
-/// Reasons of Events, as in OpenELB.
+/// The names of Events that follow an action, most as in OpenELB. Other Events have the name of a [`Reason`](crate::Reason).
 pub mod event {
+    /// Normal, on an Eip: ironlb now manages the addresses that OpenELB allocated.
+    pub const TAKEN_OVER: &str = "TakenOver";
     /// Normal, on a Service: it got an address.
     pub const ASSIGN_IP: &str = "AssignIP";
     /// Warning, on a Service: it got no address.

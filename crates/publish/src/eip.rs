@@ -1,259 +1,89 @@
-//! What an Eip shows: OpenELB's status, conditions, and the Events about them.
-//!
-//! The counters come from the statuses of Services. So an address counts only after the write on its Service has succeeded.
-
-mod capacity;
-mod conditions;
+//! The status of an Eip in OpenELB's format, and the Events about it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
-use std::sync::Arc;
 
-pub use capacity::{Capacity, is_full_by_design};
-use conditions::{Facts, conditions, is_eip_condition, looping_aggregates, looping_message};
-use ironlb_ipam::{AllocatablePools, Overlay, Reserved, by_priority, is_held};
+use ironlb_diagnose::{EipProjection, counted};
+use ironlb_model::well_known::condition::READY;
+use ironlb_model::well_known::event;
 use ironlb_model::{
-    Condition, ConditionStatus, ConflictDetection, Eip, EipIndex, EipName, EipPatch, EipStatusText, Event, EventType,
-    IpFamily, ObjectRef, PoolSize, ServiceId, Snapshot, TimedCondition, TrafficPolicy,
+    Condition, ConditionStatus, EipPatch, EipStatusText, Event, EventType, IpFamily, ObjectRef, Reason, ServiceId,
+    TimedCondition,
 };
 
-use crate::condition::{
-    CONFLICT, DISCARD_ROUTE_MISSING, READY, USED_TRUNCATED, condition, counted, issue_conditions, replacement,
-};
-use crate::event;
+use crate::condition::replacement;
 
-/// `status.used` has at most this many entries. Chosen with [`MAX_USED_BYTES`]: etcd takes 1.5 MiB for an object by default.
-const MAX_USED_ENTRIES: usize = 20_000;
-
-/// `status.used` has at most this size: half of what etcd takes for an object by default. `managedFields` repeats each key and needs the
-/// other half.
-pub(crate) const MAX_USED_BYTES: usize = 768 * 1024;
-
-/// Addresses in use, sorted. An address that several Services share has an entry for each.
-type Used<'a> = Vec<(IpAddr, &'a ServiceId)>;
-
-/// What an Eip should show.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct EipProjection<'a> {
-    pub eip: &'a Arc<Eip>,
-    /// The number of addresses in use. It is exact even if `used` is cut.
-    pub usage: u64,
-    /// The number of addresses that Services can get from this Eip.
-    pub pool_size: PoolSize,
-    /// True if no address is free.
-    pub occupied: bool,
-    /// One for each family that the Eip has.
-    pub capacities: Vec<Capacity>,
-    /// The number of addresses that condition `Conflict` is about.
-    pub conflicts: usize,
-    pub used: Used<'a>,
-    pub conditions: Vec<Condition>,
+/// The patch after which the Eip shows `wanted`. `None` if nothing changes.
+pub(crate) fn patch(wanted: &EipProjection<'_>) -> Option<EipPatch> {
+    let shown = &wanted.eip.status;
+    let status = text(wanted);
+    let conditions = replacement(&shown.conditions, &shown.condition_times, &wanted.conditions);
+    let is_same = (shown.occupied, shown.usage, shown.pool_size) == (status.occupied, status.usage, status.pool_size)
+        && shown.first_ip == status.first_ip
+        && shown.last_ip == status.last_ip
+        && (shown.v4, shown.ready, shown.has_unreadable_used) == (status.v4, status.ready, false)
+        && shown.used.iter().flat_map(|(a, ids)| ids.iter().map(|id| (*a, id))).eq(wanted.used.iter().copied());
+    if is_same && conditions.is_none() {
+        return None;
+    }
+    let conditions = conditions.unwrap_or_else(|| {
+        // No condition changes. The patch still lists all conditions, because it replaces the whole status.
+        let since = |c: &Condition| shown.condition_times.get(c.kind.as_str()).copied();
+        shown.conditions.iter().map(|c| TimedCondition { condition: c.clone(), since: since(c) }).collect()
+    });
+    Some(EipPatch {
+        eip: wanted.eip.name.clone(),
+        version: wanted.eip.version,
+        generation: wanted.eip.generation,
+        status: EipStatusText { used: wanted.used_text(), conditions, ..status },
+    })
 }
 
-/// What each Eip should show, in the order of their names.
-pub(crate) fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipProjection<'a>> {
-    let pools = AllocatablePools::new(snapshot);
-    let reserved = Reserved::new(&pools);
-    let mut used = vec![Used::new(); snapshot.eips.len()];
-    let mut facts: BTreeMap<EipIndex, Facts<'_, '_>> = BTreeMap::new();
-    for service in snapshot.services.values() {
-        for address in service.addresses() {
-            if let Some(eip) =
-                pools.eip_of(address, &service.id).filter(|_| is_held(service, address, snapshot, &pools))
-            {
-                used[eip.number()].push((address, &service.id));
-                if service.traffic_policy == TrafficPolicy::Cluster && is_weighted(pools.eip(eip)) {
-                    facts.entry(eip).or_default().unweighted.insert(&service.id);
-                }
-            }
-            if let Some(entry) = reserved.against(address, service) {
-                facts.entry(entry.eip).or_default().held_against_reservation.insert((address, &service.id));
-            }
-        }
-    }
-    for (address, conflict) in &overlay.conflicts {
-        let detects = |eip: &EipIndex| pools.eip(*eip).conflict_detection != ConflictDetection::Off;
-        if let Some(eip) = pools.spanning(*address).filter(detects) {
-            facts.entry(eip).or_default().conflicts.push((*address, conflict));
-        }
-    }
-    let looping = looping_aggregates(snapshot);
-    let mut issues = issue_conditions(&snapshot.issues);
-    let mut defaults: Vec<&Eip> = snapshot.eips.values().map(AsRef::as_ref).filter(|eip| eip.is_default).collect();
-    defaults.sort_by(|a, b| by_priority(a, b));
-    let first_defaults: Vec<(IpFamily, &Eip)> = [IpFamily::V4, IpFamily::V6]
-        .into_iter()
-        .filter_map(|family| Some((family, *defaults.iter().find(|eip| eip.span.size_of(family) > 0)?)))
-        .collect();
-    let mut all: Vec<EipProjection<'_>> = pools
-        .all()
-        .zip(used)
-        .map(|((index, eip), used)| {
-            let issues = issues.remove(&ObjectRef::Eip(eip.name.clone())).unwrap_or_default();
-            let looping = looping_message(eip, &looping);
-            let facts = Facts { looping, issues, ..facts.remove(&index).unwrap_or_default() };
-            project(&pools, &reserved, index, used, &first_defaults, facts)
-        })
-        .collect();
-    all.sort_by(|a, b| a.eip.name.cmp(&b.eip.name));
-    all
-}
-
-fn project<'a>(
-    pools: &AllocatablePools<'a>,
-    reserved: &Reserved<'a>,
-    index: EipIndex,
-    mut used: Used<'a>,
-    first_defaults: &[(IpFamily, &Eip)],
-    facts: Facts<'_, '_>,
-) -> EipProjection<'a> {
-    let eip = pools.eip(index);
-    used.sort_unstable();
-    let addresses: Vec<IpAddr> = holdings(&used).map(|(address, _)| address).collect();
-    let in_use = pools.in_use(index);
-    let pool_size = eip.pool.size().saturating_sub(in_use.size());
-    let inside = addresses.iter().filter(|address| eip.pool.contains(**address) && !in_use.contains(**address)).count();
-    let capacities = Capacity::all(eip, pools.pool(index), reserved.open(pools, index), &addresses);
-    let mut conditions = conditions(pools, &capacities, index, &addresses, first_defaults, &facts);
-    let conflicts = facts.conflicts.len();
-    if cut(&mut used) {
+/// The Events that follow the patch.
+pub(crate) fn events(wanted: &EipProjection<'_>) -> Vec<Event> {
+    let eip = wanted.eip;
+    let event = |kind, reason, message| Event {
+        object: ObjectRef::Eip(eip.name.clone()),
+        uid: eip.uid.clone(),
+        kind,
+        reason,
+        message,
+    };
+    let mut events = Vec::new();
+    let is_from_openelb = eip.has_openelb_finalizer || eip.status.first_ip.is_some();
+    if is_from_openelb && eip.status.conditions.is_empty() {
+        let holders: BTreeSet<&ServiceId> = wanted.used.iter().map(|(_, holder)| *holder).collect();
         let message = format!(
-            "status.used lists the first {} of {} in use; the counters are exact",
-            used.len(),
-            counted(addresses.len(), "address")
+            "taken over from OpenELB: {} in use by {}; no address changes",
+            counted(wanted.usage, "address"),
+            counted(holders.len(), "Service")
         );
-        conditions.push(condition(USED_TRUNCATED, ConditionStatus::True, USED_TRUNCATED, message));
+        events.push(event(EventType::Normal, event::TAKEN_OVER, message));
     }
-    conditions.extend(facts.issues);
-    let occupied = PoolSize::try_from(inside).is_ok_and(|inside| inside >= pool_size);
-    let usage = u64::try_from(addresses.len()).unwrap_or(u64::MAX);
-    EipProjection { eip, usage, pool_size, occupied, capacities, conflicts, used, conditions }
+    let wanted = |kind: Reason| wanted.conditions.iter().find(|c| c.kind == kind);
+    if let Some(conflict) = wanted(Reason::AddressConflict).filter(|conflict| !eip.status.conditions.contains(conflict))
+    {
+        events.push(event(EventType::Warning, Reason::AddressConflict.name(), conflict.message.clone()));
+    }
+    let is_shown = eip.status.conditions.iter().any(|c| c.kind == Reason::DiscardRouteMissing);
+    if let Some(missing) = wanted(Reason::DiscardRouteMissing).filter(|_| !is_shown) {
+        events.push(event(EventType::Warning, Reason::DiscardRouteMissing.name(), missing.message.clone()));
+    }
+    events
 }
 
-fn is_weighted(eip: &Eip) -> bool {
-    eip.in_bgp() && eip.routes.weighted
-}
-
-/// Each address in use with its holders.
-fn holdings<'u, 'a>(
-    used: &'u [(IpAddr, &'a ServiceId)],
-) -> impl Iterator<Item = (IpAddr, &'u [(IpAddr, &'a ServiceId)])> {
-    used.chunk_by(|(a, _), (b, _)| a == b).filter_map(|group| Some((group.first()?.0, group)))
-}
-
-/// Removes the highest addresses if an object cannot hold all. True if any was removed.
-fn cut(used: &mut Used<'_>) -> bool {
-    let (mut bytes, mut entries, mut fits) = (0, 0, 0);
-    for (address, holders) in holdings(used) {
-        bytes += entry_bytes(address, holders);
-        entries += 1;
-        if entries > MAX_USED_ENTRIES || bytes > MAX_USED_BYTES {
-            break;
-        }
-        fits += holders.len();
-    }
-    let is_cut = fits < used.len();
-    used.truncate(fits);
-    is_cut
-}
-
-/// The size of an entry in JSON: both texts, four quotes, a colon and a comma.
-fn entry_bytes(address: IpAddr, holders: &[(IpAddr, &ServiceId)]) -> usize {
-    // The longest text of an address: 15 characters (IPv4), 39 (IPv6). An upper bound is enough, and is fast to compute.
-    let key = if address.is_ipv4() { 15 } else { 39 };
-    let names: usize = holders.iter().map(|(_, id)| id.namespace.as_str().len() + id.name.len() + 2).sum();
-    key + names + 6
-}
-
-impl EipProjection<'_> {
-    /// The patch after which the Eip shows this. `None` if nothing changes.
-    pub(crate) fn patch(&self) -> Option<EipPatch> {
-        let shown = &self.eip.status;
-        let status = self.text();
-        let conditions = replacement(&shown.conditions, &shown.condition_times, &self.conditions, is_eip_condition);
-        let is_same = (shown.occupied, shown.usage, shown.pool_size)
-            == (status.occupied, status.usage, status.pool_size)
-            && shown.first_ip == status.first_ip
-            && shown.last_ip == status.last_ip
-            && (shown.v4, shown.ready, shown.has_unreadable_used) == (status.v4, status.ready, false)
-            && shown.used.iter().flat_map(|(a, ids)| ids.iter().map(|id| (*a, id))).eq(self.used.iter().copied());
-        if is_same && conditions.is_none() {
-            return None;
-        }
-        let conditions = conditions.unwrap_or_else(|| {
-            // No condition changes. The patch still lists all conditions, because it replaces the whole status.
-            let since = |c: &Condition| shown.condition_times.get(c.kind.as_str()).copied();
-            shown.conditions.iter().map(|c| TimedCondition { condition: c.clone(), since: since(c) }).collect()
-        });
-        Some(EipPatch {
-            eip: self.eip.name.clone(),
-            version: self.eip.version,
-            generation: self.eip.generation,
-            status: EipStatusText { used: self.used_text(), conditions, ..status },
-        })
-    }
-
-    /// The Events that follow the patch.
-    pub(crate) fn events(&self) -> Vec<Event> {
-        let eip = self.eip;
-        let event = |kind, reason, message| Event {
-            object: ObjectRef::Eip(eip.name.clone()),
-            uid: eip.uid.clone(),
-            kind,
-            reason,
-            message,
-        };
-        let mut events = Vec::new();
-        let is_from_openelb = eip.has_openelb_finalizer || eip.status.first_ip.is_some();
-        if is_from_openelb && eip.status.conditions.is_empty() {
-            let holders: BTreeSet<&ServiceId> = self.used.iter().map(|(_, holder)| *holder).collect();
-            let message = format!(
-                "taken over from OpenELB: {} in use by {}; no address changes",
-                counted(self.usage, "address"),
-                counted(holders.len(), "Service")
-            );
-            events.push(event(EventType::Normal, event::TAKEN_OVER, message));
-        }
-        let wanted = |kind: &str| self.conditions.iter().find(|c| c.kind == kind);
-        if let Some(conflict) = wanted(CONFLICT).filter(|conflict| !eip.status.conditions.contains(conflict)) {
-            events.push(event(EventType::Warning, event::CONFLICT, conflict.message.clone()));
-        }
-        let is_shown = eip.status.conditions.iter().any(|c| c.kind == DISCARD_ROUTE_MISSING);
-        if let Some(missing) = wanted(DISCARD_ROUTE_MISSING).filter(|_| !is_shown) {
-            events.push(event(EventType::Warning, event::DISCARD_ROUTE_MISSING, missing.message.clone()));
-        }
-        events
-    }
-
-    /// The status without `used` and conditions. Their texts are made only for a write.
-    fn text(&self) -> EipStatusText {
-        let (first, last) = (self.eip.span.first(), self.eip.span.last());
-        EipStatusText {
-            occupied: self.occupied,
-            usage: self.usage,
-            pool_size: i64::try_from(self.pool_size).unwrap_or(i64::MAX),
-            first_ip: first.map(|a| a.to_string()),
-            last_ip: last.map(|a| a.to_string()),
-            v4: first.is_some_and(|a| IpFamily::of(a) == IpFamily::V4),
-            ready: self.conditions.iter().any(|c| c.kind == READY && c.status == ConditionStatus::True),
-            used: BTreeMap::new(),
-            conditions: Vec::new(),
-        }
-    }
-
-    fn used_text(&self) -> BTreeMap<String, String> {
-        let names =
-            |ids: &[(IpAddr, &ServiceId)]| ids.iter().map(|(_, id)| id.to_string()).collect::<Vec<_>>().join(";");
-        holdings(&self.used).map(|(address, holders)| (address.to_string(), names(holders))).collect()
-    }
-
-    /// The size of `used` in bytes. The cost of a write grows with it.
-    pub(crate) fn bytes(&self) -> usize {
-        holdings(&self.used).map(|(address, holders)| entry_bytes(address, holders)).sum()
-    }
-
-    pub(crate) fn name(&self) -> &EipName {
-        &self.eip.name
+/// The status without `used` and conditions. Their texts are made only for a write.
+fn text(wanted: &EipProjection<'_>) -> EipStatusText {
+    let (first, last) = (wanted.eip.span.first(), wanted.eip.span.last());
+    EipStatusText {
+        occupied: wanted.occupied,
+        usage: wanted.usage,
+        pool_size: i64::try_from(wanted.pool_size).unwrap_or(i64::MAX),
+        first_ip: first.map(|a| a.to_string()),
+        last_ip: last.map(|a| a.to_string()),
+        v4: first.is_some_and(|a| IpFamily::of(a) == IpFamily::V4),
+        ready: wanted.conditions.iter().any(|c| c.kind == READY && c.status == ConditionStatus::True),
+        used: BTreeMap::new(),
+        conditions: Vec::new(),
     }
 }
 

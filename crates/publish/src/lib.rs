@@ -7,7 +7,7 @@
 //! Invariants:
 //! - An Event follows a write that succeeded, or the change of a condition. So ironlb does not repeat Events, except on Services that it does not write.
 //! - An object has at most one write in flight.
-//! - If another program keeps undoing a write, the write is repeated less and less often.
+//! - If another controller keeps undoing a write, the write is repeated less and less often.
 //! - A failed write delays no other object.
 //! - While OpenELB runs, nothing is written but Events.
 //!
@@ -16,27 +16,17 @@
 #![forbid(unsafe_code)]
 
 mod action;
-mod announcers;
-mod bgp;
-mod causes;
 mod condition;
 mod eip;
-mod event;
-mod explain;
 mod in_flight;
 mod memory;
-mod overview;
 mod service;
 mod sessions;
 mod step;
 
 pub use action::{Action, ActionId, Planned};
-pub use condition::{ADDRESS_ASSIGNED, ANNOUNCED, READY, counted, escaped, needs_escape};
-pub use eip::{Capacity, is_full_by_design};
-pub use explain::{Explanation, VipReport, explain};
 pub use in_flight::{InFlight, Write, WriteState};
 pub use memory::{Aim, Limits, Memory, Retry};
-pub use overview::{AddressState, EipState, Overview, SpeakerState, overview};
 pub use step::{Step, step};
 
 #[cfg(test)]

@@ -3,7 +3,6 @@
 //! The statuses of Services show which Service holds which address. This memory does not decide that. So a new leader starts with an empty
 //! memory and loses only waits: after failed writes, for a `reuseDelay`, for a contended status, for the Eip of a restored Service.
 
-mod contention;
 mod retries;
 mod rewrites;
 mod unserved;
@@ -11,10 +10,9 @@ mod unserved;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use contention::Contention;
-use ironlb_ipam::{ConflictMemory, Overlay, Plan, Reason, RestoreWaits, Reuse};
+use ironlb_ipam::{Cause, ConflictMemory, Overlay, Plan, RestoreWaits, Reuse};
 use ironlb_model::{
-    EipName, Event, EventType, NodeName, ObjectRef, ResourceVersion, Snapshot, Timestamp, WriteOutcome,
+    EipName, Event, EventType, NodeName, ObjectRef, Reason, ResourceVersion, Snapshot, Timestamp, WriteOutcome,
 };
 pub use retries::Retry;
 pub use rewrites::Aim;
@@ -22,9 +20,9 @@ use rewrites::Rewrites;
 use unserved::Unserved;
 
 use crate::action::ActionId;
-use crate::event;
 use crate::in_flight::{InFlight, Write, WriteState, version_of};
 use crate::sessions::KnownSessions;
+use ironlb_model::well_known::event;
 
 /// Time limits that the controller uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +39,6 @@ pub struct Memory {
     last_id: u64,
     in_flight: InFlight,
     retries: BTreeMap<ObjectRef, Retry>,
-    contention: Contention,
     rewrites: Rewrites,
     eip_not_before: BTreeMap<EipName, Timestamp>,
     /// Events to send.
@@ -52,7 +49,7 @@ pub struct Memory {
     unserved: Unserved,
     sessions: KnownSessions,
     /// The reason of the last Events about OpenELB, and the Eips with such an Event.
-    reported_openelb: (Option<Reason>, BTreeSet<EipName>),
+    reported_openelb: (Option<Cause>, BTreeSet<EipName>),
 }
 
 impl Memory {
@@ -64,7 +61,6 @@ impl Memory {
             last_id: 0,
             in_flight: InFlight::default(),
             retries: BTreeMap::new(),
-            contention: Contention::default(),
             rewrites: Rewrites::default(),
             eip_not_before: BTreeMap::new(),
             events: Vec::new(),
@@ -95,27 +91,30 @@ impl Memory {
                 self.retries.remove(&object);
                 self.in_flight.unanswered.remove(&object);
                 self.events.append(&mut write.events);
-                if self.rewrites.on_written(&object, write.aim, now) {
+                if self.rewrites.on_written(&object, &write, now) {
                     self.report_rewrites(&object, &write);
                 }
                 if let ObjectRef::Service(id) = &object {
-                    self.contention.on_written(id, &write.addresses, now);
                     self.reuse.note_written(id, &write.addresses, now);
                 }
                 write.state = WriteState::Written(version);
                 self.in_flight.keep(object, write);
             }
             // The next round would find the same write due, so it has to wait.
-            WriteOutcome::Unchanged { .. } => self.fail(&object, "the write changed nothing".to_owned(), None, now),
-            WriteOutcome::Conflict => self.fail(&object, "the object had changed".to_owned(), Some(write.sent), now),
+            WriteOutcome::Unchanged { .. } => {
+                self.fail(&object, &write, "the write changed nothing".to_owned(), None, now)
+            }
+            WriteOutcome::Conflict => {
+                self.fail(&object, &write, "the object had changed".to_owned(), Some(write.sent), now)
+            }
             // The write was not carried out, and the object is not the reason.
             WriteOutcome::Refused { code: WriteOutcome::TOO_MANY_REQUESTS, .. } | WriteOutcome::Unreachable { .. } => {}
             WriteOutcome::Refused { message, .. } => {
                 self.report_refusal(&object, &write, &message);
-                self.fail(&object, message, None, now);
+                self.fail(&object, &write, message, None, now);
             }
             WriteOutcome::Unknown { .. } => {
-                self.fail(&object, "no answer".to_owned(), None, now);
+                self.fail(&object, &write, "no answer".to_owned(), None, now);
                 self.in_flight.unanswered.insert(object.clone(), write.clone());
                 // No other Service may get the addresses meanwhile. Other writes are repeated if they are still due.
                 if matches!(object, ObjectRef::Service(_)) {
@@ -141,13 +140,19 @@ impl Memory {
     pub(crate) fn observe(&mut self, snapshot: &Snapshot, now: Timestamp) -> Overlay {
         self.events.extend(self.in_flight.observe(snapshot));
         self.retries.retain(|object, retry| {
+            let is_recreated =
+                |id| snapshot.services.get(id).zip(retry.uid.as_ref()).is_some_and(|(now, uid)| now.uid != *uid);
             version_of(object, snapshot).is_some_and(|version| retry.stale.is_none_or(|stale| version <= stale))
+                && !matches!(object, ObjectRef::Service(id) if is_recreated(id))
         });
         self.rewrites.forget_old(now);
         self.eip_not_before.retain(|_, not_before| *not_before > now);
         let ended = self.in_flight.services().filter(|(_, write)| write.state != WriteState::Sent);
+        let contended = self.rewrites.contended(snapshot, now);
+        let contended =
+            contended.filter(|(service, _)| !self.in_flight.contains(&ObjectRef::Service(service.id.clone())));
         Overlay {
-            contended: self.contention.observe(snapshot, &self.in_flight, now),
+            contended: contended.map(|(service, _)| (service.id.clone(), service.status_writer.clone())).collect(),
             released: self.reuse.observe(snapshot, ended.map(|(id, write)| (id, write.addresses.as_slice())), now),
             conflicts: self.conflicts.observe(snapshot, self.limits.conflict_counts, now),
             waited: self.restores.observe(snapshot, now),
@@ -171,7 +176,7 @@ impl Memory {
         }
     }
 
-    /// The time until which this write waits, because another program has undone the same write several times.
+    /// The time until which this write waits, because another controller has undone the same write several times.
     pub(crate) fn rewrite_not_before(
         &self,
         object: &ObjectRef,
@@ -216,8 +221,8 @@ impl Memory {
     pub(crate) fn report_openelb(&mut self, snapshot: &Snapshot) {
         let reason = match (&snapshot.openelb[..], &snapshot.late_openelb[..]) {
             ([], []) => None,
-            ([], what) => Some(Reason::OpenElbAfterTakeOver { what: what.to_vec() }),
-            (what, _) => Some(Reason::OpenElbRunning { what: what.to_vec() }),
+            ([], what) => Some(Cause::OpenElbAfterTakeOver { what: what.to_vec() }),
+            (what, _) => Some(Cause::OpenElbRunning { what: what.to_vec() }),
         };
         if self.reported_openelb.0 != reason {
             self.reported_openelb = (reason, BTreeSet::new());
@@ -228,7 +233,7 @@ impl Memory {
                 object: ObjectRef::Eip(eip.name.clone()),
                 uid: eip.uid.clone(),
                 kind: EventType::Warning,
-                reason: reason.category(),
+                reason: Reason::OpenElbRunning.name(),
                 message: reason.to_string(),
             });
         }
@@ -265,23 +270,30 @@ impl Memory {
         self.conflicts.first_end(self.limits.conflict_counts, now)
     }
 
-    pub(crate) fn first_contention_end(&self) -> Option<Timestamp> {
-        self.contention.first_end()
+    pub(crate) fn first_contention_end(&self, snapshot: &Snapshot, now: Timestamp) -> Option<Timestamp> {
+        self.rewrites.contended(snapshot, now).map(|(_, until)| until).min()
     }
 
-    fn fail(&mut self, object: &ObjectRef, message: String, stale: Option<ResourceVersion>, now: Timestamp) {
+    fn fail(
+        &mut self,
+        object: &ObjectRef,
+        write: &Write,
+        message: String,
+        stale: Option<ResourceVersion>,
+        now: Timestamp,
+    ) {
         let retry = Retry::after(self.retries.get(object), object, message, stale, now);
-        self.retries.insert(object.clone(), retry);
+        self.retries.insert(object.clone(), Retry { uid: write.uid.clone(), ..retry });
     }
 
     fn report_rewrites(&mut self, object: &ObjectRef, write: &Write) {
-        let message = "another program keeps undoing the label, annotations or status that ironlb writes, so ironlb writes them less and \
-                       less often; let that program ignore label eip.openelb.kubesphere.io/v1alpha2 and all keys with ironlb.io/";
+        let message = "another controller keeps undoing the label, annotation or status that ironlb writes, so ironlb writes them less \
+                       and less often; let that controller ignore the status, label eip.openelb.kubesphere.io/v1alpha2 and all keys with ironlb.io/";
         self.events.extend(write.uid.clone().map(|uid| Event {
             object: object.clone(),
             uid,
             kind: EventType::Warning,
-            reason: event::WRITES_UNDONE,
+            reason: Reason::WritesReverted.name(),
             message: message.to_owned(),
         }));
     }

@@ -1,22 +1,20 @@
-//! What a Service shows: its status, label, annotations and conditions, and the Events about them.
+//! What a Service shows: its status, label, record and conditions, and the Events about them.
 
-use std::net::IpAddr;
-
-use ironlb_ipam::{OtherService, Reason, Record, Verdict, Vip};
-use ironlb_model::well_known::condition::LAYER2_AND_BGP;
+use ironlb_diagnose::{Announcers, BGP_PART, condition, service_conditions};
+use ironlb_ipam::{Cause, Verdict};
+use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN};
+use ironlb_model::well_known::event;
 use ironlb_model::{
-    Change, Condition, ConditionStatus, EipName, Event, EventType, IngressAddress, ObjectRef, Service, ServicePatch,
-    ShortVec,
+    Change, Condition, ConditionStatus, EipName, Event, EventType, IngressAddress, ObjectRef, Reason, Record, Service,
+    ServicePatch, ShortVec,
 };
 
-use crate::announcers::{Announcers, BGP, BGP_PART, NOT_YET};
-use crate::condition::{ADDRESS_ASSIGNED, ANNOUNCED, changes, condition, joined};
-use crate::event;
+use crate::condition::changes;
 
 /// What a Service should show.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ServiceProjection {
-    /// `status.loadBalancer.ingress`. Entries of other programs stay where they are.
+    /// `status.loadBalancer.ingress`. Entries of other controllers stay where they are.
     pub ingress: ShortVec<IngressAddress>,
     /// Label `eip.openelb.kubesphere.io/v1alpha2`: the Eip of the first vip.
     pub label: Option<EipName>,
@@ -26,20 +24,30 @@ pub(crate) struct ServiceProjection {
 
 /// What this Service should show. `None` if ironlb writes nothing on the Service.
 pub(crate) fn project(service: &Service, verdict: &Verdict, announcers: &Announcers<'_>) -> Option<ServiceProjection> {
-    if verdict.no_longer_ours {
-        return Some(ServiceProjection {
-            ingress: ingress(service, verdict),
-            label: None,
-            record: Record::default(),
-            conditions: Vec::new(),
-        });
+    let ingress = ingress(service, verdict);
+    if verdict.ours.is_err() {
+        // The conditions are wrong now. Label and record stay unless the owner has left, because the settings may be a mistake.
+        let (label, record) = if verdict.no_longer_ours {
+            Default::default()
+        } else {
+            (service.eip_label.clone(), service.record.clone())
+        };
+        let is_written = verdict.no_longer_ours || !service.conditions.is_empty() || service.has_openelb_finalizer;
+        return is_written.then(|| ServiceProjection { ingress, label, record, conditions: Vec::new() });
     }
-    verdict.ours.is_ok().then(|| ServiceProjection {
-        ingress: ingress(service, verdict),
+    let (assigned, announced) = service_conditions(service, verdict, announcers);
+    let conditions = [Some(assigned), announced, opted_in(service)];
+    Some(ServiceProjection {
+        ingress,
         label: label(service, verdict),
         record: announcers.without_announced(verdict.record(service), verdict),
-        conditions: std::iter::once(assigned(service, verdict)).chain(announcers.condition(verdict)).collect(),
+        conditions: conditions.into_iter().flatten().collect(),
     })
+}
+
+/// This condition tells a later change of the annotation from a change of ironlb's settings. Only the first releases the addresses.
+fn opted_in(service: &Service) -> Option<Condition> {
+    Some(condition(OPTED_IN, service.opt_in.status()?, Reason::OptInAnnotation.name(), String::new()))
 }
 
 fn ingress(service: &Service, verdict: &Verdict) -> ShortVec<IngressAddress> {
@@ -59,23 +67,6 @@ fn label(service: &Service, verdict: &Verdict) -> Option<EipName> {
     verdict.vips.iter().find_map(|vip| vip.eip.clone()).or_else(|| service.eip_label.clone())
 }
 
-fn assigned(service: &Service, verdict: &Verdict) -> Condition {
-    let remarks = verdict.unmet.iter().chain(&verdict.notes).map(|reason| reason.message(service));
-    let vips = joined(verdict.vips.iter().map(|vip| held(vip, service, verdict)), ", ");
-    let message = joined(std::iter::once(vips).filter(|text| !text.is_empty()).chain(remarks), "; ");
-    let status = if verdict.is_assigned(service) { ConditionStatus::True } else { ConditionStatus::False };
-    condition(ADDRESS_ASSIGNED, status, verdict.reason(), message)
-}
-
-fn held(vip: &Vip, service: &Service, verdict: &Verdict) -> String {
-    let mut text = verdict.vip_text(service, vip);
-    if let Some(first) = &vip.shared_with {
-        text.push_str(", shared with ");
-        text.push_str(&OtherService::new(first.clone(), service).to_string());
-    }
-    text
-}
-
 /// The patch after which the Service shows `wanted`, and the Events that follow the patch. `None` if nothing changes.
 pub(crate) fn patch_service(
     service: &Service,
@@ -85,45 +76,22 @@ pub(crate) fn patch_service(
 ) -> Option<(ServicePatch, Vec<Event>)> {
     let remove_finalizer = service.has_openelb_finalizer && removes_finalizers;
     let moves = wanted.ingress != service.ingress;
-    let Record { addresses, requested_eip, ignored, unannounced, inherited } = &wanted.record;
     // The time of this condition is the time at which the addresses were allocated.
     let conditions = changes(&service.conditions, &wanted.conditions, if moves { &[ADDRESS_ASSIGNED] } else { &[] });
-    let is_same = (&service.eip_label, &service.remembered, &service.requested_eip, &service.unannounced)
-        == (&wanted.label, addresses, requested_eip, unannounced)
-        && service.inherited == *inherited;
-    let ignored_addresses = change(service.ignored_record.as_deref().map(str::to_owned).as_ref(), ignored.as_ref());
-    if is_same && ignored_addresses.is_none() && !moves && conditions.is_empty() && !remove_finalizer {
+    let is_same = service.eip_label == wanted.label && service.record == wanted.record;
+    if is_same && !moves && conditions.is_empty() && !remove_finalizer {
         return None;
     }
     let patch = ServicePatch {
         id: service.id.clone(),
         version: service.version,
         ingress: moves.then(|| wanted.ingress.to_vec()),
-        label: change(service.eip_label.as_ref(), wanted.label.as_ref()),
-        addresses: change_list(&service.remembered, addresses),
-        unannounced: change_list(&service.unannounced, unannounced),
-        inherited: change_list(&service.inherited, inherited),
-        requested_eip: change(service.requested_eip.as_ref(), requested_eip.as_ref()),
-        ignored_addresses,
+        label: (service.eip_label != wanted.label).then(|| wanted.label.clone().map_or(Change::Remove, Change::Set)),
+        record: (service.record != wanted.record).then(|| wanted.record.clone()),
         conditions,
         remove_finalizer,
     };
     Some((patch, events(service, verdict, wanted)))
-}
-
-fn change<T: Clone + PartialEq>(shown: Option<&T>, wanted: Option<&T>) -> Option<Change<T>> {
-    match wanted {
-        _ if shown == wanted => None,
-        Some(wanted) => Some(Change::Set(wanted.clone())),
-        None => Some(Change::Remove),
-    }
-}
-
-fn change_list(shown: &[IpAddr], wanted: &[IpAddr]) -> Option<Change<String>> {
-    (shown != wanted).then(|| match wanted {
-        [] => Change::Remove,
-        wanted => Change::Set(joined(wanted.iter().map(IpAddr::to_string), ",")),
-    })
 }
 
 /// An Event for each address that the Service gets or releases. Other Events follow the change of a condition.
@@ -148,7 +116,7 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
     if let Some(assigned) = changed(ADDRESS_ASSIGNED)
         && let Some(reason) = verdict.unmet.first()
     {
-        let message = format!("{}: {}", reason.category(), assigned.message);
+        let message = format!("{}: {}", assigned.reason, assigned.message);
         if reason.is_choice_of_eip() {
             let message = format!("failed to construct allocate request: {message}");
             events.push(event_of(EventType::Warning, event::CONSTRUCT_REQUEST, message));
@@ -157,12 +125,10 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
         }
     }
     // The condition stays `True`, so a user would not look at it.
-    for note in verdict.notes.iter().filter(|note| matches!(note, Reason::VipInExternalIps { .. })) {
-        let message = note.to_string();
-        let is_shown = service.condition(ADDRESS_ASSIGNED).is_some_and(|shown| shown.message.contains(&message));
-        if !is_shown && changed(ADDRESS_ASSIGNED).is_some() {
-            events.push(event_of(EventType::Warning, note.category(), message));
-        }
+    let notes =
+        verdict.notes.iter().filter(|note| matches!(note, Cause::VipInExternalIps { .. } | Cause::NotSelected { .. }));
+    for note in notes.filter(|_| changed(ADDRESS_ASSIGNED).is_some()) {
+        events.push(event_of(EventType::Warning, note.reason().name(), note.to_string()));
     }
     if let Some(announced) = changed(ANNOUNCED) {
         let message = announced.message.clone();
@@ -188,13 +154,13 @@ fn differs_only_in_routes(before: Option<&Condition>, now: &Condition) -> bool {
         condition.message.split("; ").filter(|part| !part.starts_with(BGP_PART))
     }
     let has_same_owners = || before.is_some_and(|before| of_layer2(before).eq(of_layer2(now)));
-    !needs_event(before, now) && (now.reason == BGP || now.reason == LAYER2_AND_BGP && has_same_owners())
+    !needs_event(before, now) && (now.reason == Reason::Bgp || now.reason == Reason::Layer2AndBgp && has_same_owners())
 }
 
 /// True if the change of this condition needs an Event. A new vip that is not announced yet needs none, nor does a change of only the
 /// message.
 fn needs_event(before: Option<&Condition>, now: &Condition) -> bool {
-    now.reason != NOT_YET && before.is_none_or(|b| b.status != now.status || b.reason != now.reason)
+    now.reason != Reason::NotYetAnnounced && before.is_none_or(|b| b.status != now.status || b.reason != now.reason)
 }
 
 #[cfg(test)]

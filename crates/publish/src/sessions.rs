@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ironlb_model::{BgpPeer, Event, EventType, NodeName, ObjectRef, Snapshot, Timestamp};
+use ironlb_model::{BgpPeer, Event, EventType, NodeName, ObjectRef, Reason, Snapshot, Timestamp};
 
-use crate::bgp::{MAX_NODES, sessions};
-use crate::event::{SESSION_DOWN, SESSION_UP};
+use ironlb_diagnose::{MAX_NAMED, sessions};
 
 /// After an Event about a BgpPeer, the next one waits for this time and covers all changes since. Chosen: a rolling restart of 100 nodes
 /// makes about twelve Events, and the first change is reported at once.
@@ -114,18 +113,21 @@ impl Pending {
             message,
         };
         let mut events = Vec::new();
-        let more = |all: usize| if all > MAX_NODES { format!(", and {} more", all - MAX_NODES) } else { String::new() };
+        let more = |all: usize| if all > MAX_NAMED { format!(", and {} more", all - MAX_NAMED) } else { String::new() };
         if !self.down.is_empty() {
             let nodes: Vec<String> =
-                self.down.iter().take(MAX_NODES).map(|(node, why)| format!("{node} ({why})")).collect();
+                self.down.iter().take(MAX_NAMED).map(|(node, why)| format!("{node} ({why})")).collect();
             let message = format!("session down on {}{}", nodes.join(", "), more(self.down.len()));
-            events.push(event(EventType::Warning, SESSION_DOWN, message));
+            events.push(event(EventType::Warning, Reason::BgpSessionDown.name(), message));
         }
         if !self.up.is_empty() {
-            let nodes: Vec<&str> = self.up.iter().take(MAX_NODES).map(NodeName::as_str).collect();
+            let nodes: Vec<&str> = self.up.iter().take(MAX_NAMED).map(NodeName::as_str).collect();
             let message = format!("session established on {}{}", nodes.join(", "), more(self.up.len()));
-            events.push(event(EventType::Normal, SESSION_UP, message));
+            events.push(event(EventType::Normal, Reason::Established.name(), message));
         }
         events
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,16 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use ironlb_diagnose::{Announcers, EipProjection, conf_conditions, is_own_condition, peer_conditions, project_eips};
 use ironlb_ipam::{Overlay, Plan, ServiceVerdict, plan};
-use ironlb_model::{
-    Condition, NodeName, ObjectPatch, ObjectRef, ResourceVersion, ServiceId, Snapshot, Timestamp, WallTime,
-};
+use ironlb_model::{NodeName, ObjectPatch, ObjectRef, ResourceVersion, ServiceId, Snapshot, Timestamp, WallTime};
 
 use crate::action::{Action, Planned};
-use crate::announcers::Announcers;
-use crate::bgp::{conf_conditions, is_bgp_condition, peer_conditions};
-use crate::condition::{is_issue_condition, issue_conditions, replacement};
-use crate::eip::{EipProjection, project_eips};
+use crate::condition::replacement;
+use crate::eip;
 use crate::in_flight::Write;
 use crate::memory::{Aim, Memory};
 use crate::service::{ServiceProjection, patch_service, project};
@@ -57,7 +54,7 @@ pub fn step(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) -> Step {
         due.bgp_objects_and_speakers();
         let DueWrites { memory, failed, .. } = &mut due;
         memory.forget_failures(|object| failed.contains(object));
-        due.wake_at(due.memory.first_contention_end());
+        due.wake_at(due.memory.first_contention_end(snapshot, now));
         due.wake_at(due.memory.first_conflict_end(now));
         let restore_ends = due.memory.note_restores(&plan, now);
         due.wake_at(restore_ends);
@@ -138,7 +135,7 @@ impl DueWrites<'_> {
     fn eips(&mut self, plan: &Plan, overlay: &Overlay) {
         for projection in project_eips(self.snapshot, overlay) {
             let (eip, object) = (projection.eip, ObjectRef::Eip(projection.name().clone()));
-            let patch = if is_record_needed(&projection, plan) { None } else { projection.patch() };
+            let patch = if is_record_needed(&projection, plan) { None } else { eip::patch(&projection) };
             if patch.is_some() {
                 self.note_failure(&object);
             }
@@ -147,7 +144,7 @@ impl DueWrites<'_> {
                 if self.may_write(&object) && !self.is_undone(&object, || aim) {
                     self.memory.delay_eip_status(projection.name(), self.now + interval(projection.bytes()));
                     let conditions = patch.status.conditions.iter().map(|timed| timed.condition.clone()).collect();
-                    let write = Write { events: projection.events(), conditions, ..Write::new(eip.version, aim) };
+                    let write = Write { events: eip::events(&projection), conditions, ..Write::new(eip.version, aim) };
                     self.add(write, Action::PatchEip(patch));
                 }
             } else if eip.has_openelb_finalizer && self.removes_finalizers() {
@@ -171,22 +168,17 @@ impl DueWrites<'_> {
     fn bgp_objects_and_speakers(&mut self) {
         let (removed, check_again_at) = self.memory.observe_nodes(self.snapshot, self.now);
         self.wake_at(check_again_at);
-        let issues = issue_conditions(&self.snapshot.issues);
-        let with_issues = |object: &ObjectRef, mut conditions: Vec<Condition>| {
-            conditions.extend(issues.get(object).into_iter().flatten().cloned());
-            conditions
-        };
         let confs = self.snapshot.bgp_confs.values().map(|conf| {
             let object = ObjectRef::BgpConf(conf.name.clone());
-            let wanted = with_issues(&object, conf_conditions(self.snapshot, conf));
-            let conditions = replacement(&conf.conditions, &conf.condition_times, &wanted, is_ours);
+            let wanted = conf_conditions(self.snapshot, conf);
+            let conditions = replacement(&conf.conditions, &conf.condition_times, &wanted);
             let nodes: BTreeSet<NodeName> = conf.nodes.keys().filter(|node| removed.contains(*node)).cloned().collect();
             (object, conf.version, conf.generation, conditions, nodes, conf.has_openelb_finalizer)
         });
         let peers = self.snapshot.bgp_peers.values().map(|peer| {
             let object = ObjectRef::BgpPeer(peer.name.clone());
-            let wanted = with_issues(&object, peer_conditions(self.snapshot, peer));
-            let conditions = replacement(&peer.conditions, &peer.condition_times, &wanted, is_ours);
+            let wanted = peer_conditions(self.snapshot, peer);
+            let conditions = replacement(&peer.conditions, &peer.condition_times, &wanted);
             let nodes = &peer.nodes & &removed;
             (object, peer.version, peer.generation, conditions, nodes, peer.has_openelb_finalizer)
         });
@@ -214,7 +206,7 @@ impl DueWrites<'_> {
         let aim = match &action {
             Action::PatchObject(patch) => {
                 let conditions = patch.conditions.iter().map(|timed| &timed.condition);
-                Aim::new(kind, &conditions.filter(|condition| is_ours(&condition.kind)).collect::<Vec<_>>())
+                Aim::new(kind, &conditions.filter(|condition| is_own_condition(&condition.kind)).collect::<Vec<_>>())
             }
             Action::RemoveKeys { nodes, .. } => Aim::new(kind, nodes),
             _ => Aim::new(kind, &()),
@@ -224,7 +216,7 @@ impl DueWrites<'_> {
         }
     }
 
-    /// True if this write waits, because another program keeps undoing it.
+    /// True if this write waits, because another controller keeps undoing it.
     fn is_undone(&mut self, object: &ObjectRef, aim: impl Fn() -> Aim) -> bool {
         let not_before = self.memory.rewrite_not_before(object, aim, self.now);
         self.wake_at(not_before);
@@ -267,16 +259,13 @@ impl DueWrites<'_> {
     }
 }
 
-/// A write that gives an address never counts as a repetition, because `Contention` limits those writes.
 fn aim(ServiceVerdict { service, verdict }: &ServiceVerdict, wanted: &ServiceProjection) -> Aim {
-    const KIND: &str = "PatchService";
-    let gets_address = verdict.vips.iter().any(|vip| vip.is_new);
-    if gets_address { Aim::new(KIND, &service.version) } else { Aim::new(KIND, &(&service.uid, wanted)) }
-}
-
-/// True if the controller writes conditions of this type on BgpConfs and BgpPeers.
-fn is_ours(kind: &str) -> bool {
-    is_issue_condition(kind) || is_bgp_condition(kind)
+    // The API server clears the status if the type changes. The write after that must end a row of repetitions, too.
+    if wanted.ingress != service.ingress || verdict.no_longer_ours && !verdict.released.is_empty() {
+        Aim::addresses(service, &verdict.addresses().collect::<Vec<_>>())
+    } else {
+        Aim::new("PatchService", &(&service.uid, wanted))
+    }
 }
 
 /// The time between two writes of a status of this size.
@@ -304,6 +293,8 @@ mod eip_edits;
 mod lagging;
 #[cfg(test)]
 mod reuse;
+#[cfg(test)]
+mod settings;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

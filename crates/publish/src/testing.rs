@@ -30,13 +30,12 @@ pub(crate) fn vips(plan: &Plan, id: &str) -> Vec<IpAddr> {
 /// The categories of the Service's reasons, unmet ones first.
 pub(crate) fn reasons(plan: &Plan, id: &str) -> Vec<&'static str> {
     let verdict = plan.verdict(&ServiceId::parse(id).expect("namespace/name")).expect("a verdict");
-    verdict.unmet.iter().chain(&verdict.notes).map(|reason| reason.category()).collect()
+    verdict.unmet.iter().chain(&verdict.notes).map(|cause| cause.reason().name()).collect()
 }
 
 /// Removes the label and the annotations of ironlb, as `kubectl replace` does.
 pub(crate) fn remove_marks(service: &mut Service) {
-    (service.eip_label, service.requested_eip, service.remembered, service.unannounced) = Default::default();
-    service.ignored_record = None;
+    (service.eip_label, service.record) = Default::default();
     service.version.0 += 1;
 }
 

@@ -67,11 +67,16 @@ pub struct Args {
     #[arg(long, value_enum, default_value = "prefer")]
     pub exclude_label: ExcludeLabelArg,
 
+    /// After a boot, the seconds between the first passed health check of kube-proxy and the first BGP routes. A node waits only with vips
+    /// that other nodes advertise.
+    #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = clap::value_parser!(u16).range(..=600))]
+    pub boot_delay: u16,
+
     /// Loads nftables rules for connection draining, SYN retry, ping and closed ports. Needs the capability NET_ADMIN.
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub nftables: bool,
 
-    /// The folder for state that a restarted speaker uses. The chart mounts a folder of the node, so it outlives the pod. Use a folder
+    /// The directory for state that a restarted speaker uses. The chart mounts a directory of the node, so it outlives the pod. Use a directory
     /// that is emptied at each boot.
     #[arg(long, default_value = "/run/ironlb/state", value_name = "PATH")]
     pub state_directory: PathBuf,

@@ -148,7 +148,7 @@ impl KeptSnapshot {
     }
 }
 
-/// The checksum detects damage. An attacker who can write the file already has the rights of this process.
+/// The checksum detects damage. An attacker who can write the file already has the permissions of this process.
 struct Summing<'w, W> {
     out: &'w mut W,
     sum: u64,

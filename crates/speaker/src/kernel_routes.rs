@@ -87,12 +87,12 @@ impl Routes {
 }
 
 /// Two unused addresses of an aggregate, and a router that may send packets to them.
-type Question = ([IpAddr; 2], Option<IpAddr>);
+type Lookup = ([IpAddr; 2], Option<IpAddr>);
 
 /// Advertised aggregates for which this node has no discard route.
 #[derive(Debug, Default)]
 pub(crate) struct Aggregates {
-    advertised: BTreeMap<Prefix, Question>,
+    advertised: BTreeMap<Prefix, Lookup>,
     looping: BTreeSet<Prefix>,
     asked_at: Option<Timestamp>,
 }
@@ -108,11 +108,11 @@ impl Aggregates {
         let mut aggregates = plan.aggregates();
         aggregates.retain(|aggregate, _| !rejects.contains(&IpFamily::of(aggregate.addr())));
         let routers = [plan.router(IpFamily::V4), plan.router(IpFamily::V6)];
-        let question = |(of, unused): (Prefix, [IpAddr; 2])| {
+        let lookup = |(of, unused): (Prefix, [IpAddr; 2])| {
             let [v4, v6] = routers;
             (of, (unused, if matches!(of, Prefix::V4(_)) { v4 } else { v6 }))
         };
-        let advertised = aggregates.into_iter().take(MAX_AGGREGATES).map(question).collect();
+        let advertised = aggregates.into_iter().take(MAX_AGGREGATES).map(lookup).collect();
         if self.advertised != advertised {
             (self.advertised, self.asked_at) = (advertised, None);
         }

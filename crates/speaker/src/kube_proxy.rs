@@ -7,7 +7,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use ironlb_announce::{ProxyMode, ProxyQuestion};
+use ironlb_announce::{ProxyMode, ProxyProbe};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -32,32 +32,32 @@ const METRICS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 102
 /// In bytes. Chosen: ten times the responses of kube-proxy.
 const LONGEST_RESPONSE: u64 = 4096;
 
-/// The time between two questions whether kube-proxy works, and the number of missing answers after which it does not. Chosen: an upgrade of
+/// The time between two probes whether kube-proxy works, and the number of missing answers after which it does not. Chosen: an upgrade of
 /// kube-proxy changes nothing.
 const BETWEEN_CHECKS: Duration = Duration::from_secs(10);
 const MISSING_ANSWERS: u32 = 3;
 
 #[derive(Debug)]
 pub(crate) struct KubeProxy {
-    questions: watch::Sender<BTreeSet<ProxyQuestion>>,
-    serves: watch::Receiver<BTreeSet<ProxyQuestion>>,
+    probes: watch::Sender<BTreeSet<ProxyProbe>>,
+    serves: watch::Receiver<BTreeSet<ProxyProbe>>,
     works: watch::Receiver<Option<bool>>,
 }
 
 impl KubeProxy {
     pub(crate) fn start(tasks: &mut JoinSet<&'static str>) -> Self {
-        let (questions, asked) = watch::channel(BTreeSet::new());
+        let (probes, asked) = watch::channel(BTreeSet::new());
         let (answers, serves) = watch::channel(BTreeSet::new());
         tasks.spawn(async move {
             ask(asked, answers).await;
-            "questions to kube-proxy"
+            "probes to kube-proxy"
         });
         let (checked, works) = watch::channel(None);
         tasks.spawn(async move {
             check(HEALTH, BETWEEN_CHECKS, checked).await;
             "checks of kube-proxy"
         });
-        Self { questions, serves, works }
+        Self { probes, serves, works }
     }
 
     /// True if kube-proxy works. `None` before this is known.
@@ -65,17 +65,17 @@ impl KubeProxy {
         *self.works.borrow_and_update()
     }
 
-    /// Asks these questions from now on, and no others.
-    pub(crate) fn ask(&self, questions: BTreeSet<ProxyQuestion>) {
-        self.questions.send_if_modified(|asked| {
-            let is_new = *asked != questions;
-            *asked = questions;
+    /// Asks these probes from now on, and no others.
+    pub(crate) fn ask(&self, probes: BTreeSet<ProxyProbe>) {
+        self.probes.send_if_modified(|asked| {
+            let is_new = *asked != probes;
+            *asked = probes;
             is_new
         });
     }
 
-    /// The questions to which the answer was yes.
-    pub(crate) fn serves(&mut self) -> BTreeSet<ProxyQuestion> {
+    /// The probes to which the answer was yes.
+    pub(crate) fn serves(&mut self) -> BTreeSet<ProxyProbe> {
         self.serves.borrow_and_update().clone()
     }
 
@@ -93,16 +93,16 @@ impl KubeProxy {
 }
 
 /// Runs until the speaker drops its end of the channels.
-async fn ask(mut questions: watch::Receiver<BTreeSet<ProxyQuestion>>, answers: watch::Sender<BTreeSet<ProxyQuestion>>) {
+async fn ask(mut probes: watch::Receiver<BTreeSet<ProxyProbe>>, answers: watch::Sender<BTreeSet<ProxyProbe>>) {
     loop {
-        let asked = questions.borrow_and_update().clone();
+        let asked = probes.borrow_and_update().clone();
         answers.send_if_modified(|yes| {
-            yes.retain(|question| asked.contains(question));
+            yes.retain(|probe| asked.contains(probe));
             false
         });
-        let open: Vec<ProxyQuestion> = asked.difference(&answers.borrow()).copied().collect();
+        let open: Vec<ProxyProbe> = asked.difference(&answers.borrow()).copied().collect();
         if open.is_empty() {
-            if questions.changed().await.is_err() {
+            if probes.changed().await.is_err() {
                 return;
             }
             continue;
@@ -112,7 +112,7 @@ async fn ask(mut questions: watch::Receiver<BTreeSet<ProxyQuestion>>, answers: w
             answers.send_modify(|yes| yes.append(&mut served));
         }
         tokio::select! {
-            changed = questions.changed() => if changed.is_err() { return },
+            changed = probes.changed() => if changed.is_err() { return },
             () = sleep(RETRY) => (),
         }
     }
@@ -122,7 +122,7 @@ async fn ask(mut questions: watch::Receiver<BTreeSet<ProxyQuestion>>, answers: w
 async fn check(address: SocketAddr, pause: Duration, works: watch::Sender<Option<bool>>) {
     let mut missing = 0;
     loop {
-        missing = if is_ok(address, "/livez").await { 0 } else { missing + 1 };
+        missing = if is_healthy(address).await { 0 } else { missing + 1 };
         let state = (missing == 0 || missing >= MISSING_ANSWERS).then_some(missing == 0);
         works.send_if_modified(|known| state.is_some() && std::mem::replace(known, state) != state);
         tokio::select! {
@@ -132,16 +132,25 @@ async fn check(address: SocketAddr, pause: Duration, works: watch::Sender<Option
     }
 }
 
-/// Asks each question once. Returns those to which the answer is yes.
-async fn ask_each(questions: Vec<ProxyQuestion>) -> BTreeSet<ProxyQuestion> {
-    let mut questions = questions.into_iter();
+/// True if the proxy passes its health check. `/livez` comes first, because kube-proxy fails `/healthz` while its node is being deleted.
+/// Cilium serves only `/healthz`.
+async fn is_healthy(address: SocketAddr) -> bool {
+    match get(address, "/livez", REQUEST_TIMEOUT).await {
+        Some((404, _)) => is_ok(address, "/healthz").await,
+        response => matches!(response, Some((200, _))),
+    }
+}
+
+/// Asks each probe once. Returns those to which the answer is yes.
+async fn ask_each(probes: Vec<ProxyProbe>) -> BTreeSet<ProxyProbe> {
+    let mut probes = probes.into_iter();
     let mut served = BTreeSet::new();
     let mut requests = JoinSet::new();
     loop {
         while requests.len() < AT_ONCE
-            && let Some(question) = questions.next()
+            && let Some(probe) = probes.next()
         {
-            requests.spawn(async move { is_ok(question.address, "/healthz").await.then_some(question) });
+            requests.spawn(async move { is_ok(probe.address, "/healthz").await.then_some(probe) });
         }
         match requests.join_next().await {
             Some(answer) => served.extend(answer.ok().flatten()),
@@ -152,13 +161,14 @@ async fn ask_each(questions: Vec<ProxyQuestion>) -> BTreeSet<ProxyQuestion> {
 
 /// True if this path returns status 200. Another proxy than kube-proxy may not listen there.
 async fn is_ok(address: SocketAddr, path: &str) -> bool {
-    get(address, path, REQUEST_TIMEOUT).await.is_some()
+    matches!(get(address, path, REQUEST_TIMEOUT).await, Some((200, _)))
 }
 
 /// Reads the mode of kube-proxy now, and again after each `pause`. A known mode stays while kube-proxy is down, because its rules stay.
 pub(crate) async fn follow_mode(pause: Duration) -> watch::Receiver<ProxyMode> {
     let read = async move || {
-        Some(match get(METRICS, "/proxyMode", pause).await?.trim() {
+        let (200, mode) = get(METRICS, "/proxyMode", pause).await? else { return None };
+        Some(match mode.trim() {
             "iptables" | "nftables" => ProxyMode::Netfilter,
             "ipvs" => ProxyMode::Ipvs,
             _ => ProxyMode::Unknown,
@@ -175,8 +185,8 @@ pub(crate) async fn follow_mode(pause: Duration) -> watch::Receiver<ProxyMode> {
     modes
 }
 
-/// The start of the body, if this path returns status 200.
-async fn get(address: SocketAddr, path: &str, within: Duration) -> Option<String> {
+/// The status and the start of the body. `None` without a response.
+async fn get(address: SocketAddr, path: &str, within: Duration) -> Option<(u16, String)> {
     let response = async {
         let mut stream = TcpStream::connect(address).await?;
         let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
@@ -187,7 +197,7 @@ async fn get(address: SocketAddr, path: &str, within: Duration) -> Option<String
     };
     let response = timeout(within, response).await.ok()?.ok()?;
     let (head, body) = response.split_once("\r\n\r\n")?;
-    (head.split_whitespace().nth(1)? == "200").then(|| body.to_owned())
+    Some((head.split_whitespace().nth(1)?.parse().ok()?, body.to_owned()))
 }
 
 #[cfg(test)]
@@ -198,15 +208,19 @@ mod tests {
 
     use super::*;
 
+    /// The next connection, and the head of its request.
+    async fn accept(listener: &TcpListener) -> (BufReader<TcpStream>, String) {
+        let (stream, _) = listener.accept().await.unwrap();
+        let mut stream = BufReader::new(stream);
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") && stream.read_line(&mut head).await.unwrap() > 0 {}
+        (stream, head)
+    }
+
     /// Answers with these statuses in turn, as kube-proxy does.
     async fn serve(listener: &TcpListener, statuses: &[&str]) {
         for status in statuses {
-            let (stream, _) = listener.accept().await.unwrap();
-            let mut stream = BufReader::new(stream);
-            let mut head = String::new();
-            while !head.ends_with("\r\n\r\n") {
-                stream.read_line(&mut head).await.unwrap();
-            }
+            let (mut stream, head) = accept(listener).await;
             assert!(
                 head.starts_with("GET /healthz HTTP/1.1\r\n") || head.starts_with("GET /livez HTTP/1.1\r\n"),
                 "{head}"
@@ -226,28 +240,28 @@ mod tests {
 
     #[tokio::test]
     async fn kube_proxy_is_asked_until_it_serves_the_service() {
-        let question = |address| ProxyQuestion { address, since: Timestamp::from_millis(7) };
+        let probe = |address| ProxyProbe { address, since: Timestamp::from_millis(7) };
         let (listener, address) = listener().await;
-        // The port is in use, and no program listens.
+        // The port is in use, and no process listens.
         let unused = TcpSocket::new_v4().unwrap();
         unused.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let mut tasks = JoinSet::new();
         let mut kube_proxy = KubeProxy::start(&mut tasks);
-        kube_proxy.ask([question(address), question(unused.local_addr().unwrap())].into());
+        kube_proxy.ask([probe(address), probe(unused.local_addr().unwrap())].into());
         serve(&listener, &["503 Service Unavailable", "503 Service Unavailable", "200 OK"]).await;
         kube_proxy.changed().await;
-        assert_eq!(kube_proxy.serves(), [question(address)].into());
+        assert_eq!(kube_proxy.serves(), [probe(address)].into());
         assert!(timeout(3 * RETRY, listener.accept()).await.is_err(), "asked again after the yes");
 
-        // A later question about the same Service has no answer yet.
-        let later = ProxyQuestion { address, since: Timestamp::from_millis(8) };
+        // A later probe about the same Service has no answer yet.
+        let later = ProxyProbe { address, since: Timestamp::from_millis(8) };
         kube_proxy.ask([later].into());
         serve(&listener, &["503 Service Unavailable", "200 OK"]).await;
         kube_proxy.changed().await;
         assert_eq!(kube_proxy.serves(), [later].into());
 
         drop(kube_proxy);
-        assert_eq!(tasks.join_next().await.unwrap().unwrap(), "questions to kube-proxy");
+        assert_eq!(tasks.join_next().await.unwrap().unwrap(), "probes to kube-proxy");
     }
 
     #[tokio::test]
@@ -271,15 +285,38 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn healthz_counts_only_if_the_server_has_no_livez() {
+        for (livez, healthz, expected) in [(404, 200, true), (404, 503, false), (503, 200, false), (200, 503, true)] {
+            let (listener, address) = listener().await;
+            let server = async {
+                loop {
+                    let (mut stream, head) = accept(&listener).await;
+                    let status = if head.starts_with("GET /livez ") { livez } else { healthz };
+                    let _ = stream.write_all(format!("HTTP/1.1 {status} \r\n\r\n").as_bytes()).await;
+                }
+            };
+            let (checked, mut works) = watch::channel(None);
+            tokio::select! {
+                () = server => {}
+                () = check(address, Duration::from_millis(1), checked) => {}
+                // On a busy machine, checks can time out before one passes.
+                found = timeout(Duration::from_mins(1), works.wait_for(|works| works.is_some_and(|works| works || !expected))) => {
+                    assert_eq!(found.ok().map(|works| *works.unwrap()), Some(Some(expected)), "{livez} {healthz}");
+                }
+            }
+        }
+    }
+
+    #[tokio::test]
     async fn number_of_requests_is_limited() {
-        let mut questions = Vec::new();
+        let mut probes = Vec::new();
         let mut servers = JoinSet::new();
         for millis in 0..40 {
             let (listener, address) = listener().await;
             servers.spawn(async move { serve(&listener, &["200 OK"]).await });
-            questions.push(ProxyQuestion { address, since: Timestamp::from_millis(millis) });
+            probes.push(ProxyProbe { address, since: Timestamp::from_millis(millis) });
         }
-        assert_eq!(ask_each(questions.clone()).await, questions.into_iter().collect());
+        assert_eq!(ask_each(probes.clone()).await, probes.into_iter().collect());
         assert!(servers.join_all().await.len() == 40);
     }
 }

@@ -139,7 +139,7 @@ impl Loop {
                     self.input(Input::Unsent(&interface));
                 }
             }
-            Output::Probe(interface, addresses) => self.lans.ask(&interface, &addresses),
+            Output::Probe(interface, addresses) => self.lans.probe(&interface, &addresses),
             // The worker ends only with the process.
             Output::Decided(decision) => _ = self.context.jobs.send(Job::Apply(decision)),
             Output::CloseBgp { keeps_routes } => _ = self.context.jobs.send(Job::CloseBgp { keeps_routes }),
@@ -246,7 +246,7 @@ impl Loop {
             }
             Event::Conflict(interface, vip, mac) => warn!(
                 { fields::VIP } = %vip, { fields::MAC } = %mac, { fields::IFACE } = %interface,
-                "a host outside the cluster uses this vip: find the host by its Ethernet address, or add the vip to spec.exclude of the Eip"
+                "a host outside the cluster uses this vip: find the host by its MAC address, or add the vip to spec.exclude of the Eip"
             ),
             Event::Carrier(interface, Carrier::Lost) => warn!(
                 { fields::IFACE } = %interface,
@@ -276,7 +276,7 @@ fn log_notice(interface: &InterfaceName, notice: &Notice) {
             info!({ fields::NODE } = %node, { fields::IFACE } = %interface, "heard another speaker");
         }
         Notice::Left { node } => {
-            info!({ fields::NODE } = %node, { fields::IFACE } = %interface, "another speaker has ended")
+            info!({ fields::NODE } = %node, { fields::IFACE } = %interface, "another speaker has exited")
         }
         Notice::Gone { node, silent } => {
             warn!({ fields::NODE } = %node, { fields::IFACE } = %interface, ?silent, "a node sends no hellos any more: other nodes take its vips");

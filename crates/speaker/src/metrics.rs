@@ -29,14 +29,14 @@ pub fn metrics() -> Vec<Description> {
 struct OfMachine {
     notices: Mutex<BTreeMap<&'static str, u64>>,
     is_stale: AtomicBool,
-    takeovers: Histogram,
+    failovers: Histogram,
 }
 
 static MACHINE: &[Metric<OfMachine>] = &[
     Metric::histogram(
-        "ironlb_speaker_takeover_seconds",
-        "Takeovers by this node in Layer 2: the time from the loss of an owner to the first announcement.",
-        |own, series| series.add_histogram(&own.takeovers),
+        "ironlb_speaker_failover_seconds",
+        "Failovers by this node in Layer 2: the time from the loss of an owner to the first announcement.",
+        |own, series| series.add_histogram(&own.failovers),
     ),
     Metric::counter(
         "ironlb_speaker_membership_notices_total",
@@ -93,7 +93,7 @@ static WORKER: &[Metric<OfWorker>] = &[
     Metric::gauge(
         "ironlb_speaker_vips_withheld",
         &["reason"],
-        "Addresses that this node does not announce. Most reasons are normal, such as `OwnedElsewhere`. With `alsoBgp`, only Layer 2 counts.",
+        "Addresses that this node does not announce. Most reasons are normal, such as `OtherNodePreferred`. With `alsoBgp`, only Layer 2 counts.",
         |own, series| own.withheld.iter().for_each(|(reason, count)| series.add(&[reason], *count)),
     ),
 ];
@@ -184,7 +184,7 @@ static VIPS: &[Metric<Vec<VipMetrics>>] = &[
         "requests_received",
         &["ip"],
         "For each address of this node: ARP requests and Neighbour Solicitations within the rate limits.",
-        |all, series| of_vips(all, series, |one| one.asked),
+        |all, series| of_vips(all, series, |one| one.requests),
     ),
     Metric::gauge("responses_sent", &["ip"], "For each address of this node: answers.", |all, series| {
         of_vips(all, series, |one| one.answered);
@@ -215,8 +215,8 @@ impl SpeakerMetrics {
         of_addresses: bool,
     ) -> Self {
         // From 5 ms to 10 s.
-        let takeovers = Histogram::new(exponential_buckets(0.005, 2.0, 12));
-        let machine = Arc::new(OfMachine { notices: Mutex::default(), is_stale: AtomicBool::default(), takeovers });
+        let failovers = Histogram::new(exponential_buckets(0.005, 2.0, 12));
+        let machine = Arc::new(OfMachine { notices: Mutex::default(), is_stale: AtomicBool::default(), failovers });
         let this = Self { machine: Arc::clone(&machine), worker: Arc::default() };
         metrics.add(MACHINE, move || Arc::clone(&machine));
         let worker = Arc::clone(&this.worker);
@@ -238,7 +238,7 @@ impl SpeakerMetrics {
     }
 
     pub(crate) fn took_over(&self, after: Duration) {
-        self.machine.takeovers.observe(after.as_secs_f64());
+        self.machine.failovers.observe(after.as_secs_f64());
     }
 
     pub(crate) fn stale(&self, is_stale: bool) {
@@ -249,7 +249,7 @@ impl SpeakerMetrics {
     pub(crate) fn report(&self, report: Option<(&Announcements, &SpeakerFacts)>) {
         let of_worker = report.map(|(announcements, facts)| {
             let mut withheld = BTreeMap::new();
-            announcements.withheld.values().for_each(|reason| *withheld.entry(reason.category()).or_default() += 1);
+            announcements.withheld.values().for_each(|cause| *withheld.entry(cause.reason().name()).or_default() += 1);
             let conditions = facts.conditions().into_iter().filter(|condition| condition.status == "True");
             OfWorker {
                 owned: facts.report.shared.owned_count,

@@ -119,14 +119,14 @@ async fn ask(directory: &StateDirectory) -> io::Result<HandOver> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Folder;
+    use crate::testing::TempDir;
 
-    fn directory(folder: &Folder) -> StateDirectory {
-        StateDirectory::open_on(folder.path(), "boot").expect("a writable folder")
+    fn directory(temp: &TempDir) -> StateDirectory {
+        StateDirectory::open_on(temp.path(), "boot").expect("a writable directory")
     }
 
     async fn take(directory: StateDirectory, asks: bool) -> (NodeLock, Option<HandOver>) {
-        NodeLock::take(Some(directory), asks).await.expect("a writable folder")
+        NodeLock::take(Some(directory), asks).await.expect("a writable directory")
     }
 
     fn some_claims() -> HandOver {
@@ -135,17 +135,17 @@ mod tests {
 
     #[tokio::test]
     async fn second_speaker_gets_the_lock_when_the_first_gives_it() {
-        let folder = Folder::new();
-        let (first, given) = take(directory(&folder), false).await;
+        let temp = TempDir::new();
+        let (first, given) = take(directory(&temp), false).await;
         assert_eq!(given, None);
-        let second = tokio::spawn(take(directory(&folder), true));
+        let second = tokio::spawn(take(directory(&temp), true));
         let request = first.asked().await;
         assert!(!second.is_finished());
         first.give(request, &some_claims()).await;
         let (second, given) = second.await.expect("no panic");
         assert_eq!(given, Some(some_claims()));
         // The first speaker does not ask, and gets the lock back when the second ends.
-        let first = tokio::spawn(take(directory(&folder), false));
+        let first = tokio::spawn(take(directory(&temp), false));
         assert!(tokio::time::timeout(RETRY * 3, second.asked()).await.is_err());
         assert!(!first.is_finished());
         drop(second);
@@ -154,9 +154,9 @@ mod tests {
 
     #[tokio::test]
     async fn speaker_that_dies_during_the_request_releases_the_lock() {
-        let folder = Folder::new();
-        let (first, _) = take(directory(&folder), true).await;
-        let second = tokio::spawn(take(directory(&folder), true));
+        let temp = TempDir::new();
+        let (first, _) = take(directory(&temp), true).await;
+        let second = tokio::spawn(take(directory(&temp), true));
         let request = first.asked().await;
         drop((first, request));
         assert_eq!(second.await.expect("no panic").1, None);

@@ -20,7 +20,7 @@ pub(crate) async fn check(arrivals: Arrivals, interfaces: Arc<Interfaces>, befor
     tokio::time::sleep(INTERVAL).await;
     let found = BadReturnPath::find(&arrivals, &interfaces, &read(&arrivals).await)?;
     before.filter(|(known, _)| *known == found).or_else(|| {
-        warn!(reason = found.category(), detail = %found, "clients may get no connection through this node; announcing as before");
+        warn!(detail = %found, "clients may get no connection through this node; announcing as before");
         Some((found, clock::wall_time()))
     })
 }

@@ -69,18 +69,6 @@ pub(crate) enum MissingRules {
     TooManyNodes(std::net::IpAddr),
 }
 
-impl MissingRules {
-    pub(crate) fn category(&self) -> &'static str {
-        match self {
-            Self::KernelRefused(_) => "KernelRefused",
-            Self::UnsupportedProxy => "UnsupportedProxy",
-            Self::StrictConntrack => "StrictConntrack",
-            Self::BlockedByFirewall => "BlockedByFirewall",
-            Self::TooManyNodes(_) => "TooManyNodes",
-        }
-    }
-}
-
 /// The channels to the loop.
 #[derive(Debug)]
 pub(crate) struct NodeRules {
@@ -202,7 +190,7 @@ impl RulesStatus {
             missing.or(plan.too_many_nodes.map(MissingRules::TooManyNodes)).filter(|_| !plan.rules.is_empty());
         if missing.as_ref() != self.missing.as_ref().map(|(known, _)| known) {
             if let Some(missing) = &missing {
-                warn!(reason = missing.category(), detail = %missing, "some nftables rules are missing; announcing as before");
+                warn!(detail = %missing, "some nftables rules are missing; announcing as before");
             }
             self.missing = missing.map(|missing| (missing, clock::wall_time()));
         }

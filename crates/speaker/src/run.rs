@@ -3,6 +3,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use ironlb_announce::Boot;
 use ironlb_host::{clock, incarnation};
 use ironlb_k8s::{API_METRICS, ApiUse, Clients, Holder, Scope, SpeakerLease, Stores, Writer, hello_key};
 use ironlb_layer2::{Config, Layer2, Rate};
@@ -41,11 +42,12 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         announce_rate,
         announce_refresh,
         exclude_label,
+        boot_delay,
         nftables,
         state_directory,
         telemetry,
     } = args;
-    telemetry.start_logging()?;
+    let log_limit = telemetry.start_logging()?;
     let incarnation = incarnation()?;
     let version = env!("CARGO_PKG_VERSION");
     // Before all steps that can log a warning, so that it is the first line.
@@ -57,6 +59,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     }
 
     let mut tasks = JoinSet::new();
+    tasks.spawn(async { match log_limit.run().await {} });
     let readiness = Readiness::new();
     let gate = readiness.gate("speaking");
     let mut metrics = Metrics::new(version, commit, Some(&node_name));
@@ -129,8 +132,9 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         metrics: counted.clone(),
         pings: liveness.register("worker"),
     };
+    let boot = (!restarted).then(|| Boot::new(Duration::from_secs(boot_delay.into())));
     let context = machine_loop::Context {
-        machine: Speaker::new(config, exclude_label.into(), restarted, clock::now()),
+        machine: Speaker::new(config, exclude_label.into(), boot, clock::now()),
         hello_keys,
         layer2,
         observations,

@@ -1,4 +1,4 @@
-//! The speaker's state directory: a folder on the node that outlives a container and a pod, but not a boot.
+//! The speaker's state directory on the node, which outlives a container and a pod, but not a boot.
 //!
 //! With its files, a new speaker continues where the last one on this boot ended. A file may be missing, old or damaged: then the speaker
 //! starts as on a new node.
@@ -114,15 +114,15 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
-    use crate::testing::Folder;
+    use crate::testing::TempDir;
 
     #[test]
     fn speaker_was_here_before_only_on_the_same_boot() {
-        let folder = Folder::new();
-        let here = |boot| StateDirectory::open_on(&folder.path().join("state"), boot).expect("a writable folder");
+        let temp = TempDir::new();
+        let here = |boot| StateDirectory::open_on(&temp.path().join("state"), boot).expect("a writable directory");
         assert!(!here("one").was_here_before());
         assert!(here("one").was_here_before());
-        here("one").write(SNAPSHOT, |file| file.write_all(b"old")).expect("a writable folder");
+        here("one").write(SNAPSHOT, |file| file.write_all(b"old")).expect("a writable directory");
         assert!(here("one").read(SNAPSHOT).expect("readable").is_some());
         assert!(!here("two").was_here_before());
         assert_eq!(here("two").read(SNAPSHOT).expect("readable"), None, "a snapshot of an earlier boot");
@@ -131,8 +131,8 @@ mod tests {
 
     #[test]
     fn file_is_complete_and_readable_by_its_owner_only() {
-        let folder = Folder::new();
-        let directory = StateDirectory::open_on(folder.path(), "one").expect("a writable folder");
+        let temp = TempDir::new();
+        let directory = StateDirectory::open_on(temp.path(), "one").expect("a writable directory");
         assert_eq!(directory.read("x").expect("readable"), None);
         directory.write("x", |file| file.write_all(b"first")).expect("writable");
         let failed = directory.write("x", |file| {
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn folder_that_cannot_be_created_gives_no_directory() {
+    fn directory_that_cannot_be_created_gives_no_directory() {
         assert!(StateDirectory::open(Path::new("/proc/self/none")).is_none());
     }
 }

@@ -1,13 +1,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_announce::{BadReturnPath, MAX_OWNED};
+use ironlb_announce::MAX_OWNED;
 use ironlb_api::{
     OwnedVip, SpeakerForwarding, SpeakerInterface, SpeakerLayer2, SpeakerStatus, VipConflict, WithheldVip,
 };
 use ironlb_k8s::hello_key::NoKey;
 use ironlb_machine::{Report, Staleness};
-use ironlb_model::{Carrier, InterfaceName, MacAddr, NodeName, ReportedConflict, SpeakerReport, WallTime};
+use ironlb_model::{Carrier, InterfaceName, MacAddr, NodeName, Reason, ReportedConflict, SpeakerReport, WallTime};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::bgp::{BgpFacts, ClockPair};
@@ -36,12 +36,16 @@ impl SpeakerFacts {
         let conditions = [
             self.report.staleness.map(stale),
             self.kernel_answers.as_ref().map(answered_by_kernel),
-            self.return_path.as_ref().map(bad_return_path),
+            self.return_path
+                .as_ref()
+                .map(|(cause, since)| problem(Reason::AsymmetricRouting, cause.to_string(), since)),
             lack_of_hellos(&self.report.missing_hellos),
             self.unstable.as_ref().map(unstable_hellos),
             self.missing_key.as_ref().map(lack_of_key),
             self.report.cluster_link.as_ref().map(lack_of_carrier),
-            self.missing_rules.as_ref().map(lack_of_rules),
+            self.missing_rules
+                .as_ref()
+                .map(|(cause, since)| problem(Reason::NftablesRulesMissing, cause.to_string(), since)),
         ];
         conditions.into_iter().flatten().collect()
     }
@@ -62,9 +66,10 @@ impl SpeakerFacts {
             version: Some(version.to_owned()),
             incarnation: Some(incarnation.clone()),
             ready: Some(report.ready),
-            renews_lease: Some(true),
             expired_time: None,
             interfaces: Some(interfaces(report, macs)),
+            other_addresses: Some(report.other_addresses.iter().map(IpAddr::to_string).collect()),
+            ipvs: Some(report.ipvs),
             kube_proxy_answers: report.kube_proxy,
             gateways: Some(report.gateways.iter().map(IpAddr::to_string).collect()),
             members: Some(members.iter().map(NodeName::to_string).collect()),
@@ -80,7 +85,7 @@ impl SpeakerFacts {
                 receiving: Some(self.receives_forwarded),
             }),
             bgp: Some(bgp.speaker(&report.bgp, ClockPair::read())),
-            withheld_count: Some(count(report.withheld.len())),
+            withheld_count: Some(i64::try_from(report.withheld_count).unwrap_or(i64::MAX)),
             withheld: Some(report.withheld.iter().map(withheld).collect()),
             conflicts: Some(report.conflicts.iter().map(conflict).collect()),
             drain: drain.map(|drain| drain.to_string()),
@@ -90,136 +95,77 @@ impl SpeakerFacts {
     }
 }
 
-fn stale(Staleness { since, until }: Staleness) -> Condition {
-    let began = ironlb_k8s::time::api_time(since);
-    let (status, reason, message) = match until {
-        None => (
-            "True",
-            "ApiServerSilent",
-            "the API server does not answer; the speaker uses the snapshot kept on the node".to_owned(),
-        ),
-        Some(_) => (
-            "False",
-            "ListsComplete",
-            format!(
-                "the API server did not answer after {}; until its next answer, the speaker used the snapshot kept on the node",
-                began.0
-            ),
-        ),
-    };
+/// A condition that exists while the node has this problem.
+fn problem(reason: Reason, message: String, since: &WallTime) -> Condition {
     Condition {
-        type_: "StaleSnapshot".to_owned(),
-        status: status.to_owned(),
-        reason: reason.to_owned(),
+        type_: reason.name().to_owned(),
+        status: "True".to_owned(),
+        reason: reason.name().to_owned(),
         message,
         observed_generation: None,
-        last_transition_time: until.map_or(began, ironlb_k8s::time::api_time),
+        last_transition_time: ironlb_k8s::time::api_time(*since),
+    }
+}
+
+fn stale(Staleness { since, until }: Staleness) -> Condition {
+    let Some(until) = until else {
+        let message = "the API server does not answer; the speaker uses the snapshot kept on the node";
+        return problem(Reason::ApiServerUnreachable, message.to_owned(), &since);
+    };
+    let message = format!(
+        "the API server did not answer after {}; until its next answer, the speaker used the snapshot kept on the node",
+        ironlb_k8s::time::api_time(since).0
+    );
+    Condition {
+        status: "False".to_owned(),
+        reason: Reason::Ready.name().to_owned(),
+        ..problem(Reason::ApiServerUnreachable, message, &until)
     }
 }
 
 fn answered_by_kernel((KernelAnswers { bound_to, on }, since): &(KernelAnswers, WallTime)) -> Condition {
-    Condition {
-        type_: "KernelAnswers".to_owned(),
-        status: "True".to_owned(),
-        reason: "IpvsWithoutStrictArp".to_owned(),
-        message: format!(
-            "kube-proxy has bound addresses of Services to {bound_to}, and the kernel of this node answers ARP for them on {on}, so clients \
+    let message = format!(
+        "kube-proxy has bound addresses of Services to {bound_to}, and the kernel of this node answers ARP for them on {on}, so clients \
              may reach the wrong node; set ipvs.strictARP: true in the configuration of kube-proxy, and restart its pods"
-        ),
-        observed_generation: None,
-        last_transition_time: ironlb_k8s::time::api_time(*since),
-    }
-}
-
-fn bad_return_path((fault, since): &(BadReturnPath, WallTime)) -> Condition {
-    Condition {
-        type_: "BadReturnPath".to_owned(),
-        status: "True".to_owned(),
-        reason: fault.category().to_owned(),
-        message: fault.to_string(),
-        observed_generation: None,
-        last_transition_time: ironlb_k8s::time::api_time(*since),
-    }
-}
-
-fn lack_of_rules((missing, since): &(MissingRules, WallTime)) -> Condition {
-    Condition {
-        type_: "RulesMissing".to_owned(),
-        status: "True".to_owned(),
-        reason: missing.category().to_owned(),
-        message: missing.to_string(),
-        observed_generation: None,
-        last_transition_time: ironlb_k8s::time::api_time(*since),
-    }
+    );
+    problem(Reason::StrictArpDisabled, message, since)
 }
 
 fn lack_of_hellos(missing: &BTreeMap<InterfaceName, WallTime>) -> Option<Condition> {
     let since = missing.values().min()?;
     let interfaces: Vec<&str> = missing.keys().map(InterfaceName::as_str).collect();
-    Some(Condition {
-        type_: "MissingHellos".to_owned(),
-        status: "True".to_owned(),
-        reason: "LanDropsHellos".to_owned(),
-        message: format!(
-            "no hello of another speaker arrives on {}, although other nodes are on this LAN; until hellos arrive, another node takes the \
-             addresses of a dead node only after some seconds; let the switch pass broadcasts to UDP port 1021",
-            interfaces.join(", ")
-        ),
-        observed_generation: None,
-        last_transition_time: ironlb_k8s::time::api_time(*since),
-    })
+    let message = format!(
+        "no hello of another speaker arrives on {}, although other nodes are on this LAN; until hellos arrive, a failover takes up \
+         to 3 s, plus 0.5 s for each node on the LAN; let the switch pass broadcasts to UDP port 1021",
+        interfaces.join(", ")
+    );
+    Some(problem(Reason::MissingHellos, message, since))
 }
 
 fn unstable_hellos((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition {
     let named: Vec<&str> = nodes.iter().take(3).map(NodeName::as_str).collect();
     let more = if nodes.len() > named.len() { " and others" } else { "" };
-    Condition {
-        type_: "UnstableHellos".to_owned(),
-        status: "True".to_owned(),
-        reason: "NodesLostRepeatedly".to_owned(),
-        message: format!(
-            "the hellos of {}{more} have stopped three times or more in five minutes, so addresses move again and again",
-            named.join(", ")
-        ),
-        observed_generation: None,
-        last_transition_time: ironlb_k8s::time::api_time(*since),
-    }
+    let message = format!(
+        "the hellos of {}{more} have stopped three times or more in five minutes, so addresses move again and again",
+        named.join(", ")
+    );
+    problem(Reason::UnstableHellos, message, since)
 }
 
 fn lack_of_key((cause, since): &(NoKey, WallTime)) -> Condition {
-    let reason = match cause {
-        NoKey::Missing => "SecretMissing",
-        NoKey::Invalid => "SecretInvalid",
-        NoKey::Unreadable(_) => "SecretUnreadable",
-    };
-    Condition {
-        type_: "MissingKey".to_owned(),
-        status: "True".to_owned(),
-        reason: reason.to_owned(),
-        message: format!(
-            "the key for hellos is missing, so this speaker hears no other one, and a takeover in Layer 2 needs some seconds: {cause}"
-        ),
-        observed_generation: None,
-        last_transition_time: ironlb_k8s::time::api_time(*since),
-    }
+    let message = format!(
+        "the key for hellos is missing, so this speaker hears no other one, and a failover in Layer 2 needs some seconds: {cause}"
+    );
+    problem(Reason::MissingHelloKey, message, since)
 }
 
 fn lack_of_carrier((interface, carrier, since): &(InterfaceName, Carrier, WallTime)) -> Condition {
-    let (reason, state) = match carrier {
-        Carrier::Lost => ("NoCarrier", "has no carrier"),
-        Carrier::Recovering | Carrier::Up => ("CarrierReturned", "has had its carrier for less than 30 s"),
-    };
-    Condition {
-        type_: "ClusterLinkDown".to_owned(),
-        status: "True".to_owned(),
-        reason: reason.to_owned(),
-        message: format!(
-            "interface {interface} with the InternalIP of this node {state}, so other nodes take the traffic for pods on other nodes; \
+    let state = if *carrier == Carrier::Lost { "has no carrier" } else { "has had its carrier for less than 30 s" };
+    let message = format!(
+        "interface {interface} with the InternalIP of this node {state}, so other nodes take the traffic for pods on other nodes; \
              check the cable and the switch port"
-        ),
-        observed_generation: None,
-        last_transition_time: ironlb_k8s::time::api_time(*since),
-    }
+    );
+    problem(Reason::InterfaceDown, message, since)
 }
 
 fn interfaces(report: &SpeakerReport, macs: &BTreeMap<InterfaceName, MacAddr>) -> Vec<SpeakerInterface> {

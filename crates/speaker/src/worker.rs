@@ -13,7 +13,7 @@ use ironlb_machine::{Decision, Facts, Input, pause_after};
 use ironlb_model::{NodeName, Settings, Timestamp, WallTime};
 use ironlb_telemetry::{Pings, fields};
 use tokio::sync::{mpsc, watch};
-use tracing::warn;
+use tracing::{info, warn};
 
 use crate::bgp::BgpSessions;
 use crate::kept_snapshot::KeptSnapshot;
@@ -172,13 +172,21 @@ impl Worker {
         let Context { node, stores, kept, bgp, kube_proxy, rules, .. } = &mut self.context;
         rules.decision.send_replace(Some(Arc::clone(&decision)));
         let Decision { snapshot, step, runs_bgp, .. } = &*decision;
+        match (
+            self.decision.as_ref().is_some_and(|last| last.report.shared.bgp.booting),
+            step.announcements.bgp.is_booting,
+        ) {
+            (false, true) => info!("this node has just booted; it advertises only vips that no other node advertises"),
+            (true, false) => info!("the wait after the boot has ended"),
+            _ => {}
+        }
         if *runs_bgp {
             let kept =
                 |name: &str, key: &str, error| kept.as_ref().and_then(|kept| kept.password(name, key)).ok_or(error);
             let passwords = |name: &str, key: &str| stores.password(name, key).or_else(|error| kept(name, key, error));
             bgp.apply(&step.announcements.bgp, snapshot, node, &passwords);
         }
-        kube_proxy.ask(step.questions.clone());
+        kube_proxy.ask(step.probes.clone());
         self.decision = Some(decision);
         self.choose_aggregates();
         self.check_kernel_answers();

@@ -42,7 +42,7 @@ pub const RETRY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
-    /// The address is in use, does not belong to this machine, or needs more rights.
+    /// The address is in use, does not belong to this machine, or needs more permissions.
     #[error("cannot listen on {address}")]
     Tcp { address: SocketAddr, source: io::Error },
     /// The directory is missing or not writable.

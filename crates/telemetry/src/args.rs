@@ -8,8 +8,8 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    AdminServer, BindError, Liveness, LogError, LogFormat, Metrics, RETRY, Readiness, admin_router, serve_when_free,
-    start_logging,
+    AdminServer, BindError, Liveness, LogError, LogFormat, LogLimit, Metrics, RETRY, Readiness, admin_router,
+    serve_when_free, start_logging,
 };
 
 #[derive(Debug, Clone, clap::Args)]
@@ -38,7 +38,7 @@ pub struct TelemetryArgs {
 
 impl TelemetryArgs {
     /// Must be called once for each process.
-    pub fn start_logging(&self) -> Result<(), LogError> {
+    pub fn start_logging(&self) -> Result<LogLimit, LogError> {
         start_logging(self.log_format, &self.log_level)
     }
 

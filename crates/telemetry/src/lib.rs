@@ -1,6 +1,6 @@
 //! Logs, metrics and health of a running ironlb.
 //!
-//! - [`start_logging`] starts the log; [`fields`] has the names of its fields;
+//! - [`start_logging`] starts the log; [`fields`] has the names of its fields; [`LogLimit`] keeps routers from flooding it;
 //! - [`Metrics`] is the registry. Each crate has tables of [`Metric`]s, and adds each with its source. Nothing is global, so tests do
 //!   not share counters;
 //! - [`Readiness`] is a set of named [`Gate`]s. The process is ready when all gates are open;
@@ -26,6 +26,7 @@ mod args;
 pub mod fields;
 mod liveness;
 mod log;
+mod log_limit;
 mod metrics;
 mod probe;
 mod process;
@@ -35,6 +36,7 @@ pub use admin::{AdminServer, BindError, MAX_CONNECTIONS, RETRY, admin_router, se
 pub use args::{OptionalAddress, TelemetryArgs};
 pub use liveness::{Liveness, Pings};
 pub use log::{LogError, LogFormat, start_logging};
+pub use log_limit::LogLimit;
 pub use metrics::{Description, Metric, Metrics, Series, describe};
 pub use probe::{Endpoint, ProbeError, probe};
 pub use process::{PROCESS_METRICS, Process};

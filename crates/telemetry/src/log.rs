@@ -8,6 +8,8 @@ use tracing_subscriber::filter::ParseError;
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 
+use crate::LogLimit;
+
 /// The format of the log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum LogFormat {
@@ -35,18 +37,20 @@ const QUIET: &str = "kube_client=error,kube_runtime=error";
 ///
 /// # Errors
 /// [`LogError`] if the filter is not valid or the log was started before.
-pub fn start_logging(format: LogFormat, filter: &str) -> Result<(), LogError> {
+pub fn start_logging(format: LogFormat, filter: &str) -> Result<LogLimit, LogError> {
     let ansi = std::io::stderr().is_terminal();
-    let subscriber = subscriber(format, filter, ansi, std::io::stderr)?;
+    let limit = LogLimit::default();
+    let subscriber = subscriber(format, filter, limit.clone(), ansi, std::io::stderr)?;
     tracing::subscriber::set_global_default(subscriber).map_err(|_| LogError::Twice)?;
     // Some crates log through the crate `log`. A failure loses only their lines.
     let _ = tracing_log::LogTracer::init();
-    Ok(())
+    Ok(limit)
 }
 
 fn subscriber<W>(
     format: LogFormat,
     filter: &str,
+    limit: LogLimit,
     ansi: bool,
     writer: W,
 ) -> Result<Box<dyn Subscriber + Send + Sync>, LogError>
@@ -56,7 +60,7 @@ where
     let filter = EnvFilter::builder()
         .parse(format!("{QUIET},{filter}"))
         .map_err(|source| LogError::Filter { filter: filter.to_owned(), source })?;
-    let base = tracing_subscriber::registry().with(filter);
+    let base = tracing_subscriber::registry().with(filter).with(limit);
     let lines = tracing_subscriber::fmt::layer().with_writer(writer).with_ansi(ansi);
     Ok(match format {
         LogFormat::Text => Box::new(base.with(lines)),
@@ -91,7 +95,8 @@ mod tests {
     fn logged(format: LogFormat, filter: &str) -> String {
         let memory = Memory::default();
         let writer = memory.clone();
-        let subscriber = subscriber(format, filter, false, move || writer.clone()).expect("the filter is right");
+        let subscriber = subscriber(format, filter, LogLimit::default(), false, move || writer.clone())
+            .expect("the filter is right");
         tracing::subscriber::with_default(subscriber, || {
             let _span = info_span!("watch", { fields::KIND } = "Service").entered();
             info!({ fields::VIP } = "192.0.2.1", { fields::ATTEMPT } = 2, "answering");
@@ -123,13 +128,38 @@ mod tests {
         assert!(event["timestamp"].as_str().is_some_and(|time| time.ends_with('Z')), "{line}");
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn flood_of_a_router_is_limited_and_hides_no_other_line() {
+        let (memory, limit) = (Memory::default(), LogLimit::default());
+        let writer = memory.clone();
+        let subscriber = subscriber(LogFormat::Text, "info", limit.clone(), false, move || writer.clone());
+        let _default = tracing::subscriber::set_default(subscriber.expect("the filter is right"));
+        let refresh = |peer: &str| info!(target: "ironlb_bgp::session", peer, "refresh");
+        for n in 0..1000 {
+            refresh("loud");
+            info!(target: "ironlb_bgp::bfd", session = %"loud", peer = n, "flap");
+            info!(target: "ironlb_speaker", "answering");
+        }
+        refresh("quiet");
+        info!(target: "ironlb_bgp::session", peer = "loud", "down");
+        let count = |part: &str| {
+            String::from_utf8_lossy(&memory.0.lock().expect("no test panics while writing")).matches(part).count()
+        };
+        assert_eq!([r#"refresh peer="loud""#, "flap", "answering", "quiet", "down"].map(count), [20, 20, 1000, 1, 1]);
+
+        let _ = tokio::time::timeout(std::time::Duration::from_secs(150), limit.run()).await;
+        assert_eq!([r#"peer="loud" line="refresh" dropped=980"#, "dropped="].map(count), [1, 2]);
+        refresh("loud");
+        assert_eq!(count(r#"refresh peer="loud""#), 21);
+    }
+
     #[test]
     fn filters() {
         assert_eq!(logged(LogFormat::Json, "debug").lines().count(), 2);
         assert_eq!(logged(LogFormat::Json, "warn,ironlb_telemetry=info").lines().count(), 1);
         assert_eq!(logged(LogFormat::Json, "error"), "");
         for wrong in ["verbose=loud", "info,a=b=c"] {
-            let Err(error) = subscriber(LogFormat::Text, wrong, false, std::io::sink) else {
+            let Err(error) = subscriber(LogFormat::Text, wrong, LogLimit::default(), false, std::io::sink) else {
                 panic!("{wrong} was accepted");
             };
             assert!(matches!(error, LogError::Filter { .. }), "{error}");

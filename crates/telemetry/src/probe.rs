@@ -65,7 +65,7 @@ fn request(stream: &mut UnixStream, endpoint: Endpoint) -> io::Result<String> {
     stream.set_write_timeout(Some(ANSWER_TIMEOUT))?;
     write!(stream, "GET {} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", endpoint.path())?;
     let mut answer = String::new();
-    // Our answers are short. The limit protects this process if another program listens on the socket.
+    // Our answers are short. The limit protects this process if another process listens on the socket.
     stream.take(64 * 1024).read_to_string(&mut answer)?;
     Ok(answer)
 }

@@ -52,8 +52,8 @@ async fn fetched(address: SocketAddr, path: &'static str) -> String {
 
 #[tokio::test]
 async fn probes_use_the_unix_socket() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("admin.sock");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("admin.sock");
     assert!(matches!(asked(&path, Endpoint::Live).await, Err(ProbeError::Unreachable { .. })));
 
     let readiness = Readiness::new();
@@ -74,8 +74,8 @@ async fn probes_use_the_unix_socket() {
 
 #[tokio::test]
 async fn stuck_loop_fails_the_liveness_probe() {
-    let folder = tempfile::tempdir().unwrap();
-    let (path, liveness) = (folder.path().join("admin.sock"), Liveness::default());
+    let directory = tempfile::tempdir().unwrap();
+    let (path, liveness) = (directory.path().join("admin.sock"), Liveness::default());
     let pings = liveness.register("hellos");
     tokio::time::pause();
     liveness.watch().await;
@@ -89,8 +89,8 @@ async fn stuck_loop_fails_the_liveness_probe() {
 
 #[tokio::test]
 async fn an_abandoned_socket_is_replaced_and_a_used_one_is_not() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("admin.sock");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("admin.sock");
     // A dropped listener of std leaves its file behind, like a killed process.
     drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
     assert!(path.exists());
@@ -102,7 +102,7 @@ async fn an_abandoned_socket_is_replaced_and_a_used_one_is_not() {
     assert!(matches!(error, BindError::Answered { .. }), "{error}");
     asked(&path, Endpoint::Live).await.unwrap();
 
-    let file = folder.path().join("file");
+    let file = directory.path().join("file");
     std::fs::write(&file, "precious").unwrap();
     let missing = PathBuf::from("/nowhere/admin.sock");
     for path in [file.clone(), missing] {
@@ -146,8 +146,8 @@ async fn is_closed(mut stream: TcpStream) -> bool {
 
 #[tokio::test]
 async fn idle_connections_are_limited_and_keep_out_neither_probes_nor_scrapes() {
-    let folder = tempfile::tempdir().unwrap();
-    let (path, readiness) = (folder.path().join("admin.sock"), Readiness::new());
+    let directory = tempfile::tempdir().unwrap();
+    let (path, readiness) = (directory.path().join("admin.sock"), Readiness::new());
     let _probes = start(AdminServer::bind_unix(&path).unwrap(), &readiness);
     let server = AdminServer::bind_tcp(([127, 0, 0, 1], 0).into()).await.unwrap();
     let address = server.local_addr().unwrap();

@@ -21,7 +21,7 @@ pub(crate) const MAX_PARTS: usize = ironlb_api::rules::MAX_ADDRESS_PARTS;
 
 /// An error in a list of addresses, and what to write instead.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum AddressFault {
+pub(crate) enum AddressError {
     #[error("the text is {0} characters long, and the limit is {MAX_CHARACTERS}: use shorter forms or several Eips")]
     TooLong(usize),
     #[error("the list has {0} parts, and the limit is {MAX_PARTS}: use prefixes and ranges, or several Eips")]
@@ -49,50 +49,50 @@ pub(crate) enum AddressFault {
 }
 
 /// Reads a list. Returns the valid ranges and the errors of the other parts.
-pub(crate) fn parse_list(text: &str) -> (Vec<AddressRange>, Vec<AddressFault>) {
+pub(crate) fn parse_list(text: &str) -> (Vec<AddressRange>, Vec<AddressError>) {
     let characters = text.chars().count();
     if characters > MAX_CHARACTERS {
-        return (Vec::new(), vec![AddressFault::TooLong(characters)]);
+        return (Vec::new(), vec![AddressError::TooLong(characters)]);
     }
     if text.trim().is_empty() {
-        return (Vec::new(), vec![AddressFault::Empty]);
+        return (Vec::new(), vec![AddressError::Empty]);
     }
     let parts = text.split(',').count();
     if parts > MAX_PARTS {
-        return (Vec::new(), vec![AddressFault::TooManyParts(parts)]);
+        return (Vec::new(), vec![AddressError::TooManyParts(parts)]);
     }
-    let (mut ranges, mut faults) = (Vec::new(), Vec::new());
+    let (mut ranges, mut problems) = (Vec::new(), Vec::new());
     for (index, part) in text.split(',').enumerate() {
         let read =
-            if part.trim().is_empty() { Err(AddressFault::EmptyPart(index + 1)) } else { parse_part(part.trim()) };
+            if part.trim().is_empty() { Err(AddressError::EmptyPart(index + 1)) } else { parse_part(part.trim()) };
         match read {
             Ok(range) => ranges.push(range),
-            Err(fault) => faults.push(fault),
+            Err(problem) => problems.push(problem),
         }
     }
-    (ranges, faults)
+    (ranges, problems)
 }
 
 /// One address, prefix or range.
-fn parse_part(text: &str) -> Result<AddressRange, AddressFault> {
+fn parse_part(text: &str) -> Result<AddressRange, AddressError> {
     if text.contains('/') {
         return parse_prefix(text).map(AddressRange::prefix);
     }
     match text.split_once('-') {
         None => parse_address(text).map(AddressRange::single),
-        Some((_, rest)) if rest.contains('-') => Err(AddressFault::ManyDashes(text.to_owned())),
+        Some((_, rest)) if rest.contains('-') => Err(AddressError::ManyDashes(text.to_owned())),
         Some((first, last)) => {
             let (first, last) = (parse_address(first.trim())?, parse_address(last.trim())?);
             if IpFamily::of(first) != IpFamily::of(last) {
-                return Err(AddressFault::MixedFamilies(text.to_owned()));
+                return Err(AddressError::MixedFamilies(text.to_owned()));
             }
-            AddressRange::new(first, last).ok_or(AddressFault::Reversed { first, last })
+            AddressRange::new(first, last).ok_or(AddressError::Reversed { first, last })
         }
     }
 }
 
 /// Reads `address/length`. The result keeps the host bits.
-fn parse_prefix(text: &str) -> Result<Prefix, AddressFault> {
+fn parse_prefix(text: &str) -> Result<Prefix, AddressError> {
     let (address, length) = text.split_once('/').unwrap_or((text, ""));
     let address = parse_address(address)?;
     let most = match IpFamily::of(address) {
@@ -101,31 +101,31 @@ fn parse_prefix(text: &str) -> Result<Prefix, AddressFault> {
     };
     // Rust also reads `+8` as a number, OpenELB does not.
     if length.is_empty() || !length.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(mask(text, address, length).unwrap_or(AddressFault::PrefixLength { text: text.to_owned(), most }));
+        return Err(mask(text, address, length).unwrap_or(AddressError::PrefixLength { text: text.to_owned(), most }));
     }
     let prefix = length.parse().ok().and_then(|length| Prefix::new(address, length).ok());
-    prefix.ok_or(AddressFault::PrefixLength { text: text.to_owned(), most })
+    prefix.ok_or(AddressError::PrefixLength { text: text.to_owned(), most })
 }
 
 /// The error for a dotted mask in place of the length. `None` if the text is no dotted mask.
-fn mask(text: &str, address: IpAddr, length: &str) -> Option<AddressFault> {
+fn mask(text: &str, address: IpAddr, length: &str) -> Option<AddressError> {
     let bits = u32::from(length.parse::<Ipv4Addr>().ok()?);
     let ones = u8::try_from(bits.leading_ones()).ok()?;
     let prefix =
         Prefix::new(address, ones).ok().filter(|_| bits.leading_ones() + bits.trailing_zeros() == 32 || bits == 0)?;
-    address.is_ipv4().then(|| AddressFault::Mask { text: text.to_owned(), prefix: prefix.trunc() })
+    address.is_ipv4().then(|| AddressError::Mask { text: text.to_owned(), prefix: prefix.trunc() })
 }
 
 /// Reads one address. Accepts the same forms as the rule in the CRD.
-pub(crate) fn parse_address(text: &str) -> Result<IpAddr, AddressFault> {
+pub(crate) fn parse_address(text: &str) -> Result<IpAddr, AddressError> {
     match text.parse::<IpAddr>() {
         Ok(IpAddr::V6(v6)) => match v6.to_ipv4_mapped() {
-            Some(plain) => Err(AddressFault::Mapped { text: text.to_owned(), plain }),
+            Some(plain) => Err(AddressError::Mapped { text: text.to_owned(), plain }),
             None => Ok(IpAddr::V6(v6)),
         },
         Ok(v4) => Ok(v4),
-        Err(_) if text.contains('%') => Err(AddressFault::Zone(text.to_owned())),
-        Err(_) => Err(AddressFault::NotAnAddress(text.to_owned())),
+        Err(_) if text.contains('%') => Err(AddressError::Zone(text.to_owned())),
+        Err(_) => Err(AddressError::NotAnAddress(text.to_owned())),
     }
 }
 

@@ -13,21 +13,21 @@ use ironlb_model::{BgpConf, BgpPeer, Issue, IssueReason, NodeName, ObjectRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub(crate) use self::routes::{community, large_community, routes, well_known_community};
-use crate::faults::Faults;
 use crate::metadata;
+use crate::problems::Problems;
 
 #[must_use]
 pub fn bgp_conf(object: &api::BgpConf) -> (BgpConf, Vec<Issue>) {
     let meta = &object.metadata;
     let name = meta.name.clone().unwrap_or_default();
-    let mut faults = Faults::of(ObjectRef::BgpConf(name.clone()));
+    let mut problems = Problems::of(ObjectRef::BgpConf(name.clone()));
     let is_default = name == names::BGP_CONF_NAME;
     if !is_default {
         let message = format!("only the BgpConf named {} is used: rename this one or delete it", names::BGP_CONF_NAME);
-        faults.add("metadata.name", IssueReason::Ignored, message);
+        problems.add("metadata.name", IssueReason::Ignored, message);
     }
-    let is_ours = !belongs_to_cni(meta, &mut faults) && is_default;
-    let local_config = local_config::local_config(&object.spec, &mut faults);
+    let is_ours = !belongs_to_cni(meta, &mut problems) && is_default;
+    let local_config = local_config::local_config(&object.spec, &mut problems);
     let conditions = object.status.as_ref().and_then(|s| s.conditions.as_deref());
     let read = BgpConf {
         name,
@@ -40,16 +40,16 @@ pub fn bgp_conf(object: &api::BgpConf) -> (BgpConf, Vec<Issue>) {
         conditions: metadata::conditions(conditions, |_| true),
         condition_times: metadata::condition_times(conditions),
     };
-    (read, faults.issues)
+    (read, problems.issues)
 }
 
 #[must_use]
 pub fn bgp_peer(object: &api::BgpPeer) -> (BgpPeer, Vec<Issue>) {
     let meta = &object.metadata;
     let name = meta.name.clone().unwrap_or_default();
-    let mut faults = Faults::of(ObjectRef::BgpPeer(name.clone()));
-    let is_ours = !belongs_to_cni(meta, &mut faults);
-    let peering = peering::peering(&object.spec, &mut faults);
+    let mut problems = Problems::of(ObjectRef::BgpPeer(name.clone()));
+    let is_ours = !belongs_to_cni(meta, &mut problems);
+    let peering = peering::peering(&object.spec, &mut problems);
     let conditions = object.status.as_ref().and_then(|s| s.conditions.as_deref());
     let read = BgpPeer {
         name,
@@ -62,7 +62,7 @@ pub fn bgp_peer(object: &api::BgpPeer) -> (BgpPeer, Vec<Issue>) {
         conditions: metadata::conditions(conditions, |_| true),
         condition_times: metadata::condition_times(conditions),
     };
-    (read, faults.issues)
+    (read, problems.issues)
 }
 
 fn node_of_conf((node, own): (&String, &api::NodeConfStatus)) -> (NodeName, Option<Ipv4Addr>) {
@@ -75,14 +75,14 @@ fn nodes_of_peer(object: &api::BgpPeer) -> BTreeSet<NodeName> {
 }
 
 /// True if the object belongs to a CNI plugin (OpenELB's label). Then an issue reports it.
-fn belongs_to_cni(meta: &ObjectMeta, faults: &mut Faults) -> bool {
+fn belongs_to_cni(meta: &ObjectMeta, problems: &mut Problems) -> bool {
     let label = names::label::CNI;
     let is_theirs = meta.labels.as_ref().is_some_and(|labels| labels.contains_key(label));
     if is_theirs {
         let message = format!(
             "label {label} assigns this object to the CNI plugin: remove the label if ironlb must use the object"
         );
-        faults.add(&format!("metadata.labels[{label}]"), IssueReason::Ignored, message);
+        problems.add(&format!("metadata.labels[{label}]"), IssueReason::Ignored, message);
     }
     is_theirs
 }

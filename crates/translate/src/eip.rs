@@ -1,6 +1,6 @@
 //! Reads an Eip: its pool, its rules and its status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use ironlb_model::{
     ObjectRef, Pool, ServiceId, Sharing,
 };
 
-use crate::faults::Faults;
+use crate::problems::Problems;
 use crate::quote::quoted;
 use crate::service::parse_stored;
 use crate::{address, bgp, duration, interface, metadata};
@@ -22,13 +22,13 @@ mod reservation;
 pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
     let (meta, spec) = (&object.metadata, &object.spec);
     let name = EipName::from(meta.name.clone().unwrap_or_default());
-    let mut faults = Faults::of(ObjectRef::Eip(name.clone()));
+    let mut problems = Problems::of(ObjectRef::Eip(name.clone()));
 
     let (include, bad) = address::parse_list(&spec.address);
-    bad.iter().for_each(|fault| faults.invalid("spec.address", fault.to_string()));
-    let (pool, span, unreadable) = pools(&include, spec.exclude.as_deref().unwrap_or_default(), &mut faults);
+    bad.iter().for_each(|problem| problems.invalid("spec.address", problem.to_string()));
+    let (pool, span, unreadable) = pools(&include, spec.exclude.as_deref().unwrap_or_default(), &mut problems);
     let (reservations, unreadable_too) =
-        reservation::read(spec.reservations.as_deref().unwrap_or_default(), &pool, &mut faults);
+        reservation::read(spec.reservations.as_deref().unwrap_or_default(), &pool, &mut problems);
     let layer2 = spec.layer2.as_ref();
 
     let read = Eip {
@@ -45,66 +45,80 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
             Some(Protocol::Layer2) => Announcement::Layer2,
             Some(Protocol::Vip) => Announcement::Vip,
         },
-        also_bgp: also_bgp(spec, &mut faults),
-        interface: interface_choice(spec.interface.as_deref().unwrap_or_default(), &mut faults),
-        interfaces: interface_names(layer2.and_then(|l| l.interfaces.as_deref()).unwrap_or_default(), &mut faults),
-        conflict_detection: conflict_detection(layer2.and_then(|l| l.conflict_detection.as_deref()), &mut faults),
+        also_bgp: also_bgp(spec, &mut problems),
+        interface: interface_choice(spec.interface.as_deref().unwrap_or_default(), &mut problems),
+        interfaces: interface_names(layer2.and_then(|l| l.interfaces.as_deref()).unwrap_or_default(), &mut problems),
+        conflict_detection: conflict_detection(layer2.and_then(|l| l.conflict_detection.as_deref()), &mut problems),
         disabled: spec.disable.unwrap_or(false),
         priority: spec.priority.unwrap_or(0),
         namespaces: spec.namespaces.iter().flatten().map(|namespace| namespace.as_str().into()).collect(),
         namespace_selector: spec.namespace_selector.clone().unwrap_or_default(),
-        is_default: is_default(metadata::annotation(meta, annotation::DEFAULT_EIP), &mut faults),
+        is_default: is_default(metadata::annotation(meta, annotation::DEFAULT_EIP), &mut problems),
         auto_assign: spec.auto_assign.unwrap_or(true),
         avoid_buggy_ips: spec.avoid_buggy_ips.unwrap_or(false),
-        service_selector: faults.selector("spec.serviceSelector", spec.service_selector.as_ref()),
-        node_selector: faults.selector("spec.nodeSelector", spec.node_selector.as_ref()),
+        node_addresses: node_addresses(spec, &include, &mut problems),
+        service_selector: problems.selector("spec.serviceSelector", spec.service_selector.as_ref()),
+        node_selector: problems.selector("spec.nodeSelector", spec.node_selector.as_ref()),
         enforce_selectors: spec.enforce_selectors.unwrap_or(false),
-        sharing: sharing(spec.sharing.as_deref(), &mut faults),
-        routes: bgp::routes(spec.bgp.as_ref(), &mut faults),
+        sharing: sharing(spec.sharing.as_deref(), &mut problems),
+        routes: bgp::routes(spec.bgp.as_ref(), &mut problems),
         reservations,
-        addresses_per_namespace: quota(spec.quota.as_ref(), &mut faults),
-        reuse_delay: reuse_delay(spec.reuse_delay.as_deref(), &mut faults),
+        addresses_per_namespace: quota(spec.quota.as_ref(), &mut problems),
+        reuse_delay: reuse_delay(spec.reuse_delay.as_deref(), &mut problems),
         withholds: unreadable || unreadable_too,
         has_openelb_finalizer: metadata::has_finalizer(meta, finalizer::EIP),
         status: status(object.status.as_ref()),
         name,
     };
-    (read, faults.issues)
+    (read, problems.issues)
 }
 
 /// `bgp` is the default protocol, so a user who wants both may forget `protocol`.
-fn also_bgp(spec: &api::EipSpec, faults: &mut Faults) -> bool {
+fn also_bgp(spec: &api::EipSpec, problems: &mut Problems) -> bool {
     let is_set = spec.also_bgp.unwrap_or(false);
     if is_set && matches!(spec.protocol, None | Some(Protocol::Bgp)) {
         let message =
             "it has no effect with protocol bgp, which is the default: for Layer 2 and BGP, set spec.protocol: layer2";
-        faults.add("spec.alsoBgp", IssueReason::Ignored, message.to_owned());
+        problems.add("spec.alsoBgp", IssueReason::Ignored, message.to_owned());
     }
     is_set
 }
 
+/// A range may contain the address of a node by accident, so only single addresses count.
+fn node_addresses(spec: &api::EipSpec, include: &[AddressRange], problems: &mut Problems) -> BTreeSet<IpAddr> {
+    if spec.allow_node_addresses != Some(true) {
+        return BTreeSet::new();
+    }
+    let single: BTreeSet<IpAddr> = include.iter().filter(|range| range.size() == 1).map(AddressRange::first).collect();
+    if single.is_empty() {
+        let message = "it has no effect on ranges: list the address of the node singly in spec.address";
+        problems.add("spec.allowNodeAddresses", IssueReason::Ignored, message.to_owned());
+    }
+    single
+}
+
 /// The addresses without `exclude`, all addresses, and true if an exclusion cannot be read. Then the Eip allocates no address, because the
 /// exclusion may protect a host.
-fn pools(include: &[AddressRange], exclude: &[String], faults: &mut Faults) -> (Pool, Pool, bool) {
+fn pools(include: &[AddressRange], exclude: &[String], problems: &mut Problems) -> (Pool, Pool, bool) {
     let mut cut = Vec::new();
     let mut unreadable = false;
     for (index, text) in exclude.iter().enumerate() {
         let (ranges, bad) = address::parse_list(text);
         cut.extend(ranges);
         unreadable |= !bad.is_empty();
-        for fault in bad {
+        for problem in bad {
             let field = format!("spec.exclude[{index}]");
-            faults.invalid(&field, format!("{fault}; until this is corrected the Eip gives out no address"));
+            problems.invalid(&field, format!("{problem}; until this is corrected the Eip gives out no address"));
         }
     }
     (Pool::new(include, &cut), Pool::new(include, &[]), unreadable)
 }
 
 /// The number of addresses that a namespace may have. A negative number counts as 0, because an allocated address cannot be taken back.
-fn quota(given: Option<&api::Quota>, faults: &mut Faults) -> Option<u64> {
+fn quota(given: Option<&api::Quota>, problems: &mut Problems) -> Option<u64> {
     let limit = given?.addresses_per_namespace?;
     Some(u64::try_from(limit).unwrap_or_else(|_| {
-        faults.invalid(
+        problems.invalid(
             "spec.quota.addressesPerNamespace",
             format!(
                 "{limit} is treated as 0: write how many addresses a namespace may hold, or remove the field for no limit"
@@ -115,31 +129,31 @@ fn quota(given: Option<&api::Quota>, faults: &mut Faults) -> Option<u64> {
 }
 
 /// If the text cannot be read, released addresses stay blocked.
-fn reuse_delay(text: Option<&str>, faults: &mut Faults) -> Duration {
+fn reuse_delay(text: Option<&str>, problems: &mut Problems) -> Duration {
     let Some(text) = text.filter(|text| !text.trim().is_empty()) else { return Duration::ZERO };
     duration::parse(text).unwrap_or_else(|| {
         let message = format!(
             "{} is no duration: write it as 90s, 5m or 1h30m; until this is corrected no other Service gets a released address",
             quoted(text)
         );
-        faults.invalid("spec.reuseDelay", message);
+        problems.invalid("spec.reuseDelay", message);
         Duration::MAX
     })
 }
 
 /// Text that cannot be read stays as a name that no node has. So no node announces on an interface that the user did not mean.
-fn interface_choice(text: &str, faults: &mut Faults) -> InterfaceChoice {
-    interface::parse_choice(text).unwrap_or_else(|fault| {
-        faults.invalid("spec.interface", fault.to_string());
+fn interface_choice(text: &str, problems: &mut Problems) -> InterfaceChoice {
+    interface::parse_choice(text).unwrap_or_else(|problem| {
+        problems.invalid("spec.interface", problem.to_string());
         InterfaceChoice::Named(text.into())
     })
 }
 
-fn interface_names(texts: &[String], faults: &mut Faults) -> Vec<ironlb_model::InterfaceName> {
+fn interface_names(texts: &[String], problems: &mut Problems) -> Vec<ironlb_model::InterfaceName> {
     let mut names = Vec::with_capacity(texts.len());
     for (index, text) in texts.iter().enumerate() {
-        names.push(interface::parse_name(text.trim()).unwrap_or_else(|fault| {
-            faults.invalid(&format!("spec.layer2.interfaces[{index}]"), fault.to_string());
+        names.push(interface::parse_name(text.trim()).unwrap_or_else(|problem| {
+            problems.invalid(&format!("spec.layer2.interfaces[{index}]"), problem.to_string());
             text.as_str().into()
         }));
     }
@@ -147,13 +161,13 @@ fn interface_names(texts: &[String], faults: &mut Faults) -> Vec<ironlb_model::I
 }
 
 /// Only `true` counts, as in OpenELB's allocator. OpenELB's admission accepted `True` as well, so an issue reports other values.
-fn is_default(text: Option<&str>, faults: &mut Faults) -> bool {
+fn is_default(text: Option<&str>, problems: &mut Problems) -> bool {
     match text {
         Some("true") => true,
         None | Some("" | "false") => false,
         Some(other) => {
             let field = metadata::annotation_path(annotation::DEFAULT_EIP);
-            faults
+            problems
                 .invalid(&field, format!("{} does not make this the default Eip: write true or false", quoted(other)));
             false
         }
@@ -161,13 +175,13 @@ fn is_default(text: Option<&str>, faults: &mut Faults) -> bool {
 }
 
 /// An unknown word counts as `Never`, because a shared address cannot be taken back. Only `Cluster` lets namespaces share.
-fn sharing(text: Option<&str>, faults: &mut Faults) -> Sharing {
+fn sharing(text: Option<&str>, problems: &mut Problems) -> Sharing {
     match text {
         None | Some("" | "Namespace") => Sharing::Namespace,
         Some("Cluster") => Sharing::Cluster,
         Some("Never") => Sharing::Never,
         Some(other) => {
-            faults.invalid(
+            problems.invalid(
                 "spec.sharing",
                 format!("{} is treated as Never: write Cluster, Namespace or Never", quoted(other)),
             );
@@ -177,14 +191,14 @@ fn sharing(text: Option<&str>, faults: &mut Faults) -> Sharing {
 }
 
 /// An unknown word counts as `Enforce`, the default: a Service cannot use an address that another host has.
-fn conflict_detection(text: Option<&str>, faults: &mut Faults) -> ConflictDetection {
+fn conflict_detection(text: Option<&str>, problems: &mut Problems) -> ConflictDetection {
     match text {
         None | Some("" | "Enforce") => ConflictDetection::Enforce,
         Some("Warn") => ConflictDetection::Warn,
         Some("Off") => ConflictDetection::Off,
         Some(other) => {
             let message = format!("{} is treated as Enforce: write Enforce, Warn or Off", quoted(other));
-            faults.invalid("spec.layer2.conflictDetection", message);
+            problems.invalid("spec.layer2.conflictDetection", message);
             ConflictDetection::Enforce
         }
     }

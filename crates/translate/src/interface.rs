@@ -2,7 +2,7 @@
 
 use ironlb_model::{InterfaceChoice, InterfaceName};
 
-use crate::address::{self, AddressFault};
+use crate::address::{self, AddressError};
 use crate::quote::quoted;
 
 /// Longest name of an interface in Linux (`IFNAMSIZ` is 16 with the final zero).
@@ -13,7 +13,7 @@ const MAX_ALTERNATIVE_NAME: usize = 127;
 
 /// An error in an interface, and what to write instead.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum InterfaceFault {
+pub(crate) enum InterfaceError {
     #[error("{} is longer than an interface name can be here ({max} characters)", quoted(.name))]
     TooLong { name: String, max: usize },
     /// The name has a space or a slash, or is `.` or `..`.
@@ -25,34 +25,34 @@ pub(crate) enum InterfaceFault {
     #[error("lo reaches no neighbour: write the interface of the network the addresses belong to")]
     Loopback,
     #[error("what follows can_reach: must be an IP address; {0}")]
-    CanReach(AddressFault),
+    CanReach(AddressError),
 }
 
 /// Reads `spec.interface`. An empty text means the interface whose subnet contains the vip.
-pub(crate) fn parse_choice(text: &str) -> Result<InterfaceChoice, InterfaceFault> {
+pub(crate) fn parse_choice(text: &str) -> Result<InterfaceChoice, InterfaceError> {
     let text = text.trim();
     if text.is_empty() {
         return Ok(InterfaceChoice::BySubnet);
     }
     if let Some(target) = text.strip_prefix("can_reach:") {
-        return address::parse_address(target.trim()).map(InterfaceChoice::CanReach).map_err(InterfaceFault::CanReach);
+        return address::parse_address(target.trim()).map(InterfaceChoice::CanReach).map_err(InterfaceError::CanReach);
     }
     parse_name(text).map(InterfaceChoice::Named)
 }
 
 /// Reads a name or an alternative name of an interface.
-pub(crate) fn parse_name(text: &str) -> Result<InterfaceName, InterfaceFault> {
+pub(crate) fn parse_name(text: &str) -> Result<InterfaceName, InterfaceError> {
     parse_name_up_to(MAX_ALTERNATIVE_NAME, text)
 }
 
 /// Reads a name of at most 15 characters. `if_nametoindex`, which finds such interfaces, cuts longer names.
-pub(crate) fn parse_short_name(text: &str) -> Result<InterfaceName, InterfaceFault> {
+pub(crate) fn parse_short_name(text: &str) -> Result<InterfaceName, InterfaceError> {
     parse_name_up_to(MAX_NAME, text)
 }
 
-fn parse_name_up_to(max: usize, text: &str) -> Result<InterfaceName, InterfaceFault> {
+fn parse_name_up_to(max: usize, text: &str) -> Result<InterfaceName, InterfaceError> {
     if text.contains(':') {
-        return Err(InterfaceFault::UnknownForm(text.to_owned()));
+        return Err(InterfaceError::UnknownForm(text.to_owned()));
     }
     // The kernel's own rule (dev_valid_name): not empty, not "." nor "..", no slash, colon or white space.
     if text.is_empty()
@@ -60,13 +60,13 @@ fn parse_name_up_to(max: usize, text: &str) -> Result<InterfaceName, InterfaceFa
         || text == ".."
         || text.chars().any(|c| c == '/' || c.is_whitespace() || c.is_control())
     {
-        return Err(InterfaceFault::NotAName(text.to_owned()));
+        return Err(InterfaceError::NotAName(text.to_owned()));
     }
     if text.len() > max {
-        return Err(InterfaceFault::TooLong { name: text.to_owned(), max });
+        return Err(InterfaceError::TooLong { name: text.to_owned(), max });
     }
     if text == "lo" {
-        return Err(InterfaceFault::Loopback);
+        return Err(InterfaceError::Loopback);
     }
     Ok(text.into())
 }
@@ -106,7 +106,7 @@ mod tests {
             ("can_reach:gateway", "\"gateway\" is not an IP address"),
             ("Can_Reach:192.0.2.1", "neither an interface name nor can_reach:IP"),
         ] {
-            let message = parse_choice(text).map_err(|fault| fault.to_string());
+            let message = parse_choice(text).map_err(|problem| problem.to_string());
             assert!(message.as_ref().is_err_and(|message| message.contains(want)), "{text:?}: {message:?}");
         }
     }

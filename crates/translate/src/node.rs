@@ -6,7 +6,7 @@ use ironlb_api::names::{annotation, label, taint};
 use ironlb_model::{DrainCause, Issue, Namespace, Node, NodeName, ObjectRef, Prefix};
 use k8s_openapi::api::core::v1 as core;
 
-use crate::faults::Faults;
+use crate::problems::Problems;
 use crate::quote::quoted;
 use crate::{metadata, other_load_balancer};
 
@@ -15,7 +15,7 @@ pub fn node(object: &core::Node) -> (Node, Vec<Issue>) {
     let meta = &object.metadata;
     let name = NodeName::from(meta.name.clone().unwrap_or_default());
     let (spec, status) = (object.spec.as_ref(), object.status.as_ref());
-    let mut faults = Faults::of(ObjectRef::Node(name.clone()));
+    let mut problems = Problems::of(ObjectRef::Node(name.clone()));
 
     let asked = match metadata::annotation(meta, annotation::DRAIN).map(str::trim) {
         None | Some("false" | "") => false,
@@ -23,7 +23,7 @@ pub fn node(object: &core::Node) -> (Node, Vec<Issue>) {
         Some(other) => {
             // The user probably wants to drain the node, so an unknown value counts as true.
             let field = metadata::annotation_path(annotation::DRAIN);
-            faults.invalid(&field, format!("{} is treated as true: write true or false", quoted(other)));
+            problems.invalid(&field, format!("{} is treated as true: write true or false", quoted(other)));
             true
         }
     };
@@ -48,7 +48,8 @@ pub fn node(object: &core::Node) -> (Node, Vec<Issue>) {
         let prefix = address.or_else(|| text.parse().ok());
         if prefix.is_none() {
             let field = metadata::annotation_path(annotation::LAYER2_INTERFACE);
-            faults.invalid(&field, format!("{} is ignored: write an address of the node or its subnet", quoted(text)));
+            problems
+                .invalid(&field, format!("{} is ignored: write an address of the node or its subnet", quoted(text)));
         }
         prefix
     });
@@ -75,7 +76,7 @@ pub fn node(object: &core::Node) -> (Node, Vec<Issue>) {
             .unwrap_or_default(),
         name,
     };
-    (read, faults.issues)
+    (read, problems.issues)
 }
 
 fn condition<'a>(object: &'a core::Node, kind: &str) -> Option<&'a core::NodeCondition> {
@@ -165,7 +166,7 @@ mod tests {
 
     #[test]
     fn the_interface_of_a_node_is_an_address_or_a_subnet() {
-        for (text, want, faults) in [
+        for (text, want, problems) in [
             ("192.0.2.1", Some("192.0.2.1/32"), 0),
             (" 192.0.2.0/24", Some("192.0.2.0/24"), 0),
             ("", None, 0),
@@ -175,7 +176,7 @@ mod tests {
             let (read, issues) = read(json!({"metadata": {"name": "n", "annotations": annotations}}));
             assert_eq!(
                 (read.layer2_interface, issues.len()),
-                (want.map(|want| want.parse().unwrap()), faults),
+                (want.map(|want| want.parse().unwrap()), problems),
                 "{text}"
             );
         }
@@ -190,7 +191,7 @@ mod tests {
             let ready = json!({"type": "Ready", "status": status, "reason": "KubeletNotReady", "message": message});
             json!({"metadata": {"name": "n"}, "status": {"conditions": [ready]}})
         };
-        for (object, want, faults) in [
+        for (object, want, problems) in [
             (annotated("true"), Some(DrainCause::Annotation), 0),
             (annotated("false"), None, 0),
             (annotated(""), None, 0),
@@ -205,7 +206,7 @@ mod tests {
             (saying("Unknown", "Kubelet stopped posting node status."), None, 0),
         ] {
             let (read, issues) = read(object.clone());
-            assert_eq!((read.drain, issues.len()), (want, faults), "{object}");
+            assert_eq!((read.drain, issues.len()), (want, problems), "{object}");
         }
     }
 }

@@ -53,7 +53,7 @@ fn syntax_error(text: &str, error: &toml::de::Error) -> String {
 /// to the BgpConf.
 #[must_use]
 pub fn policy(config_map: &str, text: &str) -> (Option<Policy>, Vec<Issue>) {
-    let mut faults = Faults { config_map: config_map.to_owned(), is_unreadable: false, issues: Vec::new() };
+    let mut problems = Problems { config_map: config_map.to_owned(), is_unreadable: false, issues: Vec::new() };
     let mut unknown = Vec::new();
     let parsed = toml::Deserializer::parse(text).map_err(|error| syntax_error(text, &error)).and_then(|input| {
         serde_ignored::deserialize(input, |path| unknown.push(path.to_string()))
@@ -62,43 +62,44 @@ pub fn policy(config_map: &str, text: &str) -> (Option<Policy>, Vec<Issue>) {
     let file: File = match parsed {
         Ok(file) => file,
         Err(problem) => {
-            faults.add("", IssueReason::InvalidField, &problem.trim().replace('\n', " "));
-            return (None, faults.issues);
+            problems.add("", IssueReason::InvalidField, &problem.trim().replace('\n', " "));
+            return (None, problems.issues);
         }
     };
     for key in unknown {
         let is_in =
             |table: &&str| key.strip_prefix(*table).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
         if NOT_OF_POLICIES.iter().any(is_in) {
-            faults.add(&key, IssueReason::Ignored, "ironlb does not support this key and ignores it");
+            problems.add(&key, IssueReason::Ignored, "ironlb does not support this key and ignores it");
         } else {
-            faults.add(&key, IssueReason::InvalidField, "there is no such key");
+            problems.add(&key, IssueReason::InvalidField, "there is no such key");
         }
     }
-    let sets = Sets::read(&file.defined_sets, &mut faults);
+    let sets = Sets::read(&file.defined_sets, &mut problems);
     let config = &file.global.apply_policy.config;
-    let chain = |list: &str, names: &[String], default: Option<&str>, faults: &mut Faults| Chain {
-        statements: statements(list, names, &file, &sets, faults),
-        default: default.and_then(|word| disposition(word, list, faults)).unwrap_or(Disposition::Accept),
+    let chain = |list: &str, names: &[String], default: Option<&str>, problems: &mut Problems| Chain {
+        statements: statements(list, names, &file, &sets, problems),
+        default: default.and_then(|word| disposition(word, list, problems)).unwrap_or(Disposition::Accept),
     };
-    let import = chain("import", &config.import_policy_list, config.default_import_policy.as_deref(), &mut faults);
-    let export = chain("export", &config.export_policy_list, config.default_export_policy.as_deref(), &mut faults);
-    let policy = (!faults.is_unreadable).then_some(Policy { import, export });
-    (policy, faults.issues)
+    let import = chain("import", &config.import_policy_list, config.default_import_policy.as_deref(), &mut problems);
+    let export = chain("export", &config.export_policy_list, config.default_export_policy.as_deref(), &mut problems);
+    let policy = (!problems.is_unreadable).then_some(Policy { import, export });
+    (policy, problems.issues)
 }
 
 /// The statements of the named policies.
-fn statements(list: &str, names: &[String], file: &File, sets: &Sets, faults: &mut Faults) -> Vec<Statement> {
+fn statements(list: &str, names: &[String], file: &File, sets: &Sets, problems: &mut Problems) -> Vec<Statement> {
     let mut statements = Vec::new();
     for name in names {
         match file.policy_definitions.iter().find(|policy| policy.name == *name) {
             Some(policy) => {
-                statements
-                    .extend(policy.statements.iter().filter_map(|given| statement(given, &policy.name, sets, faults)));
+                statements.extend(
+                    policy.statements.iter().filter_map(|given| statement(given, &policy.name, sets, problems)),
+                );
             }
             None => {
                 let problem = format!("there is no policy {} among policy-definitions", quoted(name));
-                faults.add(
+                problems.add(
                     &format!("global.apply-policy.config.{list}-policy-list"),
                     IssueReason::InvalidField,
                     &problem,
@@ -109,27 +110,27 @@ fn statements(list: &str, names: &[String], file: &File, sets: &Sets, faults: &m
     statements
 }
 
-fn disposition(word: &str, place: &str, faults: &mut Faults) -> Option<Disposition> {
+fn disposition(word: &str, place: &str, problems: &mut Problems) -> Option<Disposition> {
     match word {
         "accept-route" => Some(Disposition::Accept),
         "reject-route" => Some(Disposition::Reject),
         "" | "none" => None,
         other => {
             let problem = format!("{} is neither accept-route nor reject-route", quoted(other));
-            faults.add(place, IssueReason::InvalidField, &problem);
+            problems.add(place, IssueReason::InvalidField, &problem);
             None
         }
     }
 }
 
-struct Faults {
+struct Problems {
     config_map: String,
     /// True if an issue is more than a key without effect.
     is_unreadable: bool,
     issues: Vec<Issue>,
 }
 
-impl Faults {
+impl Problems {
     /// Adds an issue. `place` is the path in the file.
     fn add(&mut self, place: &str, reason: IssueReason, problem: &str) {
         self.is_unreadable |= reason != IssueReason::Ignored;

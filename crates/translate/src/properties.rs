@@ -33,7 +33,7 @@ proptest! {
         let object = json!({
             "metadata": {"name": t(0), "namespace": t(1), "resourceVersion": t(2), "labels": {"eip.openelb.kubesphere.io/v1alpha2": t(3)},
                 "annotations": {"lb.kubesphere.io/v1alpha1": t(4), "eip.openelb.kubesphere.io/v1alpha1": t(5),
-                    "eip.openelb.kubesphere.io/v1alpha2": t(6), "protocol.openelb.kubesphere.io/v1alpha1": t(7), "ironlb.io/addresses": t(5)}},
+                    "eip.openelb.kubesphere.io/v1alpha2": t(6), "protocol.openelb.kubesphere.io/v1alpha1": t(7), "ironlb.io/allocation": t(5)}},
             "spec": {"type": t(8), "loadBalancerIP": t(9), "ipFamilies": [t(10)], "ipFamilyPolicy": t(10), "healthCheckNodePort": node_port,
                 "ports": [{"port": port, "protocol": t(8)}]},
             "status": {"loadBalancer": {"ingress": [{"ip": t(11)}, {"hostname": t(11)}]}},
@@ -115,21 +115,20 @@ proptest! {
         if let Ok(addresses) = requested::parse(&text) {
             let canonical = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
             prop_assert_eq!(requested::parse(&canonical), Ok(addresses.clone()));
-            prop_assert_eq!(&*requested::parse_recorded(&canonical), addresses);
         }
     }
 }
 
-type ParseList = fn(&str) -> (Vec<AddressRange>, Vec<address::AddressFault>);
+type ParseList = fn(&str) -> (Vec<AddressRange>, Vec<address::AddressError>);
 
 fn reads_what_was_written(range: &AddressRange, parse: ParseList) -> bool {
     parse(&range.to_string()) == (vec![*range], vec![])
 }
 
 /// A parser that loses all but the first address of a range. The property must find this error.
-fn broken_parse_list(text: &str) -> (Vec<AddressRange>, Vec<address::AddressFault>) {
-    let (ranges, faults) = address::parse_list(text);
-    (ranges.into_iter().map(|range| AddressRange::single(range.first())).collect(), faults)
+fn broken_parse_list(text: &str) -> (Vec<AddressRange>, Vec<address::AddressError>) {
+    let (ranges, problems) = address::parse_list(text);
+    (ranges.into_iter().map(|range| AddressRange::single(range.first())).collect(), problems)
 }
 
 #[test]

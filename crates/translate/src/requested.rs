@@ -2,15 +2,15 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{IpFamily, ShortVec};
+use ironlb_model::IpFamily;
 
-use crate::address::{self, AddressFault};
+use crate::address::{self, AddressError};
 
 /// An error in a request, and what to write instead.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum RequestFault {
+pub(crate) enum RequestError {
     #[error(transparent)]
-    Address(#[from] AddressFault),
+    Address(#[from] AddressError),
     #[error("it requests two {0} addresses: a Service has at most one of each family")]
     TwoOfAFamily(IpFamily),
 }
@@ -18,9 +18,9 @@ pub(crate) enum RequestFault {
 /// Reads a request: empty, one address, or one of each family with a comma between them. Keeps the order.
 ///
 /// # Errors
-/// [`RequestFault`] if the text is invalid. It must not count as empty: then the Service would get an address that the user did
+/// [`RequestError`] if the text is invalid. It must not count as empty: then the Service would get an address that the user did
 /// not request.
-pub(crate) fn parse(text: &str) -> Result<Vec<IpAddr>, RequestFault> {
+pub(crate) fn parse(text: &str) -> Result<Vec<IpAddr>, RequestError> {
     if text.trim().is_empty() {
         return Ok(Vec::new());
     }
@@ -30,22 +30,11 @@ pub(crate) fn parse(text: &str) -> Result<Vec<IpAddr>, RequestFault> {
         let address = address::parse_address(part.trim())?;
         let family = IpFamily::of(address);
         if requested.iter().any(|other| IpFamily::of(*other) == family) {
-            return Err(RequestFault::TwoOfAFamily(family));
+            return Err(RequestError::TwoOfAFamily(family));
         }
         requested.push(address);
     }
     Ok(requested)
-}
-
-/// Reads an address list that ironlb wrote on a Service. Skips text that ironlb cannot have written.
-pub(crate) fn parse_recorded(text: &str) -> ShortVec<IpAddr> {
-    let mut remembered = ShortVec::new();
-    for address in text.split(',').filter_map(|part| part.trim().parse::<IpAddr>().ok()) {
-        if !remembered.iter().any(|other| IpFamily::of(*other) == IpFamily::of(address)) {
-            remembered.push(address);
-        }
-    }
-    remembered
 }
 
 #[cfg(test)]
@@ -70,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_a_fault_and_not_an_empty_request() {
+    fn anything_else_is_a_problem_and_not_an_empty_request() {
         for (text, want) in [
             ("192.0.2.7,192.0.2.8", "two IPv4 addresses"),
             ("2001:db8::1,2001:db8::2", "two IPv6 addresses"),
@@ -81,15 +70,8 @@ mod tests {
             ("any", "\"any\" is not an IP address"),
             ("::ffff:192.0.2.1", "write 192.0.2.1"),
         ] {
-            let message = parse(text).map_err(|fault| fault.to_string());
+            let message = parse(text).map_err(|problem| problem.to_string());
             assert!(message.as_ref().is_err_and(|message| message.contains(want)), "{text:?}: {message:?}");
         }
-    }
-
-    #[test]
-    fn invalid_recorded_addresses_are_skipped() {
-        assert_eq!(*parse_recorded("192.0.2.7,2001:db8::7"), addresses(&["192.0.2.7", "2001:db8::7"]));
-        assert_eq!(*parse_recorded("gone, 192.0.2.7,192.0.2.8,"), addresses(&["192.0.2.7"]));
-        assert!(parse_recorded("").is_empty());
     }
 }

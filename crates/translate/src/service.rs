@@ -12,16 +12,13 @@ use ironlb_model::{
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
 
-use crate::faults::Faults;
+use crate::problems::Problems;
 use crate::quote::quoted;
-use crate::{metadata, requested};
+use crate::{metadata, record};
 
 /// ironlb reads this many bytes of a request. Each decision reads the request again, and an annotation may have 256 KiB. Chosen: the
 /// names of four Eips fit.
-const MAX_REQUEST: usize = 1024;
-
-/// ironlb reads this many addresses of annotation `ironlb.io/unannounced`: the newest. Chosen: twice as many as conflicts can cause.
-const MAX_UNANNOUNCED: usize = 16;
+pub(crate) const MAX_REQUEST: usize = 1024;
 
 /// ironlb reads this many source ranges. Later ones get no answer to `ping`. Chosen: several times the ranges of a large CDN.
 const MAX_SOURCE_RANGES: usize = 128;
@@ -35,7 +32,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
     let id = ServiceId::new(meta.namespace.as_deref().unwrap_or_default(), meta.name.as_deref().unwrap_or_default());
     let default_spec = core::ServiceSpec::default();
     let spec = object.spec.as_ref().unwrap_or(&default_spec);
-    let mut faults = Faults::of(ObjectRef::Service(id.clone()));
+    let mut problems = Problems::of(ObjectRef::Service(id.clone()));
 
     let status = object.status.as_ref();
     let shown = status.and_then(|s| s.load_balancer.as_ref()?.ingress.as_deref()).unwrap_or_default();
@@ -46,7 +43,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         Some("vip") => Some(Announcement::Vip),
         Some(other) => {
             let field = metadata::annotation_path(annotation::PROTOCOL);
-            faults
+            problems
                 .invalid(&field, format!("{} is no protocol and is ignored: write bgp, layer2 or vip", quoted(other)));
             None
         }
@@ -72,20 +69,9 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         request_source: None,
         requested_unreadable: None,
         foreign: None,
-        ignored_record: metadata::annotation(meta, annotation::IGNORED_ADDRESSES)
-            .map(|text| cut(text, MAX_REQUEST).into()),
-        remembered: metadata::annotation(meta, annotation::ADDRESSES)
-            .map(requested::parse_recorded)
-            .unwrap_or_default(),
+        record: metadata::annotation(meta, annotation::ALLOCATION).map(record).unwrap_or_default(),
         cluster_addresses: spec.cluster_ips.iter().flatten().filter_map(|text| parse_stored(text)).collect(),
         external_ips: spec.external_ips.iter().flatten().filter_map(|text| parse_stored(text)).collect(),
-        // The record has a request for each family, with `;` between them.
-        requested_eip: metadata::annotation(meta, annotation::REQUESTED_EIP)
-            .map(|text| cut(text.trim(), 2 * MAX_REQUEST + 1).into()),
-        unannounced: metadata::annotation(meta, annotation::UNANNOUNCED).map(unannounced).unwrap_or_default(),
-        inherited: metadata::annotation(meta, annotation::INHERITED)
-            .map(|text| requested::parse_recorded(text).to_vec())
-            .unwrap_or_default(),
         families: spec.ip_families.iter().flatten().filter_map(|family| family_of(family)).collect(),
         family_policy: match spec.ip_family_policy.as_deref() {
             Some("PreferDualStack") => FamilyPolicy::PreferDualStack,
@@ -105,7 +91,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         has_openelb_finalizer: finalizer::OF_SERVICES.iter().any(|finalizer| metadata::has_finalizer(meta, finalizer)),
         ingress: shown.iter().map(ingress).collect(),
         conditions: metadata::conditions(status.and_then(|s| s.conditions.as_deref()), |kind| {
-            [condition::ADDRESS_ASSIGNED, condition::ANNOUNCED].contains(&kind)
+            [condition::ADDRESS_ASSIGNED, condition::ANNOUNCED, condition::OPTED_IN].contains(&kind)
         }),
         status_writer: status_writer(meta),
         assigned_at: metadata::condition_times(status.and_then(|s| s.conditions.as_deref()))
@@ -113,11 +99,11 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
             .copied(),
         id,
     };
-    requests::read(meta, spec, &mut read, &mut faults);
-    (read, faults.issues)
+    requests::read(meta, spec, &mut read, &mut problems);
+    (read, problems.issues)
 }
 
-/// The last other program that wrote the status. A program that owns the addresses comes first.
+/// The last other controller that wrote the status. A controller that owns the addresses comes first.
 fn status_writer(meta: &ObjectMeta) -> Option<String> {
     let entries = meta.managed_fields.iter().flatten();
     let others = entries.filter(|entry| {
@@ -138,13 +124,6 @@ fn source_ranges(texts: &[String]) -> Box<[Prefix]> {
 
 fn cut(text: &str, bytes: usize) -> &str {
     text.get(..text.floor_char_boundary(bytes)).unwrap_or_default()
-}
-
-fn unannounced(text: &str) -> Vec<IpAddr> {
-    let newest_first = text.rsplit(',').filter_map(|part| part.trim().parse().ok());
-    let mut addresses: Vec<IpAddr> = newest_first.take(MAX_UNANNOUNCED).collect();
-    addresses.reverse();
-    addresses
 }
 
 fn eip_name(text: Option<&str>) -> Option<EipName> {

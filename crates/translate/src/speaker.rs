@@ -9,7 +9,7 @@ use ironlb_model::{
     Taken, WallTime, WithheldVip,
 };
 
-use crate::faults::Faults;
+use crate::problems::Problems;
 use crate::quote::quoted;
 use crate::service::{family_of, parse_stored};
 
@@ -20,9 +20,9 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
     let node = NodeName::from(object.metadata.name.clone().unwrap_or_default());
     let default_status = api::SpeakerStatus::default();
     let status = object.status.as_ref().unwrap_or(&default_status);
-    let mut faults = Faults::of(ObjectRef::Speaker(node.clone()));
+    let mut problems = Problems::of(ObjectRef::Speaker(node.clone()));
     let mut unreadable =
-        |field: &str, text: &str| faults.invalid(field, format!("{} cannot be read and is ignored", quoted(text)));
+        |field: &str, text: &str| problems.invalid(field, format!("{} cannot be read and is ignored", quoted(text)));
 
     let mut macs = Vec::new();
     for text in status.interfaces.iter().flatten().filter_map(|interface| interface.mac.as_deref()) {
@@ -99,9 +99,10 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
         forwards: forwards.filter_map(|family| family_of(family)).collect(),
         node,
         ready: status.ready.unwrap_or(false),
-        renews_lease: status.renews_lease.unwrap_or(false),
         macs,
         interfaces,
+        other_addresses: status.other_addresses.iter().flatten().filter_map(|text| parse_stored(text)).collect(),
+        ipvs: status.ipvs.unwrap_or(false),
         kube_proxy: status.kube_proxy_answers,
         gateways,
         owned,
@@ -111,9 +112,10 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
         key_id: status.key_id.clone(),
         bgp: bgp(status),
         withheld,
+        withheld_count: status.withheld_count.and_then(|count| u64::try_from(count).ok()).unwrap_or_default(),
         conflicts,
     };
-    (read, faults.issues)
+    (read, problems.issues)
 }
 
 /// Reads the part about BGP. Addresses that cannot be read are left out without an issue, because only people use the list.
@@ -126,6 +128,7 @@ fn bgp(status: &api::SpeakerStatus) -> BgpReport {
     let refused = down.iter().filter_map(|session| Some((session.peer.clone(), session.reason.clone()?))).collect();
     BgpReport {
         refused,
+        booting: given.booting.unwrap_or(false),
         established: established.into_iter().map(|session| (session.peer.clone(), families(session))).collect(),
         down: down.into_iter().map(|session| (session.peer.clone(), why_down(session))).collect(),
         advertised_count: given.advertised_count.and_then(|count| u64::try_from(count).ok()).unwrap_or(listed),
@@ -166,7 +169,7 @@ mod tests {
                 "interfaces": [{"name": "eth0", "alternativeNames": ["enp1s0"], "mac": "02:00:00:00:00:01", "up": true, "prefixes": ["192.0.2.5/24"], "hears": ["n2"]}, {"name": "tun0"}, {"name": "x", "mac": "nonsense"}],
                 "gateways": ["192.0.2.254", "?"],
                 "layer2": {"ownedCount": 7, "owned": [{"vip": "192.0.2.7", "interface": "eth0", "since": "1970-01-01T00:01:00Z", "cause": "c"}, {"vip": "?"}]},
-                "bgp": {"advertised": ["192.0.2.3", "?"], "loopingAggregates": ["192.0.2.0/24", "?"], "sessions": [{"peer": "leaf1", "state": "ESTABLISHED", "families": [{"family": "ipv6-unicast"}, {"family": "?"}]}, {"peer": "leaf2", "state": "ACTIVE", "lastError": "no route"},
+                "bgp": {"booting": true, "advertised": ["192.0.2.3", "?"], "loopingAggregates": ["192.0.2.0/24", "?"], "sessions": [{"peer": "leaf1", "state": "ESTABLISHED", "families": [{"family": "ipv6-unicast"}, {"family": "?"}]}, {"peer": "leaf2", "state": "ACTIVE", "lastError": "no route"},
                          {"peer": "leaf3", "state": "IDLE", "reason": "SameNeighbor", "lastError": "leaf2 has it"},
                          {"peer": "leaf4", "state": "ACTIVE", "lastError": "refused", "lastEnd": "hold timer expired"}]},
                 "withheld": [{"vip": "192.0.2.9", "reason": "NoInterface", "message": "m"}, {"vip": "192.0.2.8"}],
@@ -175,7 +178,7 @@ mod tests {
         })).unwrap();
         let (read, issues) = speaker(&object);
         assert_eq!(read.node, "n1".into());
-        assert!(read.ready);
+        assert!(read.ready && read.bgp.booting);
         assert_eq!(read.macs.iter().map(ToString::to_string).collect::<Vec<_>>(), ["02:00:00:00:00:01"]);
         assert_eq!(read.interfaces.len(), 3);
         assert!(read.interfaces[0].up && read.interfaces[0].prefixes == ["192.0.2.5/24".parse().unwrap()]);

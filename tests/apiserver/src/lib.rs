@@ -29,10 +29,10 @@ use serde_json::json;
 pub const PATIENCE: Duration = Duration::from_mins(10);
 
 /// A running etcd and API server. When this process ends, for any reason, a shell notices the end of its standard input. Then it
-/// kills both and deletes their folder.
+/// kills both and deletes their directory.
 #[derive(Debug)]
 pub struct ApiServer {
-    folder: PathBuf,
+    directory: PathBuf,
     port: u16,
     etcd_port: u16,
     _shell: Child,
@@ -46,21 +46,21 @@ impl ApiServer {
     pub async fn start(flags: &[&str]) -> Result<Self> {
         let (etcd_program, apiserver_program) = (program("etcd")?, program("kube-apiserver")?);
         // Process ids are not unique: each sandbox counts its own.
-        let folder = tempfile::Builder::new().prefix("ironlb-apiserver-").tempdir()?.keep();
+        let directory = tempfile::Builder::new().prefix("ironlb-apiserver-").tempdir()?.keep();
         let (client, peer, api) = (free_port()?, free_port()?, free_port()?);
-        certificates(&folder)?;
+        certificates(&directory)?;
         fs::write(
-            folder.join("tokens.csv"),
-            "test-admin,admin,1,\"system:masters\"\ntest-without_rights,without_rights,2\n",
+            directory.join("tokens.csv"),
+            "test-admin,admin,1,\"system:masters\"\ntest-without_permissions,without_permissions,2\n",
         )?;
-        for (file, token) in [("admin.conf", "test-admin"), ("without_rights.conf", "test-without_rights")] {
-            fs::write(folder.join(file), kubeconfig(&folder, api, token).to_string())?;
+        for (file, token) in [("admin.conf", "test-admin"), ("without_permissions.conf", "test-without_permissions")] {
+            fs::write(directory.join(file), kubeconfig(&directory, api, token).to_string())?;
         }
         let etcd = format!(
             "--data-dir {0}/etcd --unsafe-no-fsync --logger zap --log-level error --listen-client-urls http://127.0.0.1:{client} \
              --advertise-client-urls http://127.0.0.1:{client} --listen-peer-urls http://127.0.0.1:{peer} \
              --initial-advertise-peer-urls http://127.0.0.1:{peer} --initial-cluster default=http://127.0.0.1:{peer}",
-            folder.display()
+            directory.display()
         );
         let apiserver = format!(
             "--etcd-servers http://127.0.0.1:{client} --bind-address 127.0.0.1 --secure-port {api} \
@@ -68,20 +68,20 @@ impl ApiServer {
              --tls-cert-file {0}/server.crt --tls-private-key-file {0}/server.key --token-auth-file {0}/tokens.csv \
              --service-account-issuer https://test --service-account-key-file {0}/token.pub \
              --service-account-signing-key-file {0}/token.key --shutdown-delay-duration 0s {1}",
-            folder.display(),
+            directory.display(),
             flags.join(" ")
         );
         // Both run in a loop, so that they start again after a test killed them.
         let script = format!(
             "set -m
-             (while :; do {etcd_program} {etcd} >>{folder}/etcd.log 2>&1 & echo $! >{folder}/etcd.pid; wait $!; sleep 1; done) & etcd=$!
-             (while :; do {apiserver_program} {apiserver} >>{folder}/apiserver.log 2>&1 & echo $! >{folder}/apiserver.pid; wait $!; sleep 1; done) & loop=$!
+             (while :; do {etcd_program} {etcd} >>{directory}/etcd.log 2>&1 & echo $! >{directory}/etcd.pid; wait $!; sleep 1; done) & etcd=$!
+             (while :; do {apiserver_program} {apiserver} >>{directory}/apiserver.log 2>&1 & echo $! >{directory}/apiserver.pid; wait $!; sleep 1; done) & loop=$!
              cat >/dev/null
-             kill -9 -$loop -$etcd $(cat {folder}/apiserver.pid) 2>/dev/null
-             rm -rf {folder}",
+             kill -9 -$loop -$etcd $(cat {directory}/apiserver.pid) 2>/dev/null
+             rm -rf {directory}",
             etcd_program = etcd_program.display(),
             apiserver_program = apiserver_program.display(),
-            folder = folder.display()
+            directory = directory.display()
         );
         let shell = Command::new("bash")
             .arg("-c")
@@ -90,21 +90,21 @@ impl ApiServer {
             .stderr(Stdio::null())
             .spawn()
             .context("bash")?;
-        let server = Self { folder, port: api, etcd_port: client, _shell: shell };
+        let server = Self { directory, port: api, etcd_port: client, _shell: shell };
         server.wait_until_ready().await?;
         Ok(server)
     }
 
-    /// A kubeconfig with all rights.
+    /// A kubeconfig with all permissions.
     #[must_use]
     pub fn admin(&self) -> PathBuf {
-        self.folder.join("admin.conf")
+        self.directory.join("admin.conf")
     }
 
-    /// A kubeconfig without any rights.
+    /// A kubeconfig without any permissions.
     #[must_use]
-    pub fn without_rights(&self) -> PathBuf {
-        self.folder.join("without_rights.conf")
+    pub fn without_permissions(&self) -> PathBuf {
+        self.directory.join("without_permissions.conf")
     }
 
     /// A kubeconfig with this token.
@@ -112,8 +112,8 @@ impl ApiServer {
     /// # Errors
     /// The file cannot be written.
     pub fn kubeconfig_with_token(&self, token: &str) -> Result<PathBuf> {
-        let path = self.folder.join(format!("token-{}.conf", free_port()?));
-        fs::write(&path, kubeconfig(&self.folder, self.port, token).to_string())?;
+        let path = self.directory.join(format!("token-{}.conf", free_port()?));
+        fs::write(&path, kubeconfig(&self.directory, self.port, token).to_string())?;
         Ok(path)
     }
 
@@ -137,22 +137,22 @@ impl ApiServer {
         helm.args(templates.iter().flat_map(|template| ["--show-only", template]));
         let output = helm.stdin(Stdio::null()).output().context("helm")?;
         ensure!(output.status.success(), "helm template: {}", String::from_utf8_lossy(&output.stderr).trim());
-        let manifests = self.folder.join(format!("chart-{}.yaml", free_port()?));
+        let manifests = self.directory.join(format!("chart-{}.yaml", free_port()?));
         fs::write(&manifests, output.stdout)?;
         self.kubectl(&["apply", "-f", manifests.to_str().context("a path that is not text")?]).map(drop)
     }
 
-    /// A kubeconfig with all rights that connects to another port of this machine.
+    /// A kubeconfig with all permissions that connects to another port of this machine.
     ///
     /// # Errors
     /// The file cannot be written.
     pub fn admin_through_port(&self, port: u16) -> Result<PathBuf> {
-        let path = self.folder.join(format!("admin-{port}.conf"));
-        fs::write(&path, kubeconfig(&self.folder, port, "test-admin").to_string())?;
+        let path = self.directory.join(format!("admin-{port}.conf"));
+        fs::write(&path, kubeconfig(&self.directory, port, "test-admin").to_string())?;
         Ok(path)
     }
 
-    /// A client with all rights.
+    /// A client with all permissions.
     ///
     /// # Errors
     /// The kubeconfig cannot be used.
@@ -161,13 +161,13 @@ impl ApiServer {
         Ok(Client::try_from(Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?)?)
     }
 
-    /// Runs kubectl with all rights and returns its standard output.
+    /// Runs kubectl with all permissions and returns its standard output.
     ///
     /// # Errors
     /// kubectl fails. The error contains its standard error.
     pub fn kubectl(&self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(program("kubectl")?);
-        command.arg("--kubeconfig").arg(self.admin()).arg("--cache-dir").arg(self.folder.join("kubectl"));
+        command.arg("--kubeconfig").arg(self.admin()).arg("--cache-dir").arg(self.directory.join("kubectl"));
         let output = command.args(arguments).stdin(Stdio::null()).output().context("kubectl")?;
         let errors = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "kubectl {}: {}: {}", arguments.join(" "), output.status, errors.trim());
@@ -180,10 +180,10 @@ impl ApiServer {
         self.port
     }
 
-    /// A folder that is deleted with the server.
+    /// A directory that is deleted with the server.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn directory(&self) -> &Path {
+        &self.directory
     }
 
     /// Sends a signal, by its name, to the API server. After a kill it starts again within a second.
@@ -200,7 +200,7 @@ impl ApiServer {
     /// etcd does not run, or the copy fails.
     pub fn back_up(&self) -> Result<()> {
         self.signal_to("etcd", "STOP")?;
-        let copied = Command::new("cp").arg("-a").args(["etcd", "etcd.backup"]).current_dir(&self.folder).status();
+        let copied = Command::new("cp").arg("-a").args(["etcd", "etcd.backup"]).current_dir(&self.directory).status();
         self.signal_to("etcd", "CONT")?;
         ensure!(copied?.success(), "cp failed");
         Ok(())
@@ -212,15 +212,15 @@ impl ApiServer {
     /// There is no backup, or the API server does not start.
     pub async fn restore(&self) -> Result<()> {
         self.signal_to("etcd", "STOP")?;
-        fs::remove_dir_all(self.folder.join("etcd"))?;
-        fs::rename(self.folder.join("etcd.backup"), self.folder.join("etcd"))?;
+        fs::remove_dir_all(self.directory.join("etcd"))?;
+        fs::rename(self.directory.join("etcd.backup"), self.directory.join("etcd"))?;
         self.signal_to("etcd", "KILL")?;
         self.signal("KILL")?;
         self.wait_until_ready().await
     }
 
     fn signal_to(&self, program: &str, name: &str) -> Result<()> {
-        let pid = fs::read_to_string(self.folder.join(format!("{program}.pid")))?;
+        let pid = fs::read_to_string(self.directory.join(format!("{program}.pid")))?;
         ensure!(
             Command::new("kill").arg(format!("-{name}")).arg(pid.trim()).status()?.success(),
             "kill -{name} failed"
@@ -261,7 +261,7 @@ impl ApiServer {
             match ready.context("no answer").and_then(|answer| answer) {
                 Ok(_) => return Ok(()),
                 Err(error) if begun.elapsed() > PATIENCE => {
-                    let log = fs::read_to_string(self.folder.join("apiserver.log")).unwrap_or_default();
+                    let log = fs::read_to_string(self.directory.join("apiserver.log")).unwrap_or_default();
                     let end: Vec<&str> = log.lines().rev().take(20).collect();
                     bail!("the API server is not ready after {PATIENCE:?}: {error:#}\n{}", end.join("\n"));
                 }
@@ -271,12 +271,12 @@ impl ApiServer {
     }
 }
 
-/// The path of a program in the folder that `scripts/programs.sh` fills.
+/// The path of a program in the directory that `scripts/programs.sh` fills.
 fn program(name: &str) -> Result<PathBuf> {
     let variable = |name: &str| env::var_os(name).map(PathBuf::from);
     let cache = variable("XDG_CACHE_HOME").or_else(|| Some(variable("HOME")?.join(".cache")));
-    let folder = variable("IRONLB_LAB_BIN").or_else(|| Some(cache?.join("ironlb/bin/default")));
-    let path = folder.context("neither IRONLB_LAB_BIN nor HOME is set")?.join(name);
+    let directory = variable("IRONLB_LAB_BIN").or_else(|| Some(cache?.join("ironlb/bin/default")));
+    let path = directory.context("neither IRONLB_LAB_BIN nor HOME is set")?.join(name);
     ensure!(path.is_file(), "{} is missing (`make lab-bin` downloads it)", path.display());
     Ok(path)
 }
@@ -300,7 +300,7 @@ pub fn free_port() -> Result<u16> {
     bail!("no free port between 21000 and 31000")
 }
 
-fn certificates(folder: &Path) -> Result<()> {
+fn certificates(directory: &Path) -> Result<()> {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, "ironlb test");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -319,16 +319,16 @@ fn certificates(folder: &Path) -> Result<()> {
         ("token.key", token.serialize_pem()),
         ("token.pub", token.public_key_pem()),
     ] {
-        fs::File::create(folder.join(file))?.write_all(text.as_bytes())?;
+        fs::File::create(directory.join(file))?.write_all(text.as_bytes())?;
     }
     Ok(())
 }
 
-fn kubeconfig(folder: &Path, port: u16, token: &str) -> serde_json::Value {
+fn kubeconfig(directory: &Path, port: u16, token: &str) -> serde_json::Value {
     json!({
         "apiVersion": "v1", "kind": "Config", "current-context": "test",
         "clusters": [{"name": "test", "cluster": {
-            "server": format!("https://127.0.0.1:{port}"), "certificate-authority": folder.join("ca.crt")}}],
+            "server": format!("https://127.0.0.1:{port}"), "certificate-authority": directory.join("ca.crt")}}],
         "users": [{"name": "test", "user": {"token": token}}],
         "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
     })

@@ -133,7 +133,7 @@ async fn stream(binary: &Path) -> Result<bool> {
 }
 
 fn start(binary: &Path, server: &ApiServer, name: &str) -> Result<Process> {
-    Process::controller(binary, &server.admin(), server.folder(), name)
+    Process::controller(binary, &server.admin(), server.directory(), name)
 }
 
 /// The time of a simple loop for the same number of status writes, with the best number of parallel requests. It writes several

@@ -171,19 +171,10 @@ fn write_service(snapshot: &mut Snapshot, patch: &ServicePatch) {
     service.version = ResourceVersion(service.version.0 + 1);
     if let Some(ingress) = &patch.ingress {
         service.ingress = ingress.clone().into();
-        service.remembered = service.addresses().collect();
         service.assigned_at = Some(WallTime(0));
     }
-    match &patch.unannounced {
-        Some(Change::Set(text)) => service.unannounced = text.split(',').filter_map(|part| part.parse().ok()).collect(),
-        Some(Change::Remove) => service.unannounced.clear(),
-        None => {}
-    }
-    if let Some(Change::Set(text)) = &patch.ignored_addresses {
-        service.ignored_record = Some(text.as_str().into());
-    }
-    if let Some(Change::Set(eips)) = &patch.requested_eip {
-        service.requested_eip = Some(eips.clone());
+    if let Some(record) = &patch.record {
+        service.record = record.clone();
     }
     if let Some(Change::Set(label)) = &patch.label {
         service.eip_label = Some(label.clone());
@@ -227,14 +218,10 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         request_source: None,
         overruled_request: None,
         requested_unreadable: None,
-        remembered: ShortVec::new(),
+        record: ironlb_model::Record::default(),
         cluster_addresses: Vec::new(),
         external_ips: Vec::new(),
-        requested_eip: None,
         foreign: None,
-        ignored_record: None,
-        unannounced: Vec::new(),
-        inherited: Vec::new(),
         families: [IpFamily::V4].into(),
         family_policy: FamilyPolicy::SingleStack,
         traffic_policy: TrafficPolicy::Cluster,

@@ -31,17 +31,17 @@ impl Drop for Process {
 }
 
 impl Process {
-    /// Starts `ironlb controller` with its socket and log in `folder`.
+    /// Starts `ironlb controller` with its socket and log in `directory`.
     ///
     /// # Errors
     /// The process cannot be started.
-    pub fn controller(binary: &Path, kubeconfig: &Path, folder: &Path, name: &str) -> Result<Self> {
+    pub fn controller(binary: &Path, kubeconfig: &Path, directory: &Path, name: &str) -> Result<Self> {
         let metrics = SocketAddr::from(([127, 0, 0, 1], free_port()?));
         let arguments = ["controller", "--pod-name", name].map(str::to_owned);
-        Self::start(binary, &arguments, kubeconfig, folder, name, metrics, Command::spawn)
+        Self::start(binary, &arguments, kubeconfig, directory, name, metrics, Command::spawn)
     }
 
-    /// Starts `ironlb` with these arguments and its socket and log in `folder`. `spawn` can start the command elsewhere. `metrics` is the
+    /// Starts `ironlb` with these arguments and its socket and log in `directory`. `spawn` can start the command elsewhere. `metrics` is the
     /// address of the metrics.
     ///
     /// # Errors
@@ -50,19 +50,19 @@ impl Process {
         binary: &Path,
         arguments: &[String],
         kubeconfig: &Path,
-        folder: &Path,
+        directory: &Path,
         name: &str,
         metrics: SocketAddr,
         spawn: impl FnOnce(&mut Command) -> std::io::Result<Child>,
     ) -> Result<Self> {
-        let log = folder.join(format!("{name}.log"));
+        let log = directory.join(format!("{name}.log"));
         let mut command = Command::new(binary);
         command
             .args(arguments)
             .arg("--kubeconfig")
             .arg(kubeconfig)
             .arg("--admin-socket")
-            .arg(folder.join(format!("{name}.sock")))
+            .arg(directory.join(format!("{name}.sock")))
             .arg(format!("--metrics-address={metrics}"))
             .stdin(Stdio::null())
             .stdout(fs::File::options().create(true).append(true).open(&log)?)

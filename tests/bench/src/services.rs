@@ -162,7 +162,7 @@ impl ServiceGroup {
             "metadata": {
                 "resourceVersion": service.resource_version(),
                 "labels": {label::EIP: self.eip},
-                "annotations": {annotation::ADDRESSES: address},
+                "annotations": {annotation::ALLOCATION: json!({"addresses": [{"ip": address}]}).to_string()},
             },
             "status": {
                 "loadBalancer": {"ingress": [{"ip": address, "ipMode": "VIP"}]},

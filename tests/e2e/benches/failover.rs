@@ -33,8 +33,8 @@ const SLOW: &str = "slow-api-server";
 /// The limit for a duration, in milliseconds.
 fn limit(scenario: &str, what: &str) -> Option<u64> {
     Some(match (scenario, what) {
-        // Three hellos are missing after 300 ms. The rest is for the questions to the kernel, the decision and the client.
-        (_, "takeover" | "outage") => 500,
+        // Three hellos are missing after 300 ms. The rest is for the probes to the kernel, the decision and the client.
+        (_, "failover" | "outage") => 500,
         // The leader needs an event, a decision and a write.
         (_, "two Services with one address") => 1_000,
         // The old leader releases its Lease.

@@ -58,7 +58,7 @@ pub struct TestCluster {
 }
 
 impl TestCluster {
-    /// Starts the site without ironlb. ironlb will be installed with `values`. Instruments write to the folder
+    /// Starts the site without ironlb. ironlb will be installed with `values`. Instruments write to the directory
     /// `records`. Prints logs if the site does not start.
     pub async fn without_ironlb(
         sandbox: &Sandbox,
@@ -93,7 +93,7 @@ impl TestCluster {
         self.records.join(name)
     }
 
-    /// The folder for measurements.
+    /// The directory for measurements.
     #[must_use]
     pub fn records(&self) -> &Path {
         &self.records

@@ -1,6 +1,6 @@
 //! Prints facts about a failure.
 
-use ironlb_lab::sandbox::SITE_FOLDER;
+use ironlb_lab::sandbox::SITE_DIRECTORY;
 
 use crate::cluster::TestCluster;
 use crate::release::NAMESPACE;
@@ -27,7 +27,7 @@ pub async fn print(cluster: &TestCluster, namespace: Option<&str>) {
         cluster.site.dump_pod(NAMESPACE, pod).await;
     }
     for node in cluster.site.nodes() {
-        let log = format!("{SITE_FOLDER}/logs/{}/kubelet.log", node.name());
+        let log = format!("{SITE_DIRECTORY}/logs/{}/kubelet.log", node.name());
         let text = std::fs::read(&log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         // klog marks errors with E at the start of the line.

@@ -11,7 +11,7 @@ use ironlb_lab::{Node, wait_for};
 use crate::cluster::{PATIENCE, TestCluster};
 use crate::{owner, web};
 
-/// The number of answers before the power cut, and after the takeover: 1 s.
+/// The number of answers before the power cut, and after the failover: 1 s.
 const STEADY: usize = 100;
 
 /// The result of a power cut.

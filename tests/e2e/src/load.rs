@@ -18,6 +18,7 @@ use kube::api::{Api, DeleteParams, ListParams, PostParams};
 use kube::runtime::watcher::{self, watcher};
 use serde_json::json;
 use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::timeout;
 
 use crate::cluster::PATIENCE;
 use crate::manifests;
@@ -31,8 +32,8 @@ const TEMPORARY: usize = 6;
 /// The time between two new Services. Chosen: at 20 per second, a write is always in progress and a busy machine can
 /// follow.
 const INTERVAL: Duration = Duration::from_millis(50);
-/// How long one replacement may wait for the API server. Then the next one begins.
-const REPLACEMENT_LIMIT: Duration = Duration::from_secs(3);
+/// How long one request may wait for the API server. Then the next one begins.
+const REQUEST_LIMIT: Duration = Duration::from_secs(3);
 
 /// The label of these Services.
 const LABEL: &str = "load";
@@ -80,7 +81,7 @@ impl Load {
             .await?;
         for number in 0..STABLE {
             let name = format!("stable-{number}");
-            load.services.create(&PostParams::default(), &service(&name, &eip)?).await?;
+            load.services.create(&PostParams::default(), &service(&name, &eip, "stable")?).await?;
             ns.address_of(&name).await?;
             load.stable.insert(name.clone(), ns.addresses(&name).await?);
         }
@@ -192,25 +193,24 @@ async fn follow(services: Api<Service>, history: Arc<Mutex<History>>) {
     }
 }
 
-/// Creates a Service and deletes the oldest one, without end. A failed request is not repeated.
+/// Replaces the oldest Service, without end.
+///
+/// It deletes by label, so that a later round deletes a Service whose request has failed. Otherwise such Services would fill the Eip.
 async fn create_and_delete(services: Api<Service>, eip: String) {
-    for number in 0.. {
-        let Ok(object) = service(&format!("temporary-{number}"), &eip) else { return };
-        let replacement = async {
-            let _ = services.create(&PostParams::default(), &object).await;
-            if let Some(oldest) = usize::checked_sub(number, TEMPORARY) {
-                let _ = services.delete(&format!("temporary-{oldest}"), &DeleteParams::default()).await;
-            }
-        };
-        let _ = tokio::time::timeout(REPLACEMENT_LIMIT, replacement).await;
+    for number in 0_usize.. {
+        let slot = (number % TEMPORARY).to_string();
+        let Ok(object) = service(&format!("temporary-{number}"), &eip, &slot) else { return };
+        let oldest = ListParams::default().labels(&format!("{LABEL}={slot}"));
+        let _ = timeout(REQUEST_LIMIT, services.delete_collection(&DeleteParams::default(), &oldest)).await;
+        let _ = timeout(REQUEST_LIMIT, services.create(&PostParams::default(), &object)).await;
         tokio::time::sleep(INTERVAL).await;
     }
 }
 
-fn service(name: &str, eip: &str) -> Result<Service> {
+fn service(name: &str, eip: &str, label: &str) -> Result<Service> {
     let (opt_in, value, wanted) = (annotation::OPT_IN, annotation::OPT_IN_VALUE, annotation::WANTED_EIP);
     serde_json::from_value(json!({
-        "metadata": {"name": name, "labels": {LABEL: "true"}, "annotations": {opt_in: value, wanted: eip}},
+        "metadata": {"name": name, "labels": {LABEL: label}, "annotations": {opt_in: value, wanted: eip}},
         "spec": {"type": "LoadBalancer", "allocateLoadBalancerNodePorts": false, "ports": [{"port": 80}], "selector": {"app": "none"}},
     }))
     .context("a Service")

@@ -68,12 +68,12 @@ pub fn example(file: &Path) -> Result<String> {
 /// All manifests below `examples/`, sorted by path.
 pub fn examples() -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
-    let mut folders = vec![checkout("examples")];
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(&folder).with_context(|| folder.display().to_string())? {
+    let mut directories = vec![checkout("examples")];
+    while let Some(directory) = directories.pop() {
+        for entry in std::fs::read_dir(&directory).with_context(|| directory.display().to_string())? {
             let path = entry?.path();
             if path.is_dir() {
-                folders.push(path);
+                directories.push(path);
             } else if path.extension().is_some_and(|end| end == "yaml") {
                 found.push(path);
             }

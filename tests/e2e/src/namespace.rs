@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ironlb_api::{Eip, EipStatus};
-use ironlb_lab::sandbox::SITE_FOLDER;
+use ironlb_lab::sandbox::SITE_DIRECTORY;
 use ironlb_lab::wait_for;
 use k8s_openapi::api::core::v1::{Namespace, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -103,12 +103,12 @@ impl<'a> TestNamespace<'a> {
         format!("{}-{what}", self.namespace)
     }
 
-    /// Creates a folder for the scenario's files. The folder ends with the site. The machine's `/tmp` does not fit, because all sites
+    /// Creates a directory for the scenario's files. The directory ends with the site. The machine's `/tmp` does not fit, because all sites
     /// share it.
-    pub fn folder(&self) -> Result<PathBuf> {
-        let folder = Path::new(SITE_FOLDER).join("scenarios").join(&self.namespace);
-        std::fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
-        Ok(folder)
+    pub fn directory(&self) -> Result<PathBuf> {
+        let directory = Path::new(SITE_DIRECTORY).join("scenarios").join(&self.namespace);
+        std::fs::create_dir_all(&directory).with_context(|| directory.display().to_string())?;
+        Ok(directory)
     }
 
     /// Address `number` of the scenario, counted from 0.

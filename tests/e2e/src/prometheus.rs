@@ -33,9 +33,9 @@ pub struct Prometheus {
 
 impl Prometheus {
     /// Starts without targets. It scrapes and evaluates `rules` every second.
-    pub fn start(folder: &Path, rules: &Value) -> Result<Self> {
+    pub fn start(directory: &Path, rules: &Value) -> Result<Self> {
         let [config, rule_file, targets] =
-            ["config", "rules", "targets"].map(|name| folder.join(format!("{name}.json")));
+            ["config", "rules", "targets"].map(|name| directory.join(format!("{name}.json")));
         let scrape = json!({"job_name": "ironlb", "file_sd_configs": [{"files": [targets]}]});
         let global = json!({"scrape_interval": "1s", "evaluation_interval": "1s"});
         std::fs::write(
@@ -44,7 +44,7 @@ impl Prometheus {
         )?;
         std::fs::write(&rule_file, rules.to_string())?;
         let mut command = Command::new("prometheus");
-        command.arg("--config.file").arg(config).arg("--storage.tsdb.path").arg(folder.join("data"));
+        command.arg("--config.file").arg(config).arg("--storage.tsdb.path").arg(directory.join("data"));
         command.args(["--web.listen-address", ADDRESS, "--log.level=warn"]).kill_on_drop(true);
         Ok(Self { targets, _process: command.spawn().context("prometheus")? })
     }

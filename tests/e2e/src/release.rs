@@ -23,7 +23,7 @@ pub const LEADER: &str = "ironlb-controller";
 /// The port of the metrics.
 const METRICS: u16 = 7487;
 
-/// The path of a file or folder in the repository.
+/// The path of a file or directory in the repository.
 #[must_use]
 pub fn checkout(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)

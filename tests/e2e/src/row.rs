@@ -194,12 +194,12 @@ impl Row {
         let has = addresses(service);
         let condition = condition_of(service, condition::ADDRESS_ASSIGNED);
         let label = service.labels().get(label::EIP);
-        let remembered = service.annotations().get(annotation::ADDRESSES);
+        let remembered = recorded(service);
         let (wanted, status, reason, texts) = match &self.expected {
             Expected::OfOther { address } => {
                 let condition = condition.with_context(|| format!("{} has no condition yet", self.name))?;
                 let is_reported = condition.status == "False"
-                    && condition.reason == "HeldByOther"
+                    && condition.reason == "OtherLoadBalancer"
                     && has.first().is_some_and(|first| condition.message.contains(first));
                 ensure!(has == split(address) && is_reported, "{} has {has:?} and {condition:?}", self.name);
                 return Ok(());
@@ -223,10 +223,22 @@ impl Row {
         }
         if !wanted.is_empty() {
             ensure!(label.is_some(), "{} has no label", self.name);
-            ensure!(remembered == Some(&wanted.join(",")), "{} has the annotation {remembered:?}", self.name);
+            ensure!(remembered == Some(wanted.join(",")), "{} has the annotation {remembered:?}", self.name);
         }
         Ok(())
     }
+}
+
+/// The annotation `ironlb.io/allocation` of a Service with these addresses.
+pub fn record(addresses: &[&str]) -> String {
+    json!({"addresses": addresses.iter().map(|ip| json!({"ip": ip})).collect::<Vec<_>>()}).to_string()
+}
+
+/// The addresses in the annotation `ironlb.io/allocation`, with commas. `None` without the annotation.
+pub fn recorded(service: &Service) -> Option<String> {
+    let record: Value = serde_json::from_str(service.annotations().get(annotation::ALLOCATION)?).unwrap_or_default();
+    let addresses = record["addresses"].as_array().into_iter().flatten().filter_map(|entry| entry["ip"].as_str());
+    Some(addresses.collect::<Vec<_>>().join(","))
 }
 
 fn split(addresses: &str) -> Vec<String> {
@@ -341,7 +353,7 @@ mod tests {
     fn shown(addresses: &[&str], status: &str, reason: &str) -> Service {
         serde_json::from_value(json!({
             "metadata": {
-                "labels": {label::EIP: "pool"}, "annotations": {annotation::ADDRESSES: addresses.join(",")},
+                "labels": {label::EIP: "pool"}, "annotations": {annotation::ALLOCATION: record(addresses)},
             },
             "status": {
                 "loadBalancer": {"ingress": addresses.iter().map(|ip| json!({"ip": ip})).collect::<Vec<_>>()},
@@ -372,16 +384,16 @@ mod tests {
             (row("a").gets(one), &bare, false),
             (row("a").gets(one), &unlabelled, false),
             (row("a").gets(one), &unannotated, false),
-            (row("a").gets(one), &shown(&[one], "True", "PoolMissing"), false),
-            (row("a").has(one, "PoolMissing", &["Eip pool"]), &shown(&[one], "True", "PoolMissing"), true),
-            (row("a").has(one, "PoolMissing", &["Eip other"]), &shown(&[one], "True", "PoolMissing"), false),
-            (row("a").waits("EipFull", &[]), &shown(&[], "False", "EipFull"), true),
-            (row("a").waits("EipFull", &[]), &shown(&[], "True", "EipFull"), false),
-            (row("a").waits("EipFull", &[]), &shown(&[one], "False", "EipFull"), false),
-            (row("a").has_only(one, "EipFull", &[]), &shown(&[one], "False", "EipFull"), true),
-            (row("a").is_held_by_other(one), &shown(&[one], "False", "HeldByOther"), false),
-            (row("a").is_held_by_other("Eip pool"), &shown(&["Eip pool"], "False", "HeldByOther"), true),
-            (row("a").is_held_by_other("Eip pool"), &shown(&["Eip pool"], "True", "HeldByOther"), false),
+            (row("a").gets(one), &shown(&[one], "True", "AddressNotInEip"), false),
+            (row("a").has(one, "AddressNotInEip", &["Eip pool"]), &shown(&[one], "True", "AddressNotInEip"), true),
+            (row("a").has(one, "AddressNotInEip", &["Eip other"]), &shown(&[one], "True", "AddressNotInEip"), false),
+            (row("a").waits("NoFreeAddress", &[]), &shown(&[], "False", "NoFreeAddress"), true),
+            (row("a").waits("NoFreeAddress", &[]), &shown(&[], "True", "NoFreeAddress"), false),
+            (row("a").waits("NoFreeAddress", &[]), &shown(&[one], "False", "NoFreeAddress"), false),
+            (row("a").has_only(one, "NoFreeAddress", &[]), &shown(&[one], "False", "NoFreeAddress"), true),
+            (row("a").is_held_by_other(one), &shown(&[one], "False", "OtherLoadBalancer"), false),
+            (row("a").is_held_by_other("Eip pool"), &shown(&["Eip pool"], "False", "OtherLoadBalancer"), true),
+            (row("a").is_held_by_other("Eip pool"), &shown(&["Eip pool"], "True", "OtherLoadBalancer"), false),
             (row("a").is_unchanged(), &bare, true),
             (row("a").is_unchanged(), &served, false),
             (row("a").is_unchanged(), &taken, true),

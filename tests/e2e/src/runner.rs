@@ -57,7 +57,7 @@ impl SitePlan {
     }
 }
 
-/// Runs the scenarios that the command line selects. Measurements go to the folder `records`.
+/// Runs the scenarios that the command line selects. Measurements go to the directory `records`.
 pub fn main(plan: &SitePlan, records: &str) -> Result<ExitCode> {
     // First, because the nodes of the site start from this executable too.
     sandbox::run_role()?;

@@ -46,6 +46,7 @@ pub mod no_eip_fits;
 pub mod objects_with_faults;
 pub mod other_load_balancer;
 pub mod owner_cut_off;
+pub mod permissions;
 pub mod plain_manifest;
 pub mod power_cut;
 pub mod processes_in_pods;
@@ -54,7 +55,6 @@ pub mod rebalance;
 pub mod refused_status_write;
 pub mod reported_once;
 pub mod restart_without_api_server;
-pub mod rights;
 pub mod router_page;
 pub mod selection;
 pub mod shared_addresses;
@@ -102,7 +102,7 @@ pub fn nodes() -> SitePlan {
             address_in_use::SCENARIO,
             new_address_used::SCENARIO,
             answers_dropped::SCENARIO,
-            rights::SCENARIO,
+            permissions::SCENARIO,
         ],
         scenarios: vec![
             processes_in_pods::SCENARIO,

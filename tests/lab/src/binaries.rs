@@ -1,41 +1,42 @@
-//! The folder of the site's programs.
+//! The directory of the site's programs.
 
 use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::owner::cache_folder;
+use crate::owner::cache_directory;
 
-/// The folder that `scripts/programs.sh` fills.
+/// The directory that `scripts/programs.sh` fills.
 #[derive(Debug, Clone)]
 pub(crate) struct Binaries {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Binaries {
-    /// The folder `IRONLB_LAB_BIN`, or the one with the default version in the user's cache.
+    /// The directory `IRONLB_LAB_BIN`, or the one with the default version in the user's cache.
     pub(crate) fn find() -> Result<Self> {
-        let folder = match std::env::var_os("IRONLB_LAB_BIN") {
-            Some(folder) => PathBuf::from(folder),
-            None => cache_folder()?.join("bin/default"),
+        let directory = match std::env::var_os("IRONLB_LAB_BIN") {
+            Some(directory) => PathBuf::from(directory),
+            None => cache_directory()?.join("bin/default"),
         };
-        for path in ["kube-apiserver", "kubelet", "kubectl", "etcd", "helm"].map(|name| folder.join(name)) {
+        for path in ["kube-apiserver", "kubelet", "kubectl", "etcd", "helm"].map(|name| directory.join(name)) {
             ensure!(path.is_file(), "{} is missing (`make lab-bin` downloads it)", path.display());
         }
-        Ok(Self { folder })
+        Ok(Self { directory })
     }
 
-    /// The path of a program: in this folder, or else in the folders of the distribution.
+    /// The path of a program: in this directory, or else in the directories of the distribution.
     pub(crate) fn path(&self, name: &str) -> String {
-        let found =
-            std::env::split_paths(&self.search_path()).map(|folder| folder.join(name)).find(|path| path.is_file());
+        let found = std::env::split_paths(&self.search_path())
+            .map(|directory| directory.join(name))
+            .find(|path| path.is_file());
         found.map_or_else(|| name.to_owned(), |path| path.display().to_string())
     }
 
-    /// PATH for the site's processes: this folder, then the distribution's folders (containerd, runc, nft, iptables).
+    /// PATH for the site's processes: this directory, then the distribution's directories (containerd, runc, nft, iptables).
     pub(crate) fn search_path(&self) -> String {
-        format!("{}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", self.folder.display())
+        format!("{}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", self.directory.display())
     }
 
     /// The minor version of Kubernetes: 34 for 1.34.3.

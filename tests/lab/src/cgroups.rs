@@ -27,7 +27,7 @@ const LEAF: &str = "main";
 struct Hierarchy {
     /// The name in `/proc/self/cgroup`: `cpu,cpuacct` or `name=systemd`. Empty for version 2.
     controllers: String,
-    /// The folder for new groups: the group of the calling process, or the top group in version 2.
+    /// The directory for new groups: the group of the calling process, or the top group in version 2.
     base: PathBuf,
 }
 
@@ -69,18 +69,18 @@ impl Cgroups {
     /// Creates `group` in every hierarchy.
     pub(crate) fn create(&self, group: &str) -> Result<()> {
         for hierarchy in &self.hierarchies {
-            let folder = hierarchy.base.join(group);
+            let directory = hierarchy.base.join(group);
             if hierarchy.is_unified() {
                 delegate(&hierarchy.base);
             }
-            fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
+            fs::create_dir_all(&directory).with_context(|| directory.display().to_string())?;
             // A new cpuset is empty. It accepts processes only after it has CPUs and memory.
             for file in ["cpuset.cpus", "cpuset.mems"] {
                 if let Ok(parents) = fs::read_to_string(hierarchy.base.join(file))
                     && !hierarchy.is_unified()
                 {
-                    fs::write(folder.join(file), parents.trim())
-                        .with_context(|| format!("{}/{file}", folder.display()))?;
+                    fs::write(directory.join(file), parents.trim())
+                        .with_context(|| format!("{}/{file}", directory.display()))?;
                 }
             }
         }
@@ -130,12 +130,12 @@ impl Cgroups {
         mount_at(ROOT, "tmpfs", Some("mode=755"))?;
         for hierarchy in &self.hierarchies {
             let name = hierarchy.controllers.trim_start_matches("name=");
-            let folder = format!("{ROOT}/{name}");
-            fs::create_dir_all(&folder)?;
+            let directory = format!("{ROOT}/{name}");
+            fs::create_dir_all(&directory)?;
             let named = hierarchy.controllers.starts_with("name=");
             let options = if named { format!("none,{}", hierarchy.controllers) } else { hierarchy.controllers.clone() };
-            mount_at(&folder, "cgroup", Some(&options))?;
-            // Several controllers can share a hierarchy, but programs look for a folder with the name of each controller.
+            mount_at(&directory, "cgroup", Some(&options))?;
+            // Several controllers can share a hierarchy, but programs look for a directory with the name of each controller.
             for alias in name.split(',').filter(|alias| *alias != name) {
                 std::os::unix::fs::symlink(name, format!("{ROOT}/{alias}"))?;
             }
@@ -149,7 +149,8 @@ impl Cgroups {
         let Some(hierarchy) = self.hierarchies.iter().find(pids).or(self.hierarchies.first()) else {
             return Vec::new();
         };
-        let mut found: Vec<u32> = tree(&hierarchy.base.join(group)).iter().flat_map(|folder| members(folder)).collect();
+        let mut found: Vec<u32> =
+            tree(&hierarchy.base.join(group)).iter().flat_map(|directory| members(directory)).collect();
         found.sort_unstable();
         found
     }
@@ -164,11 +165,11 @@ impl Cgroups {
 pub(crate) fn sweep() -> Result<()> {
     let mounts = fs::read_to_string("/proc/self/mountinfo").context("/proc/self/mountinfo")?;
     let all = mounts.lines().filter_map(cgroup_mount).flat_map(|(point, _, _)| tree(Path::new(point)));
-    let is_left = |folder: &PathBuf| {
-        let id = folder.file_name().and_then(|name| SiteId::parse(&name.to_string_lossy()));
+    let is_left = |directory: &PathBuf| {
+        let id = directory.file_name().and_then(|name| SiteId::parse(&name.to_string_lossy()));
         id.is_some_and(|id| id.is_gone())
     };
-    all.filter(is_left).collect::<Vec<_>>().iter().try_for_each(|folder| remove_tree(folder))
+    all.filter(is_left).collect::<Vec<_>>().iter().try_for_each(|directory| remove_tree(directory))
 }
 
 /// Mount point, root and options of a cgroup mount in a line of mountinfo. Version 2 has the option `unified`.
@@ -213,17 +214,17 @@ fn parse(own: &str, mounts: &str) -> Vec<Hierarchy> {
     }
 }
 
-fn move_here(folder: &Path) -> Result<()> {
-    let file = folder.join("cgroup.procs");
+fn move_here(directory: &Path) -> Result<()> {
+    let file = directory.join("cgroup.procs");
     // 0 means the writing process (cgroups(7)).
-    fs::write(&file, "0").with_context(|| format!("cannot move into {}", folder.display()))
+    fs::write(&file, "0").with_context(|| format!("cannot move into {}", directory.display()))
 }
 
-/// Enables controllers for the children of `folder` (version 2). One write for each: a missing controller fails the
+/// Enables controllers for the children of `directory` (version 2). One write for each: a missing controller fails the
 /// whole write.
-fn delegate(folder: &Path) {
+fn delegate(directory: &Path) {
     for controller in ["cpuset", "cpu", "io", "memory", "pids"] {
-        let _ = fs::write(folder.join("cgroup.subtree_control"), format!("+{controller}"));
+        let _ = fs::write(directory.join("cgroup.subtree_control"), format!("+{controller}"));
     }
 }
 
@@ -232,40 +233,40 @@ fn mount_at(target: &str, kind: &str, options: Option<&str>) -> Result<()> {
         .with_context(|| format!("mount {kind} ({}) on {target}", options.unwrap_or_default()))
 }
 
-fn members(folder: &Path) -> Vec<u32> {
-    let text = fs::read_to_string(folder.join("cgroup.procs")).unwrap_or_default();
+fn members(directory: &Path) -> Vec<u32> {
+    let text = fs::read_to_string(directory.join("cgroup.procs")).unwrap_or_default();
     text.lines().filter_map(|line| line.parse().ok()).collect()
 }
 
-/// `folder` and all folders below it, the deepest first.
-fn tree(folder: &Path) -> Vec<PathBuf> {
+/// `directory` and all directories below it, the deepest first.
+fn tree(directory: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
-    let children = fs::read_dir(folder).into_iter().flatten().flatten();
+    let children = fs::read_dir(directory).into_iter().flatten().flatten();
     for child in children.filter(|child| child.file_type().is_ok_and(|kind| kind.is_dir())) {
         found.extend(tree(&child.path()));
     }
-    if folder.exists() {
-        found.push(folder.to_owned());
+    if directory.exists() {
+        found.push(directory.to_owned());
     }
     found
 }
 
-fn remove_tree(folder: &Path) -> Result<()> {
+fn remove_tree(directory: &Path) -> Result<()> {
     // A killed process leaves its group when it next gets a CPU. A busy machine delays that.
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let folders = tree(folder);
-        for pid in folders.iter().flat_map(|folder| members(folder)) {
+        let directories = tree(directory);
+        for pid in directories.iter().flat_map(|directory| members(directory)) {
             let _ = kill(Pid::from_raw(i32::try_from(pid)?), Signal::SIGKILL);
         }
         let mut left = None;
-        for folder in &folders {
-            left = fs::remove_dir(folder).err().filter(|error| error.kind() != io::ErrorKind::NotFound).or(left);
+        for directory in &directories {
+            left = fs::remove_dir(directory).err().filter(|error| error.kind() != io::ErrorKind::NotFound).or(left);
         }
         match left {
             None => return Ok(()),
             Some(error) if Instant::now() > deadline => {
-                return Err(error).with_context(|| format!("cannot remove {}", folder.display()));
+                return Err(error).with_context(|| format!("cannot remove {}", directory.display()));
             }
             Some(_) => thread::sleep(Duration::from_millis(10)),
         }

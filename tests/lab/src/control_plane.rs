@@ -10,17 +10,17 @@ use crate::binaries::Binaries;
 use crate::daemon::Daemon;
 use crate::pki::Authority;
 use crate::place::Place;
-use crate::sandbox::SITE_FOLDER;
+use crate::sandbox::SITE_DIRECTORY;
 use crate::spec::{Address, SERVICE_NETWORKS, SiteSpec};
 
-/// The folder of kubeconfigs, keys and certificates.
-pub(crate) fn pki_folder() -> PathBuf {
-    Path::new(SITE_FOLDER).join("pki")
+/// The directory of kubeconfigs, keys and certificates.
+pub(crate) fn pki_directory() -> PathBuf {
+    Path::new(SITE_DIRECTORY).join("pki")
 }
 
-/// The folder of all logs.
-pub(crate) fn log_folder() -> PathBuf {
-    Path::new(SITE_FOLDER).join("logs")
+/// The directory of all logs.
+pub(crate) fn log_directory() -> PathBuf {
+    Path::new(SITE_DIRECTORY).join("logs")
 }
 
 /// The kubeconfig of the lab's own kubectl: the only member of `system:masters`.
@@ -39,22 +39,22 @@ pub(crate) struct ControlPlane {
 impl ControlPlane {
     /// Writes keys, certificates and kubeconfigs of the whole site, and describes the programs.
     pub(crate) fn prepare(spec: &SiteSpec, binaries: &Binaries) -> Result<Self> {
-        fs::create_dir_all(log_folder())?;
-        let authority = Authority::create(&pki_folder())?;
+        fs::create_dir_all(log_directory())?;
+        let authority = Authority::create(&pki_directory())?;
         certify(spec, &authority)?;
         let program = |name: &str, arguments: String| {
             let mut argv = vec![binaries.path(name)];
             argv.extend(arguments.split_whitespace().map(str::to_owned));
-            let log = log_folder().join(format!("{name}.log"));
+            let log = log_directory().join(format!("{name}.log"));
             Daemon::new(name, Place::Sandbox, argv, &binaries.search_path(), log)
         };
-        let pki = pki_folder().display().to_string();
+        let pki = pki_directory().display().to_string();
         let host = Address::control_plane();
         Ok(Self {
             etcd: program(
                 "etcd",
                 format!(
-                    "--data-dir {SITE_FOLDER}/etcd --unsafe-no-fsync --logger zap --log-level warn
+                    "--data-dir {SITE_DIRECTORY}/etcd --unsafe-no-fsync --logger zap --log-level warn
                      --listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379
                      --listen-peer-urls http://127.0.0.1:2380 --initial-advertise-peer-urls http://127.0.0.1:2380
                      --initial-cluster default=http://127.0.0.1:2380
@@ -87,7 +87,7 @@ impl ControlPlane {
                     "--kubeconfig {pki}/controller-manager.conf --root-ca-file {pki}/ca.crt
                      --service-account-private-key-file {pki}/tokens.key --use-service-account-credentials
                      --leader-elect=false --secure-port 0 --profiling=false --node-monitor-grace-period 5m
-                     --flex-volume-plugin-dir {SITE_FOLDER}/volume-plugins --kube-api-qps 500 --kube-api-burst 1000"
+                     --flex-volume-plugin-dir {SITE_DIRECTORY}/volume-plugins --kube-api-qps 500 --kube-api-burst 1000"
                 ),
             ),
             scheduler: program(
@@ -123,9 +123,9 @@ fn certify(spec: &SiteSpec, authority: &Authority) -> Result<()> {
     Ok(())
 }
 
-/// A client of the site's API server with all rights.
+/// A client of the site's API server with all permissions.
 pub(crate) async fn admin_client() -> Result<kube::Client> {
-    let path = pki_folder().join(format!("{ADMIN}.conf"));
+    let path = pki_directory().join(format!("{ADMIN}.conf"));
     let kubeconfig = Kubeconfig::read_from(&path).with_context(|| path.display().to_string())?;
     let config = kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
     Ok(kube::Client::try_from(config)?)

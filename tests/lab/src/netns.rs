@@ -15,7 +15,7 @@ pub const SWITCH: &str = "lan";
 pub const CONTROL_PLANE: &str = "cp";
 /// The interface of every host on the LAN.
 pub const NIC: &str = "eth0";
-/// The interface of a host on the second LAN ([`Site::add_card`](crate::Site::add_card)).
+/// The interface of a host on the second LAN ([`Site::add_interface`](crate::Site::add_interface)).
 pub const SECOND_NIC: &str = "eth1";
 
 /// A network namespace of the site.

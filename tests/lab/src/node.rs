@@ -16,14 +16,14 @@ use nix::unistd::Pid;
 
 pub use self::processes::{Container, Process};
 use crate::binaries::Binaries;
-use crate::control_plane::{log_folder, pki_folder};
+use crate::control_plane::{log_directory, pki_directory};
 use crate::daemon::Daemon;
 use crate::netns::{Netns, run_blocking};
-use crate::place::{Place, node_folder};
+use crate::place::{Place, node_directory};
 use crate::spec::{Address, SiteSpec};
 use crate::wait::{PATIENCE, wait_for};
 
-/// The socket of the container runtime, relative to the node's folder.
+/// The socket of the container runtime, relative to the node's directory.
 const RUNTIME_SOCKET: &str = "run/containerd/containerd.sock";
 
 #[derive(Debug)]
@@ -49,9 +49,9 @@ impl Node {
     ) -> Result<Self> {
         config::write(address, minor_version)?;
         let name = &address.name;
-        let logs = log_folder().join(name);
+        let logs = log_directory().join(name);
         std::fs::create_dir_all(&logs)?;
-        let (folder, pki) = (node_folder(name).display().to_string(), pki_folder().display().to_string());
+        let (directory, pki) = (node_directory(name).display().to_string(), pki_directory().display().to_string());
         let program = |program: &str, arguments: String| {
             let mut argv = vec![binaries.path(program)];
             argv.extend(arguments.split_whitespace().map(str::to_owned));
@@ -59,11 +59,11 @@ impl Node {
             Daemon::new(&format!("{name}/{program}"), Place::Node(name.clone()), argv, &binaries.search_path(), log)
         };
         Ok(Self {
-            containerd: program("containerd", format!("--config {folder}/containerd.toml")),
+            containerd: program("containerd", format!("--config {directory}/containerd.toml")),
             kubelet: program(
                 "kubelet",
                 format!(
-                    "--config {folder}/kubelet.json --kubeconfig {pki}/{name}.conf
+                    "--config {directory}/kubelet.json --kubeconfig {pki}/{name}.conf
                      --hostname-override {name} --node-ip {},{}",
                     address.v4, address.v6
                 ),
@@ -182,7 +182,7 @@ impl Node {
     }
 
     fn runtime_socket(&self) -> PathBuf {
-        node_folder(self.name()).join(RUNTIME_SOCKET)
+        node_directory(self.name()).join(RUNTIME_SOCKET)
     }
 
     /// True if the node has power: its first process runs.

@@ -76,9 +76,9 @@ fn own_pid_namespace() -> Result<u64> {
     text.trim_start_matches("pid:[").trim_end_matches(']').parse().with_context(|| format!("pid namespace {text}"))
 }
 
-/// The cache folder of this project: state files of sites, and the built programs. Fails if neither `XDG_CACHE_HOME`
+/// The cache directory of this project: state files of sites, and the built programs. Fails if neither `XDG_CACHE_HOME`
 /// nor `HOME` is set.
-pub(crate) fn cache_folder() -> Result<PathBuf> {
+pub(crate) fn cache_directory() -> Result<PathBuf> {
     let base = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let base = base.or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache")));
     Ok(base.context("neither XDG_CACHE_HOME nor HOME is set")?.join("ironlb"))

@@ -17,29 +17,29 @@ fn new_key() -> Result<KeyPair> {
     Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
 }
 
-/// A certificate authority. All its files are in one folder.
+/// A certificate authority. All its files are in one directory.
 pub(crate) struct Authority {
-    folder: PathBuf,
+    directory: PathBuf,
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
 impl Authority {
     /// Creates the authority and writes `ca.crt`. Its key stays in memory.
-    pub(crate) fn create(folder: &Path) -> Result<Self> {
-        fs::create_dir_all(folder)?;
+    pub(crate) fn create(directory: &Path) -> Result<Self> {
+        fs::create_dir_all(directory)?;
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, "ironlb lab");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];
         let issuer = CertifiedIssuer::self_signed(params, new_key()?)?;
-        let authority = Self { folder: folder.to_owned(), issuer };
+        let authority = Self { directory: directory.to_owned(), issuer };
         fs::write(authority.path("ca.crt"), authority.issuer.pem())?;
         Ok(authority)
     }
 
-    /// The path of a file in the folder.
+    /// The path of a file in the directory.
     pub(crate) fn path(&self, file: &str) -> PathBuf {
-        self.folder.join(file)
+        self.directory.join(file)
     }
 
     /// Writes `NAME.crt` and `NAME.key` for `user`, a member of `group`. A server needs its names and addresses in

@@ -23,7 +23,7 @@ use crate::cgroups::Cgroups;
 use crate::netns::Netns;
 use crate::realtime;
 use crate::sandbox::init::reap_for_ever;
-use crate::sandbox::{ROLE, SITE_FOLDER, bind, detach_mounts, mount_on, propagate};
+use crate::sandbox::{ROLE, SITE_DIRECTORY, bind, detach_mounts, mount_on, propagate};
 
 /// The name of the node, for a process in the role `node` or `join`.
 const NODE: &str = "IRONLB_LAB_NODE";
@@ -80,14 +80,14 @@ impl Place {
     }
 }
 
-/// The folder of a node below [`SITE_FOLDER`].
-pub(crate) fn node_folder(node: &str) -> PathBuf {
-    Path::new(SITE_FOLDER).join(node)
+/// The directory of a node below [`SITE_DIRECTORY`].
+pub(crate) fn node_directory(node: &str) -> PathBuf {
+    Path::new(SITE_DIRECTORY).join(node)
 }
 
 /// The node's first process. The id is valid in the sandbox. None while the node has no power.
 pub(crate) fn first_process_of(node: &str) -> Option<u32> {
-    fs::read_to_string(node_folder(node).join("first")).ok()?.trim().parse().ok()
+    fs::read_to_string(node_directory(node).join("first")).ok()?.trim().parse().ok()
 }
 
 /// Starts the node's first process in the node's network namespace, and waits until it is ready.
@@ -114,7 +114,7 @@ pub(crate) fn boot(node: &str) -> Result<Child> {
         let _ = child.wait();
         bail!("the first process of {node} failed (see above)");
     }
-    fs::write(node_folder(node).join("first"), child.id().to_string())?;
+    fs::write(node_directory(node).join("first"), child.id().to_string())?;
     Ok(child)
 }
 
@@ -135,7 +135,7 @@ pub(crate) fn enter_pid_namespace(node: &str) -> io::Result<()> {
     Ok(setns(File::open(format!("/proc/{first}/ns/pid"))?, CloneFlags::CLONE_NEWPID)?)
 }
 
-/// Moves the calling process into the namespaces and the root folder of another process. The calling process must have
+/// Moves the calling process into the namespaces and the root directory of another process. The calling process must have
 /// one thread.
 pub(crate) fn enter_namespaces(process: u32, names: &[&str]) -> Result<()> {
     let root = File::open(format!("/proc/{process}/root"))?;
@@ -178,10 +178,10 @@ pub(crate) fn node_process() -> Result<()> {
     mount_on(Path::new("/proc"), "proc", None)?;
     mount_on(Path::new("/sys"), "sysfs", None)?;
     cgroups.mount()?;
-    let folder = node_folder(&node);
-    mount_folders(&folder)?;
+    let directory = node_directory(&node);
+    mount_directories(&directory)?;
     realtime::link(cpu_group)?;
-    mount_kernel_settings(&folder.join("kernel"))?;
+    mount_kernel_settings(&directory.join("kernel"))?;
     println!("{READY}");
     let null = fs::OpenOptions::new().write(true).open("/dev/null")?;
     nix::unistd::dup2_stdout(&null)?;
@@ -190,16 +190,16 @@ pub(crate) fn node_process() -> Result<()> {
     reap_for_ever()
 }
 
-/// Mounts the node's own folders at their usual paths, so that all programs use their defaults: /run, /var/log and
+/// Mounts the node's own directories at their usual paths, so that all programs use their defaults: /run, /var/log and
 /// parts of /var/lib. A power cut empties /run and keeps the others.
-fn mount_folders(folder: &Path) -> Result<()> {
-    let (run, disk) = (folder.join("run"), folder.join("disk"));
-    // The site's folder stays visible at its path below the new /run.
+fn mount_directories(directory: &Path) -> Result<()> {
+    let (run, disk) = (directory.join("run"), directory.join("disk"));
+    // The site's directory stays visible at its path below the new /run.
     let site = run.join("lab");
-    for folder in [&site, &disk.join("upper"), &disk.join("work"), &disk.join("log")] {
-        fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
+    for directory in [&site, &disk.join("upper"), &disk.join("work"), &disk.join("log")] {
+        fs::create_dir_all(directory).with_context(|| directory.display().to_string())?;
     }
-    mount(Some(SITE_FOLDER), &site, None::<&str>, MsFlags::MS_BIND, None::<&str>).context("the site's folder")?;
+    mount(Some(SITE_DIRECTORY), &site, None::<&str>, MsFlags::MS_BIND, None::<&str>).context("the site's directory")?;
     bind(&disk.join("log"), Path::new("/var/log"))?;
     let options = format!("lowerdir=/var/lib,upperdir={0}/upper,workdir={0}/work", disk.display());
     mount_on(Path::new("/var/lib"), "overlay", Some(&options))?;
@@ -217,7 +217,7 @@ fn mount_folders(folder: &Path) -> Result<()> {
 
 /// Mounts files over the kernel settings that a kubelet would change. They already contain the kubelet's values, so the
 /// machine's settings stay unchanged.
-fn mount_kernel_settings(folder: &Path) -> Result<()> {
+fn mount_kernel_settings(directory: &Path) -> Result<()> {
     let settings = [
         ("vm/overcommit_memory", "1"),
         ("vm/panic_on_oom", "0"),
@@ -226,9 +226,9 @@ fn mount_kernel_settings(folder: &Path) -> Result<()> {
         ("kernel/keys/root_maxkeys", "1000000"),
         ("kernel/keys/root_maxbytes", "25000000"),
     ];
-    fs::create_dir_all(folder)?;
+    fs::create_dir_all(directory)?;
     for (name, value) in settings {
-        let (own, path) = (folder.join(name.replace('/', ".")), Path::new("/proc/sys").join(name));
+        let (own, path) = (directory.join(name.replace('/', ".")), Path::new("/proc/sys").join(name));
         fs::write(&own, format!("{value}\n"))?;
         if path.exists() {
             bind(&own, &path)?;

@@ -24,17 +24,17 @@ use anyhow::{Context, Result, bail};
 pub use self::changes::{RouteChange, RouteWatch};
 pub use self::describe::{Bfd, BfdPeer, Neighbour, RouterConfig, Software};
 pub use self::shown::{BfdSession, KernelRoute, NextHop, PeerSession, RoutePath};
-use crate::control_plane::log_folder;
+use crate::control_plane::log_directory;
 use crate::daemon::Daemon;
 use crate::netns::Netns;
-use crate::place::{Place, node_folder};
+use crate::place::{Place, node_directory};
 use crate::spec::Address;
 use crate::wait::{PATIENCE, wait_for};
 
 /// A router is a separate machine in a real network. So the load of the nodes must not delay its programs.
 const PRIORITY: [&str; 3] = ["nice", "-n", "-10"];
 
-/// The folders of Debian's programs.
+/// The directories of Debian's programs.
 const PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// With this option, BIRD's command line only reads.
@@ -99,7 +99,7 @@ impl Router {
     pub async fn start(&self, config: RouterConfig) -> Result<()> {
         self.stop().await?;
         let programs = self.write(&config)?;
-        let logs = log_folder().join(self.name());
+        let logs = log_directory().join(self.name());
         fs::create_dir_all(&logs)?;
         let daemons = programs.into_iter().map(|program| {
             let log = logs.join(format!("{}.log", program.name));
@@ -177,14 +177,14 @@ impl Router {
 
     /// The log of a program since the start of the site.
     pub fn log(&self, program: &str) -> Result<String> {
-        let log = log_folder().join(self.name()).join(format!("{program}.log"));
+        let log = log_directory().join(self.name()).join(format!("{program}.log"));
         fs::read_to_string(&log).with_context(|| log.display().to_string())
     }
 
     /// The sessions with all configured neighbours.
     pub async fn sessions(&self) -> Result<Vec<PeerSession>> {
         match self.software {
-            Software::Frr => frr::sessions(&frr::ask(&self.folder(), "bgpd", frr::SESSIONS).await?),
+            Software::Frr => frr::sessions(&frr::ask(&self.directory(), "bgpd", frr::SESSIONS).await?),
             Software::Bird => bird::sessions(&self.cli(bird::SESSIONS).await?),
             Software::GoBgp => gobgp::sessions(&self.cli(gobgp::SESSIONS).await?),
             Software::OpenBgpd => openbgpd::sessions(&self.cli(openbgpd::SESSIONS).await?),
@@ -209,7 +209,7 @@ impl Router {
     /// All paths to this prefix, including the router's own.
     pub async fn paths(&self, prefix: &str) -> Result<Vec<RoutePath>> {
         match self.software {
-            Software::Frr => frr::paths(&frr::ask(&self.folder(), "bgpd", &frr::paths_command(prefix)).await?),
+            Software::Frr => frr::paths(&frr::ask(&self.directory(), "bgpd", &frr::paths_command(prefix)).await?),
             Software::Bird => bird::paths(&self.cli(&bird::paths_command(prefix)).await?, prefix),
             Software::GoBgp => gobgp::paths(&self.cli(&gobgp::paths_command(prefix)).await?),
             Software::OpenBgpd => openbgpd::paths(&self.cli(&openbgpd::paths_command(prefix)).await?, prefix),
@@ -219,7 +219,7 @@ impl Router {
     /// The BFD sessions. GoBGP and OpenBGPD of Debian 12 have no BFD.
     pub async fn bfd_sessions(&self) -> Result<Vec<BfdSession>> {
         match self.software {
-            Software::Frr => frr::bfd_sessions(&frr::ask(&self.folder(), "bfdd", frr::BFD).await?),
+            Software::Frr => frr::bfd_sessions(&frr::ask(&self.directory(), "bfdd", frr::BFD).await?),
             Software::Bird => bird::bfd_sessions(&self.cli(bird::BFD).await?),
             Software::GoBgp | Software::OpenBgpd => Ok(Vec::new()),
         }
@@ -278,7 +278,7 @@ impl Router {
             }
             match self.software {
                 // The socket files exist before the daemon listens.
-                Software::Frr => frr::answers(&self.folder(), daemon.name()).await?,
+                Software::Frr => frr::answers(&self.directory(), daemon.name()).await?,
                 Software::Bird => _ = self.cli("show status").await?,
                 Software::GoBgp => _ = self.cli("global").await?,
                 Software::OpenBgpd => _ = self.cli("show summary").await?,
@@ -290,22 +290,22 @@ impl Router {
 
     /// Writes the configuration files. Returns the programs to start.
     fn write(&self, config: &RouterConfig) -> Result<Vec<Program>> {
-        let folder = self.folder();
-        fs::create_dir_all(&folder)?;
+        let directory = self.directory();
+        fs::create_dir_all(&directory)?;
         let (files, programs) = match self.software {
-            Software::Frr => frr::describe(&self.address, config, &folder),
-            Software::Bird => bird::describe(&self.address, config, &folder),
-            Software::GoBgp => gobgp::describe(&self.address, config, &folder),
-            Software::OpenBgpd => openbgpd::describe(&self.address, config, &folder),
+            Software::Frr => frr::describe(&self.address, config, &directory),
+            Software::Bird => bird::describe(&self.address, config, &directory),
+            Software::GoBgp => gobgp::describe(&self.address, config, &directory),
+            Software::OpenBgpd => openbgpd::describe(&self.address, config, &directory),
         };
         for (name, text) in files.into_iter().chain(config.file.clone()) {
-            let file = folder.join(name);
+            let file = directory.join(name);
             fs::write(&file, text)?;
             // OpenBGPD refuses files that other users can read.
             fs::set_permissions(&file, fs::Permissions::from_mode(0o600))?;
         }
         match self.software {
-            Software::Frr => frr::set_owner(&folder)?,
+            Software::Frr => frr::set_owner(&directory)?,
             Software::OpenBgpd => openbgpd::create_home()?,
             Software::Bird | Software::GoBgp => {}
         }
@@ -313,22 +313,22 @@ impl Router {
     }
 
     fn cli_command(&self, arguments: &str) -> Vec<String> {
-        let folder = self.folder().display().to_string();
+        let directory = self.directory().display().to_string();
         let words = arguments.split_whitespace().map(str::to_owned);
         let command: Vec<String> = match self.software {
             Software::Frr => {
-                let options = ["vtysh", "--vty_socket", &folder, "--config_dir", &folder, "-c", arguments];
+                let options = ["vtysh", "--vty_socket", &directory, "--config_dir", &directory, "-c", arguments];
                 return options.map(str::to_owned).to_vec();
             }
-            Software::Bird => vec!["birdc".into(), READ_ONLY.into(), "-s".into(), format!("{folder}/bird.ctl")],
+            Software::Bird => vec!["birdc".into(), READ_ONLY.into(), "-s".into(), format!("{directory}/bird.ctl")],
             Software::GoBgp => vec!["gobgp".into()],
-            Software::OpenBgpd => vec!["bgpctl".into(), "-s".into(), format!("{folder}/bgpd.sock")],
+            Software::OpenBgpd => vec!["bgpctl".into(), "-s".into(), format!("{directory}/bgpd.sock")],
         };
         command.into_iter().chain(words).collect()
     }
 
-    fn folder(&self) -> PathBuf {
-        node_folder(self.name())
+    fn directory(&self) -> PathBuf {
+        node_directory(self.name())
     }
 
     fn running(&self) -> Result<Arc<Running>> {

@@ -24,7 +24,7 @@ use nix::mount::{MsFlags, mount};
 use nix::unistd::{chdir, chroot};
 use serde::{Deserialize, Serialize};
 
-use crate::owner::{SiteId, cache_folder};
+use crate::owner::{SiteId, cache_directory};
 
 /// The role of a process that was started from our own executable. [`run_role`] reads it.
 pub(crate) const ROLE: &str = "IRONLB_LAB_ROLE";
@@ -33,8 +33,8 @@ pub(crate) const INSIDE: &str = "IRONLB_LAB_SITE";
 /// This file exists if the site stays when the site's process ends.
 const KEPT: &str = "/run/lab/kept";
 
-/// The site's folder inside the sandbox, in memory: keys, logs, and one folder for each node.
-pub const SITE_FOLDER: &str = "/run/lab";
+/// The site's directory inside the sandbox, in memory: keys, logs, and one directory for each node.
+pub const SITE_DIRECTORY: &str = "/run/lab";
 
 /// A value of this type exists only in a process inside a sandbox.
 #[derive(Debug)]
@@ -89,7 +89,7 @@ pub fn end_with_parent() -> Result<()> {
 
 /// True if this process runs inside a sandbox.
 pub fn is_inside() -> bool {
-    std::env::var_os(INSIDE).is_some() && Path::new(SITE_FOLDER).is_dir()
+    std::env::var_os(INSIDE).is_some() && Path::new(SITE_DIRECTORY).is_dir()
 }
 
 impl Sandbox {
@@ -118,7 +118,7 @@ impl State {
     /// All running sites of this user, sorted by name.
     pub fn all() -> Result<Vec<Self>> {
         let mut found = Vec::new();
-        for entry in fs::read_dir(state_folder()?).into_iter().flatten().flatten() {
+        for entry in fs::read_dir(state_directory()?).into_iter().flatten().flatten() {
             let text = fs::read_to_string(entry.path()).unwrap_or_default();
             if let Ok(state) = serde_json::from_str::<Self>(&text)
                 && SiteId::parse(&state.id).is_some_and(|id| !id.is_gone())
@@ -131,21 +131,21 @@ impl State {
     }
 
     fn write(&self) -> Result<()> {
-        let folder = state_folder()?;
-        fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
+        let directory = state_directory()?;
+        fs::create_dir_all(&directory).with_context(|| directory.display().to_string())?;
         let text = serde_json::to_string(self)?;
-        fs::write(folder.join(format!("{}.json", self.id)), text).context("the site's state file")
+        fs::write(directory.join(format!("{}.json", self.id)), text).context("the site's state file")
     }
 }
 
-/// The folder of the state files of this user's sites.
-pub(crate) fn state_folder() -> Result<PathBuf> {
-    Ok(cache_folder()?.join("sites"))
+/// The directory of the state files of this user's sites.
+pub(crate) fn state_directory() -> Result<PathBuf> {
+    Ok(cache_directory()?.join("sites"))
 }
 
 /// Removes control groups and state files of sites whose owner has ended.
 pub(crate) fn sweep() -> Result<()> {
-    for entry in fs::read_dir(state_folder()?).into_iter().flatten().flatten() {
+    for entry in fs::read_dir(state_directory()?).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         if name.strip_suffix(".json").and_then(SiteId::parse).is_some_and(|id| id.is_gone()) {
             let _ = fs::remove_file(entry.path());
@@ -166,7 +166,7 @@ pub(crate) fn bind(source: &Path, target: &Path) -> Result<()> {
 
 /// Makes the mounts of a new mount namespace private, so that the machine does not see changes.
 ///
-/// In a chroot, `/` may be a plain folder instead of a mount. Then each mount is made private. The folder itself
+/// In a chroot, `/` may be a plain directory instead of a mount. Then each mount is made private. The directory itself
 /// becomes a mount over `/proc`, which is already private.
 pub(crate) fn detach_mounts() -> Result<()> {
     match propagate("/", MsFlags::MS_PRIVATE) {

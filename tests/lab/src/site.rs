@@ -206,11 +206,11 @@ impl Site {
             "subjects": [{"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": KUBELET_CLIENT}],
         }))?;
         let api: Api<ClusterRoleBinding> = Api::all(self.client.clone());
-        api.create(&PostParams::default(), &binding).await.context("the API server's right to call kubelets")?;
+        api.create(&PostParams::default(), &binding).await.context("the API server's permission to call kubelets")?;
         Ok(())
     }
 
-    /// A client of the API server with all rights. Clones share its connections.
+    /// A client of the API server with all permissions. Clones share its connections.
     pub fn client(&self) -> kube::Client {
         self.client.clone()
     }
@@ -285,7 +285,7 @@ impl Site {
             host.router_client.as_ref().map_or(Ok(()), lan::detach_client)?;
         }
         lan::remove()?;
-        for entry in std::fs::read_dir(crate::sandbox::SITE_FOLDER)? {
+        for entry in std::fs::read_dir(crate::sandbox::SITE_DIRECTORY)? {
             let path = entry?.path();
             if path.is_dir() { std::fs::remove_dir_all(path)? } else { std::fs::remove_file(path)? }
         }

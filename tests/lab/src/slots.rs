@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use crate::sandbox::state_folder;
+use crate::sandbox::state_directory;
 
 /// Chosen for two cores: sites mostly wait for timers of Kubernetes, and four keep both cores busy. A site of three nodes also
 /// needs 28 inotify instances, and Linux gives a user 128. `scripts/bench.sh` takes all slots.
@@ -26,12 +26,12 @@ pub(crate) fn take() -> Result<Option<File>> {
     if has_all() {
         return Ok(None);
     }
-    let folder = state_folder()?.join("slots");
-    std::fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
+    let directory = state_directory()?.join("slots");
+    std::fs::create_dir_all(&directory).with_context(|| directory.display().to_string())?;
     let mut is_reported = false;
     loop {
         for name in SLOTS {
-            let slot = File::create(folder.join(name))?;
+            let slot = File::create(directory.join(name))?;
             match slot.try_lock() {
                 Ok(()) => return Ok(Some(slot)),
                 Err(TryLockError::WouldBlock) => {}

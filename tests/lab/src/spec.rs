@@ -48,7 +48,7 @@ pub enum ProxyMode {
 }
 
 impl SiteSpec {
-    /// A site with one client and kube-proxy in nftables mode. Nodes import every `*.tar` in the folder
+    /// A site with one client and kube-proxy in nftables mode. Nodes import every `*.tar` in the directory
     /// `IRONLB_IMAGES`.
     pub fn new(nodes: u8) -> Self {
         Self {
@@ -102,15 +102,15 @@ impl SiteSpec {
             bail!("a site has at most 9 routers, not {}", self.routers.len());
         }
         if self.images.is_empty() {
-            bail!("no images: the folder IRONLB_IMAGES has no archive");
+            bail!("no images: the directory IRONLB_IMAGES has no archive");
         }
         Ok(())
     }
 }
 
 fn images_from_environment() -> Vec<PathBuf> {
-    let Some(folder) = std::env::var_os("IRONLB_IMAGES") else { return Vec::new() };
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    let Some(directory) = std::env::var_os("IRONLB_IMAGES") else { return Vec::new() };
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut archives: Vec<PathBuf> = entries.filter(|path| path.extension().is_some_and(|end| end == "tar")).collect();
     archives.sort();
     archives

@@ -15,7 +15,7 @@ use crate::binaries::Binaries;
 use crate::cgroups::Cgroups;
 use crate::netns::{CONTROL_PLANE, Netns, SWITCH};
 use crate::owner::SiteId;
-use crate::place::{Place, enter_namespaces, enter_pid_namespace, node_folder};
+use crate::place::{Place, enter_namespaces, enter_pid_namespace, node_directory};
 use crate::sandbox::{INSIDE, State};
 use crate::site::with_kubeconfig;
 use crate::wait::PATIENCE;
@@ -64,14 +64,14 @@ impl State {
     }
 }
 
-/// Replaces this process with kubectl, with all rights. Call it inside a site. Returns only with an error.
+/// Replaces this process with kubectl, with all permissions. Call it inside a site. Returns only with an error.
 pub fn kubectl(arguments: &[String]) -> Result<ExitCode> {
     let binaries = Binaries::find()?;
     let argv = [&[binaries.path("kubectl")], arguments].concat();
     replace_process(with_kubeconfig(&argv, &binaries)?)
 }
 
-/// Replaces this process with Helm, with all rights. Call it inside a site. Returns only with an error.
+/// Replaces this process with Helm, with all permissions. Call it inside a site. Returns only with an error.
 pub fn helm(arguments: &[String]) -> Result<ExitCode> {
     let binaries = Binaries::find()?;
     replace_process(with_kubeconfig(&[&[binaries.path("helm")], arguments].concat(), &binaries)?)
@@ -80,7 +80,7 @@ pub fn helm(arguments: &[String]) -> Result<ExitCode> {
 /// Runs a command on a host and returns its exit code. Call it inside a site.
 pub fn on_host(host: &str, arguments: &[String]) -> Result<ExitCode> {
     let binaries = Binaries::find()?;
-    if node_folder(host).is_dir() {
+    if node_directory(host).is_dir() {
         enter_pid_namespace(host)?;
         let mut command = Place::Node(host.to_owned()).command(arguments)?;
         let status = command.env("PATH", binaries.search_path()).status()?;

@@ -85,11 +85,11 @@ fn serve(node: &'static str, addresses: &[IpAddr]) {
     }
 }
 
-/// A folder in memory. It ends with the mount namespace of this test.
+/// A directory in memory. It ends with the mount namespace of this test.
 fn scratch() -> PathBuf {
-    let folder = PathBuf::from("/run/netns/files");
-    std::fs::create_dir_all(&folder).unwrap();
-    folder
+    let directory = PathBuf::from("/run/netns/files");
+    std::fs::create_dir_all(&directory).unwrap();
+    directory
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn a_probe_times_an_interruption_on_both_families() {
     isolated("a_probe_times_an_interruption_on_both_families", || {
         build_lan();
         serve("n1", &[VIP.into(), VIP6.into()]);
-        // If the client's kernel looked for the Ethernet address during the outage, it would keep the SYNs, and they would not be lost.
+        // If the client's kernel looked for the MAC address during the outage, it would keep the SYNs, and they would not be lost.
         for vip in [IpAddr::from(VIP), VIP6.into()] {
             ip(&format!("-n client neigh replace {vip} lladdr {N1} dev eth0 nud permanent"));
         }

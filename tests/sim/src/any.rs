@@ -66,7 +66,7 @@ fn any_service(index: usize) -> impl Strategy<Value = Service> {
                 s.deleting = deleting;
                 s.requested.extend(requested);
                 s.wanted_eip = named.map(Into::into);
-                s.remembered.extend(remembered);
+                s.record = ironlb_model::Record::of(remembered);
                 if local {
                     s.traffic_policy = TrafficPolicy::Local;
                 }

@@ -15,9 +15,9 @@ pub use any::{any_snapshot, check, finds};
 use ironlb_model::{
     ADDRESS_ASSIGNED, AddressRange, Announcement, Change, Condition, ConditionStatus, ConditionWrite, Eip, EipPatch,
     EipStatus, FamilyPolicy, IngressAddress, InterfaceName, IpFamily, Labels, MacAddr, Namespace, Node, NodeName,
-    OptIn, Pool, Port, Prefix, ReportedConflict, ReportedInterface, Reservation, Reservee, ResourceVersion, Selector,
-    Service, ServiceId, ServicePatch, Sharing, ShortVec, Snapshot, SpeakerReport, Timestamp, TrafficPolicy, Transport,
-    WallTime, WithheldVip, successor,
+    OptIn, Pool, Port, Prefix, Record, ReportedConflict, ReportedInterface, Reservation, Reservee, ResourceVersion,
+    Selector, Service, ServiceId, ServicePatch, Sharing, ShortVec, Snapshot, SpeakerReport, Timestamp, TrafficPolicy,
+    Transport, WallTime, WithheldVip, successor,
 };
 
 pub fn ip(text: &str) -> IpAddr {
@@ -26,6 +26,16 @@ pub fn ip(text: &str) -> IpAddr {
 
 pub fn ips(texts: &[&str]) -> Vec<IpAddr> {
     texts.iter().map(|text| ip(text)).collect()
+}
+
+/// The record of a Service that got these addresses and named no Eip.
+pub fn record(addresses: &[&str]) -> Record {
+    Record::of(ips(addresses))
+}
+
+/// The name of the variant of an enum. Several causes have one reason, and tests tell them apart.
+pub fn variant(value: &impl std::fmt::Debug) -> &'static str {
+    format!("{value:?}").leak().split([' ', '(']).next().unwrap_or_default()
 }
 
 pub fn tcp(number: u16) -> Port {
@@ -53,14 +63,10 @@ pub fn service(id: &str) -> Service {
         request_source: None,
         overruled_request: None,
         requested_unreadable: None,
-        remembered: ShortVec::new(),
+        record: Record::default(),
         cluster_addresses: Vec::new(),
         external_ips: Vec::new(),
-        requested_eip: None,
         foreign: None,
-        ignored_record: None,
-        unannounced: Vec::new(),
-        inherited: Vec::new(),
         families: [IpFamily::V4].into(),
         family_policy: FamilyPolicy::SingleStack,
         traffic_policy: TrafficPolicy::Cluster,
@@ -292,32 +298,8 @@ pub fn patched(service: &Service, patch: &ServicePatch, now: WallTime) -> Servic
         Some(Change::Remove) => after.eip_label = None,
         None => {}
     }
-    match &patch.addresses {
-        Some(Change::Set(text)) => {
-            after.remembered = text.split(',').map(ip).collect();
-        }
-        Some(Change::Remove) => after.remembered.clear(),
-        None => {}
-    }
-    match &patch.unannounced {
-        Some(Change::Set(text)) => after.unannounced = text.split(',').map(ip).collect(),
-        Some(Change::Remove) => after.unannounced.clear(),
-        None => {}
-    }
-    match &patch.ignored_addresses {
-        Some(Change::Set(text)) => after.ignored_record = Some(text.as_str().into()),
-        Some(Change::Remove) => after.ignored_record = None,
-        None => {}
-    }
-    match &patch.inherited {
-        Some(Change::Set(text)) => after.inherited = text.split(',').map(ip).collect(),
-        Some(Change::Remove) => after.inherited.clear(),
-        None => {}
-    }
-    match &patch.requested_eip {
-        Some(Change::Set(eips)) => after.requested_eip = Some(eips.clone()),
-        Some(Change::Remove) => after.requested_eip = None,
-        None => {}
+    if let Some(record) = &patch.record {
+        after.record = record.clone();
     }
     for write in &patch.conditions {
         match write {
@@ -381,12 +363,12 @@ pub fn with_reason(s: Service, reason: &str, at: i64) -> Service {
     })
 }
 
-/// The Ethernet address 02:00:00:00:00:`last`.
+/// The MAC address 02:00:00:00:00:`last`.
 pub fn mac(last: u8) -> MacAddr {
     MacAddr([2, 0, 0, 0, 0, last])
 }
 
-/// Replaces the conflicts in the node's report. Each has an address, the last byte of the other host's Ethernet address, and the time at
+/// Replaces the conflicts in the node's report. Each has an address, the last byte of the other host's MAC address, and the time at
 /// which the node last heard the host.
 pub fn report_conflicts(snapshot: &mut Snapshot, node: &str, conflicts: &[(&str, u8, i64)]) {
     if !snapshot.speakers.contains_key(&NodeName::from(node)) {

@@ -11,12 +11,12 @@ use super::identity::{default_conf, rack_of};
 use super::routers::Routers;
 use super::sessions::SessionSpec;
 use crate::candidates::Candidates;
+use crate::cause::Remark;
 use crate::judge::{Judge, Judgement};
 use crate::node_set::NodeSet;
-use crate::reason::Remark;
 use crate::reporter::reports_for;
 use crate::vips::Vip;
-use crate::{LocalView, Memory, Reason};
+use crate::{Cause, LocalView, Memory};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct VipRoute {
@@ -49,7 +49,7 @@ pub(crate) fn advertised<'v>(
     sessions: &BTreeMap<String, SessionSpec>,
     reported: &mut BTreeSet<IpAddr>,
     now: Timestamp,
-) -> Vec<(IpAddr, Result<VipRoute, Reason>)> {
+) -> Vec<(IpAddr, Result<VipRoute, Cause>)> {
     let candidates = Candidates::new(snapshot, view, memory, now);
     let mut judge = Judge::bgp(snapshot, view, &candidates);
     let inputs = Inputs::new(snapshot, view, memory, &candidates, sessions, now);
@@ -57,7 +57,7 @@ pub(crate) fn advertised<'v>(
     let mut facts: BTreeMap<(*const Eip, IpFamily), EipFacts> = BTreeMap::new();
     let mut route = |vip: &'v Vip<'v>| {
         let judgement = judge.judge(vip)?;
-        let eip = vip.eip.as_ref().ok_or(Reason::NoPool)?;
+        let eip = vip.eip.as_ref().ok_or(Cause::NoPool)?;
         let family = IpFamily::of(vip.address);
         let facts = facts.entry((Arc::as_ptr(eip), family)).or_insert_with(|| inputs.facts(eip, family));
         if (judgement.nodes.is_empty() || !facts.has_session)
@@ -74,8 +74,8 @@ pub(crate) fn advertised<'v>(
 struct EipFacts {
     /// True if this node has a session in which the vips may be advertised.
     has_session: bool,
-    /// For each router to which this node advertises the vips: the other nodes that can advertise the vips to that router. Empty if no node
-    /// is better.
+    /// For each router to which this node advertises the vips: the other nodes that can advertise the vips to that router. Empty without
+    /// [`Inputs::routers`].
     served_by: Vec<NodeSet>,
     /// The better nodes that can advertise the vips to at least one router.
     better_with_session: NodeSet,
@@ -89,10 +89,12 @@ struct Inputs<'a> {
     sessions: &'a BTreeMap<String, SessionSpec>,
     /// The nodes that are better than this one. This node withdraws vips if they advertise the vips to its routers.
     better: NodeSet,
-    /// The routers of this node; `None` if no node is better.
+    /// The nodes to which this node leaves vips because it is booting.
+    stand_ins: NodeSet,
+    /// The routers of this node; `None` if `better` and `stand_ins` are empty.
     routers: Option<Routers<'a>>,
     of_rack: NodeSet,
-    /// The nodes that lack a session that this node has.
+    /// The nodes that lack a session that this node has, and are not booting.
     without_session: NodeSet,
 }
 
@@ -110,17 +112,20 @@ impl<'a> Inputs<'a> {
         let own_rack =
             default_conf(snapshot).and_then(|conf| Some((conf, rack_of(candidates.own.and_then(node)?, conf)?)));
         let better = better(candidates);
+        let stand_ins = memory.boot.and_then(|_| working(candidates).both(&candidates.with_proxy));
         let mut without_session = candidates.none();
         sessions
             .values()
             .flat_map(|session| &session.unselected)
+            .filter(|name| snapshot.speakers.get(*name).is_none_or(|report| !report.bgp.booting))
             .filter_map(|name| candidates.index_of(name))
             .for_each(|n| {
                 without_session.insert(n);
             });
         Self {
-            routers: (!better.is_empty()).then(|| Routers::new(snapshot, candidates, sessions)),
+            routers: (!better.is_empty() || stand_ins.is_some()).then(|| Routers::new(snapshot, candidates, sessions)),
             better,
+            stand_ins: stand_ins.unwrap_or_else(|| candidates.none()),
             without_session,
             of_rack: NodeSet::filtered(size, |n| {
                 own_rack.is_none_or(|(conf, rack)| node(n).and_then(|node| rack_of(node, conf)) == Some(rack))
@@ -151,18 +156,21 @@ impl<'a> Inputs<'a> {
         eip: &Arc<Eip>,
         judgement: Judgement<'_>,
         facts: &EipFacts,
-    ) -> Result<VipRoute, Reason> {
+    ) -> Result<VipRoute, Cause> {
         let Self { view, memory, now, candidates, .. } = *self;
         if let Some(reason) = judgement.of_own() {
             return Err(reason);
         }
-        let own = candidates.own.ok_or(Reason::NodeMissing)?;
+        let own = candidates.own.ok_or(Cause::NodeMissing)?;
         let Judgement { nodes, mut remarks, .. } = judgement;
         if !facts.has_session {
-            return Err(Reason::NoBgpPeer { eip: eip.name.clone() });
+            return Err(Cause::NoBgpPeer { eip: eip.name.clone() });
+        }
+        if self.waits_after_boot(vip.address, &nodes, &facts.served_by) {
+            return Err(Cause::NodeBooting);
         }
         if memory.waits_for_kube_proxy(vip.address) {
-            return Err(Reason::KubeProxyNotReady { service: vip.service.id.clone() });
+            return Err(Cause::KubeProxyNotReady { service: vip.service.id.clone() });
         }
         let mut withdraw_at = None;
         if let Some(reason) = self.leaves_to_others(own, &nodes, &facts.served_by) {
@@ -189,15 +197,28 @@ impl<'a> Inputs<'a> {
         })
     }
 
+    /// True if this node is booting, and its routers have the vip from other nodes.
+    fn waits_after_boot(&self, vip: IpAddr, nodes: &NodeSet, served_by: &[NodeSet]) -> bool {
+        let Some(stand_ins) = nodes.both(&self.stand_ins) else { return false };
+        let served = served_by.iter().filter(|others| others.both(&stand_ins).is_some()).count();
+        if self.view.established.is_empty() {
+            // Waiting costs nothing yet, and the first session would get the route before the next decision.
+            return served > 0;
+        }
+        // Old objects do not show whether the other nodes still advertise. A route that is out stays.
+        let is_served = served > 0 && served == served_by.len() && self.view.current_since.is_some();
+        is_served && !self.memory.advertised.contains(&vip)
+    }
+
     /// Why this node withdraws a vip; `None` if this node advertises the vip. It withdraws the vip only if each router has a better node
     /// that can take the vip.
-    fn leaves_to_others(&self, own: usize, nodes: &NodeSet, served_by: &[NodeSet]) -> Option<Reason> {
+    fn leaves_to_others(&self, own: usize, nodes: &NodeSet, served_by: &[NodeSet]) -> Option<Cause> {
         let better = nodes.both(&self.better)?;
         if served_by.iter().any(|others| others.both(&better).is_none()) {
             return None;
         }
         let drain = self.candidates.nodes.get(own)?.node.drain;
-        Some(drain.map_or(Reason::OthersPreferred, |cause| Reason::Draining { cause }))
+        Some(drain.map_or(Cause::OthersPreferred, |cause| Cause::Draining { cause }))
     }
 
     /// The other nodes of the best preference that could take the vip. OpenELB advertised paths to all of them.
@@ -218,19 +239,27 @@ impl<'a> Inputs<'a> {
 /// nodes of a better preference.
 fn better(candidates: &Candidates<'_>) -> NodeSet {
     let Some(own) = candidates.own else { return candidates.none() };
-    let mut better = candidates.none();
+    let mut better = working(candidates);
     if candidates.not_drained.contains(own) {
-        let classes = candidates.by_preference.iter().take_while(|preferred| !preferred.contains(own));
-        classes.for_each(|preferred| better.unite(preferred));
-        better.intersect(&candidates.not_drained);
-    } else {
-        better.unite(&candidates.not_drained);
-        better.intersect(&candidates.connected);
+        let mut preferred = candidates.none();
+        candidates
+            .by_preference
+            .iter()
+            .take_while(|class| !class.contains(own))
+            .for_each(|class| preferred.unite(class));
+        better.intersect(&preferred);
     }
+    better
+}
+
+/// The nodes that are not drained, and have a network and a carrier.
+fn working(candidates: &Candidates<'_>) -> NodeSet {
     let has_carrier =
         |n: usize| candidates.nodes.get(n).is_some_and(|c| candidates.faults.carrier(c.name) == Carrier::Up);
-    better.intersect(&NodeSet::filtered(candidates.nodes.len(), has_carrier));
-    better
+    let mut nodes = NodeSet::filtered(candidates.nodes.len(), has_carrier);
+    nodes.intersect(&candidates.not_drained);
+    nodes.intersect(&candidates.connected);
+    nodes
 }
 
 /// The number of pods on this node that can take a connection to the vip. Services that share the vip may share pods.

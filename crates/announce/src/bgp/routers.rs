@@ -32,8 +32,8 @@ impl<'a> Routers<'a> {
         let own = sessions.iter().map(|(name, session)| (name.as_str(), (session, same(session)))).collect();
         let mut others: BTreeMap<(&str, IpFamily), NodeSet> = BTreeMap::new();
         for (n, candidate) in candidates.nodes.iter().enumerate().filter(|(n, _)| Some(*n) != candidates.own) {
-            // Hellos make a node a candidate, but only a report that counts shows its sessions.
-            let report = snapshot.speakers.get(candidate.name).filter(|report| report.ready);
+            // Hellos make a node a candidate, but only a report that counts shows its sessions. A booting node may not use them.
+            let report = snapshot.speakers.get(candidate.name).filter(|report| report.ready && !report.bgp.booting);
             for (peer, families) in report.into_iter().flat_map(|report| &report.bgp.established) {
                 let peering = snapshot.bgp_peers.get(peer).and_then(|peer| peer.peering.as_ref());
                 let Some(peering) = peering.filter(|peering| selects(peering, candidate.node)) else { continue };

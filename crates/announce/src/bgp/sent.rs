@@ -8,7 +8,7 @@ use ironlb_model::{Eip, IpFamily, NextHop, Node, RouteKey};
 
 use super::identity::has_next_hop;
 use super::routes::{Export, prefix};
-use crate::{BgpPlan, LocalView, Reason};
+use crate::{BgpPlan, Cause, LocalView};
 
 /// An established session that carries the routes of this node in one family.
 struct CarryingSession<'a> {
@@ -21,9 +21,9 @@ impl BgpPlan {
     ///
     /// Without a policy, all vips of one Eip and family have the same result. With a policy, each vip is checked for each session until the
     /// policy accepts it for one.
-    pub(crate) fn sent(&self, view: &LocalView, node: Option<&Node>) -> (Vec<IpAddr>, Vec<(IpAddr, Reason)>) {
+    pub(crate) fn sent(&self, view: &LocalView, node: Option<&Node>) -> (Vec<IpAddr>, Vec<(IpAddr, Cause)>) {
         // By the address of the Eip in memory. Never iterated.
-        let mut carrying_sessions: BTreeMap<(*const Eip, IpFamily), Result<Vec<CarryingSession<'_>>, Reason>> =
+        let mut carrying_sessions: BTreeMap<(*const Eip, IpFamily), Result<Vec<CarryingSession<'_>>, Cause>> =
             BTreeMap::new();
         let (mut sent, mut unsent) = (Vec::new(), Vec::new());
         for (vip, route) in &self.vips {
@@ -42,7 +42,7 @@ impl BgpPlan {
                         sent.push(*vip);
                     } else {
                         let peers = carrying_sessions.iter().map(|carrying| carrying.peer.to_owned()).collect();
-                        unsent.push((*vip, Reason::RejectedByPolicy { peers }));
+                        unsent.push((*vip, Cause::RejectedByPolicy { peers }));
                     }
                 }
             }
@@ -57,7 +57,7 @@ impl BgpPlan {
         family: IpFamily,
         view: &LocalView,
         node: Option<&'a Node>,
-    ) -> Result<Vec<CarryingSession<'a>>, Reason> {
+    ) -> Result<Vec<CarryingSession<'a>>, Cause> {
         let allowed = || self.sessions.iter().filter(|(peer, _)| eip.routes.allows(peer));
         let mut peers = Vec::new();
         let mut carrying_sessions = Vec::new();
@@ -72,9 +72,9 @@ impl BgpPlan {
             }
         }
         if peers.is_empty() {
-            Err(Reason::NoSession { peers: allowed().map(|(peer, _)| peer.clone()).collect() })
+            Err(Cause::NoSession { peers: allowed().map(|(peer, _)| peer.clone()).collect() })
         } else if carrying_sessions.is_empty() {
-            Err(Reason::FamilyNotCarried { family, peers })
+            Err(Cause::FamilyNotCarried { family, peers })
         } else {
             Ok(carrying_sessions)
         }

@@ -5,7 +5,9 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Asn, BgpPeer, FamilySettings, GracefulRestart, IpFamily, Node, NodeName, Peering, Snapshot};
+use ironlb_model::{
+    Asn, BgpPeer, FamilySettings, GracefulRestart, IpFamily, Node, NodeName, Peering, Reason, Snapshot,
+};
 
 use super::identity::{BgpIdentity, default_conf};
 use crate::LocalView;
@@ -56,13 +58,13 @@ pub enum NoSession {
 }
 
 impl NoSession {
-    /// The reason's name in reports and conditions.
+    /// The row of this case in the table of reasons.
     #[must_use]
-    pub fn category(&self) -> &'static str {
+    pub fn reason(&self) -> Reason {
         match self {
-            Self::SameNeighbor { .. } => "SameNeighbor",
-            Self::NoCommonFamily { .. } => "NoCommonFamily",
-            Self::WaitingForTakeOver { .. } => "WaitingForTakeOver",
+            Self::SameNeighbor { .. } => Reason::DuplicateNeighbor,
+            Self::NoCommonFamily { .. } => Reason::AddressFamilyNotEnabled,
+            Self::WaitingForTakeOver { .. } => Reason::OtherLoadBalancer,
         }
     }
 }
@@ -140,7 +142,7 @@ pub(super) fn sessions(
 pub(super) fn awaited(snapshot: &Snapshot) -> Option<IpAddr> {
     let mut eips = snapshot.eips.values().filter(|eip| eip.in_bgp()).peekable();
     eips.peek()?;
-    let ours = snapshot.services.values().filter(|service| !service.deleting && snapshot.settings.selects(service));
+    let ours = snapshot.services.values().filter(|service| !service.deleting && snapshot.settings.serves(service));
     let mut foreign = ours.filter(|service| !service.is_assigned()).flat_map(|service| service.addresses());
     foreign.find(|address| eips.clone().any(|eip| eip.pool.contains(*address)))
 }

@@ -17,6 +17,7 @@ use crate::site::{
 };
 use crate::{Announcements, Established, step};
 
+mod boot;
 mod take_over;
 mod with_layer2;
 
@@ -92,7 +93,7 @@ fn advertisers(snapshot: &Snapshot, nodes: u32) -> BTreeSet<u32> {
 
 fn reason(snapshot: &Snapshot, nodes: u32) -> Option<&'static str> {
     let outcome = decide_for(snapshot, &view(0, nodes), &mut Memory::default(), at(100));
-    let reason = outcome.withheld.get(&vip(0)).map(Reason::category);
+    let reason = outcome.withheld.get(&vip(0)).map(crate::site::variant);
     let is_advertised = outcome.bgp.vips.contains_key(&vip(0));
     assert_ne!(reason.is_some(), is_advertised, "a vip is advertised or withheld");
     reason
@@ -333,7 +334,7 @@ fn policy_rejects_a_route_and_missing_policy_rejects_all() {
     let named = LocalBgpConfig { policy: Some("export".to_owned()), ..local_config() };
     snapshot.bgp_confs.insert("default".to_owned(), conf(named));
     let decided = decide_for(&snapshot, &view(0, 3), &mut Memory::default(), at(1));
-    assert_eq!(decided.withheld[&vip(0)].category(), "PolicyUnreadable");
+    assert_eq!(crate::site::variant(&decided.withheld[&vip(0)]), "PolicyUnreadable");
     assert_eq!(decided.bgp.sessions.len(), 1, "the session exists and has no routes");
     assert_eq!(routes_for_leaf(&snapshot).len(), 0, "the missing policy might reject any route");
     let open = Policy { import: Chain::default(), export: Chain::default() };
@@ -361,7 +362,7 @@ fn router_on_the_node_gets_no_loopback_address_as_next_hop() {
     }
     edit_node(&mut snapshot, 0, |node| node.addresses = vec![ip("127.0.0.1")]);
     let report = decide_for(&snapshot, &view(0, 1), &mut Memory::default(), at(1)).report;
-    assert_eq!((report.bgp.advertised_count, report.withheld[0].reason.as_str()), (0, "FamilyNotCarried"));
+    assert_eq!((report.bgp.advertised_count, report.withheld[0].reason.as_str()), (0, "AddressFamilyNotEnabled"));
 }
 
 /// Without a policy a path has only our own number. So these settings only change numbers that a policy added.
@@ -612,10 +613,13 @@ fn only_vips_that_a_router_receives_are_reported_as_advertised() {
         assert_eq!(report.bgp.advertised_count, report.bgp.advertised.len() as u64);
         advertised.chain(withheld).collect::<Vec<_>>()
     };
-    assert_eq!(reported(&snapshot, &[v4]), ["10.0.0.1 advertised", "2001:db8:1::1 FamilyNotCarried"]);
-    assert_eq!(reported(&snapshot, &[v6]), ["10.0.0.1 FamilyNotCarried", "2001:db8:1::1 FamilyNotCarried"]);
+    assert_eq!(reported(&snapshot, &[v4]), ["10.0.0.1 advertised", "2001:db8:1::1 AddressFamilyNotEnabled"]);
+    assert_eq!(
+        reported(&snapshot, &[v6]),
+        ["10.0.0.1 AddressFamilyNotEnabled", "2001:db8:1::1 AddressFamilyNotEnabled"]
+    );
     edit_node(&mut snapshot, 0, |node| node.addresses.push(ip("2001:db8::1")));
-    assert_eq!(reported(&snapshot, &[v4]), ["10.0.0.1 advertised", "2001:db8:1::1 FamilyNotCarried"]);
+    assert_eq!(reported(&snapshot, &[v4]), ["10.0.0.1 advertised", "2001:db8:1::1 AddressFamilyNotEnabled"]);
     assert_eq!(reported(&snapshot, &[v4, v6]), ["10.0.0.1 advertised", "2001:db8:1::1 advertised"], "with a next hop");
 
     snapshot
@@ -669,7 +673,7 @@ fn one_node_reports_why_no_node_advertises() {
             "NoBgpPeer",
             Some(1),
         ),
-        (|site| (0..4).for_each(|n| edit_node(site, n, |node| node.excluded = true)), "ExcludedByLabel", Some(0)),
+        (|site| (0..4).for_each(|n| edit_node(site, n, |node| node.excluded = true)), "NodeNotSelected", Some(0)),
     ];
     for (change, reason, node) in rows {
         let mut site = bgp_site(4, 8);
@@ -694,7 +698,7 @@ fn vip_without_established_session_is_reported() {
     let down = LocalView { established: BTreeMap::new(), ..view(0, 1) };
     let outcome = decide_for(&snapshot, &down, &mut Memory::default(), at(1));
     let reasons: Vec<_> = outcome.report.withheld.iter().map(|withheld| withheld.reason.as_str()).collect();
-    assert_eq!((reasons, outcome.report.bgp.advertised_count), (vec!["NoSession"], 0));
+    assert_eq!((reasons, outcome.report.bgp.advertised_count), (vec!["BgpSessionDown"], 0));
     let up = decide_for(&snapshot, &view(0, 1), &mut Memory::default(), at(1));
     assert_eq!((up.report.withheld.len(), up.report.bgp.advertised_count), (0, 1));
 }
@@ -745,7 +749,7 @@ proptest! {
             let must = may_since.is_some_and(|since| was_advertised || now.since(since) >= KUBE_PROXY_WAIT);
             prop_assert!(is_advertised >= must && is_advertised <= may, "{is_advertised} {must} {may}");
             was_advertised = is_advertised;
-            view.proxy_serves = if is_served { step.questions } else { BTreeSet::new() };
+            view.proxy_serves = if is_served { step.probes } else { BTreeSet::new() };
         }
     }
 }

@@ -7,12 +7,12 @@ use ironlb_model::{
 };
 
 use super::*;
-use crate::reason::Remark;
+use crate::cause::Remark;
 use crate::site::{
     edit_eip, edit_node, edit_service, eip, endpoint, interface, interfaces, ip, node_address, node_name,
     put_endpoints, put_service, reports, service, site, vip,
 };
-use crate::{ExcludeLabel, LocalView, Memory, Reason};
+use crate::{Cause, ExcludeLabel, LocalView, Memory};
 
 const NOW: Timestamp = Timestamp::from_millis(1_000_000);
 
@@ -71,7 +71,7 @@ fn views(nodes: u32) -> Vec<LocalView> {
 }
 
 fn reason_at(n: u32, nodes: u32, site: &Snapshot) -> &'static str {
-    decide_at(n, nodes, site).withheld.get(&vip(0)).map_or("announced", Reason::category)
+    decide_at(n, nodes, site).withheld.get(&vip(0)).map_or("announced", crate::site::variant)
 }
 
 #[test]
@@ -110,7 +110,8 @@ fn each_reason_for_no_announcement_is_reported() {
         assert_eq!(reason_at(0, 1, &site), *want);
         let reported: Vec<String> = decide_at(0, 1, &site).report.withheld.into_iter().map(|w| w.reason).collect();
         let is_reported = !matches!(*want, "announced" | "NodeMissing");
-        assert_eq!(reported, if is_reported { vec![(*want).to_owned()] } else { vec![] }, "{want}");
+        let reason = decide_at(0, 1, &site).withheld.get(&vip(0)).map(|cause| cause.reason().name());
+        assert_eq!(reported, Vec::from_iter(reason.filter(|_| is_reported)), "{want}");
     }
 }
 
@@ -136,7 +137,7 @@ fn a_speaker_that_is_not_ready_announces_nothing() {
     view.candidates.remove(&node_name(0));
     let found = decide(&site(2, 3), &view, &Memory::default(), NOW);
     assert!(found.layer2.is_empty());
-    assert!(found.withheld.values().all(|reason| *reason == Reason::SpeakerNotReady));
+    assert!(found.withheld.values().all(|reason| *reason == Cause::SpeakerNotReady));
     assert!(found.report.withheld.is_empty(), "other nodes report");
 }
 
@@ -224,7 +225,7 @@ fn exclude_label_has_the_effect_of_the_flag() {
         assert_eq!(nodes.len(), want, "{setting:?} {all_excluded}");
         if want == 0 {
             let found = decide(&site, &views[0], &Memory::default(), NOW);
-            assert_eq!(found.withheld.get(&vip(0)), Some(&Reason::ExcludedByLabel));
+            assert_eq!(found.withheld.get(&vip(0)), Some(&Cause::ExcludedByLabel));
         }
     }
 }
@@ -281,7 +282,7 @@ fn an_endpoint_counts_for_vips_of_its_own_family() {
             site.endpoints.insert(ServiceId::new("default", "s0"), Arc::new(Endpoints::new(endpoints)));
             let found = decide(&site, &view(0, 1), &Memory::default(), NOW);
             assert_eq!(vips.map(|vip| found.layer2.contains_key(&vip)), announced, "{policy:?} {family}");
-            let reasons: Vec<&str> = found.withheld.values().map(Reason::category).collect();
+            let reasons: Vec<&str> = found.withheld.values().map(crate::site::variant).collect();
             assert_eq!(reasons, ["NoEndpoints"], "{policy:?} {family}");
         }
     }
@@ -301,7 +302,7 @@ fn only_nodes_on_the_subnet_are_taken_if_there_are_any() {
         }
         assert_eq!(owners(&site, vip(0), &views), [node_name(n)], "even the owner loses the vip");
         let found = decide(&site, &views[1], &Memory::default(), NOW);
-        assert_eq!(found.withheld.get(&vip(0)), Some(&Reason::NotOnSubnet));
+        assert_eq!(found.withheld.get(&vip(0)), Some(&Cause::NotOnSubnet));
     }
     // Without other nodes, a node off the subnet announces the vip.
     site.nodes.retain(|name, _| *name == node_name(1));
@@ -399,7 +400,7 @@ fn vip_of_a_deleted_eip_keeps_its_last_settings() {
     let found = crate::step(&site, &view(0, 1), &mut memory, NOW).announcements;
     assert_eq!(found.layer2.get(&vip(0)).unwrap().remarks, [Remark::PoolMissing, Remark::VipAsLayer2]);
     assert_eq!(found.interfaces, ["eth0".into()].into(), "speakers still hear each other there");
-    assert_eq!(decide_at(0, 1, &site).withheld.get(&vip(0)), Some(&Reason::NoPool), "the Eip was never seen");
+    assert_eq!(decide_at(0, 1, &site).withheld.get(&vip(0)), Some(&Cause::NoPool), "the Eip was never seen");
 }
 
 #[test]
@@ -407,7 +408,7 @@ fn a_vip_outside_every_spec_belongs_to_the_eip_that_lists_it() {
     let mut site = site(1, 1);
     let vip = ip("203.0.113.7");
     put_service(&mut site, service("s0", &[vip]));
-    assert_eq!(decide_at(0, 1, &site).withheld.get(&vip), Some(&Reason::NoPool));
+    assert_eq!(decide_at(0, 1, &site).withheld.get(&vip), Some(&Cause::NoPool));
     let mut lists = eip("lists", "198.51.100.0/24");
     lists.status.used.insert(vip, [ServiceId::new("default", "s0")].into());
     site.eips.insert("lists".into(), lists.into());
@@ -470,13 +471,13 @@ fn older_of_two_services_with_one_port_is_served() {
     let found = decide_at(1, 2, &site);
     assert_eq!(found.layer2.get(&vip(0)).unwrap().service.name.as_str(), "b");
     let reported: Vec<&str> = found.report.withheld.iter().map(|w| w.reason.as_str()).collect();
-    assert_eq!(reported, ["PortClash"]);
+    assert_eq!(reported, ["PortConflict"]);
     assert!(decide_at(0, 2, &site).report.withheld.is_empty(), "one node reports");
     // The Service got the address later, so it counts as the newer one, whatever its age.
     edit_service(&mut site, "b", |s| s.assigned_at = Some(WallTime(30)));
     assert_eq!(owners(&site, vip(0), &views(2)), [node_name(0)]);
     // Another program wrote the address into the status of one Service.
-    edit_service(&mut site, "a", |s| s.remembered.clear());
+    edit_service(&mut site, "a", |s| s.record.addresses.clear());
     assert_eq!(owners(&site, vip(0), &views(2)), [node_name(1)]);
     edit_service(&mut site, "a", |s| s.has_openelb_finalizer = true);
     assert_eq!(
@@ -499,13 +500,13 @@ type Row = (&'static str, fn(&mut Service), bool);
 fn only_addresses_from_ironlb_or_openelb_are_announced() {
     let rows: [Row; 7] = [
         ("ironlb gave it", |_| {}, true),
-        ("another load balancer gave it", |s| s.remembered.clear(), false),
-        ("OpenELB gave it", |s| (s.remembered, s.has_openelb_finalizer) = (vec![].into(), true), true),
+        ("another load balancer gave it", |s| s.record.addresses.clear(), false),
+        ("OpenELB gave it", |s| (s.record.addresses, s.has_openelb_finalizer) = (vec![].into(), true), true),
         ("another gave a second one", |s| s.ingress.insert(0, IngressAddress::Ip(vip(9))), true),
         (
             "the annotation was removed",
             |s| {
-                s.remembered.clear();
+                s.record.addresses.clear();
                 set_assigned(s, ConditionStatus::True);
             },
             true,
@@ -513,7 +514,7 @@ fn only_addresses_from_ironlb_or_openelb_are_announced() {
         (
             "the annotation was changed",
             |s| {
-                s.remembered = [vip(9)].into();
+                s.record = ironlb_model::Record::of([vip(9)]);
                 set_assigned(s, ConditionStatus::True);
             },
             true,
@@ -521,7 +522,7 @@ fn only_addresses_from_ironlb_or_openelb_are_announced() {
         (
             "the controller says that another gave it",
             |s| {
-                s.remembered = [vip(9)].into();
+                s.record = ironlb_model::Record::of([vip(9)]);
                 set_assigned(s, ConditionStatus::False);
             },
             false,
@@ -589,7 +590,10 @@ fn each_node_judges_only_its_own_route() {
     }
     // Each node with a route elects itself, and the claims decide.
     assert_eq!(owners(&site, vip(0), &views), [node_name(0), node_name(1)]);
-    assert_eq!(decide(&site, &views[2], &Memory::default(), NOW).withheld[&vip(0)].category(), "CannotReach");
+    assert_eq!(
+        crate::site::variant(&decide(&site, &views[2], &Memory::default(), NOW).withheld[&vip(0)]),
+        "CannotReach"
+    );
     for view in &mut views {
         view.owners.insert(vip(0), node_name(1));
     }
@@ -645,4 +649,24 @@ fn an_interface_without_a_carrier_stays_the_lan_of_its_subnet_unless_it_is_a_bri
         view.interfaces.by_name.insert(eth1.name.clone(), eth1);
         assert_eq!(decide(&site, &view, &Memory::default(), NOW).interfaces.contains(&"eth1".into()), !bridge);
     }
+}
+
+#[test]
+fn full_report_has_the_reasons_of_other_namespaces_and_the_worst_of_each() {
+    // The last Service has the address of the node. No other one has an endpoint.
+    let listed = |namespace_of: fn(u32) -> String| {
+        let mut site = site(1, 0);
+        for n in 0..300 {
+            put_service(
+                &mut site,
+                Service { id: ServiceId::new(&namespace_of(n), &format!("s{n}")), ..service("", &[vip(n)]) },
+            );
+        }
+        edit_node(&mut site, 0, |node| node.addresses.push(vip(299)));
+        let report = decide_at(0, 1, &site).report;
+        assert_eq!((report.withheld.len(), report.withheld_count), (100, 300));
+        [298, 299].map(|n| report.withheld.iter().any(|withheld| withheld.vip == vip(n)))
+    };
+    assert_eq!(listed(|n| if n == 298 { "victim" } else { "tenant" }.to_owned()), [true, true]);
+    assert_eq!(listed(|n| format!("tenant-{n}")), [false, true]);
 }

@@ -102,6 +102,6 @@ fn an_owner_without_the_api_server_is_not_replaced_by_a_worse_node() {
         change(&mut site, &mut view);
         let decided = step(&site, &view, &mut Memory::default(), NOW).announcements;
         assert!(decided.candidacies.is_empty(), "{what}");
-        assert_eq!(decided.report.withheld[0].reason, "OwnerCutOff", "{what}");
+        assert_eq!(decided.report.withheld[0].reason, "ApiServerUnreachable", "{what}");
     }
 }

@@ -39,7 +39,7 @@ fn taken(choice: InterfaceChoice, list: &[&str], all: &[Interface], route: Optio
     let allowed = choice.allows_own(&nics, target.and_then(|target| view.can_reach.get(&target)));
     match choice.take(&allowed, &node, ip(vip)) {
         Some(nic) => nic.name.to_string(),
-        None => choice.reason(&view).category().to_owned(),
+        None => crate::site::variant(&choice.reason(&view)).to_owned(),
     }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 use ironlb_model::{ADDRESS_ASSIGNED, Announcement, Condition, ConditionStatus, IngressAddress, TrafficPolicy};
 
 use super::*;
-use crate::Reason;
+use crate::Cause;
 use crate::kube_proxy::KUBE_PROXY_WAIT;
 use crate::site::{edit_node, edit_service, interfaces, node_address, node_name, put_endpoints, site, vip};
 
@@ -38,7 +38,7 @@ fn the_memory_forgets_vips_that_are_gone() {
     let found = step(&site, &view, &mut memory, at(0) + Duration::from_secs(1));
     assert_eq!(memory.last_eip.len(), 2);
     assert_eq!(found.announcements.layer2.len(), 2);
-    assert!(found.announcements.withheld.values().all(|r| *r != Reason::NoPool));
+    assert!(found.announcements.withheld.values().all(|r| *r != Cause::NoPool));
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn a_speaker_that_starts_announces_a_vip_whose_eip_was_deleted_before() {
         let mut site = site(1, 1);
         site.eips.clear();
         edit_service(&mut site, "s0", |service| service.ingress = [IngressAddress::Ip(address)].into());
-        edit_service(&mut site, "s0", |service| service.remembered = [address].into());
+        edit_service(&mut site, "s0", |service| service.record = ironlb_model::Record::of([address]));
         let settings = |site: &Snapshot| {
             let mut memory = Memory::default();
             let _ = step(site, &view(), &mut memory, at(0));
@@ -58,7 +58,7 @@ fn a_speaker_that_starts_announces_a_vip_whose_eip_was_deleted_before() {
         let assigned = Condition {
             kind: ADDRESS_ASSIGNED.into(),
             status: ConditionStatus::True,
-            reason: "PoolMissing".into(),
+            reason: "AddressNotInEip".into(),
             message: String::new(),
         };
         edit_service(&mut site, "s0", |service| service.conditions = vec![assigned]);
@@ -74,15 +74,15 @@ fn a_vip_of_a_local_service_is_answered_once_kube_proxy_serves_it() {
             (service.traffic_policy, service.health_check_node_port) = (TrafficPolicy::Local, Some(30_000));
         });
         let first = step(&site, &view, &mut memory, at(0));
-        let question = ProxyQuestion { address: SocketAddr::new(node_address(0), 30_000), since: at(0) };
-        assert_eq!(first.questions, [question].into());
+        let probe = ProxyProbe { address: SocketAddr::new(node_address(0), 30_000), since: at(0) };
+        assert_eq!(first.probes, [probe].into());
         assert!(first.announcements.candidacies.contains_key(&vip(0)), "the node is elected");
         assert_eq!(first.wake_at, Some(at(0) + KUBE_PROXY_WAIT));
         assert!(memory.waits_for_kube_proxy(vip(0)));
 
         let later = if is_served { at(100) } else { at(0) + KUBE_PROXY_WAIT };
-        view.proxy_serves = if is_served { [question].into() } else { BTreeSet::new() };
-        assert_eq!(step(&site, &view, &mut memory, later).questions, BTreeSet::new());
+        view.proxy_serves = if is_served { [probe].into() } else { BTreeSet::new() };
+        assert_eq!(step(&site, &view, &mut memory, later).probes, BTreeSet::new());
         assert!(!memory.waits_for_kube_proxy(vip(0)));
 
         // The answer is forgotten, and the vip stays. The next pod needs a new answer.
@@ -92,7 +92,7 @@ fn a_vip_of_a_local_service_is_answered_once_kube_proxy_serves_it() {
         put_endpoints(&mut site, "s0", &[]);
         let _ = step(&site, &view, &mut memory, at(6000));
         put_endpoints(&mut site, "s0", &[0]);
-        view.proxy_serves = [question].into();
+        view.proxy_serves = [probe].into();
         let _ = step(&site, &view, &mut memory, at(7000));
         assert!(memory.waits_for_kube_proxy(vip(0)));
     }

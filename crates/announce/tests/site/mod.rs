@@ -23,6 +23,11 @@ pub(crate) fn vip(n: u32) -> IpAddr {
     IpAddr::V4(Ipv4Addr::from(0x0a00_0000 + n))
 }
 
+/// The name of the variant of an enum. Several causes have one reason, and tests tell them apart.
+pub(crate) fn variant(value: &impl std::fmt::Debug) -> &'static str {
+    format!("{value:?}").leak().split([' ', '(']).next().unwrap_or_default()
+}
+
 pub(crate) fn node_name(n: u32) -> NodeName {
     NodeName::from(format!("n{n}"))
 }
@@ -46,12 +51,8 @@ pub(crate) fn service(name: &str, vips: &[IpAddr]) -> Service {
         requested_unreadable: None,
         cluster_addresses: Vec::new(),
         external_ips: Vec::new(),
-        requested_eip: None,
         foreign: None,
-        ignored_record: None,
-        unannounced: Vec::new(),
-        inherited: Vec::new(),
-        remembered: vips.into(),
+        record: ironlb_model::Record::of(vips.iter().copied()),
         families: [IpFamily::V4].into(),
         family_policy: FamilyPolicy::default(),
         traffic_policy: TrafficPolicy::Cluster,
@@ -214,12 +215,12 @@ pub(crate) fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
         let condition = |kind: &str| Condition {
             kind: kind.into(),
             status: ConditionStatus::True,
-            reason: "PoolMissing".into(),
+            reason: "AddressNotInEip".into(),
             message: "no Eip has this address".to_owned(),
         };
         (service.selector, service.labels) = (labels.clone(), labels);
         (service.uid, service.version) = ("uid".to_owned(), ResourceVersion(7));
-        (service.wanted_eip, service.requested_eip) = (Some("pool".into()), Some("pool".into()));
+        service.wanted_eip = Some("pool".into());
         service.requested_unreadable = Some("any".to_owned());
         service.requested = service.addresses().collect();
         service.cluster_addresses = vec![ip("10.96.0.1")];
@@ -240,6 +241,7 @@ pub(crate) fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
             .collect();
         report.bgp = BgpReport {
             established: std::mem::take(&mut report.bgp.established),
+            booting: report.bgp.booting,
             down: [("p0".to_owned(), None)].into(),
             refused: [("p0".to_owned(), "NoAsn".to_owned())].into(),
             advertised: vips().collect(),

@@ -35,8 +35,8 @@ pub(crate) fn quotes(text: &str) -> (Vec<Quote>, Vec<Quote>) {
     (beside_code, above_tests)
 }
 
-fn read(folder: &Path, beside_code: &mut Vec<Quote>, above_tests: &mut Vec<Quote>) {
-    for entry in std::fs::read_dir(folder).unwrap().flatten() {
+fn read(directory: &Path, beside_code: &mut Vec<Quote>, above_tests: &mut Vec<Quote>) {
+    for entry in std::fs::read_dir(directory).unwrap().flatten() {
         let path = entry.path();
         if path.is_dir() {
             read(&path, beside_code, above_tests);
@@ -60,8 +60,8 @@ pub(crate) fn faults(beside_code: &[Quote], above_tests: &[Quote]) -> Vec<String
 }
 
 /// All quotes of a crate: beside code, and above tests.
-pub(crate) fn of_crate(folder: &Path) -> (Vec<Quote>, Vec<Quote>) {
+pub(crate) fn of_crate(directory: &Path) -> (Vec<Quote>, Vec<Quote>) {
     let (mut beside_code, mut above_tests) = (Vec::new(), Vec::new());
-    read(&folder.join("src"), &mut beside_code, &mut above_tests);
+    read(&directory.join("src"), &mut beside_code, &mut above_tests);
     (beside_code, above_tests)
 }

@@ -1,173 +1,171 @@
-//! The results of the checks, in groups, and their output.
+//! Prints findings, grouped by their reason.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
-use ironlb_publish::counted;
+use ironlb_diagnose::{Finding, MAX_NAMED, counted};
+use ironlb_model::{Reason, Severity};
 use serde_json::{Value, json};
 
 use crate::output::{Screen, Tone};
 
-/// The text shows this many messages of a finding, and this many objects for each. Chosen: a finding then has at most six lines.
-const MAX_SHOWN: usize = 3;
-
-/// The exit code if a part of the cluster could not be read and no fault was found. 2 is a wrong command line.
+/// The exit code if something could not be checked and no error was found. 2 is a wrong command line.
 const NOT_KNOWN: u8 = 3;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Severity {
-    /// Something does not work.
-    Fault,
-    /// Something could not be checked.
-    Unknown,
-    /// It may be what the user wants, and it has a cost.
-    Advice,
+/// How far the connection test got.
+#[derive(Debug, Clone, Default)]
+pub(super) enum Test {
+    /// The command opens no connections.
+    #[default]
+    Off,
+    /// The command runs inside the cluster.
+    Inside {
+        place: String,
+        example: Option<SocketAddr>,
+    },
+    Done {
+        tried: usize,
+        connected: usize,
+        without_tcp: usize,
+        over_limit: usize,
+    },
 }
 
-impl Severity {
-    fn name(self) -> &'static str {
+impl Test {
+    fn text(&self) -> String {
+        let untested = "Connections from clients were not tested, so a firewall, Wi-Fi or anti-spoofing on their path would go unnoticed.";
+        let elsewhere = "Run `kubectl ironlb doctor` on a machine outside the cluster";
         match self {
-            Self::Fault => "fault",
-            Self::Unknown => "unknown",
-            Self::Advice => "advice",
-        }
-    }
-}
-
-/// One kind of problem, with all objects that have it.
-#[derive(Debug)]
-pub(super) struct Finding {
-    pub(super) severity: Severity,
-    /// The name of the check, or the reason of a condition.
-    pub(super) name: String,
-    summary: &'static str,
-    mend: String,
-    /// The objects for each message.
-    cases: BTreeMap<String, Vec<String>>,
-}
-
-impl Finding {
-    /// Adds an object. The message may be empty if the summary says all.
-    pub(super) fn of(&mut self, object: impl Into<String>, message: impl Into<String>) {
-        self.cases.entry(message.into()).or_default().push(object.into());
-    }
-
-    fn show(&self, screen: &mut Screen) {
-        let tone = if self.severity == Severity::Fault { Tone::Bad } else { Tone::Warning };
-        screen.paragraph(tone, &format!("{} {}: {}", self.severity.name().to_uppercase(), self.name, self.summary));
-        let mut cases: Vec<_> = self.cases.iter().collect();
-        cases.sort_by_key(|(_, objects)| std::cmp::Reverse(objects.len()));
-        for (message, objects) in cases.iter().take(MAX_SHOWN) {
-            let mut line = objects.iter().take(MAX_SHOWN).map(String::as_str).collect::<Vec<_>>().join(", ");
-            if objects.len() > MAX_SHOWN {
-                line = format!("{line} and {} more", objects.len() - MAX_SHOWN);
+            Self::Off => format!("{untested} {elsewhere}."),
+            Self::Inside { place, example } => {
+                let or = example.map(|to| format!(", or `nc -vz {} {}`", to.ip(), to.port())).unwrap_or_default();
+                format!("{untested} A test {place} proves nothing. {elsewhere}{or}.")
             }
-            let colon = if message.is_empty() { "" } else { ": " };
-            screen.line(Tone::Plain, &format!("  {line}{colon}{message}"));
+            Self::Done { tried, connected, without_tcp, over_limit } => {
+                let mut text = match tried {
+                    0 => "No address was tested.".to_owned(),
+                    _ => format!("This machine connected to {connected} of {}.", counted(*tried, "announced address")),
+                };
+                for (count, why) in [(without_tcp, "without a TCP port"), (over_limit, "over the limit of the test")] {
+                    text.extend((*count > 0).then(|| format!(" Not tested: {} {why}.", counted(*count, "address"))));
+                }
+                text
+            }
         }
-        let others: usize = cases.iter().skip(MAX_SHOWN).map(|(_, objects)| objects.len()).sum();
-        if others > 0 {
-            screen.line(Tone::Plain, &format!("  and {others} more; -o json lists all"));
-        }
-        screen.line(Tone::Heading, &format!("  Mend: {}", self.mend));
     }
 }
+
+/// The objects for each message.
+type Cases = BTreeMap<String, Vec<String>>;
 
 /// The results of all checks.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    all: Vec<Finding>,
+    /// Errors first, then in the order of the table. A later version may report several names that the table does not have.
+    pub(super) all: BTreeMap<(Severity, Reason, String), Cases>,
+    test: Test,
 }
 
 impl Findings {
-    pub(super) fn fault(&mut self, name: &str, summary: &'static str, mend: &str) -> &mut Finding {
-        self.add(Severity::Fault, name, summary, mend)
+    pub(super) fn new(found: Vec<Finding>) -> Self {
+        let mut new = Self::default();
+        new.add_test(found, Test::Off);
+        new
     }
 
-    pub(super) fn advice(&mut self, name: &str, summary: &'static str, mend: &str) -> &mut Finding {
-        self.add(Severity::Advice, name, summary, mend)
+    pub(super) fn add_test(&mut self, found: Vec<Finding>, test: Test) {
+        for Finding { reason, name, object, message } in found {
+            self.all.entry((reason.severity(), reason, name)).or_default().entry(message).or_default().push(object);
+        }
+        self.test = test;
     }
 
-    /// The finding with these words. It is created if it does not exist.
-    pub(super) fn add(&mut self, severity: Severity, name: &str, summary: &'static str, mend: &str) -> &mut Finding {
-        let is_same =
-            |old: &Finding| (old.severity, &*old.name, old.summary, &*old.mend) == (severity, name, summary, mend);
-        let index = self.all.iter().position(is_same).unwrap_or_else(|| {
-            let (name, mend) = (name.to_owned(), mend.to_owned());
-            self.all.push(Finding { severity, name, summary, mend, cases: BTreeMap::new() });
-            self.all.len() - 1
-        });
-        &mut self.all[index]
+    fn count(&self, wanted: Severity) -> usize {
+        self.all.keys().filter(|(severity, ..)| *severity == wanted).count()
     }
 
-    /// The findings, faults first.
-    pub(super) fn sorted(&self) -> Vec<&Finding> {
-        let mut all: Vec<&Finding> = self.all.iter().collect();
-        all.sort_by_key(|finding| finding.severity);
-        all
-    }
-
-    fn count(&self, severity: Severity) -> usize {
-        self.all.iter().filter(|finding| finding.severity == severity).count()
-    }
-
-    /// True if everything could be checked and nothing has a fault. Advice does not count.
-    pub(crate) fn is_well(&self) -> bool {
+    /// True if everything could be checked and there is no error. Warnings do not count.
+    pub(crate) fn is_healthy(&self) -> bool {
         self.exit_code() == 0
     }
 
     pub(crate) fn exit_code(&self) -> u8 {
-        match (self.count(Severity::Fault), self.count(Severity::Unknown)) {
+        match (self.count(Severity::Error), self.count(Severity::Unknown)) {
             (0, 0) => 0,
             (0, _) => NOT_KNOWN,
             _ => 1,
         }
     }
 
-    /// The names of the findings that are no advice.
+    /// The names of the findings that are no warnings.
     pub(crate) fn problems(&self) -> Vec<&str> {
-        let all = self.sorted().into_iter();
-        all.filter(|finding| finding.severity != Severity::Advice).map(|finding| finding.name.as_str()).collect()
+        self.all.keys().filter(|(severity, ..)| *severity < Severity::Warning).map(|(.., name)| name.as_str()).collect()
     }
 
     pub(crate) fn text(&self) -> Screen {
         let mut screen = Screen::default();
-        self.sorted().iter().for_each(|finding| finding.show(&mut screen));
-        self.conclude(&mut screen, "above");
+        self.show(&mut screen, Severity::Warning);
         screen
     }
 
-    /// Adds the findings without the advice.
-    pub(crate) fn show_problems(&self, screen: &mut Screen) {
-        self.sorted().iter().filter(|finding| finding.severity != Severity::Advice).for_each(|f| f.show(screen));
-        self.conclude(screen, "in ironlb doctor");
-    }
-
-    fn conclude(&self, screen: &mut Screen, place_of_advice: &str) {
-        let (tone, result) = match (self.count(Severity::Fault), self.count(Severity::Unknown)) {
-            (0, 0) => (Tone::Good, "All is well.".to_owned()),
-            (0, _) => (Tone::Warning, "It is not known whether all is well: parts could not be read.".to_owned()),
-            (faults, 0) => (Tone::Bad, format!("Found {}.", counted(faults, "fault"))),
-            (faults, _) => (Tone::Bad, format!("Found {}, and parts could not be read.", counted(faults, "fault"))),
+    /// Adds the findings down to this severity, and the result.
+    pub(crate) fn show(&self, screen: &mut Screen, lowest: Severity) {
+        for ((severity, reason, name), cases) in self.all.iter().filter(|((severity, ..), _)| *severity <= lowest) {
+            screen.paragraph(
+                Tone::of(*severity),
+                &format!("{} {name}: {}", severity.name().to_uppercase(), reason.summary()),
+            );
+            show_cases(screen, cases);
+            let page = Some(reason.page()).filter(|page| !page.is_empty()).map(|page| format!(" See docs/{page}"));
+            screen.line(Tone::Heading, &format!("  Fix: {}{}", reason.fix(), page.unwrap_or_default()));
+        }
+        let (tone, result) = match (self.count(Severity::Error), self.count(Severity::Unknown)) {
+            (0, 0) => (Tone::Good, "No errors found.".to_owned()),
+            (0, _) => (Tone::Warning, "No errors found, but some checks have no result.".to_owned()),
+            (errors, 0) => (Tone::Bad, format!("Found {}.", counted(errors, "error"))),
+            (errors, _) => (Tone::Bad, format!("Found {}, and some checks have no result.", counted(errors, "error"))),
         };
-        let advice = match self.count(Severity::Advice) {
-            0 => String::new(),
-            count => format!(" See {} of advice {place_of_advice}.", counted(count, "piece")),
+        let warnings = match (self.count(Severity::Warning), lowest) {
+            (0, _) => String::new(),
+            (count, Severity::Warning) => format!(" See {} above.", counted(count, "warning")),
+            (count, _) => format!(" See {} in ironlb doctor.", counted(count, "warning")),
         };
-        screen.paragraph(tone, &format!("{result}{advice}"));
+        screen.paragraph(tone, &format!("{result}{warnings}"));
+        screen.line(Tone::Plain, &self.test.text());
     }
 
     /// Fields may be added and never change their meaning.
     pub(crate) fn json(&self) -> Value {
-        let one = |finding: &Finding| {
-            let cases = finding.cases.iter().map(|(message, objects)| json!({"objects": objects, "message": message}));
+        let findings = self.all.iter().map(|((severity, reason, name), cases)| {
+            let cases = cases.iter().map(|(message, objects)| json!({"objects": objects, "message": message}));
             json!({
-                "severity": finding.severity.name(),
-                "name": finding.name,
-                "summary": finding.summary,
+                "severity": severity.name(),
+                "reason": name,
+                "summary": reason.summary(),
                 "cases": cases.collect::<Vec<_>>(),
-                "mend": finding.mend,
+                "fix": reason.fix(),
             })
-        };
-        json!({"well": self.is_well(), "findings": self.sorted().into_iter().map(one).collect::<Vec<_>>()})
+        });
+        let (tried, connected) =
+            if let Test::Done { tried, connected, .. } = self.test { (tried, connected) } else { (0, 0) };
+        json!({
+            "healthy": self.is_healthy(),
+            "connections": {"tried": tried, "connected": connected, "message": self.test.text()},
+            "findings": findings.collect::<Vec<_>>(),
+        })
+    }
+}
+
+/// Shows the most frequent messages, each with some of its objects.
+fn show_cases(screen: &mut Screen, cases: &Cases) {
+    let mut cases: Vec<_> = cases.iter().collect();
+    cases.sort_by_key(|(_, objects)| std::cmp::Reverse(objects.len()));
+    for (message, objects) in cases.iter().take(MAX_NAMED) {
+        let colon = if message.is_empty() { "" } else { ": " };
+        screen.line(Tone::Plain, &format!("  {}{colon}{message}", ironlb_diagnose::named(objects.iter())));
+    }
+    let others: usize = cases.iter().skip(MAX_NAMED).map(|(_, objects)| objects.len()).sum();
+    if others > 0 {
+        screen.line(Tone::Plain, &format!("  and {others} more; -o json lists all"));
     }
 }

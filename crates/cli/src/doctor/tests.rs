@@ -3,8 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_k8s::once::{Controller, Details, Leader, Missing, Part, PodState, SpeakerSet};
-use ironlb_model::{OtherLoadBalancer, Product, Settings, Snapshot};
+use ironlb_k8s::once::Details;
+use ironlb_model::{
+    Controller, Leader, Missing, OtherLoadBalancer, Part, PodState, Product, ServiceDetails, Settings, Snapshot,
+    SpeakerSet,
+};
 use ironlb_translate as translate;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -43,11 +46,13 @@ fn service(address: &str) -> Value {
 fn healthy() -> Value {
     let node = json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}});
     let speaker = |other: &str| {
-        let session = json!({"peer": "leaf", "state": "ESTABLISHED", "gracefulRestart": true, "bfd": {"state": "Up"}});
+        let session = json!({"peer": "leaf", "state": "ESTABLISHED", "gracefulRestart": true, "bfd": {"state": "Up"},
+                             "families": [{"family": "IPv4"}]});
         json!({"status": {
-            "ready": true, "kubeProxyAnswers": true, "bgp": {"sessions": [session]},
+            "ready": true, "kubeProxyAnswers": true, "bgp": {"sessions": [session], "advertised": ["10.0.0.1"]},
+            "layer2": {"owned": if other == "n1" { json!([{"vip": "192.0.2.100", "interface": "eth0"}]) } else { json!([]) }},
             "interfaces": [{"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hears": [other]}],
-            "conditions": [condition("StaleSnapshot", "False", "ListsComplete")],
+            "conditions": [condition("ApiServerUnreachable", "False", "Ready")],
         }})
     };
     let ready = json!({"poolSize": 16, "conditions": [condition("Ready", "True", "Ready"), condition("Exhausted", "False", "Free")]});
@@ -58,7 +63,7 @@ fn healthy() -> Value {
         "Eip routed": {"spec": {"address": "10.0.0.0/30"}, "status": ready},
         "BgpConf default": {"spec": {"as": 65000}, "status": {"conditions": [condition("Ready", "True", "Ready")]}},
         "BgpPeer leaf": {"spec": {"conf": {"peerAs": 65001, "neighborAddress": "192.0.2.254"}},
-                         "status": {"conditions": [condition("Established", "True", "AllEstablished")]}},
+                         "status": {"conditions": [condition("Established", "True", "Established")]}},
         "Service web": service("192.0.2.100"), "Service far": service("10.0.0.1"),
     })
 }
@@ -113,20 +118,15 @@ fn facts(patch: &Value) -> Facts {
     let controller = Some(Controller { deployment, arguments: Vec::new(), wanted: 2, ready: 2 });
     let running = Running { settings: Settings::default(), source: String::new(), controller, missing: None };
     let leader = Leader { holder: "a".to_owned(), lasts: Duration::from_secs(15), renewed_ago: Some(Duration::ZERO) };
-    Facts {
-        running,
-        leader: Some(leader),
-        snapshot,
-        details,
-        missing: Vec::new(),
-        now: "2026-01-02T03:04:05Z".parse().unwrap(),
-    }
+    let mut facts = Facts::new(running, snapshot, details, Vec::new(), "2026-01-02T03:04:05Z".parse().unwrap());
+    facts.installation.leader = Some(leader);
+    facts
 }
 
 /// The severity and the name of each finding.
 fn names(facts: &Facts) -> String {
-    let found = examine(facts);
-    let names: Vec<String> = found.sorted().iter().map(|one| format!("{:?} {}", one.severity, one.name)).collect();
+    let names: Vec<String> =
+        examine(facts).all.keys().map(|(severity, _, name)| format!("{severity:?} {name}")).collect();
     names.join(", ")
 }
 
@@ -153,17 +153,21 @@ fn missing(part: Part) -> Missing {
 #[test]
 fn a_healthy_cluster_has_no_finding() {
     let found = examine(&facts(&json!({})));
-    assert_eq!((found.text().to_string().as_str(), found.exit_code()), ("All is well.\n", 0));
+    let text = found.text().to_string();
+    assert!(
+        text.starts_with("No errors found.\nConnections from clients were not tested") && found.exit_code() == 0,
+        "{text}"
+    );
 }
 
 #[test]
-fn faults_of_the_installation_are_found() {
+fn problems_of_the_installation_are_found() {
     type Change = fn(&mut Facts);
     fn set(facts: &mut Facts) -> &mut SpeakerSet {
-        facts.details.daemon_set.as_mut().unwrap()
+        facts.installation.daemon_set.as_mut().unwrap()
     }
     fn pod(facts: &mut Facts) -> &mut PodState {
-        Arc::make_mut(facts.details.pods.get_mut("speaker-n1").unwrap())
+        Arc::make_mut(facts.installation.pods.get_mut("speaker-n1").unwrap())
     }
     fn metallb(facts: &mut Facts, serves_classless: bool) {
         let object = "DaemonSet metallb-system/speaker".to_owned();
@@ -174,27 +178,33 @@ fn faults_of_the_installation_are_found() {
         });
     }
     let rows: [(Change, &str); 16] = [
-        (|f| f.running.controller = None, "Fault NoController"),
-        (|f| f.running.controller.as_mut().unwrap().wanted = 0, "Fault NoController"),
-        (|f| f.running.controller.as_mut().unwrap().ready = 1, "Fault ControllerNotReady"),
-        (|f| f.leader = None, "Fault NoLeader"),
-        (|f| f.leader.as_mut().unwrap().renewed_ago = Some(Duration::from_secs(16)), "Fault NoLeader"),
-        (|f| f.details.daemon_set = None, "Fault NoSpeakers"),
-        (|f| set(f).wanted = 0, "Fault NoSpeakers"),
-        (|f| set(f).scheduled = 1, "Fault SpeakerPodsMissing"),
-        (|f| set(f).updated = 1, "Fault UpgradeNotFinished"),
-        (|f| pod(f).trouble = Some("ImagePullBackOff".to_owned()), "Fault PodNotReady"),
-        (|f| pod(f).was_out_of_memory = true, "Advice OutOfMemory"),
-        (|f| f.snapshot.openelb.push("Deployment".to_owned()), "Fault OpenElbRunning"),
-        (|f| f.snapshot.late_openelb.push("Deployment".to_owned()), "Fault OpenElbAfterTakeOver"),
-        (|f| metallb(f, true), "Fault OtherLoadBalancer"),
+        (|f| f.installation.controller = None, "Error ControllerNotReady"),
+        (
+            |f| f.installation.controller.iter_mut().for_each(|one| (one.wanted, one.ready) = (0, 0)),
+            "Error ControllerNotReady",
+        ),
+        (|f| f.installation.controller.as_mut().unwrap().ready = 1, "Error ControllerNotReady"),
+        (|f| f.installation.leader = None, "Error ControllerNotReady"),
+        (
+            |f| f.installation.leader.as_mut().unwrap().renewed_ago = Some(Duration::from_secs(16)),
+            "Error ControllerNotReady",
+        ),
+        (|f| f.installation.daemon_set = None, "Error PodNotReady"),
+        (|f| set(f).wanted = 0, "Error PodNotReady"),
+        (|f| set(f).scheduled = 1, "Error PodNotReady"),
+        (|f| set(f).updated = 1, "Error PodNotReady"),
+        (|f| pod(f).trouble = Some("ImagePullBackOff".to_owned()), "Error PodNotReady"),
+        (|f| pod(f).was_out_of_memory = true, "Warning OOMKilled"),
+        (|f| f.snapshot.openelb.push("Deployment".to_owned()), "Error OpenElbRunning"),
+        (|f| f.snapshot.late_openelb.push("Deployment".to_owned()), "Error OpenElbRunning"),
+        (|f| metallb(f, true), "Error OtherLoadBalancer"),
         (|f| metallb(f, false), ""),
         (
             |f| {
                 metallb(f, true);
                 f.snapshot.services.clear();
             },
-            "Advice OtherLoadBalancer",
+            "Warning OtherLoadBalancerFound",
         ),
     ];
     for (row, (change, want)) in rows.into_iter().enumerate() {
@@ -203,40 +213,42 @@ fn faults_of_the_installation_are_found() {
         assert_eq!(names(&facts), want, "row {row}");
     }
     let level = |level: &str| json!({"Namespace ironlb-system": {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": level}}}});
-    assert_rows([(level("baseline"), "Fault PodSecurity"), (level("privileged"), "")]);
+    assert_rows([(level("baseline"), "Error PodSecurityViolation"), (level("privileged"), "")]);
 }
 
 #[test]
-fn faults_of_nodes_are_found() {
+fn problems_of_nodes_are_found() {
     let reports = |kind| with_conditions("Speaker n1", &[condition(kind, "True", "Reason")]);
     let status = |status: Value| json!({"Speaker n1": {"status": status}});
     let cordoned =
         |status: Value| json!({"Node n1": {"spec": {"unschedulable": true}}, "Speaker n1": {"status": status}});
     let without_proxy = json!({"status": {"kubeProxyAnswers": false}});
+    let same_address = json!({"status": {"addresses": [{"type": "InternalIP", "address": "10.0.2.15"}]}});
     let deaf = json!([{"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hears": []}]);
     assert_rows([
-        (json!({"Speaker n1": null}), "Fault SpeakerMissing"),
-        (json!({"Node n3": healthy()["Node n1"]}), "Advice NodeWithoutSpeaker"),
+        (json!({"Speaker n1": null}), "Error SpeakerNotReady"),
+        (json!({"Node n3": healthy()["Node n1"]}), "Warning NodeExcluded"),
         // The conditions and sessions of an expired report do not count.
         (
             status(
-                json!({"ready": false, "conditions": [condition("KernelAnswers", "True", "R")], "bgp": {"sessions": [{"peer": "leaf"}]}}),
+                json!({"ready": false, "conditions": [condition("StrictArpDisabled", "True", "R")], "bgp": {"sessions": [{"peer": "leaf"}]}}),
             ),
-            "Fault SpeakerMissing",
+            "Error SpeakerNotReady",
         ),
-        (reports("KernelAnswers"), "Fault KernelAnswers"),
-        (reports("BadReturnPath"), "Advice BadReturnPath"),
-        (reports("MissingHellos"), "Fault MissingHellos"),
-        (reports("RulesMissing"), "Advice RulesMissing"),
+        (reports("StrictArpDisabled"), "Error StrictArpDisabled"),
+        (reports("AsymmetricRouting"), "Warning AsymmetricRouting"),
+        (reports("MissingHellos"), "Error MissingHellos"),
+        (reports("NftablesRulesMissing"), "Warning NftablesRulesMissing"),
         (status(json!({"forwarding": {"receiving": true}, "layer2": {"owned": [{"vip": "192.0.2.100"}]}})), ""),
         (cordoned(json!({})), ""),
-        (cordoned(json!({"forwarding": {"receiving": true}})), "Advice ConnectionsDraining"),
-        (cordoned(json!({"layer2": {"owned": [{"vip": "192.0.2.100"}]}})), "Advice CordonedOwner"),
-        (reports("StaleSnapshot"), "Fault StaleSnapshot"),
-        (reports("OfANewerVersion"), "Fault OfANewerVersion"),
-        (status(json!({"interfaces": deaf})), "Advice NotHeard"),
-        (status(json!({"drain": "Annotation"})), "Advice Drained"),
-        (json!({"Speaker n1": without_proxy}), "Fault KubeProxyDown"),
+        (cordoned(json!({"forwarding": {"receiving": true}})), "Warning RebootNotSafe"),
+        (cordoned(json!({"layer2": {"owned": [{"vip": "192.0.2.100"}]}})), "Warning RebootNotSafe"),
+        (reports("ApiServerUnreachable"), "Error ApiServerUnreachable"),
+        (reports("OfANewerVersion"), "Error OfANewerVersion"),
+        (status(json!({"interfaces": deaf})), "Warning SpeakerNotHeard"),
+        (json!({"Node n1": same_address, "Node n2": same_address}), "Error DuplicateNodeAddress"),
+        (status(json!({"drain": "Annotation"})), "Warning NodeDrained"),
+        (json!({"Speaker n1": without_proxy}), "Error KubeProxyDown"),
         (json!({"Speaker n1": without_proxy, "Speaker n2": without_proxy}), ""),
     ]);
 }
@@ -247,146 +259,190 @@ fn the_exclude_label_counts_by_the_mode_of_the_speakers() {
     let mut master = worker.clone();
     master["metadata"]["labels"]["node-role.kubernetes.io/control-plane"] = "".into();
     for (patch, mode, want) in [
-        (json!({"Node n1": worker}), "prefer", "Advice ExcludedByLabel"),
+        (json!({"Node n1": worker}), "prefer", "Warning NodeExcluded"),
         (json!({"Node n1": master}), "prefer", ""),
-        (json!({"Node n1": master}), "strict", "Advice ExcludedByLabel"),
-        (json!({"Node n1": master, "Node n2": worker}), "strict", "Fault ExcludedByLabel"),
+        (json!({"Node n1": master}), "strict", "Warning NodeExcluded"),
+        (json!({"Node n1": master, "Node n2": worker}), "strict", "Error NodeNotSelected"),
         (json!({"Node n1": worker, "Node n2": worker}), "ignore", ""),
     ] {
         let mut facts = facts(&patch);
-        facts.details.daemon_set.as_mut().unwrap().arguments = vec![format!("--exclude-label={mode}")];
+        facts.installation.daemon_set.as_mut().unwrap().arguments = vec![format!("--exclude-label={mode}")];
         assert_eq!(names(&facts), want, "{mode}: {patch}");
     }
 }
 
 #[test]
-fn faults_of_bgp_are_found() {
+fn problems_of_bgp_are_found() {
     let down = with_session(&json!({"state": "IDLE", "bfd": null}));
     let mut switched_off = json!({"BgpPeer leaf": {"spec": {"conf": {"adminDown": true}}}});
     merge(&mut switched_off, &down);
+    let other_peer = healthy()["BgpPeer leaf"].clone();
     let listeners = json!([{"address": "0.0.0.0", "message": "address in use"}]);
     assert_rows([
-        (down, "Fault SessionDown"),
-        (switched_off, "Advice AdminDown"),
-        (with_session(&json!({"bfd": {"state": "Down"}})), "Fault BfdDown"),
-        (with_session(&json!({"bfd": null})), "Advice NoBfd"),
-        (with_session(&json!({"gracefulRestart": false})), "Advice NoGracefulRestart"),
-        (with_conditions("BgpConf default", &[condition("Ready", "False", "RouterIdClash")]), "Fault RouterIdClash"),
+        (down, "Error BgpSessionDown"),
+        (switched_off, "Warning BgpPeerDisabled"),
+        (with_session(&json!({"bfd": {"state": "Down"}})), "Error BfdDown"),
+        (with_session(&json!({"bfd": null})), "Warning BfdDisabled"),
+        (with_session(&json!({"gracefulRestart": false})), "Warning GracefulRestartDisabled"),
+        (
+            json!({"BgpConf default": {"status": {"nodesConfStatus": {"n1": {"routerId": "192.0.2.1"}, "n2": {"routerId": "192.0.2.1"}}}}}),
+            "Error DuplicateRouterId",
+        ),
         (
             with_conditions("BgpConf default", &[condition("InvalidField", "True", "InvalidField")]),
-            "Fault InvalidField",
+            "Error InvalidField",
         ),
-        (with_conditions("BgpPeer leaf", &[condition("Established", "False", "NoSession")]), "Fault PeerWithoutNodes"),
-        (with_conditions("BgpPeer leaf", &[]), "Fault NotWritten"),
-        (json!({"BgpPeer leaf": {"spec": {"conf": {"authPassword": "p"}}}}), "Advice ClearTextPassword"),
-        (json!({"Speaker n1": {"status": {"bgp": {"listeners": listeners}}}}), "Advice NotListening"),
+        (json!({"BgpPeer other": other_peer}), "Error NoBgpPeer"),
+        (with_conditions("BgpPeer leaf", &[]), "Error StatusNotWritten"),
+        (json!({"BgpPeer leaf": {"spec": {"conf": {"authPassword": "p"}}}}), "Warning PlaintextPassword"),
+        (json!({"Speaker n1": {"status": {"bgp": {"listeners": listeners}}}}), "Warning BgpListenFailed"),
     ]);
 }
 
 #[test]
-fn the_newest_error_of_a_session_chooses_its_mend() {
+fn the_newest_error_of_a_session_chooses_its_hint() {
     for (error, want) in [
         (
             "the peer's OPEN has AS number 1, but 2 is configured; sent to the router: OPEN Message Error/Bad Peer AS",
             "peerAs",
         ),
-        ("connection refused; before that: received Bad Peer AS", "Start BGP"),
+        ("connection refused; before that: received Bad Peer AS", "start BGP"),
         ("there is no Secret ironlb-bgp in namespace ironlb-system", "passwordSecretRef"),
         ("hold timer expired", "load of the router"),
-        ("the speaker has ended", "pod of the speaker"),
-        ("timed out", "same password"),
+        ("the speaker has exited", "next speaker pod"),
     ] {
         let session = json!({"state": "IDLE", "lastError": error, "lastEnd": "hold timer expired"});
         let page = examine(&facts(&with_session(&session))).json();
-        assert!(page["findings"][0]["mend"].as_str().unwrap().contains(want), "{error}: {page}");
+        assert!(page["findings"][0]["cases"][0]["message"].as_str().unwrap().contains(want), "{error}: {page}");
     }
 }
 
 #[test]
-fn faults_of_eips_are_found() {
-    let shows = |kind| with_conditions("Eip lan", &[condition(kind, "True", kind)]);
+fn session_without_an_answer_names_multihop_and_ttl_security() {
+    for (router, is_far) in [("192.0.2.254", false), ("198.51.100.1", true)] {
+        let mut patch = with_session(&json!({"state": "CONNECT", "lastError": "the router cannot be reached"}));
+        merge(&mut patch, &json!({"BgpPeer leaf": {"spec": {"conf": {"neighborAddress": router}}}}));
+        let finding = examine(&facts(&patch)).json()["findings"][0].clone();
+        assert_eq!(finding["cases"].to_string().contains("spec.ebgpMultihop"), is_far, "{finding}");
+        assert!(finding["fix"].to_string().contains("spec.ttlSecurity"), "{finding}");
+    }
+}
+
+#[test]
+fn unreachable_api_server_is_one_finding_with_its_address() {
+    let mut facts = facts(&json!({}));
+    facts.installation.server = "https://10.96.0.1".to_owned();
+    let timeout = |part| Missing { part, error: "timed out".to_owned(), is_forbidden: false };
+    facts.installation.missing = [Part::Services, Part::Eips, Part::Nodes].map(timeout).into();
+    let text = examine(&facts).text().to_string();
+    assert!(
+        text.contains("\n  API server https://10.96.0.1: timed out\n  Fix: ") && text.contains("NetworkPolicies"),
+        "{text}"
+    );
+}
+
+#[test]
+fn problems_of_eips_are_found() {
+    let on_node = |with_ipvs: &str| {
+        json!({"Node n1": {"status": {"addresses": [{"type": "ExternalIP", "address": "198.51.100.1"}]}}, with_ipvs: {"status": {"ipvs": true}},
+               "Eip own": {"spec": {"address": "198.51.100.1", "allowNodeAddresses": true}, "status": healthy()["Eip lan"]["status"]}})
+    };
     let address = |address: &str| json!({"Eip lan": {"spec": {"address": address}}});
-    let mut single = json!({"Eip lan": {"status": {"poolSize": 1}}});
-    merge(&mut single, &shows("Exhausted"));
+    let conflict = json!([{"vip": "192.0.2.101", "mac": "02:00:00:00:00:ee", "lastSeen": "2026-01-02T03:04:05Z"}]);
+    let mut in_conflict = with_conditions("Eip lan", &[condition("AddressConflict", "True", "AddressConflict")]);
+    merge(&mut in_conflict, &json!({"Speaker n1": {"status": {"conflicts": conflict}}}));
+    let mut full = address("192.0.2.100-192.0.2.109");
+    for last in 101..110 {
+        full[format!("Service s{last}")] =
+            json!({"status": {"loadBalancer": {"ingress": [{"ip": format!("192.0.2.{last}")}]}}});
+    }
     assert_rows([
-        (shows("Overlapping"), "Fault Overlapping"),
-        (shows("Conflict"), "Fault Conflict"),
-        (shows("DiscardRouteMissing"), "Fault DiscardRouteMissing"),
-        (shows("Exhausted"), "Advice Exhausted"),
-        (single, ""),
-        (shows("SecondDefault"), "Advice SecondDefault"),
-        (shows("ServedAsLayer2"), ""),
-        (with_conditions("Eip lan", &[]), "Fault NotWritten"),
-        (address("no address"), "Fault InvalidField"),
-        (address("198.51.100.0/28"), "Advice EipOnNoLan"),
-        (address("192.0.2.250-192.0.3.5"), "Advice EipOnNoLan"),
-        (json!({"Eip lan": {"spec": {"interface": "eth9"}}}), "Fault EipWithoutInterface"),
+        (json!({"Eip second": healthy()["Eip lan"]}), "Error EipOverlap"),
+        (in_conflict, "Error AddressConflict"),
+        (full, "Warning Exhausted"),
+        (address("192.0.2.100"), ""),
+        (json!({"Eip lan": {"spec": {"protocol": "vip"}}}), ""),
+        (json!({"Eip routed": {"spec": {"address": "10.0.0.0/30,192.0.2.64/28"}}}), "Warning BgpEipInNodeSubnet"),
+        (with_conditions("Eip lan", &[]), "Error StatusNotWritten"),
+        (address("192.0.2.100, no address"), "Error InvalidField"),
+        (address("192.0.2.100,198.51.100.0/28"), "Warning AddressOutsideSubnet"),
+        (address("192.0.2.100-192.0.3.5"), "Warning AddressOutsideSubnet"),
+        (json!({"Eip lan": {"spec": {"interface": "eth9"}}}), "Error InterfaceNotFound"),
         (json!({"Eip lan": {"spec": {"interface": "eth0"}}}), ""),
         (json!({"Eip routed": {"spec": {"interface": "eth9"}}}), ""),
-        (json!({"BgpPeer leaf": null}), "Fault EipWithoutPeer"),
-        (json!({"Eip routed": {"spec": {"bgp": {"peers": ["other"]}}}}), "Fault EipWithoutPeer"),
-        (json!({"Eip lan": {"spec": {"alsoBgp": true}}}), ""),
-        (json!({"Eip lan": {"spec": {"alsoBgp": true, "bgp": {"peers": ["other"]}}}}), "Fault AlsoBgpWithoutPeer"),
-        (json!({"Eip lan": null, "Eip routed": null}), "Advice NoEip"),
+        (json!({"BgpPeer leaf": null}), "Error NoBgpPeer"),
+        (json!({"Eip routed": {"spec": {"bgp": {"peers": ["other"]}}}}), "Error NoBgpPeer"),
+        (json!({"Eip lan": {"spec": {"alsoBgp": true}}, "Service web": null}), ""),
+        (
+            json!({"Eip lan": {"spec": {"alsoBgp": true, "bgp": {"peers": ["other"]}}}, "Service web": null}),
+            "Error NoBgpPeer",
+        ),
+        (on_node("Speaker n1"), ""),
+        (on_node("Speaker n2"), "Error NodeAddressWithIpvs"),
+        (json!({"Eip lan": null, "Eip routed": null, "Service web": null, "Service far": null}), "Warning NoEip"),
     ]);
 }
 
 #[test]
-fn faults_of_services_are_found() {
-    let shows = |conditions: &[Value]| with_conditions("Service web", conditions);
-    let held = |status, reason| shows(&[assigned("True", "Assigned"), announced(status, reason)]);
-    let remark = |reason| shows(&[assigned("True", reason), announced("True", "Layer2")]);
+fn problems_of_services_are_found() {
+    let unowned = |status: Value| json!({"Speaker n2": {"status": {"layer2": null}}, "Speaker n1": {"status": status}});
+    let withheld = |reason: &str| json!({"withheld": [{"vip": "192.0.2.100", "reason": reason, "message": "m"}]});
     let opts_in = |value: &str| {
         let annotations =
             json!({"lb.kubesphere.io/v1alpha1": value, "eip.openelb.kubesphere.io/v1alpha1": "no address"});
         json!({"Service web": {"metadata": {"annotations": annotations}, "status": null}})
     };
     assert_rows([
-        (shows(&[]), "Fault NotWritten"),
-        (shows(&[assigned("True", "Assigned")]), "Fault NotWritten"),
-        (shows(&[assigned("False", "EipFull")]), "Fault EipFull"),
-        (held("False", "NoEndpoints"), "Fault NoEndpoints"),
-        (held("False", "NotAnswered"), "Fault NotAnswered"),
-        (held("Unknown", "ReportExpired"), "Fault ReportExpired"),
-        (held("Unknown", "NotListed"), "Advice NotListed"),
-        (held("True", "OffSubnet"), "Advice OffSubnet"),
-        (remark("Shared"), ""),
-        (remark("HeldOutsideEip"), "Advice HeldOutsideEip"),
-        (remark("VipInExternalIps"), "Fault VipInExternalIps"),
-        (opts_in("ironlb"), "Fault OtherAnnotation"),
+        (json!({"Service web": {"status": null}}), "Error StatusNotWritten"),
+        (
+            json!({"Service web": {"status": null, "spec": {"loadBalancerIP": "192.0.2.9"}}}),
+            "Error RequestedAddressNotInEip",
+        ),
+        (unowned(withheld("NoEndpoints")), "Error NoEndpoints"),
+        (unowned(withheld("OfALaterVersion")), "Error OfALaterVersion"),
+        (unowned(withheld("NodeDrained")), "Error NotAnnounced"),
+        (json!({"Speaker n1": {"status": withheld("NoArpReply")}}), "Error NoArpReply"),
+        (unowned(json!({"layer2": {"ownedCount": 5000}})), "Warning StatusTruncated"),
+        // The conditions on the Service do not count, because they may be old.
+        (with_conditions("Service web", &[assigned("False", "NoFreeAddress"), announced("False", "NoEndpoints")]), ""),
+        (json!({"Service other": {"spec": {"externalIPs": ["192.0.2.100"]}}}), "Error ExternalIpConflict"),
+        (opts_in("ironlb"), "Error NotServed"),
         (opts_in("another"), ""),
     ]);
-    for (name, want) in [("far", "Advice AffinityBehindEcmp"), ("web", "")] {
+    for (name, want) in [("far", "Warning AffinityBehindEcmp"), ("web", "")] {
         let mut facts = facts(&json!({}));
-        facts.details.with_affinity.insert(ironlb_model::ServiceId::new("shop", name));
+        facts.installation.services.insert(
+            ironlb_model::ServiceId::new("shop", name),
+            Arc::new(ServiceDetails { has_affinity: true, tcp_port: None }),
+        );
         assert_eq!(names(&facts), want, "{name}");
     }
 }
 
 #[test]
-fn a_part_that_cannot_be_read_is_neither_well_nor_a_fault() {
+fn a_part_that_cannot_be_read_is_neither_well_nor_a_problem() {
     type Clear = fn(&mut Facts);
     let rows: [(Part, Clear); 12] = [
         (Part::Services, |f| f.snapshot.services.clear()),
         (Part::Eips, |f| f.snapshot.eips.clear()),
         (Part::Namespaces, |f| f.snapshot.namespaces.clear()),
         (Part::Nodes, |f| f.snapshot.nodes.clear()),
-        (Part::Speakers, |f| (f.snapshot.speakers, f.details.statuses) = Default::default()),
+        (Part::Speakers, |f| (f.snapshot.speakers, f.installation.speakers) = Default::default()),
         (Part::OtherLoadBalancers, |_| ()),
-        (Part::Controller, |f| (f.running.controller, f.leader) = (None, None)),
-        (Part::Leader, |f| f.leader = None),
+        (Part::Controller, |f| (f.installation.controller, f.installation.leader) = (None, None)),
+        (Part::Leader, |f| f.installation.leader = None),
         (Part::BgpConfs, |f| f.snapshot.bgp_confs.clear()),
         (Part::BgpPeers, |f| f.snapshot.bgp_peers.clear()),
-        (Part::SpeakerSet, |f| f.details.daemon_set = None),
-        (Part::Pods, |f| f.details.pods.clear()),
+        (Part::SpeakerSet, |f| f.installation.daemon_set = None),
+        (Part::Pods, |f| f.installation.pods.clear()),
     ];
     for (part, clear) in rows {
         let mut facts = facts(&json!({}));
         clear(&mut facts);
-        facts.missing.push(missing(part));
+        facts.installation.missing.push(missing(part));
         let found = examine(&facts);
         assert_eq!((names(&facts).as_str(), found.exit_code()), ("Unknown Forbidden", 3), "{part:?}");
-        assert!(!found.text().to_string().contains("All is well") && found.json()["well"] == false, "{part:?}");
+        assert!(!found.text().to_string().contains("No errors found.") && found.json()["healthy"] == false, "{part:?}");
     }
 }
 
@@ -395,8 +451,8 @@ fn a_large_cluster_has_a_short_text_and_all_objects_in_json() {
     let mut patch = json!({});
     for number in 0..10_000 {
         let mut waits = service("");
-        waits["status"] = json!({"conditions": [assigned("False", "WishTaken")]});
-        waits["status"]["conditions"][0]["message"] = format!("address {} is taken", number / 5).into();
+        waits["status"] = Value::Null;
+        waits["spec"]["loadBalancerIP"] = format!("198.18.{}.{}", number / 5 / 256, number / 5 % 256).into();
         patch[format!("Service s{number:04}")] = waits;
     }
     for number in 0..200 {
@@ -414,7 +470,7 @@ fn a_large_cluster_has_a_short_text_and_all_objects_in_json() {
 
 #[tokio::test(start_paused = true)]
 async fn a_wait_ends_well_only_if_the_last_looks_were_well() {
-    // Each letter is one look: `w` is well, `a` has advice, `f` has a fault, and `u` lacks a part.
+    // Each letter is one look: `w` is well, `a` has advice, `f` has a problem, and `u` lacks a part.
     for (timeout, looks, code) in
         [(0, "w", 0), (0, "f", 1), (60, "fuaa", 0), (60, "wfww", 0), (4, "wff", 1), (4, "uuu", 3)]
     {
@@ -423,7 +479,11 @@ async fn a_wait_ends_well_only_if_the_last_looks_were_well() {
             'w' => facts(&json!({})),
             'a' => facts(&with_session(&json!({"bfd": null}))),
             'f' => facts(&json!({"Speaker n1": null})),
-            _ => Facts { missing: vec![missing(Part::Services)], ..facts(&json!({})) },
+            _ => {
+                let mut facts = facts(&json!({}));
+                facts.installation.missing.push(missing(Part::Services));
+                facts
+            }
         };
         let (_, found) = wait(Duration::from_secs(timeout), read).await;
         assert_eq!((found.exit_code(), rest.next()), (code, None), "{looks}");
@@ -434,13 +494,16 @@ async fn a_wait_ends_well_only_if_the_last_looks_were_well() {
 fn cause_is_named_if_the_objects_have_it() {
     let text = |facts: &Facts| examine(facts).text().to_string();
     let mut refused = facts(&json!({"Service web": {"status": null}}));
-    refused.details.refusals.insert(ironlb_model::ServiceId::new("shop", "web"), "policy freeze denied it".to_owned());
-    assert_eq!(names(&refused), "Fault WriteRefused");
+    refused
+        .installation
+        .refusals
+        .insert(ironlb_model::ServiceId::new("shop", "web"), "policy freeze denied it".to_owned());
+    assert_eq!(names(&refused), "Error StatusNotWritten");
     assert!(text(&refused).contains("policy freeze"));
 
     let expired = json!({"status": {"ready": false, "expiredTime": "2026-01-02T03:04:05Z"}});
     assert!(text(&facts(&json!({"Speaker n1": expired}))).contains("other speakers hear it"));
-    assert!(text(&facts(&json!({"Speaker n1": expired, "Speaker n2": expired}))).contains("it has ended, is stuck"));
+    assert!(text(&facts(&json!({"Speaker n1": expired, "Speaker n2": expired}))).contains("its report has expired"));
 
     let ended = |at: &str| {
         let session = json!({"peer": "leaf", "state": "ESTABLISHED", "gracefulRestart": true, "bfd": {"state": "Up"},

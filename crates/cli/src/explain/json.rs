@@ -1,10 +1,9 @@
 //! The JSON output. Fields may be added and never change their meaning.
 
-use ironlb_ipam::{AddressSearch, Finding, LostAddress, Reason, Sought};
-use ironlb_k8s::once::Missing;
+use ironlb_diagnose::VipReport;
+use ironlb_ipam::{AddressSearch, Cause, Finding, LostAddress, Sought};
 use ironlb_k8s::time::api_time;
-use ironlb_model::{Condition, IngressAddress, RequestSource};
-use ironlb_publish::VipReport;
+use ironlb_model::{Condition, IngressAddress, Missing, RequestSource};
 use serde_json::{Value, json};
 
 use crate::explain::{Page, next, words};
@@ -15,7 +14,7 @@ pub(crate) fn render(page: &Page<'_>) -> Value {
     let settings = &page.running.settings;
     let not_ours = match verdict.ours {
         Ok(()) => Value::Null,
-        Err(why) => json!(why.category()),
+        Err(why) => json!(format!("{why:?}")),
     };
     let is_decided = page.is_decided();
     // Without all objects, the decision may be wrong. So it is left out.
@@ -30,7 +29,7 @@ pub(crate) fn render(page: &Page<'_>) -> Value {
             "serviceSelection": words::selection(settings.service_selection),
             "source": page.running.source,
         },
-        "wish": {
+        "request": {
             "addresses": texts(&service.requested),
             "source": service.request_source.map(|source| match source {
                 RequestSource::Annotation(_) => "annotation",
@@ -44,7 +43,7 @@ pub(crate) fn render(page: &Page<'_>) -> Value {
             "protocol": service.wanted_protocol.map(|protocol| protocol.to_string()),
             "families": texts(&service.families),
             "familyPolicy": words::family_policy(service.family_policy),
-            "remembered": texts(&service.remembered),
+            "remembered": texts(&service.record.allocated().collect::<Vec<_>>()),
         },
         "verdict": decided(json!(verdict.kind().category())),
         "families": decided(explanation.families.iter().map(family).collect()),
@@ -62,8 +61,8 @@ pub(crate) fn render(page: &Page<'_>) -> Value {
         }),
         "conditions": service.conditions.iter().map(condition).collect::<Vec<_>>(),
         "conditionsDue": decided(explanation.conditions.iter().map(condition).collect()),
-        "faults": explanation.issues.iter().map(|issue| json!({
-            "object": issue.object.to_string(), "field": issue.field, "reason": issue.reason.category(), "message": issue.message,
+        "problems": explanation.issues.iter().map(|issue| json!({
+            "object": issue.object.to_string(), "field": issue.field, "reason": issue.reason.reason().name(), "message": issue.message,
         })).collect::<Vec<_>>(),
         "leftOut": page.missing.iter().map(missing).collect::<Vec<_>>(),
         "next": next::steps(page),
@@ -73,11 +72,11 @@ pub(crate) fn render(page: &Page<'_>) -> Value {
 fn family(search: &AddressSearch) -> Value {
     let (kind, address) = match search.sought {
         Sought::Nothing => ("Nothing", None),
-        Sought::Wish(address) => ("Wish", Some(address)),
+        Sought::Requested(address) => ("Requested", Some(address)),
         Sought::Remembered(address) => ("Remembered", Some(address)),
         Sought::Reserved(address) => ("Reserved", Some(address)),
         Sought::Again(address) => ("Again", Some(address)),
-        Sought::Shared(address) => ("Shared", Some(address)),
+        Sought::Shared(address) => ("SharingKey", Some(address)),
         Sought::Any => ("Any", None),
     };
     let eips = search.eips.iter().map(|report| {
@@ -139,7 +138,7 @@ fn vip(report: &VipReport) -> Value {
             "node": node.to_string(), "reason": withheld.reason, "message": withheld.message,
         })).collect::<Vec<_>>(),
         "silent": report.silent.iter().map(|(node, why)| json!({
-            "node": node.to_string(), "reason": why.category(), "message": why.to_string(),
+            "node": node.to_string(), "reason": why.reason().name(), "message": why.to_string(),
         })).collect::<Vec<_>>(),
     })
 }
@@ -154,11 +153,11 @@ pub(crate) fn condition(condition: &Condition) -> Value {
 }
 
 pub(crate) fn missing(missing: &Missing) -> Value {
-    json!({"right": missing.part.right(), "error": missing.error, "forbidden": missing.is_forbidden})
+    json!({"permission": missing.part.permission(), "error": missing.error, "forbidden": missing.is_forbidden})
 }
 
-fn reason(reason: &Reason) -> Value {
-    json!({"reason": reason.category(), "message": reason.to_string()})
+fn reason(reason: &Cause) -> Value {
+    json!({"reason": reason.reason().name(), "message": reason.to_string()})
 }
 
 /// A number, or a text if the number is too large for 64 bits.

@@ -3,7 +3,7 @@
 use ironlb_api::names::annotation;
 use ironlb_ipam::NotOurs;
 use ironlb_model::ConditionStatus;
-use ironlb_publish::ANNOUNCED;
+use ironlb_model::well_known::condition::ANNOUNCED;
 
 use crate::explain::{Page, words};
 
@@ -11,7 +11,7 @@ use crate::explain::{Page, words};
 pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
     let mut steps = Vec::new();
     for missing in page.missing.iter().filter(|missing| missing.is_forbidden) {
-        steps.push(format!("to see all, ask for the right to {}", missing.part.right()));
+        steps.push(format!("to see all, ask for the permission to {}", missing.part.permission()));
     }
     if let Err(why) = page.explanation.verdict.ours {
         steps.extend(opt_in(why, page));
@@ -19,7 +19,7 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
         steps.extend(controller(page));
         if page.is_decided() {
             let verdict = &page.explanation.verdict;
-            steps.extend(verdict.unmet.iter().map(|reason| format!("{}: {reason}", reason.category())));
+            steps.extend(verdict.unmet.iter().map(|reason| format!("{}: {reason}", reason.reason())));
             steps.extend(verdict.notes.iter().map(words::with_names));
         }
         steps.extend(announcing(page));
@@ -93,9 +93,7 @@ fn announcing(page: &Page<'_>) -> Option<String> {
 fn conflicts<'p>(page: &'p Page<'_>) -> impl Iterator<Item = String> + 'p {
     page.explanation.vips.iter().filter_map(|report| {
         let (address, mac) = (report.vip.address, report.conflict.as_ref()?.mac);
-        Some(format!(
-            "find the host with Ethernet address {mac} and take {address} from it; the Service keeps the address"
-        ))
+        Some(format!("find the host with MAC address {mac} and take {address} from it; the Service keeps the address"))
     })
 }
 

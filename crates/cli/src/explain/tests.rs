@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use ironlb_k8s::once::{Controller, Missing, Part};
-use ironlb_model::{Settings, Snapshot};
-use ironlb_publish::explain;
+use ironlb_diagnose::explain;
+use ironlb_model::{Controller, Missing, Part, Settings, Snapshot};
 use ironlb_translate as translate;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -21,13 +20,13 @@ fn snapshot(manifests: &str) -> Snapshot {
         let mut issues = Vec::new();
         match object["kind"].as_str().unwrap_or_default() {
             "Service" => {
-                let (service, faults) = translate::service(&typed(object));
-                issues = faults;
+                let (service, problems) = translate::service(&typed(object));
+                issues = problems;
                 snapshot.services.insert(service.id.clone(), Arc::new(service));
             }
             "Eip" => {
-                let (eip, faults) = translate::eip(&typed(object));
-                issues = faults;
+                let (eip, problems) = translate::eip(&typed(object));
+                issues = problems;
                 snapshot.eips.insert(eip.name.clone(), Arc::new(eip));
             }
             "Namespace" => {
@@ -134,7 +133,7 @@ fn served_and_announced() {
     let owned =
         "{vip: 10.0.0.1, interface: eth0, since: '2026-01-02T03:04:05Z', cause: node n3 did not answer any more}";
     let answers = speaker("n1", owned, "");
-    let elsewhere = "{vip: 10.0.0.1, reason: OwnedElsewhere, message: node n1 owns it}";
+    let elsewhere = "{vip: 10.0.0.1, reason: OtherNodePreferred, message: node n1 owns it}";
     let cluster = objects(&[
         web("", "", HELD),
         default_eip("pool", "10.0.0.1-10.0.0.9"),
@@ -318,14 +317,13 @@ fn the_requested_address_and_an_eip_cannot_be_read() {
 
 #[test]
 fn its_status_was_lost() {
-    let lost = web(", ironlb.io/addresses: 10.0.0.7", "", "");
+    let lost = web(r#", ironlb.io/allocation: '{"addresses": [{"ip": "10.0.0.7"}]}'"#, "", "");
     insta::assert_snapshot!(page(&objects(&[lost, default_eip("pool", "10.0.0.0/24")])));
 }
 
 #[test]
 fn another_host_claims_its_address() {
-    let conflict =
-        "{type: Conflict, status: 'True', reason: Conflict, message: '', lastTransitionTime: '1970-01-01T00:00:00Z'}";
+    let conflict = "{type: AddressConflict, status: 'True', reason: AddressConflict, message: '', lastTransitionTime: '1970-01-01T00:00:00Z'}";
     let pool = default_eip("pool", "10.0.0.0/24")
         .replace("layer2}", &format!("layer2}}, status: {{conditions: [{conflict}]}}"));
     let heard = "{vip: 10.0.0.1, mac: '02:00:00:00:00:ee', lastSeen: '1970-01-01T00:01:00Z'}";
@@ -386,7 +384,7 @@ fn the_error_for_a_missing_service_names_similar_services() {
     assert_eq!(message, "there is no Service shop/wbe; of type LoadBalancer there are shop/web");
     let missing = |is_forbidden| Missing { part: Part::Services, error: "why".to_owned(), is_forbidden };
     let message = nothing_to_explain(&id, &Snapshot::default(), &[missing(true)], "https://localhost");
-    assert!(message.contains("lack the right to get services in namespace shop"), "{message}");
+    assert!(message.contains("lack the permission to get services in namespace shop"), "{message}");
     let message = nothing_to_explain(&id, &Snapshot::default(), &[missing(false)], "https://localhost");
     assert_eq!(message, "cannot read the Services at https://localhost: why");
 }

@@ -1,10 +1,10 @@
 //! The text output.
 
+use ironlb_diagnose::{VipReport, counted};
 use ironlb_ipam::LostAddress;
-use ironlb_k8s::once::Part;
 use ironlb_k8s::time::api_time;
-use ironlb_model::{Condition, ConditionStatus, Endpoints, IngressAddress, IpFamily, NodeName};
-use ironlb_publish::{ADDRESS_ASSIGNED, ANNOUNCED, VipReport, counted};
+use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
+use ironlb_model::{Condition, ConditionStatus, Endpoints, IngressAddress, IpFamily, NodeName, Part, Reason};
 
 use crate::explain::{Page, next, words};
 use crate::output::{Screen, Tone};
@@ -27,8 +27,9 @@ pub(crate) fn render(page: &Page<'_>) -> Screen {
         screen.section("Announced", plain(announced(page)));
     }
     screen.section("Conditions", conditions(page));
-    let faults = explanation.issues.iter().map(|issue| format!("{} {}: {}", issue.object, issue.field, issue.message));
-    screen.section("Faults in objects", faults.map(|fault| (Tone::Bad, fault)));
+    let problems =
+        explanation.issues.iter().map(|issue| format!("{} {}: {}", issue.object, issue.field, issue.message));
+    screen.section("Problems in objects", problems.map(|problem| (Tone::Bad, problem)));
     screen.section("Left out", page.missing.iter().map(|missing| (Tone::Warning, missing.to_string())));
     screen.section("Next", plain(next::steps(page)));
     screen
@@ -53,7 +54,7 @@ fn eips(screen: &mut Screen, page: &Page<'_>) {
 
 fn lost_address(lost: &LostAddress) -> String {
     let why = match (&lost.because, lost.held_by.as_slice()) {
-        (Some(reason), _) => format!("{}: {reason}", reason.category()),
+        (Some(reason), _) => format!("{}: {reason}", reason.reason()),
         (None, []) => "it is not free".to_owned(),
         (None, holders) => format!("Service {} holds it", words::list(holders)),
     };
@@ -125,7 +126,7 @@ fn by_nodes(report: &VipReport) -> Vec<String> {
     let mut lines = cut(taken, &format!("{vip} by"));
     lines.extend(cut(advertising, &format!("{vip} by")));
     let withheld = report.withheld.iter().map(|(node, why)| (node, why.reason.clone(), why.message.clone()));
-    let silent = report.silent.iter().map(|(node, why)| (node, why.category().to_owned(), why.to_string()));
+    let silent = report.silent.iter().map(|(node, why)| (node, why.reason().to_string(), why.to_string()));
     let mut without: Vec<_> = withheld.chain(silent).collect();
     without.sort();
     // With both protocols, a node may announce the vip in the other one.
@@ -179,9 +180,10 @@ fn conditions(page: &Page<'_>) -> Vec<(Tone, String)> {
         };
         let known = |due: &&Condition| [ADDRESS_ASSIGNED, ANNOUNCED].contains(&due.kind.as_str());
         let due = page.explanation.conditions.iter().filter(known).filter(is_change);
-        lines.extend(plain(
-            due.map(|due| format!("to be written: {} is {}: {}", due.kind, due.status.as_str(), due.reason)),
-        ));
+        lines.extend(plain(due.map(|due| match Reason::named(&due.reason) {
+            Reason::StatusNotWritten => format!("{}: {}", due.reason, due.message),
+            _ => format!("to be written: {} is {}: {}", due.kind, due.status.as_str(), due.reason),
+        })));
     }
     lines
 }

@@ -1,7 +1,7 @@
 //! The texts for the enums of a decision.
 
 use ironlb_api::names::annotation;
-use ironlb_ipam::{AddressSearch, EipReport, Finding, NotOffered, NotOurs, Offer, Reason, Sought};
+use ironlb_ipam::{AddressSearch, Cause, EipReport, Finding, NotOffered, NotOurs, Offer, Sought};
 use ironlb_model::{FamilyPolicy, IpFamily, RequestSource, SelectionRule, Service, ServiceSelection, Settings};
 
 use crate::explain::Page;
@@ -10,6 +10,9 @@ use crate::explain::Page;
 pub(crate) fn served(page: &Page<'_>) -> String {
     let (service, settings) = (&page.explanation.service, &page.running.settings);
     let because = match page.explanation.verdict.ours {
+        Ok(()) if !settings.judge(service).1 => {
+            return "yes: it has an address from ironlb, although the settings no longer select it".to_owned();
+        }
         Ok(()) => return format!("yes: {}", ours(page.explanation.rule, service)),
         Err(why) => not_ours(why, service, settings),
     };
@@ -89,8 +92,9 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
     }
     let families = if service.families.is_empty() { "IPv4".to_owned() } else { list(&service.families) };
     lines.push(format!("families {families} ({})", family_policy(service.family_policy)));
-    if !service.remembered.is_empty() {
-        lines.push(format!("had before {} (annotation {})", list(&service.remembered), annotation::ADDRESSES));
+    let recorded: Vec<_> = service.record.allocated().collect();
+    if !recorded.is_empty() {
+        lines.push(format!("had before {} (annotation {})", list(&recorded), annotation::ALLOCATION));
     }
     lines
 }
@@ -113,7 +117,7 @@ pub(crate) fn family_policy(policy: FamilyPolicy) -> &'static str {
 pub(crate) fn search(search: &AddressSearch, page: &Page<'_>) -> String {
     let family = search.family;
     let refused = match &search.outcome {
-        Some(Err(reason)) => reason.category(),
+        Some(Err(cause)) => cause.reason().name(),
         _ => "",
     };
     let is_refused = !refused.is_empty();
@@ -122,15 +126,15 @@ pub(crate) fn search(search: &AddressSearch, page: &Page<'_>) -> String {
             let held = page.explanation.verdict.addresses().filter(|address| IpFamily::of(*address) == family);
             let held: Vec<_> = held.collect();
             match (held.as_slice(), page.explanation.verdict.unmet.first()) {
-                ([], Some(reason)) => format!("{family}: no Eip is asked: {}", reason.category()),
+                ([], Some(reason)) => format!("{family}: no Eip is asked: {}", reason.reason()),
                 ([], None) => format!("{family}: no Eip is asked"),
                 (held, _) => format!("{family}: it has {}, so no Eip is asked", list(held)),
             }
         }
-        Sought::Wish(address) if is_refused => {
+        Sought::Requested(address) if is_refused => {
             format!("{family}: it requests {address} and does not get it: {refused}")
         }
-        Sought::Wish(address) => format!("{family}: it requests {address} and gets it"),
+        Sought::Requested(address) => format!("{family}: it requests {address} and gets it"),
         Sought::Remembered(address) if is_refused => {
             format!("{family}: it waits for {address}, which it held before its status was lost: {refused}")
         }
@@ -187,8 +191,8 @@ pub(crate) fn finding(report: &EipReport, search: &AddressSearch) -> String {
             };
             format!("not asked: {those} can serve it, and then only those are tried")
         }
-        Finding::WithoutWish => "not asked: the requested address is not in it".to_owned(),
-        Finding::WishIsIn(other) => {
+        Finding::WithoutRequest => "not asked: the requested address is not in it".to_owned(),
+        Finding::RequestIsIn(other) => {
             format!("not asked: the requested address is in it too, and Eip {} is asked", other.name)
         }
         Finding::NotOffered(why) => format!("not asked: {}", not_offered(*why, report)),
@@ -216,7 +220,7 @@ pub(crate) fn list<T: ToString>(things: &[T]) -> String {
 }
 
 /// A reason with the Service that its message does not name. The user has read that Service, or it would not be in the snapshot.
-pub(super) fn with_names(reason: &Reason) -> String {
+pub(super) fn with_names(reason: &Cause) -> String {
     let unnamed = reason.unnamed().map(|other| format!(" (that is Service {other})")).unwrap_or_default();
-    format!("{}: {reason}{unnamed}", reason.category())
+    format!("{}: {reason}{unnamed}", reason.reason())
 }

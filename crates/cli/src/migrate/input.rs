@@ -8,15 +8,12 @@ use std::{fs, io};
 use anyhow::{Context, bail};
 use ironlb_k8s::client::WatchError;
 use ironlb_k8s::once::raw;
+use ironlb_migrate::documents::File;
+use ironlb_migrate::render::OBJECTS;
+use ironlb_migrate::{Level, Notes, USUAL_NAMESPACE, is_running_controller, is_speaker};
 use kube::Client;
 use kube::api::ListParams;
 use serde_json::Value;
-
-use super::convert::USUAL_NAMESPACE;
-use super::documents::File;
-use super::field::{Level, Notes};
-use super::installation::{is_running_controller, is_speaker};
-use super::render::OBJECTS;
 
 /// Each kind, its collection, and its API versions with the newest first.
 const KINDS: [(&str, &str, &[&str]); 8] = [
@@ -152,6 +149,35 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_directory_is_read_as_by_kubectl_and_the_rest_is_named() {
+        const LONG: &str = "kind: IPAddressPool\napiVersion: metallb.io/v1beta1\n";
+        const OLD: &str = "address-pools: []\n";
+        let top = std::env::temp_dir().join(format!("ironlb-migrate-input-{}", std::process::id()));
+        let utf16 =
+            |unit: fn(u16) -> [u8; 2]| format!("\u{feff}{LONG}").encode_utf16().flat_map(unit).collect::<Vec<_>>();
+        for (name, bytes) in [
+            ("a.YAML", utf16(u16::to_le_bytes)),
+            ("b.yml", utf16(u16::to_be_bytes)),
+            ("named/a.yaml", LONG.into()),
+            ("c.yaml.j2", OLD.into()),
+            ("off/a.yaml", OLD.into()),
+            (".sops.yaml", OLD.into()),
+            ("README.md", OLD.into()),
+            ("moved/ironlb.yaml", ironlb_migrate::render::HEADER.into()),
+        ] {
+            fs::create_dir_all(top.join(name).parent().unwrap()).unwrap();
+            fs::write(top.join(name), bytes).unwrap();
+        }
+        let notes = Notes::default();
+        let files = files(&[top.clone(), top.join("named")], &notes).unwrap();
+        fs::remove_dir_all(&top).unwrap();
+        assert_eq!(files.iter().map(|file| file.text.as_str()).collect::<Vec<_>>(), [LONG; 3]);
+        let skipped: Vec<_> =
+            notes.sorted().iter().map(|note| top.join(note.text.split(": ").next().unwrap())).collect();
+        assert_eq!(skipped, [top.join("c.yaml.j2"), top.join("off")]);
+    }
 
     #[test]
     fn tenant_does_not_choose_the_namespace() {

@@ -177,7 +177,7 @@ mod tests {
             {"name": "agent", "args": ["--token=SECRET-agent"]},
         ]}});
         // A tenant tries to remove the word `speaker` from the report.
-        let annotations = json!({"ironlb.io/addresses": "192.0.2.7", "a": r#"{"authPassword": "speaker"}"#});
+        let annotations = json!({"ironlb.io/allocation": "192.0.2.7", "a": r#"{"authPassword": "speaker"}"#});
         let service = json!({"metadata": {"annotations": annotations}});
         let policy = "[[neighbors]]\n[neighbors.config]\nauth-password = 'SECRET-policy' # SECRET-comment\n\
                       [global.apply-policy.config]\ndefault-export-policy = 'reject-route'\n";

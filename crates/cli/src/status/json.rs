@@ -1,14 +1,13 @@
 //! The JSON output. Fields may be added and never change their meaning. A part that the user may not read is null.
 
-use ironlb_k8s::once::{Leader, Missing, Part};
-use ironlb_model::{Eip, Snapshot};
+use ironlb_model::{Eip, Leader, Missing, Part, Snapshot};
 use serde_json::{Value, json};
 
 use super::{Lacking, Served, by_node, lans, speaker_is};
 use crate::cluster::Running;
 use crate::explain::json::{condition, missing as left_out, texts};
 
-pub(super) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Value {
+pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Value {
     let lacks = |part| missing.iter().any(|missing| missing.part == part);
     let unless = |lacks: bool, value: Value| if lacks { Value::Null } else { value };
     let controller = running.controller.as_ref().map(|controller| {
@@ -21,7 +20,7 @@ pub(super) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Lea
             "openElbAfterTakeOver": snapshot.late_openelb,
         })
     });
-    let served = Served::of(snapshot);
+    let served = Served::of(snapshot, missing);
     let services = json!({
         "total": served.all,
         "withAddress": served.all - served.without_address.len(),
@@ -38,7 +37,7 @@ pub(super) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Lea
             })).collect::<Vec<_>>()),
             "answersFor": report.map(|report| report.owned_count),
             "advertises": report.map(|report| report.bgp.advertised_count),
-            "claims": report.map(|report| report.conflicts.iter().map(|claim| json!({
+            "conflicts": report.map(|report| report.conflicts.iter().map(|claim| json!({
                 "vip": claim.vip.to_string(), "mac": claim.mac.to_string(),
             })).collect::<Vec<_>>()),
         })

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use ironlb_k8s::once::Controller;
-use ironlb_model::{OtherLoadBalancer, Product, Settings};
+use ironlb_model::{Controller, OtherLoadBalancer, Product, Settings};
 use ironlb_translate as translate;
 use serde_json::{Value, json};
 
@@ -24,11 +23,11 @@ fn condition(kind: &str, status: &str, reason: &str, message: &str) -> Value {
     json!({"type": kind, "status": status, "reason": reason, "message": message, "lastTransitionTime": since})
 }
 
-fn with_service(snapshot: &mut Snapshot, name: &str, conditions: &[Value]) {
+fn with_service(snapshot: &mut Snapshot, name: &str, requested: &str, is_held: bool) {
     let object = json!({
-        "metadata": {"namespace": "shop", "name": name, "annotations": {"lb.kubesphere.io/v1alpha1": "openelb"}},
-        "spec": {"type": "LoadBalancer", "ipFamilies": ["IPv4"], "ports": [{"port": 80}]},
-        "status": {"conditions": conditions},
+        "metadata": {"namespace": "shop", "name": name},
+        "spec": {"type": "LoadBalancer", "loadBalancerClass": "ironlb.io/ironlb", "loadBalancerIP": requested, "ports": [{"port": 80}]},
+        "status": {"loadBalancer": {"ingress": is_held.then(|| [json!({"ip": requested})])}},
     });
     let (service, _) = translate::service(&serde_json::from_value(object).unwrap());
     snapshot.services.insert(service.id.clone(), Arc::new(service));
@@ -65,7 +64,7 @@ fn the_age_of_the_lease_decides_whether_its_holder_leads() {
     for (ago, says) in [
         (None, "; abc leads, as its Lease says\n"),
         (Some(3), "; abc leads, as its Lease says, which it renewed 3 s ago\n"),
-        (Some(16), "; abc leads if clocks differ: it renewed its Lease 16 s ago, and it lasts 15 s\n"),
+        (Some(16), "; abc holds the Lease, but has not renewed it for 16 s of 15 s (or the clocks are skewed)\n"),
         (
             Some(900),
             "; no controller leads, so nothing is decided: abc renewed its Lease 900 s ago, and it lasts 15 s\n",
@@ -80,32 +79,34 @@ fn lan(hears: &[&str]) -> Value {
     json!([{"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hears": hears}])
 }
 
-/// Nearly everything has a fault.
-fn with_faults() -> Snapshot {
+/// Nearly everything has a problem.
+fn with_problems() -> Snapshot {
     let mut cluster = Snapshot::default();
+    let owns = |vip: &str| json!({"owned": [{"vip": vip, "interface": "eth1"}]});
     let heard = json!([{"vip": "10.0.0.1", "mac": "02:00:00:00:00:ee", "lastSeen": "2026-01-02T03:04:05Z"}]);
     with_node(
         &mut cluster,
         "n1",
         "True",
-        Some(json!({"ready": true, "interfaces": lan(&["n4"]), "layer2": {"ownedCount": 3}, "conflicts": heard})),
+        Some(json!({"ready": true, "interfaces": lan(&["n4"]), "layer2": owns("10.0.0.0"), "conflicts": heard,
+                    "withheld": [{"vip": "10.0.0.1", "reason": "NoEndpoints", "message": "no endpoint can take a connection"}]})),
     );
     with_node(&mut cluster, "n4", "True", Some(json!({"ready": true, "interfaces": lan(&["n1", "n5"])})));
     with_node(&mut cluster, "n5", "True", Some(json!({"ready": true, "interfaces": lan(&["n4"])})));
     with_node(&mut cluster, "n2", "False", Some(json!({"ready": false})));
     with_node(&mut cluster, "n3", "True", None);
-    let free = condition("Exhausted", "False", "FreeAddresses", "");
+    with_node(&mut cluster, "n6", "True", Some(json!({"ready": false, "layer2": owns("10.0.0.2")})));
+    let free = condition("Exhausted", "False", "Ready", "");
     with_eip(&mut cluster, "good", 3, &[condition("Ready", "True", "Ready", ""), free.clone()]);
-    let claimed = condition("Conflict", "True", "Conflict", "");
+    let claimed = condition("AddressConflict", "True", "AddressConflict", "");
     with_eip(&mut cluster, "claimed", 1, &[condition("Ready", "True", "Ready", ""), free.clone(), claimed]);
-    with_eip(&mut cluster, "bad", 0, &[condition("Ready", "False", "Unreadable", ""), free]);
+    with_eip(&mut cluster, "bad", 0, &[condition("Ready", "False", "InvalidField", ""), free]);
     with_eip(&mut cluster, "new", 0, &[]);
-    let held = condition(ADDRESS_ASSIGNED, "True", "Assigned", "10.0.0.1 from Eip good");
-    with_service(&mut cluster, "fine", &[held.clone(), condition(ANNOUNCED, "True", "Layer2", "")]);
-    let silent = condition(ANNOUNCED, "False", "NoEndpoints", "no endpoint of the Service can take a connection");
-    with_service(&mut cluster, "silent", &[held, silent]);
-    with_service(&mut cluster, "full", &[condition(ADDRESS_ASSIGNED, "False", "EipFull", "no free address")]);
-    with_service(&mut cluster, "new", &[]);
+    with_service(&mut cluster, "fine", "10.0.0.0", true);
+    with_service(&mut cluster, "silent", "10.0.0.1", true);
+    with_service(&mut cluster, "expired", "10.0.0.2", true);
+    with_service(&mut cluster, "new", "10.0.0.3", false);
+    with_service(&mut cluster, "outside", "10.9.9.9", false);
     cluster.late_openelb = vec!["Deployment openelb-system/openelb-controller".to_owned()];
     cluster.other_load_balancers = [
         (Product::MetalLb, "DaemonSet metallb-system/speaker", true),
@@ -123,13 +124,13 @@ fn with_faults() -> Snapshot {
 #[test]
 fn text_output() {
     let leader = led_by("ironlb-controller-abc", Some(2));
-    insta::assert_snapshot!(render(&with_faults(), &running(2), Some(&leader), &[]).to_string());
+    insta::assert_snapshot!(render(&with_problems(), &running(2), Some(&leader), &[]).to_string());
 }
 
 #[test]
 fn json_output() {
     let leader = led_by("ironlb-controller-abc", Some(2));
-    let page = json::render(&with_faults(), &running(2), Some(&leader), &[]);
+    let page = json::render(&with_problems(), &running(2), Some(&leader), &[]);
     insta::assert_snapshot!(serde_json::to_string_pretty(&page).unwrap());
 }
 
@@ -148,7 +149,7 @@ fn parts_that_may_not_be_read_are_null_in_json() {
 fn long_lists_are_cut_and_counted() {
     let mut cluster = Snapshot::default();
     for n in 0..MAX_LISTED + 7 {
-        with_service(&mut cluster, &format!("s{n:02}"), &[condition(ADDRESS_ASSIGNED, "False", "EipFull", "full")]);
+        with_service(&mut cluster, &format!("s{n:02}"), "10.9.9.9", false);
     }
     let text = render(&cluster, &running(1), None, &[]).to_string();
     assert!(text.contains("0 of 27 have their address") && text.contains("  and 7 more\n"), "{text}");
@@ -162,7 +163,7 @@ fn parts_that_may_not_be_read_are_left_out() {
     let text = render(&Snapshot::default(), &running(2), None, &all).to_string();
     assert!(text.contains("the leader is not known"), "{text}");
     assert!(["Speakers\n", "Eips\n", "Services that"].iter().all(|heading| !text.contains(heading)), "{text}");
-    assert!(text.contains("you lack the right to list services in all namespaces"), "{text}");
+    assert!(text.contains("you lack the permission to list services in all namespaces"), "{text}");
     let absent = Running { controller: None, ..running(0) };
     assert!(
         render(&Snapshot::default(), &absent, None, &[])

@@ -78,7 +78,7 @@ async fn no_address_is_given_twice_on_a_lagging_watch() -> Result<()> {
 
     let relay = Relay::start(server.port(), LAG).await?;
     let kubeconfig = server.admin_through_port(relay.port)?;
-    let socket = server.folder().join("admin.sock");
+    let socket = server.directory().join("admin.sock");
     let line: [&std::ffi::OsStr; 8] = [
         "controller".as_ref(),
         "--metrics-address=".as_ref(),

@@ -71,9 +71,9 @@ fn ready_eip_comes_first_and_overlapping_eip_comes_last() {
     for (a, b, want) in [
         (with_conditions("a", &[]), with_conditions("b", &[]), "a"),
         (with_conditions("a", &[]), with_conditions("b", &["Ready"]), "b"),
-        (with_conditions("a", &["Ready", "Overlapping"]), with_conditions("b", &["Ready"]), "b"),
-        (with_conditions("a", &["Ready"]), with_conditions("b", &["Ready", "Overlapping"]), "a"),
-        (with_conditions("a", &["Ready", "Overlapping"]), with_conditions("b", &["Ready", "Overlapping"]), "a"),
+        (with_conditions("a", &["Ready", "EipOverlap"]), with_conditions("b", &["Ready"]), "b"),
+        (with_conditions("a", &["Ready"]), with_conditions("b", &["Ready", "EipOverlap"]), "a"),
+        (with_conditions("a", &["Ready", "EipOverlap"]), with_conditions("b", &["Ready", "EipOverlap"]), "a"),
     ] {
         assert_eq!(owners(&[a, b], &["10.0.0.1"]), [Some(want.to_owned())]);
     }

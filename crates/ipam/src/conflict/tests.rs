@@ -6,7 +6,7 @@ use ironlb_model::{ConflictDetection, Eip, FamilyPolicy, Service, ServiceId};
 
 use super::*;
 use crate::testing::*;
-use crate::{Overlay, Plan, Reason, plan};
+use crate::{Cause, Overlay, Plan, plan};
 
 mod properties;
 
@@ -71,7 +71,7 @@ fn only_hosts_outside_the_cluster_cause_conflicts() {
     assert_eq!(
         found,
         ["10.0.0.2 02:00:00:00:00:02 n1", "10.0.0.3 02:00:00:00:00:03 n1", "10.0.0.4 02:00:00:00:00:04 n2"],
-        "the first Ethernet address is a node's, the last report is of a deleted node, and two nodes hear the second host"
+        "the first MAC address is a node's, the last report is of a deleted node, and two nodes hear the second host"
     );
 }
 
@@ -87,7 +87,7 @@ type Row = (&'static str, ConflictDetection, Vec<Service>, &'static [&'static st
 fn no_new_service_gets_a_claimed_address_if_the_eip_enforces_that() {
     use ConflictDetection::{Enforce, Off, Warn};
     let wants = || service("n/b").requested(&["10.0.0.1"]);
-    let lost = || service("n/b").with(|s| s.remembered = ips(&["10.0.0.1"]).into());
+    let lost = || service("n/b").with(|s| s.record = record(&["10.0.0.1"]));
     let holder = || service("n/a").holds(&["10.0.0.1"]).ports(&[443]);
     let rows: [Row; 9] = [
         ("any address", Enforce, vec![service("n/b")], &["10.0.0.2"], &[]),
@@ -111,7 +111,7 @@ fn no_new_service_gets_a_claimed_address_if_the_eip_enforces_that() {
 fn only_an_address_that_was_never_announced_is_replaced() {
     use ConflictDetection::{Enforce, Warn};
     let new = |earlier: &[&str]| {
-        service("n/b").holds(&["10.0.0.1"]).with(|s| s.unannounced = ips(&[earlier, &["10.0.0.1"]].concat()))
+        service("n/b").holds(&["10.0.0.1"]).with(|s| s.record.unannounced = ips(&[earlier, &["10.0.0.1"]].concat()))
     };
     for (what, detection, service, held) in [
         ("new", Enforce, new(&[]), "10.0.0.2"),
@@ -156,13 +156,13 @@ fn message_of_a_full_eip_mentions_the_conflict() {
     let full = |overlay: &Overlay, services: &[Service]| {
         let plan = plan(&snapshot(&[two(ConflictDetection::Enforce)], services), overlay);
         match plan.verdict(&ServiceId::new("n", "b")).unwrap().unmet.as_slice() {
-            [reason @ Reason::EipFull { used: 2, total: 2, .. }] => reason.to_string(),
+            [reason @ Cause::EipFull { used: 2, total: 2, .. }] => reason.to_string(),
             other => panic!("{other:?}"),
         }
     };
     let said = full(&claimed(&["10.0.0.1"]), &services);
     assert!(
-        said.contains("2 of 2 in use in Eip a or used by a host outside the cluster (condition Conflict)"),
+        said.contains("2 of 2 in use in Eip a or used by a host outside the cluster (condition AddressConflict)"),
         "{said}"
     );
     assert!(said.contains("node n1"), "{said}");

@@ -24,7 +24,7 @@ fn entry_blocks_only_an_address_that_its_namespace_could_get() {
     let pool = || eip("a", "10.0.0.1-10.0.0.4").default_eip();
     let enforced = || pool().for_namespace("n").with(|e| e.enforce_selectors = true);
     let s = || service("n/s");
-    let lost = s().with(|s| s.remembered = ips(&["10.0.0.2"]).into());
+    let lost = s().with(|s| s.record = record(&["10.0.0.2"]));
     let mut wrong = Vec::new();
     for (what, pool, lister, service, want) in [
         ("an Eip for all", pool(), "tenant/x", s(), "10.0.0.4"),

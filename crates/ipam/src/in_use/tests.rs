@@ -110,7 +110,7 @@ fn refusal_that_rests_on_a_report_names_the_node() {
         }
         let plan = planned(&snapshot);
         let refusal = &plan.verdict(&ServiceId::new("n", "s")).unwrap().unmet[0];
-        assert!(refusal.category() == reason && refusal.to_string().contains("node n3"), "{addresses}: {refusal}");
+        assert!(variant(&refusal) == reason && refusal.to_string().contains("node n3"), "{addresses}: {refusal}");
     }
 }
 
@@ -167,7 +167,7 @@ fn address_of_a_service_on_an_interface_is_not_in_use() {
 fn held_address_in_use_is_kept_and_reported() {
     let pool = eip("a", "192.168.0.0/29").default_eip();
     for (given, by) in [
-        ("ironlb", (|s| s.remembered = ips(&["192.168.0.3"]).into()) as fn(&mut Service)),
+        ("ironlb", (|s| s.record = record(&["192.168.0.3"])) as fn(&mut Service)),
         ("OpenELB", |s| s.has_openelb_finalizer = true),
     ] {
         let held = service("n/s").holds(&["192.168.0.3"]).with(by);
@@ -189,7 +189,7 @@ fn status_from_another_load_balancer_is_not_adopted() {
         assert!(plan.services[0].verdict.unmet[0].to_string().contains(written[0]));
 
         // When the Service is no longer ours, the addresses of the other load balancer stay.
-        let leaving = with_reason(service("n/s").holds(written), "HeldByOther", 1).with(|s| {
+        let leaving = with_reason(service("n/s").holds(written), "OtherLoadBalancer", 1).with(|s| {
             s.conditions[0].status = ConditionStatus::False;
             s.opt_in = OptIn::Other;
         });
@@ -222,4 +222,29 @@ fn without_the_node_a_service_gets_its_address() {
     assert!(finds(100, any_snapshot(), |snapshot| {
         !new_holders(&snapshot, &planned(&snapshot), IpAddr::from([10, 0, 0, 1])).is_empty()
     }));
+}
+
+#[test]
+fn eip_can_allow_an_address_of_a_node_but_not_that_of_a_router() {
+    for (address, allowed) in
+        [("192.168.0.1", true), ("203.0.113.1", true), ("203.0.113.2", true), ("192.168.0.254", false)]
+    {
+        for has_setting in [false, true] {
+            let pool = eip("a", address).with(|e| e.node_addresses.extend(has_setting.then_some(ip(address))));
+            let mut site = snapshot(&[pool], &[service("n/s").requested(&[address])]);
+            add_node(&mut site, "n1", "192.168.0.1", &[("eth0", &["192.168.0.1/24", "203.0.113.1/32"])]);
+            let report = Arc::make_mut(site.speakers.values_mut().next().unwrap());
+            (report.other_addresses, report.gateways) = (ips(&["203.0.113.2"]), [ip("192.168.0.254")].into());
+            let verdict = planned(&site).services.remove(0).verdict;
+            assert_eq!(
+                verdict.reason().name(),
+                if allowed && has_setting { "Assigned" } else { "AddressInUse" },
+                "{address}"
+            );
+            assert!(
+                verdict.unmet.iter().all(|why| why.to_string().contains("allowNodeAddresses") == allowed),
+                "{address}"
+            );
+        }
+    }
 }

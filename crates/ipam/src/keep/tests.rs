@@ -1,8 +1,9 @@
 //! One row for each reason why a Service keeps or loses an address.
 
-use ironlb_model::{Eip, IngressAddress, OptIn, OtherLoadBalancer, Pool, Product, Service, ServiceId, Snapshot};
+use ironlb_model::{
+    Allocated, Eip, IngressAddress, OptIn, OtherLoadBalancer, Pool, Product, Service, ServiceId, Snapshot,
+};
 
-use crate::reason::Reason;
 use crate::testing::*;
 use crate::verdict::VerdictKind;
 
@@ -39,7 +40,7 @@ fn held_address_stays_after_any_change_of_its_eip() {
     ];
     let better = eip("better", "10.1.0.0/24").default_eip().with(|e| e.priority = -1);
     for named in [None, Some("a")] {
-        let mut held = service("n/s").holds(&["10.0.0.5"]).with(|s| s.remembered = ips(&["10.0.0.5"]).into());
+        let mut held = service("n/s").holds(&["10.0.0.5"]).with(|s| s.record = record(&["10.0.0.5"]));
         held.wanted_eip = named.map(Into::into);
         for (what, change) in &changes {
             let pool = eip("a", "10.0.0.1-10.0.0.9").used(&[("10.0.0.5", "n/s")]).with(change);
@@ -68,8 +69,7 @@ fn only_a_change_by_the_user_moves_an_address() {
     let eips = [eip("a", "10.0.0.1-10.0.0.9").default_eip(), eip("b", "10.0.1.1-10.0.1.9")];
     let held = || {
         service("n/s").holds(&["10.0.0.5"]).with(|s| {
-            s.remembered = ips(&["10.0.0.5"]).into();
-            s.requested_eip = Some("".into());
+            s.record = record(&["10.0.0.5"]);
         })
     };
     for (what, one, want, released) in [
@@ -92,18 +92,19 @@ fn address_stays_if_its_range_moves_to_another_eip() {
     let eips = [eip("a", "10.0.1.1-10.0.1.9"), eip("b", "10.0.0.1-10.0.0.9")];
     let held = |record: Option<&str>, named: &str| {
         service("n/s").holds(&["10.0.0.5"]).eip(named).with(|s| {
-            s.remembered = ips(&["10.0.0.5"]).into();
-            s.requested_eip = record.map(Into::into);
+            let ip = ip("10.0.0.5");
+            let entry = |eips: &str| Allocated { ip, requested_eip: (!eips.is_empty()).then(|| eips.into()) };
+            s.record.addresses.extend(record.map(entry));
             s.eip_label = Some("b".into());
         })
     };
     for (what, one, want, reason) in [
         ("the Service still names the old Eip", held(Some("a"), "a"), "10.0.0.5", "HeldInOtherEip"),
         ("the old Eip is gone", held(Some("gone"), "gone"), "10.0.0.5", "HeldInOtherEip"),
-        ("the record is lost, or of an earlier version", held(None, "a"), "10.0.0.5", "HeldInOtherEip"),
+        ("the record is lost", held(None, "a"), "10.0.0.5", "HeldInOtherEip"),
         (
             "the record is a copy for other addresses",
-            held(Some("b"), "a").with(|s| s.remembered.clear()),
+            held(Some("b"), "a").with(|s| s.record.addresses[0].ip = ip("10.0.0.6")),
             "10.0.0.5",
             "HeldInOtherEip",
         ),
@@ -131,21 +132,20 @@ fn refused_request_keeps_the_old_address() {
     ];
     let held = || {
         service("n/s").holds(&["10.0.0.5"]).with(|s| {
-            s.remembered = ips(&["10.0.0.5"]).into();
-            s.requested_eip = Some("".into());
+            s.record = record(&["10.0.0.5"]);
         })
     };
     let other = service("n/other").holds(&["10.0.0.6"]);
     let full = service("n/full").holds(&["10.0.1.1"]);
     for (one, want) in [
-        (held().requested(&["10.0.0.6"]), "WishTaken"),
-        (held().requested(&["10.9.9.9"]), "WishOutsideEveryEip"),
-        (held().requested(&["fd00::1"]), "WishWrongFamily"),
+        (held().requested(&["10.0.0.6"]), "RequestTaken"),
+        (held().requested(&["10.9.9.9"]), "RequestOutsideEveryEip"),
+        (held().requested(&["fd00::1"]), "RequestWrongFamily"),
         (held().eip("b"), "EipFull"),
         (held().eip("off"), "EipDisabled"),
         (held().eip("none"), "EipNotFound"),
         (held().requested(&["10.0.0.5"]).eip("none"), ""),
-        (held().with(|s| s.requested_unreadable = Some("x".to_owned())), "WishUnreadable"),
+        (held().with(|s| s.requested_unreadable = Some("x".to_owned())), "RequestUnreadable"),
     ] {
         let plan = planned(&snapshot(&eips, &[one.clone(), other.clone(), full.clone()]));
         assert_eq!(vips(&plan, "n/s"), ips(&["10.0.0.5"]), "{one:?}");
@@ -158,7 +158,7 @@ fn refused_request_keeps_the_old_address() {
 #[test]
 fn lost_status_is_restored() {
     let pool = || eip("a", "10.0.0.1-10.0.0.9").default_eip();
-    let remembers = |id: &str, address: &str| service(id).with(|s| s.remembered = ips(&[address]).into());
+    let remembers = |id: &str, address: &str| service(id).with(|s| s.record = record(&[address]));
     let plan = planned(&snapshot(&[pool()], &[service("n/auto"), remembers("n/back", "10.0.0.1").created(9)]));
     assert_eq!(vips(&plan, "n/back"), ips(&["10.0.0.1"]));
     assert_eq!(vips(&plan, "n/auto"), ips(&["10.0.0.2"]));
@@ -184,7 +184,7 @@ fn lost_status_is_restored() {
     let unreadable = |id| remembers(id, "10.0.0.3").with(|s| s.requested_unreadable = Some("x".to_owned()));
     let plan = planned(&snapshot(&[pool()], &[unreadable("n/first"), unreadable("n/second")]));
     for (id, held) in [("n/first", &["10.0.0.3"][..]), ("n/second", &[])] {
-        assert_eq!((vips(&plan, id), reasons(&plan, id)), (ips(held), vec!["WishUnreadable"]));
+        assert_eq!((vips(&plan, id), reasons(&plan, id)), (ips(held), vec!["RequestUnreadable"]));
     }
 }
 
@@ -205,7 +205,7 @@ fn leaving_service_releases_only_addresses_from_ironlb() {
     let pool = eip("a", "10.0.0.1-10.0.0.9");
     let was_ours = |addresses: &[&str], remembered: &[&str]| {
         with_reason(service("n/s").holds(addresses), "Assigned", 1).with(|s| {
-            s.remembered = ips(remembered).into();
+            s.record = record(remembered);
             s.opt_in = OptIn::Other;
         })
     };
@@ -227,7 +227,7 @@ fn leaving_service_releases_only_addresses_from_ironlb() {
         (
             "OpenELB gave it",
             service("n/s").holds(&["10.0.0.1"]).with(|s| {
-                s.opt_in = OptIn::Absent;
+                s.opt_in = OptIn::Other;
                 s.has_openelb_finalizer = true;
             }),
             VerdictKind::Release,
@@ -236,7 +236,7 @@ fn leaving_service_releases_only_addresses_from_ironlb() {
         (
             "OpenELB, and the address is in no Eip",
             service("n/s").holds(&["10.9.9.9"]).with(|s| {
-                s.opt_in = OptIn::Absent;
+                s.opt_in = OptIn::Other;
                 s.has_openelb_finalizer = true;
             }),
             VerdictKind::Release,
@@ -313,7 +313,7 @@ fn nothing_is_allocated_while_openelb_runs() {
 fn only_services_with_a_class_get_an_address_beside_another_load_balancer() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();
     let with_class = |s: Service| s.with(|s| s.load_balancer_class = Some("ironlb.io/ironlb".to_owned()));
-    let given = |s: Service| s.holds(&["10.0.0.5"]).with(|s| s.remembered = ips(&["10.0.0.5"]).into());
+    let given = |s: Service| s.holds(&["10.0.0.5"]).with(|s| s.record = record(&["10.0.0.5"]));
     let blocked = &["OtherLoadBalancer"][..];
     for (what, service, classless, other_class) in [
         ("new", service("n/s"), (&[][..], blocked), &["10.0.0.1"][..]),
@@ -329,7 +329,7 @@ fn only_services_with_a_class_get_an_address_beside_another_load_balancer() {
         ("a new request", given(service("n/s").requested(&["10.0.0.7"])), (&["10.0.0.5"], blocked), &["10.0.0.7"]),
         (
             "its status was lost",
-            service("n/s").with(|s| s.remembered = ips(&["10.0.0.5"]).into()),
+            service("n/s").with(|s| s.record = record(&["10.0.0.5"])),
             (&["10.0.0.5"], blocked),
             &["10.0.0.5"],
         ),
@@ -375,9 +375,9 @@ fn address_of_another_load_balancer_comes_back_after_its_removal() {
         (vips(&plan, "n/s"), reasons(&plan, "n/s"), plan.services[0].verdict.record(service).inherited)
     };
     let (pools, old) = ([pool], ips(&["10.0.0.5"]));
-    let served = service("n/s").holds(&["10.0.0.5"]).with(|s| s.inherited = ips(&["10.0.0.7"]));
+    let served = service("n/s").holds(&["10.0.0.5"]).with(|s| s.record.inherited = ips(&["10.0.0.7"]));
     assert_eq!(step(&served, &[], true), (vec![], vec!["HeldByOther"], old.clone()), "the record follows the status");
-    let cleared = service("n/s").with(|s| s.inherited.clone_from(&old));
+    let cleared = service("n/s").with(|s| s.record.inherited.clone_from(&old));
     assert_eq!(step(&cleared, &pools, true), (vec![], vec!["OtherLoadBalancer"], old.clone()));
     let other_pools = [eip("b", "10.0.1.1-10.0.1.9").default_eip()];
     assert_eq!(step(&cleared, &other_pools, false), (vec![], vec!["WaitingForEip"], old.clone()));
@@ -393,7 +393,7 @@ fn address_from_the_older_rule_stays_until_a_request_is_removed() {
         .requested(&["10.0.0.2"])
         .with(|s| s.overruled_request = Some(ip("10.0.0.1")));
     let adopted = both.clone().with(|s| s.has_openelb_finalizer = true);
-    let ours = with_reason(both.clone(), "HeldByOlderRule", 1);
+    let ours = with_reason(both.clone(), "ConflictingRequests", 1);
     let corrected = ours.clone().with(|s| s.overruled_request = None);
     for (what, service, held, reason) in [
         ("adopted", adopted, "10.0.0.1", &["HeldByOlderRule"][..]),
@@ -404,21 +404,7 @@ fn address_from_the_older_rule_stays_until_a_request_is_removed() {
         let plan = planned(&snapshot(std::slice::from_ref(&pool), &[service]));
         assert_eq!(vips(&plan, "n/s"), ips(&[held]), "{what}");
         let verdict = plan.verdict(&ServiceId::new("n", "s")).unwrap();
-        assert_eq!(verdict.notes.iter().map(Reason::category).collect::<Vec<_>>(), reason, "{what}");
-    }
-}
-
-#[test]
-fn pool_annotation_that_an_older_ironlb_did_not_read_moves_no_address() {
-    for (record, want) in [(None, "10.0.0.1"), (Some(""), "10.0.1.1")] {
-        let held = service("n/s").eip("b").holds(&["10.0.0.1"]).with(|s| {
-            (s.remembered, s.requested_eip) = (ips(&["10.0.0.1"]).into(), Some("".into()));
-            s.foreign.get_or_insert_default().eip_source =
-                ironlb_model::Request::Eip.annotations().last().map(|(source, _)| source);
-            s.ignored_record = record.map(Into::into);
-        });
-        let plan = planned(&snapshot(&[eip("a", "10.0.0.1"), eip("b", "10.0.1.1")], &[held]));
-        assert_eq!(vips(&plan, "n/s"), ips(&[want]));
+        assert_eq!(verdict.notes.iter().map(variant).collect::<Vec<_>>(), reason, "{what}");
     }
 }
 

@@ -12,7 +12,7 @@ use proptest::prelude::*;
 use proptest::test_runner::Config;
 
 use crate::Plan;
-use crate::reason::Reason;
+use crate::cause::Cause;
 use crate::sharing::Clash;
 use crate::testing::*;
 
@@ -57,13 +57,13 @@ fn after_plan(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
             }
         }
         if verdict.no_longer_ours {
-            (service.remembered, service.conditions, service.has_openelb_finalizer) = (vec![].into(), vec![], false);
+            (service.record, service.conditions, service.has_openelb_finalizer) = Default::default();
         } else if verdict.ours.is_ok() {
-            service = with_reason(service, verdict.reason(), 1);
+            service = with_reason(service, verdict.reason().name(), 1);
             if !verdict.is_assigned(&entry.service) {
                 service.conditions[0].status = ConditionStatus::False;
             }
-            service.remembered = verdict.record(&entry.service).addresses;
+            service.record.addresses = verdict.record(&entry.service).addresses;
             service.has_openelb_finalizer = false;
         }
         after.services.insert(service.id.clone(), Arc::new(service));
@@ -72,7 +72,7 @@ fn after_plan(snapshot: &Snapshot, plan: &Plan) -> Snapshot {
 }
 
 fn ours(snapshot: &Snapshot, service: &Service) -> bool {
-    snapshot.settings.selects(service) && !service.deleting
+    snapshot.settings.serves(service) && !service.deleting
 }
 
 // --- the properties ---
@@ -230,7 +230,7 @@ fn each_refusal_has_a_reason(planner: Planner, snapshot: &Snapshot) -> Result<()
         check(verdict.ours.is_err() || has_result, || format!("{id} has neither address nor reason"))?;
         for reason in verdict.unmet.iter().chain(&verdict.notes) {
             let text = reason.to_string();
-            check(!text.is_empty() && !reason.category().is_empty(), || format!("{id}: {reason:?} says nothing"))?;
+            check(!text.is_empty() && !reason.reason().fix().is_empty(), || format!("{id}: {reason:?} says nothing"))?;
         }
     }
     Ok(())
@@ -245,7 +245,7 @@ fn full_eip_has_no_free_address(planner: Planner, snapshot: &Snapshot) -> Result
     for entry in &plan.services {
         let wanted: Vec<IpFamily> = entry.service.families.to_vec();
         for reason in &entry.verdict.unmet {
-            if let Reason::EipFull { eips, used, total, .. } = reason {
+            if let Cause::EipFull { eips, used, total, .. } = reason {
                 for name in eips {
                     let others: Vec<&Arc<Eip>> = snapshot.eips.values().filter(|e| e.name != *name).collect();
                     let free = addresses_of(&snapshot.eips[name].pool).into_iter().find(|a| {
@@ -297,7 +297,8 @@ fn reserved_address_goes_to_its_service(planner: Planner, snapshot: &Snapshot) -
     let after = held_after(snapshot, &planner(snapshot));
     let taken: BTreeSet<IpAddr> = snapshot.services.values().flat_map(|s| s.addresses().collect::<Vec<_>>()).collect();
     for service in snapshot.services.values().filter(|s| ours(snapshot, s)) {
-        let asks = !service.requested.is_empty() || service.wanted_eip.is_some() || !service.remembered.is_empty();
+        let asks =
+            !service.requested.is_empty() || service.wanted_eip.is_some() || !service.record.addresses.is_empty();
         if asks || !service.ingress.is_empty() {
             continue;
         }

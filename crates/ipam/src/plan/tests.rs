@@ -62,7 +62,7 @@ fn requests_come_first_and_then_older_services() {
     ];
     let plan = planned(&snapshot(&[pool], &services));
     assert_eq!(vips(&plan, "n/requests"), ips(&["10.0.0.1"]));
-    assert_eq!(reasons(&plan, "n/late"), ["WishTaken"]);
+    assert_eq!(reasons(&plan, "n/late"), ["RequestTaken"]);
     assert_eq!(vips(&plan, "n/auto"), ips(&["10.0.0.2"]));
     assert_eq!(vips(&plan, "n/a"), ips(&["10.0.0.3"]), "among Services of one age the name decides");
     assert_eq!(reasons(&plan, "n/b"), ["EipFull"]);
@@ -123,7 +123,7 @@ fn a_write_in_flight_leaves_the_service_its_address_of_each_other_family() {
     let pools = [eip("a", "10.0.0.1-10.0.0.2").default_eip(), eip("b", "fd00::1-fd00::2").default_eip()];
     let of = |id: &str, families: &[IpFamily]| service(id).with(|s| s.families = families.into());
     let mine = ["10.0.0.1", "fd00::1"];
-    let lost = of("n/s", &IpFamily::ALL).with(|s| s.remembered = ips(&mine).into());
+    let lost = of("n/s", &IpFamily::ALL).with(|s| s.record = record(&mine));
     for waiting in [lost, of("n/s", &IpFamily::ALL).requested(&mine)] {
         for (family, written, want) in
             [(IpFamily::V4, &[][..], "10.0.0.2"), (IpFamily::V6, &[], "fd00::2"), (IpFamily::V6, &mine[..1], "fd00::2")]
@@ -139,14 +139,34 @@ fn a_write_in_flight_leaves_the_service_its_address_of_each_other_family() {
 fn address_of_a_lost_status_comes_back_even_if_a_request_is_refused() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();
     let holder = service("n/holder").holds(&["10.0.0.3"]);
-    let lost =
-        |requested: &str| service("n/s").requested(&[requested]).with(|s| s.remembered = ips(&["10.0.0.7"]).into());
+    let lost = |requested: &str| service("n/s").requested(&[requested]).with(|s| s.record = record(&["10.0.0.7"]));
     for (requested, want, why) in [
-        ("10.0.0.3", "10.0.0.7", vec!["WishTaken"]),
-        ("10.9.9.9", "10.0.0.7", vec!["WishOutsideEveryEip"]),
+        ("10.0.0.3", "10.0.0.7", vec!["RequestTaken"]),
+        ("10.9.9.9", "10.0.0.7", vec!["RequestOutsideEveryEip"]),
         ("10.0.0.5", "10.0.0.5", vec![]),
     ] {
         let plan = planned(&snapshot(std::slice::from_ref(&pool), &[holder.clone(), lost(requested)]));
         assert_eq!((vips(&plan, "n/s"), reasons(&plan, "n/s")), (ips(&[want]), why), "{requested}");
+    }
+}
+
+#[test]
+fn write_in_flight_blocks_only_an_address_that_its_service_may_get() {
+    let pool = || eip("a", "10.0.0.1-10.0.0.9");
+    let for_shop = pool().for_namespace("n").with(|e| e.enforce_selectors = true);
+    for (what, pool, wanted) in [
+        ("the tenant may have both", pool(), "10.0.0.3"),
+        ("reserved", pool().reserve("10.0.0.1", for_service("n/shop")), "10.0.0.1"),
+        ("for another namespace", for_shop, "10.0.0.1"),
+        ("the quota allows one", pool().quota(1), "10.0.0.2"),
+    ] {
+        let claims: [fn(ironlb_model::Service, &str) -> ironlb_model::Service; 2] =
+            [|s, address| s.requested(&[address]), |s, address| s.with(|s| s.record = record(&[address]))];
+        for claim in claims {
+            let all = [claim(service("t/a"), "10.0.0.1"), claim(service("t/b"), "10.0.0.2"), service("n/shop")];
+            let written = all[..2].iter().map(|tenant| (tenant.id.clone(), Vec::new())).collect();
+            let plan = plan(&snapshot(std::slice::from_ref(&pool), &all), &Overlay { written, ..Overlay::default() });
+            assert_eq!(vips(&plan, "n/shop"), ips(&[wanted]), "{what}");
+        }
     }
 }

@@ -1,5 +1,7 @@
 //! A row for each rule of precedence.
 
+use std::cmp::Ordering;
+
 use ironlb_model::{Announcement, Namespace, Selector, ServiceSelection, WallTime};
 
 use super::*;
@@ -110,26 +112,26 @@ fn request_goes_to_the_eip_with_the_address() {
     for (requested, named, want) in [
         ("10.0.1.5", None, "10.0.1.5"),
         ("10.0.1.5", Some("a"), "10.0.1.5"),
-        ("10.0.1.5", Some("default"), "WishOutsideEip"),
+        ("10.0.1.5", Some("default"), "RequestOutsideEip"),
         ("10.0.1.5", Some("none"), "EipNotFound"),
-        ("10.0.1.7", None, "WishExcluded"),
-        ("10.0.2.0", None, "WishExcluded"),
-        ("10.0.2.255", None, "WishExcluded"),
+        ("10.0.1.7", None, "RequestExcluded"),
+        ("10.0.2.0", None, "RequestExcluded"),
+        ("10.0.2.255", None, "RequestExcluded"),
         ("10.0.2.1", None, "10.0.2.1"),
         ("10.0.3.1", None, "EipDisabled"),
         ("10.0.4.1", None, "EipDeleting"),
         ("10.0.5.1", None, "10.0.5.1"),
         ("10.0.6.1", None, "EipNotForService"),
         ("10.0.7.1", None, "10.0.7.1"),
-        ("10.9.9.9", None, "WishOutsideEveryEip"),
-        ("fd00::1", None, "WishWrongFamily"),
+        ("10.9.9.9", None, "RequestOutsideEveryEip"),
+        ("fd00::1", None, "RequestWrongFamily"),
     ] {
         let mut one = service("n/s").requested(&[requested]);
         one.wanted_eip = named.map(Into::into);
         assert_eq!(given(&eips, one), want, "{requested} {named:?}");
     }
     let unreadable = service("n/s").with(|s| s.requested_unreadable = Some("10.0.0.300".to_owned()));
-    assert_eq!(given(&eips, unreadable), "WishUnreadable");
+    assert_eq!(given(&eips, unreadable), "RequestUnreadable");
 }
 
 #[test]
@@ -264,7 +266,7 @@ fn address_in_several_eips_belongs_to_the_first() {
     ];
     assert_eq!(given(&eips, service("n/s").eip("new")), "10.0.0.3", "not the addresses of the older Eip");
     assert_eq!(given(&eips, service("n/s").eip("old")), "10.0.0.1");
-    assert_eq!(given(&eips, service("n/s").eip("new").requested(&["10.0.0.2"])), "WishInOverlap");
+    assert_eq!(given(&eips, service("n/s").eip("new").requested(&["10.0.0.2"])), "RequestInOverlap");
     assert_eq!(given(&eips, service("n/s").requested(&["10.0.0.2"])), "10.0.0.2");
     assert_eq!(given(&eips, service("n/s").eip("inside")), "EipInOverlap");
     let held = service("n/s").eip("new").holds(&["10.0.0.2"]);

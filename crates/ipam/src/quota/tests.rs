@@ -58,7 +58,7 @@ fn quota_refuses_new_addresses_and_takes_none_away() {
         (
             "what was held before a status was lost",
             1,
-            vec![holds("n/a", "10.0.0.1"), service("n/s").with(|s| s.remembered = ips(&["10.0.0.5"]).into())],
+            vec![holds("n/a", "10.0.0.1"), service("n/s").with(|s| s.record = record(&["10.0.0.5"]))],
             (vec![], vec!["QuotaExceeded"]),
         ),
     ] {

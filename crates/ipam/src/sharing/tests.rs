@@ -2,8 +2,9 @@
 
 use ironlb_model::{ConditionStatus, OptIn, Port, Service, ServiceId, Sharing, TrafficPolicy, Transport};
 
-use super::{AllocatablePools, COMPARED, Taken};
+use super::{AllocatablePools, Taken};
 use crate::Overlay;
+use crate::sharers::COMPARED;
 use crate::testing::*;
 
 #[test]
@@ -22,7 +23,7 @@ fn address_is_shared_only_if_both_request_it_with_different_ports() {
         ("other ports", Sharing::Cluster, web(), new("n/s"), ""),
         ("other ports in another namespace", Sharing::Cluster, web(), new("m/s"), ""),
         ("another transport", Sharing::Cluster, web(), udp(new("n/s")), ""),
-        ("one port in common", Sharing::Cluster, web(), new("n/s").ports(&[443, 80]), "WishTaken"),
+        ("one port in common", Sharing::Cluster, web(), new("n/s").ports(&[443, 80]), "RequestTaken"),
         ("never shared", Sharing::Never, web(), new("n/s"), "SharingForbidden"),
         ("one namespace, another", Sharing::Namespace, web(), new("m/s"), "SharingForbidden"),
         ("one namespace, the same", Sharing::Namespace, web(), new("n/s"), ""),
@@ -39,7 +40,7 @@ fn address_is_shared_only_if_both_request_it_with_different_ports() {
         ),
         ("the holder has not requested it", Sharing::Cluster, automatic(), new("n/s"), "SharingNotRequested"),
         ("nor in another namespace", Sharing::Cluster, automatic(), new("m/s"), "SharingNotRequested"),
-        ("not ours", Sharing::Cluster, web().with(|s| s.opt_in = OptIn::Other), new("n/s"), "WishTaken"),
+        ("not ours", Sharing::Cluster, web().with(|s| s.opt_in = OptIn::Other), new("n/s"), "RequestTaken"),
     ] {
         let pool = eip("a", "10.0.0.1-10.0.0.9").with(|e| e.sharing = sharing);
         let id = newcomer.id.to_string();
@@ -59,7 +60,7 @@ fn two_new_services_of_one_plan_share_by_the_same_rule() {
     let services = [new("n/a", 1).ports(&[80]), new("n/b", 2).ports(&[81]), new("n/c", 3).ports(&[81])];
     let plan = planned(&snapshot(&[pool], &services));
     assert_eq!((vips(&plan, "n/a"), vips(&plan, "n/b")), (ips(&["10.0.0.1"]), ips(&["10.0.0.1"])));
-    assert_eq!(reasons(&plan, "n/c"), ["WishTaken"]);
+    assert_eq!(reasons(&plan, "n/c"), ["RequestTaken"]);
     let text = plan.services[2].verdict.unmet[0].to_string();
     assert!(text.contains("Service n/b") && text.contains("port 81/TCP"), "{text}");
 }
@@ -106,7 +107,7 @@ fn later_holder_loses_the_address_after_a_race_of_two_leaders() {
     assert_eq!(vips(&plan, "n/a"), ips(&["10.0.0.1"]));
 
     // A Service that joined on purpose or was adopted stays, even if a later change of ports causes a conflict.
-    for reason in ["Shared", "SharedClash", "WishTaken"] {
+    for reason in ["Shared", "SharedClash", "RequestTaken"] {
         let plan = planned(&snapshot(
             std::slice::from_ref(&pool),
             &[held("n/a", 1, reason, 9), held("n/b", 2, "Assigned", 5)],
@@ -120,10 +121,10 @@ fn later_holder_loses_the_address_after_a_race_of_two_leaders() {
 fn service_with_a_foreign_status_loses_the_address_to_its_holder() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();
     let given = |id: &str| with_reason(service(id).created(5).holds(&["10.0.0.1"]), "Assigned", 5);
-    let given = |id: &str| given(id).with(|s| s.remembered = ips(&["10.0.0.1"]).into());
+    let given = |id: &str| given(id).with(|s| s.record = record(&["10.0.0.1"]));
     let written = || service("n/w").created(1).holds(&["10.0.0.1"]);
-    let waiting = with_reason(written(), "EipFull", 1).with(|s| s.conditions[0].status = ConditionStatus::False);
-    let moved = with_reason(written(), "Assigned", 1).with(|s| s.remembered = ips(&["10.0.0.7"]).into());
+    let waiting = with_reason(written(), "NoFreeAddress", 1).with(|s| s.conditions[0].status = ConditionStatus::False);
+    let moved = with_reason(written(), "Assigned", 1).with(|s| s.record = record(&["10.0.0.7"]));
     for (what, newcomer) in [("new", written()), ("it waited", waiting), ("it held another", moved)] {
         let plan = planned(&snapshot(std::slice::from_ref(&pool), &[given("n/g"), newcomer]));
         assert_eq!((vips(&plan, "n/g"), reasons(&plan, "n/g")), (ips(&["10.0.0.1"]), Vec::<&str>::new()), "{what}");
@@ -132,7 +133,7 @@ fn service_with_a_foreign_status_loses_the_address_to_its_holder() {
         assert!(verdict.addresses().all(|address| address != ips(&["10.0.0.1"])[0]), "{what}");
         assert_eq!(verdict.vips.len(), 1, "{what}");
     }
-    // A Service that can share the address keeps it. If another program wrote both statuses, ironlb cannot know which is correct, so both
+    // A Service that can share the address keeps it. If another controller wrote both statuses, ironlb cannot know which is correct, so both
     // keep it.
     for holders in [[given("n/g"), written().ports(&[443])], [service("n/g").holds(&["10.0.0.1"]), written()]] {
         let plan = planned(&snapshot(std::slice::from_ref(&pool), &holders));
@@ -169,8 +170,8 @@ fn each_of_many_holders_can_refuse_a_new_service() {
     type Change = fn(&mut Service);
     let rows: [(Change, &str); 6] = [
         (|_| {}, ""),
-        (|s| s.ports.extend([Port { transport: Transport::Tcp, number: 443 }]), "WishTaken"),
-        (|s| s.opt_in = OptIn::Other, "WishTaken"),
+        (|s| s.ports.extend([Port { transport: Transport::Tcp, number: 443 }]), "RequestTaken"),
+        (|s| s.opt_in = OptIn::Other, "RequestTaken"),
         (|s| s.requested.clear(), "SharingNotRequested"),
         (|s| s.id.namespace = "m".into(), "SharingForbidden"),
         (|s| s.traffic_policy = TrafficPolicy::Local, "SharingWouldMoveOwner"),
@@ -262,26 +263,26 @@ fn tenant_with_the_same_key_on_many_addresses_hides_no_address_of_another_namesp
 #[test]
 fn adoption_of_one_holder_takes_the_address_from_no_other_with_its_key() {
     let local = |id| service(id).key("k").holds(&["10.0.0.1"]).with(|s| s.traffic_policy = TrafficPolicy::Local);
-    let adopted = local("n/one").with(|s| s.remembered = ips(&["10.0.0.1"]).into());
+    let adopted = local("n/one").with(|s| s.record = record(&["10.0.0.1"]));
     let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[adopted, local("m/two").ports(&[443])]));
     assert_eq!(vips(&plan, "m/two"), ips(&["10.0.0.1"]));
 }
 
 #[test]
 fn forged_record_of_a_tenant_takes_no_inherited_address() {
-    let forged = service("m/tenant").holds(&["10.0.0.1"]).with(|s| s.remembered = ips(&["10.0.0.1"]).into());
-    let owner = service("n/owner").holds(&["10.0.0.1"]).with(|s| s.inherited = ips(&["10.0.0.1"]));
+    let forged = service("m/tenant").holds(&["10.0.0.1"]).with(|s| s.record = record(&["10.0.0.1"]));
+    let owner = service("n/owner").holds(&["10.0.0.1"]).with(|s| s.record.inherited = ips(&["10.0.0.1"]));
     let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[forged, owner]));
     assert_eq!((vips(&plan, "n/owner"), reasons(&plan, "n/owner")), (ips(&["10.0.0.1"]), vec!["SharedClash"]));
 }
 
 #[test]
 fn request_that_waited_takes_no_address_that_another_load_balancer_has_cleared() {
-    let inherited = service("n/owner").created(5).with(|s| s.inherited = ips(&["10.0.0.5"]));
-    let restored = service("n/owner").created(5).with(|s| s.remembered = ips(&["10.0.0.5"]).into());
+    let inherited = service("n/owner").created(5).with(|s| s.record.inherited = ips(&["10.0.0.5"]));
+    let restored = service("n/owner").created(5).with(|s| s.record = record(&["10.0.0.5"]));
     let assigned = with_reason(restored.clone(), "Assigned", 1);
     let contended =
-        with_reason(restored.clone(), "StatusContended", 1).with(|s| s.conditions[0].status = ConditionStatus::False);
+        with_reason(restored.clone(), "WritesReverted", 1).with(|s| s.conditions[0].status = ConditionStatus::False);
     // The numbers of addresses of the owner and of the Service that waits. An annotation alone may be from a copied manifest.
     for (owner, is_paused, wanted) in [
         (inherited, false, (1, 0)),
@@ -302,7 +303,7 @@ fn request_that_waited_takes_no_address_that_another_load_balancer_has_cleared()
 
 #[test]
 fn request_that_waited_takes_no_port_of_a_shared_address_that_was_cleared() {
-    let cleared = |id, port| service(id).key("k").ports(&[port]).with(|s| s.inherited = ips(&["10.0.0.5"]));
+    let cleared = |id, port| service(id).key("k").ports(&[port]).with(|s| s.record.inherited = ips(&["10.0.0.5"]));
     let waits = service("n/waits").created(5).key("k").ports(&[443]).requested(&["10.0.0.5"]);
     let alone = cleared("n/without-key", 22).with(|s| s.foreign = None);
     let services = [cleared("n/a", 80), cleared("n/b", 443), waits, alone];

@@ -1,11 +1,11 @@
 //! What `ironlb doctor` and `ironlb bgp` need, and a snapshot does not have.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ironlb_api::{Speaker, SpeakerStatus};
 use ironlb_model::well_known::event;
-use ironlb_model::{NodeName, ServiceId};
+use ironlb_model::{Missing, NodeName, Part, PodState, ServiceDetails, ServiceId, SpeakerSet};
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::events::v1::Event;
@@ -13,8 +13,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
-use super::{ClusterView, Missing, Part, fill, missing, note, objects, read};
-use crate::client::answered;
+use super::{ClusterView, fill, missing, note, objects, read};
+use crate::client::{WatchError, answered};
 use crate::kind::{BgpConfs, BgpPeers, Kind, Reading, Services, Speakers};
 use crate::other_load_balancers::{self, Forbidden};
 use crate::trusted::TrustedNamespaces;
@@ -33,51 +33,26 @@ pub struct Details {
     pub daemon_set: Option<SpeakerSet>,
     /// The pods of the controller and of the speakers, by name. Without those that have ended or are being deleted.
     pub pods: BTreeMap<String, Arc<PodState>>,
-    /// The Services with `sessionAffinity: ClientIP`.
-    pub with_affinity: BTreeSet<ServiceId>,
-    /// The last Event about a refused write, by Service. Empty if each Service has its conditions, or if the Events cannot be read.
+    /// The Services of type `LoadBalancer`.
+    pub services: BTreeMap<ServiceId, Arc<ServiceDetails>>,
+    /// The last Event about a refused write, by Service. Empty if each Service has its address, or if the Events cannot be read.
     pub refusals: BTreeMap<ServiceId, String>,
-}
-
-/// The DaemonSet of the speakers.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SpeakerSet {
-    pub arguments: Vec<String>,
-    /// The number of nodes that should have a pod.
-    pub wanted: i32,
-    /// The number of these nodes that have a pod.
-    pub scheduled: i32,
-    /// The number of these nodes that have a pod of the newest template.
-    pub updated: i32,
-}
-
-/// A pod of ironlb.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct PodState {
-    pub is_speaker: bool,
-    pub node: Option<NodeName>,
-    /// Why the pod is not ready, in the words of Kubernetes. `None` if it is ready.
-    pub trouble: Option<String>,
-    /// True if the last run of its container ended for lack of memory.
-    pub was_out_of_memory: bool,
 }
 
 /// Reads the details, and adds the BGP objects and the missing parts to the view.
 pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &mut ClusterView) -> Details {
-    let daemon_sets: Api<DaemonSet> = Api::namespaced(client.clone(), &trusted.own);
-    let (confs, peers, statuses, daemon_set, pods, with_affinity, others) = futures::join!(
+    let (confs, peers, statuses, daemon_set, pods, services, others) = futures::join!(
         read::<BgpConfs>(client),
         read::<BgpPeers>(client),
         read::<Statuses>(client),
-        answered(daemon_sets.get_opt("ironlb-speaker")),
+        get_speaker_set(client, trusted),
         fill::<Pods>(client, |client| Api::namespaced(client, &trusted.own), Some(POD_LABELS.to_owned())),
-        read::<WithAffinity>(client),
+        read::<LoadBalancers>(client),
         // The search for the snapshot ignores what it may not read.
         other_load_balancers::search(client, trusted, Forbidden::Fails),
     );
     let ClusterView { snapshot, missing } = view;
-    let lacks_status =
-        snapshot.services.values().any(|one| snapshot.settings.selects(one) && one.conditions.is_empty());
+    let lacks_status = snapshot.services.values().any(|one| snapshot.settings.serves(one) && !one.is_assigned());
     let refusals = if lacks_status { refusals(client).await } else { BTreeMap::new() };
     let issues = &mut snapshot.issues;
     snapshot.bgp_confs = objects(confs, Part::BgpConfs, missing, issues);
@@ -85,9 +60,9 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
     note(others, Part::OtherLoadBalancers, missing);
     let details = Details {
         statuses: objects(statuses, Part::Speakers, missing, issues),
-        daemon_set: note(daemon_set, Part::SpeakerSet, missing).flatten().map(speaker_set),
+        daemon_set: note(daemon_set, Part::SpeakerSet, missing).flatten(),
         pods: objects(pods, Part::Pods, missing, issues),
-        with_affinity: objects(with_affinity, Part::Services, missing, issues).into_keys().collect(),
+        services: objects(services, Part::Services, missing, issues),
         refusals,
     };
     issues.sort_unstable();
@@ -114,6 +89,19 @@ async fn refusals(client: &Client) -> BTreeMap<ServiceId, String> {
 /// The Speakers cannot be listed.
 pub async fn speaker_statuses(client: &Client) -> Result<SpeakerStatuses, Missing> {
     read::<Statuses>(client).await.map(|store| store.objects()).map_err(|error| missing(Part::Speakers, &error))
+}
+
+/// Reads only the DaemonSet of the speakers. `None` if there is none.
+///
+/// # Errors
+/// The DaemonSet cannot be read.
+pub async fn read_speaker_set(client: &Client, trusted: &TrustedNamespaces) -> Result<Option<SpeakerSet>, Missing> {
+    get_speaker_set(client, trusted).await.map_err(|error| missing(Part::SpeakerSet, &error))
+}
+
+async fn get_speaker_set(client: &Client, trusted: &TrustedNamespaces) -> Result<Option<SpeakerSet>, WatchError> {
+    let daemon_sets: Api<DaemonSet> = Api::namespaced(client.clone(), &trusted.own);
+    Ok(answered(daemon_sets.get_opt("ironlb-speaker")).await?.map(speaker_set))
 }
 
 fn speaker_set(object: DaemonSet) -> SpeakerSet {
@@ -144,7 +132,7 @@ fn pod_state(pod: Pod) -> Option<PodState> {
     let unmet = conditions.iter().filter(|condition| condition.status != "True");
     // Between two waits, a container that fails at its start has just ended.
     let ended = containers.iter().filter_map(|container| container.state.as_ref()?.terminated.as_ref());
-    let ended = ended.map(|end| format!("its container has ended with code {}: see its log", end.exit_code));
+    let ended = ended.map(|end| format!("its container has exited with code {}: see its log", end.exit_code));
     let mut why = waiting
         .filter_map(|w| words(&w.reason, &w.message))
         .chain(ended)
@@ -187,9 +175,18 @@ macro_rules! kind {
 
 kind!(Statuses, "speakers", Speaker => SpeakerStatus, NodeName, Speakers::key, |object: Speaker| Some(object.status.unwrap_or_default()));
 kind!(Pods, "pods", Pod => PodState, String, |metadata: &ObjectMeta| metadata.name.clone().unwrap_or_default(), pod_state);
-kind!(WithAffinity, "services", Service => (), ServiceId, Services::key, |object: Service| {
-    (object.spec.and_then(|spec| spec.session_affinity).as_deref() == Some("ClientIP")).then_some(())
-});
+kind!(LoadBalancers, "services", Service => ServiceDetails, ServiceId, Services::key, service_details);
+
+fn service_details(service: Service) -> Option<ServiceDetails> {
+    let spec = service.spec.filter(|spec| spec.type_.as_deref() == Some("LoadBalancer"))?;
+    let tcp =
+        spec.ports.iter().flatten().find(|port| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP"));
+    let number = |port: i32| u16::try_from(port).ok();
+    Some(ServiceDetails {
+        has_affinity: spec.session_affinity.as_deref() == Some("ClientIP"),
+        tcp_port: tcp.and_then(|port| Some((number(port.port)?, port.node_port.and_then(number)))),
+    })
+}
 
 #[cfg(test)]
 mod tests {

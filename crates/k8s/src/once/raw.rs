@@ -12,9 +12,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::client::{LIST_TIMEOUT, WatchError, answered};
-
-/// The number of objects in one answer, as in kubectl.
-const PAGE: u32 = 500;
+use crate::page::PageSize;
 
 /// The end of a log that is read. Chosen: ironlb logs only changes, so these lines reach back for days, and 200 logs fit into memory.
 const LOG_LINES: i64 = 2000;
@@ -34,10 +32,17 @@ pub async fn list(
         metadata: Value,
         items: Option<Vec<Box<RawValue>>>,
     }
-    let (mut selection, mut objects) = (selection.limit(PAGE), Vec::new());
+    let (mut selection, mut size, mut objects) = (selection, PageSize::LARGEST, Vec::new());
     loop {
+        selection = selection.limit(size.objects());
         let request = Request::new(path).list(&selection).map_err(kube::Error::BuildRequest)?;
-        let page: Page = patiently(client.request(request)).await?;
+        let page: Page = match patiently(client.request(request)).await {
+            Err(WatchError::Timeout(_)) if size.after_timeout() != size => {
+                size = size.after_timeout();
+                continue;
+            }
+            page => page?,
+        };
         objects.extend(page.items.iter().flatten().map(|item| object(item)).filter(&is_wanted));
         match page.metadata["continue"].as_str() {
             None | Some("") => return Ok(objects),

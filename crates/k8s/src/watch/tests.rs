@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use http::Response;
+use kube::api::ListParams;
+use serde_json::json;
 
 use super::*;
 use crate::kind::{BgpPeers, Eips, Nodes};
@@ -78,4 +80,54 @@ async fn missing_crd_is_an_empty_list_only_for_an_optional_kind() {
         store.has_listed()
     }
     assert!(has_listed::<BgpPeers>().await && !has_listed::<Eips>().await);
+}
+
+/// A server with 600 nodes. The first 60 are large: each needs `seconds` to arrive. Also returns the `limit` of the last list.
+fn server_with_large_objects(seconds: Arc<AtomicU32>) -> (Client, Arc<AtomicU32>) {
+    let last_limit = Arc::new(AtomicU32::new(0));
+    let seen = Arc::clone(&last_limit);
+    let server = service_fn(move |request: Request<Body>| {
+        let query = request.uri().query().unwrap_or_default();
+        let number = |name| query.split('&').find_map(|part| part.strip_prefix(name)?.parse::<u32>().ok());
+        let (limit, first) = (number("limit="), number("continue=").unwrap_or(0));
+        limit.inspect(|limit| seen.store(*limit, Ordering::Relaxed));
+        let each = Duration::from_secs(seconds.load(Ordering::Relaxed).into());
+        async move {
+            let Some(limit) = limit else { return std::future::pending().await };
+            let end = (first + limit).min(600);
+            sleep(each * end.min(60).saturating_sub(first)).await;
+            let node = |n| json!({"metadata": {"name": format!("n{n}"), "resourceVersion": "5"}});
+            let page = json!({"metadata": {"resourceVersion": "5", "continue": (end < 600).then(|| end.to_string())},
+                              "items": (first..end).map(node).collect::<Vec<_>>()});
+            Response::builder().body(Body::from(page.to_string().into_bytes()))
+        }
+    });
+    (Client::new(server, "default"), last_limit)
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_objects_are_listed_in_small_pages() {
+    let seconds = Arc::new(AtomicU32::new(2));
+    let (client, last_limit) = server_with_large_objects(Arc::clone(&seconds));
+    let watch = || {
+        let store = Arc::new(Store::<Nodes>::new(Signal::default()));
+        (Watch::new(client.clone(), Api::all, None, Throttle::default(), Arc::clone(&store)), store)
+    };
+    let (once, store) = watch();
+    once.list_once().await.unwrap();
+    assert_eq!(store.objects().len(), 600, "for a command");
+    let raw = crate::once::raw::list(&client, "/api/v1/nodes", ListParams::default(), |_| true).await;
+    assert_eq!(raw.unwrap().len(), 600, "for a report");
+
+    let (sender, relists) = mpsc::channel(1);
+    tokio::spawn(watch().0.run(relists));
+    let list = async || {
+        let (request, answer) = oneshot::channel();
+        sender.send(request).await.unwrap();
+        answer.await.unwrap().is_ok()
+    };
+    assert_eq!([list().await, list().await, list().await, list().await], [false, false, true, true]);
+    seconds.store(0, Ordering::Relaxed);
+    assert!(list().await && list().await);
+    assert_eq!(last_limit.load(Ordering::Relaxed), 500, "after the large objects are gone");
 }

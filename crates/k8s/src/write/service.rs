@@ -17,29 +17,9 @@ pub(super) fn body(patch: &ServicePatch, now: WallTime) -> Value {
         };
         metadata.insert("labels".to_owned(), json!({label::EIP: value}));
     }
-    let mut annotations = Map::new();
-    for (key, change) in [
-        (annotation::ADDRESSES, &patch.addresses),
-        (annotation::UNANNOUNCED, &patch.unannounced),
-        (annotation::IGNORED_ADDRESSES, &patch.ignored_addresses),
-        (annotation::INHERITED, &patch.inherited),
-    ] {
-        let value = match change {
-            Some(Change::Set(text)) => json!(text),
-            Some(Change::Remove) => Value::Null,
-            None => continue,
-        };
-        annotations.insert(key.to_owned(), value);
-    }
-    if let Some(change) = &patch.requested_eip {
-        let value = match change {
-            Change::Set(eips) => json!(eips.as_str()),
-            Change::Remove => Value::Null,
-        };
-        annotations.insert(annotation::REQUESTED_EIP.to_owned(), value);
-    }
-    if !annotations.is_empty() {
-        metadata.insert("annotations".to_owned(), Value::Object(annotations));
+    if let Some(record) = &patch.record {
+        let text = (!record.is_empty()).then(|| ironlb_translate::record_text(record));
+        metadata.insert("annotations".to_owned(), json!({annotation::ALLOCATION: text}));
     }
     if patch.remove_finalizer {
         metadata.insert("$deleteFromPrimitiveList/finalizers".to_owned(), json!(finalizer::OF_SERVICES));
@@ -77,7 +57,7 @@ fn looks_like_an_address(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use ironlb_model::{Condition, ConditionStatus, ConditionWrite, ResourceVersion, ServiceId};
+    use ironlb_model::{Condition, ConditionStatus, ConditionWrite, Record, ResourceVersion, ServiceId};
 
     use super::*;
 
@@ -87,11 +67,7 @@ mod tests {
             version: ResourceVersion(7),
             ingress: None,
             label: None,
-            addresses: None,
-            requested_eip: None,
-            ignored_addresses: None,
-            unannounced: None,
-            inherited: None,
+            record: None,
             conditions: vec![],
             remove_finalizer: false,
         }
@@ -118,8 +94,7 @@ mod tests {
                 IngressAddress::Foreign("1.2..3".to_owned()),
             ]),
             label: Some(Change::Set("pool".into())),
-            addresses: Some(Change::Set("192.0.2.7,2001:db8::7".to_owned())),
-            requested_eip: Some(Change::Set("pool".into())),
+            record: Some(Record::of(["192.0.2.7".parse().unwrap()])),
             conditions: vec![
                 ConditionWrite::Set { condition: condition.clone(), transition: true },
                 ConditionWrite::Set { condition, transition: false },
@@ -134,7 +109,7 @@ mod tests {
                 "metadata": {
                     "resourceVersion": "7",
                     "labels": {"eip.openelb.kubesphere.io/v1alpha2": "pool"},
-                    "annotations": {"ironlb.io/addresses": "192.0.2.7,2001:db8::7", "ironlb.io/requested-eip": "pool"},
+                    "annotations": {"ironlb.io/allocation": r#"{"addresses":[{"ip":"192.0.2.7"}]}"#},
                     "$deleteFromPrimitiveList/finalizers":
                         ["finalizer.lb.kubesphere.io/v1alpha1", "node-proxy.openelb.kubesphere.io/finalizer"],
                 },
@@ -157,15 +132,14 @@ mod tests {
         let released = ServicePatch {
             ingress: Some(vec![]),
             label: Some(Change::Remove),
-            addresses: Some(Change::Remove),
-            requested_eip: Some(Change::Remove),
+            record: Some(Record::default()),
             ..patch()
         };
         assert_eq!(
             body(&released, WallTime(0)),
             json!({
                 "metadata": {"resourceVersion": "7", "labels": {"eip.openelb.kubesphere.io/v1alpha2": null},
-                             "annotations": {"ironlb.io/addresses": null, "ironlb.io/requested-eip": null}},
+                             "annotations": {"ironlb.io/allocation": null}},
                 "status": {"loadBalancer": {"ingress": null}},
             })
         );

@@ -44,7 +44,7 @@ async fn token(more: &[&str]) -> Result<Clients> {
 }
 
 /// The answer of the API server. Repeats the request if a busy server does not answer in time.
-async fn answer(mut request: impl AsyncFnMut() -> Outcome) -> Outcome {
+pub(crate) async fn answer(mut request: impl AsyncFnMut() -> Outcome) -> Outcome {
     loop {
         match request().await {
             Outcome::Unknown { .. } | Outcome::Unreachable { .. } => {}
@@ -164,8 +164,8 @@ async fn speaker_writes_only_its_own_node_and_reads_the_secrets_for_bgp() -> Res
     let taken = Api::<Lease>::namespaced(speaker.ordinary.clone(), NAMESPACE)
         .replace("ironlb-controller", &kube::api::PostParams::default(), &leader)
         .await;
-    let no_right = "cannot update resource \"leases\"".to_owned();
-    refusals.push((taken.err().context("a speaker takes the controllers' Lease")?.to_string(), no_right));
+    let no_permission = "cannot update resource \"leases\"".to_owned();
+    refusals.push((taken.err().context("a speaker takes the controllers' Lease")?.to_string(), no_permission));
     own_lease(&admin, &speaker).await?;
     let leases: Api<Lease> = Api::namespaced(speaker.ordinary.clone(), NAMESPACE);
     let only_lease = format!("may only write Lease ironlb-speaker-{OWN}");

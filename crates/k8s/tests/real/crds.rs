@@ -52,7 +52,7 @@ async fn crds_replace_those_of_openelb_and_never_newer_ones() -> Result<()> {
     assert_eq!(api.get(EIPS).await?.metadata.resource_version, before);
 
     let refused = apply_crds(&server.powerless().await?.ordinary, |_| {}).await.map_err(|error| error.to_string());
-    assert_eq!(refused, Err("eips.network.kubesphere.io: the API server refused it".to_owned()));
+    assert_eq!(refused, Err("eips.network.kubesphere.io: the request failed".to_owned()));
     Ok(())
 }
 

@@ -2,6 +2,7 @@
 //! names. The other tests use a second server, one at a time.
 
 mod chart;
+mod controller_token;
 mod crds;
 mod expiry;
 mod hello_key;
@@ -43,14 +44,14 @@ impl Server {
         Ok(Self(ApiServer::start(&[]).await?))
     }
 
-    /// Clients with every right.
+    /// Clients with every permission.
     async fn clients(&self) -> Result<Clients> {
         self.clients_of(self.admin()).await
     }
 
-    /// Clients without any right.
+    /// Clients without any permission.
     async fn powerless(&self) -> Result<Clients> {
-        self.clients_of(self.without_rights()).await
+        self.clients_of(self.without_permissions()).await
     }
 
     async fn clients_of(&self, kubeconfig: PathBuf) -> Result<Clients> {

@@ -69,7 +69,7 @@ async fn other_load_balancers_are_found_by_name_and_cilium_by_its_pools() -> Res
     create(&Api::<ConfigMap>::namespaced(client.clone(), "others"), config).await?;
     assert_eq!(found(&client).await?, [metallb, cilium(false)]);
 
-    // Without the right to search, ironlb continues.
+    // Without the permission to search, ironlb continues.
     assert_eq!(found(&server.powerless().await?.ordinary).await?, []);
 
     let trusted = TrustedNamespaces { own: "others".to_owned(), others: Vec::new() };

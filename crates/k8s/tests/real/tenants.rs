@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use crate::{Server, alone, eventually, with_crds};
 
 fn apply(server: &Server, object: &Value) -> Result<()> {
-    let file = server.folder().join("tenants.json");
+    let file = server.directory().join("tenants.json");
     std::fs::write(&file, object.to_string())?;
     server.kubectl(&["create", "-f", file.to_str().context("a path that is not text")?]).map(drop)
 }

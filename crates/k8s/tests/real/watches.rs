@@ -122,7 +122,7 @@ async fn unreadable_eip_is_an_issue_and_other_eips_are_read() -> Result<()> {
     assert!(stores.eips.get(&"bad".into()).is_none());
 
     // A new list gives the same result.
-    stores.eips.list_fresh(crate::PATIENCE).await?;
+    stores.eips.list_fresh().await?;
     assert_eq!((stores.eips.objects().len(), stores.eips.issues().len()), (1, 1));
 
     let repaired = json!({"spec": {"address": "192.0.2.2"}});
@@ -141,7 +141,7 @@ async fn fresh_list_has_every_earlier_write() -> Result<()> {
     for number in 0..5 {
         let name = format!("fresh-{number}");
         let created = create(&services, service(&name)).await?;
-        stores.services.list_fresh(crate::PATIENCE).await?;
+        stores.services.list_fresh().await?;
         let seen = stores.services.get(&ServiceId::new("default", &name)).context("the Service just created")?;
         assert_eq!(Some(seen.version.to_string()), created.metadata.resource_version);
     }
@@ -164,8 +164,8 @@ async fn stores_keep_their_objects_while_the_api_server_is_down() -> Result<()> 
     eventually("the broken watches", || !are_watching(&stores)).await?;
     let kept = stores.snapshot(&settings).context("a snapshot without API server")?;
     assert!(kept.services.contains_key(&ServiceId::new("default", "before")));
-    let asked = stores.services.list_fresh(Duration::from_secs(1)).await;
-    assert!(asked.is_err() || are_watching(&stores), "{asked:?}");
+    let asked = tokio::time::timeout(Duration::from_secs(1), stores.services.list_fresh()).await;
+    assert!(!matches!(asked, Ok(Ok(()))) || are_watching(&stores), "{asked:?}");
 
     server.wait_until_ready().await?;
     // The API server answers before it can assign cluster IPs. A request without an answer may have succeeded.

@@ -7,7 +7,7 @@ use ironlb_api as api;
 use ironlb_k8s::{Events, Outcome, Reporter, Writer};
 use ironlb_model::{
     Change, Condition, ConditionStatus, ConditionWrite, EipPatch, EipStatusText, EventType, IngressAddress,
-    ObjectPatch, ObjectRef, ResourceVersion, ServiceId, ServicePatch, TimedCondition, WallTime,
+    ObjectPatch, ObjectRef, Record, ResourceVersion, ServiceId, ServicePatch, TimedCondition, WallTime,
 };
 use ironlb_translate::parse_version;
 use k8s_openapi::api::core::v1::Service;
@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 
 use crate::{clients, create};
 
-fn condition(kind: &str, status: ConditionStatus, message: &str) -> Condition {
+pub(crate) fn condition(kind: &str, status: ConditionStatus, message: &str) -> Condition {
     Condition { kind: kind.into(), status, reason: "Because".into(), message: message.to_owned() }
 }
 
@@ -33,11 +33,7 @@ pub(crate) fn nothing(name: &str, version: ResourceVersion) -> ServicePatch {
         version,
         ingress: None,
         label: None,
-        addresses: None,
-        requested_eip: None,
-        ignored_addresses: None,
-        unannounced: None,
-        inherited: None,
+        record: None,
         conditions: vec![],
         remove_finalizer: false,
     }
@@ -66,8 +62,7 @@ async fn one_patch_changes_all_parts_of_a_service() -> Result<()> {
     let patch = ServicePatch {
         ingress: Some(vec![IngressAddress::Ip("192.0.2.7".parse()?)]),
         label: Some(Change::Set("pool".into())),
-        addresses: Some(Change::Set("192.0.2.7".to_owned())),
-        requested_eip: Some(Change::Set("".into())),
+        record: Some(Record::of(["192.0.2.7".parse()?])),
         conditions: vec![ConditionWrite::Set {
             condition: condition("ironlb.io/AddressAssigned", ConditionStatus::True, "first"),
             transition: true,
@@ -84,7 +79,7 @@ async fn one_patch_changes_all_parts_of_a_service() -> Result<()> {
     assert_eq!(meta.labels, Some([pair("app", "x"), pair("eip.openelb.kubesphere.io/v1alpha2", "pool")].into()));
     assert_eq!(
         meta.annotations,
-        Some([pair("a", "b"), pair("ironlb.io/addresses", "192.0.2.7"), pair("ironlb.io/requested-eip", "")].into())
+        Some([pair("a", "b"), pair("ironlb.io/allocation", r#"{"addresses":[{"ip":"192.0.2.7"}]}"#)].into())
     );
     // The last finalizer is one that the service controller of a cloud would add. ironlb does not remove it.
     assert_eq!(meta.finalizers.as_deref(), Some(&["example.org/keep".to_owned()][..]));
@@ -117,8 +112,7 @@ async fn one_patch_changes_all_parts_of_a_service() -> Result<()> {
     let released = ServicePatch {
         ingress: Some(vec![]),
         label: Some(Change::Remove),
-        addresses: Some(Change::Remove),
-        requested_eip: Some(Change::Remove),
+        record: Some(Record::default()),
         conditions: vec![ConditionWrite::Remove { kind: "ironlb.io/AddressAssigned".to_owned() }],
         ..nothing("written", written)
     };
@@ -154,7 +148,7 @@ async fn write_returns_its_outcome() -> Result<()> {
     Ok(())
 }
 
-fn eip_status(used: &[(&str, &str)], since: Option<WallTime>) -> EipStatusText {
+pub(crate) fn eip_status(used: &[(&str, &str)], since: Option<WallTime>) -> EipStatusText {
     EipStatusText {
         occupied: false,
         usage: 1,
@@ -240,14 +234,17 @@ async fn conditions_of_a_bgp_conf_do_not_change_the_rest_of_its_status() -> Resu
         object: ObjectRef::BgpConf("second".to_owned()),
         version: seen,
         generation: 1,
-        conditions: vec![TimedCondition { condition: condition("Ignored", ConditionStatus::True, "m"), since: None }],
+        conditions: vec![TimedCondition {
+            condition: condition("FieldIgnored", ConditionStatus::True, "m"),
+            since: None,
+        }],
     };
     let writer = Writer::new(clients.ordinary.clone());
     assert_eq!(writer.patch_conditions(&patch).await.category(), "Written");
     assert_eq!(writer.patch_conditions(&patch).await, Outcome::Conflict);
     let status = serde_json::to_value(confs.get("second").await?.status)?;
     assert_eq!(status["nodesConfStatus"]["n1"]["as"], 65000);
-    assert_eq!(status["conditions"][0]["type"], "Ignored");
+    assert_eq!(status["conditions"][0]["type"], "FieldIgnored");
     let elsewhere = ObjectPatch { object: ObjectRef::Node("n1".into()), ..patch };
     assert_eq!(writer.patch_conditions(&elsewhere).await.category(), "Refused");
     Ok(())

@@ -6,18 +6,18 @@ use ironlb_model::MacAddr;
 use pnet_packet::arp::{ArpHardwareTypes, ArpOperations, ArpPacket, MutableArpPacket};
 use pnet_packet::ethernet::EtherTypes;
 
-use super::{Frame, Header};
+use super::frame::{Frame, Header};
 use crate::DropReason;
 
 /// Bytes of an ARP packet for IPv4 over Ethernet. The rest of a frame is padding.
 const ARP_LEN: usize = 28;
-/// Bytes of an Ethernet address and of an IPv4 address.
+/// Bytes of a MAC address and of an IPv4 address.
 const ADDRESS_LENGTHS: (u8, u8) = (6, 4);
 
 /// ar$op (<https://www.iana.org/assignments/arp-parameters>). ironlb does not use the other values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
-    /// The sender asks for the MAC of the target address.
+    /// The sender requests the MAC address of the target address.
     Request,
     /// The sender says that it has the sender address.
     Reply,
@@ -95,13 +95,13 @@ impl Packet {
         Frame::new(Header { destination, source: self.sender_mac }, EtherTypes::Arp, &bytes)
     }
 
-    /// The question whether `address` is free (RFC 5227 section 2.1.1). It changes no host's ARP table.
+    /// A probe that checks whether `address` is free (RFC 5227 section 2.1.1). It changes no host's ARP table.
     #[must_use]
     pub fn probe(mac: MacAddr, address: Ipv4Addr) -> Self {
         Self { sender_ip: Ipv4Addr::UNSPECIFIED, ..Self::announcement_request(mac, address) }
     }
 
-    /// The question of `vip` for another address. The asked host learns the MAC of `vip` (RFC 826).
+    /// A request from `vip` for another address. The target host learns the MAC address of `vip` (RFC 826).
     #[must_use]
     pub fn request(mac: MacAddr, vip: Ipv4Addr, address: Ipv4Addr) -> Self {
         Self { target_ip: address, ..Self::announcement_request(mac, vip) }

@@ -14,7 +14,7 @@ use pnet_packet::ip::IpNextHeaderProtocols;
 use pnet_packet::ipv6::{Ipv6Packet, MutableIpv6Packet};
 use pnet_packet::util::ipv6_checksum;
 
-use super::{Frame, Header};
+use super::frame::{Frame, Header};
 use crate::DropReason;
 
 /// Bytes of an IPv6 header.
@@ -22,7 +22,7 @@ const IPV6_LEN: usize = 40;
 /// Bytes of a message without options. Both messages have one layout. Where an advertisement has its flags, a solicitation has
 /// reserved bits.
 const MESSAGE_LEN: usize = 24;
-/// Bytes of an option with an Ethernet address. The length field of options counts units of eight bytes.
+/// Bytes of an option with a MAC address. The length field of options counts units of eight bytes.
 const OPTION_LEN: usize = 8;
 
 /// The hop limit of every message. A router makes the hop limit smaller, so the sender of such a packet is on the link.
@@ -42,7 +42,7 @@ pub fn solicited_node_group(address: Ipv6Addr) -> Ipv6Addr {
 /// The two messages that resolve addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// The sender asks for the MAC of the target address.
+    /// The sender requests the MAC address of the target address.
     Solicitation,
     /// The sender says that it has the target address.
     Advertisement,
@@ -60,13 +60,13 @@ pub enum Kind {
 pub struct Packet {
     /// Which of the two messages.
     pub kind: Kind,
-    /// The Ethernet address in the option, or the source of the frame if there is no such option.
+    /// The MAC address in the option, or the source of the frame if there is no such option.
     pub sender_mac: MacAddr,
     /// The IPv6 source. `::` in a probe, which has no option.
     pub source: Ipv6Addr,
     /// The IPv6 destination.
     pub destination: Ipv6Addr,
-    /// The address in question.
+    /// The address that is solicited or advertised.
     pub target: Ipv6Addr,
 }
 
@@ -190,7 +190,7 @@ impl Packet {
         NeighborAdvertFlags::Override | solicited
     }
 
-    /// The question whether `address` is free (RFC 4862 section 5.4.2). It changes no host's neighbour table.
+    /// A probe that checks whether `address` is free (RFC 4862 section 5.4.2). It changes no host's neighbour table.
     #[must_use]
     pub fn probe(mac: MacAddr, address: Ipv6Addr) -> Self {
         Self {
@@ -222,7 +222,7 @@ impl Packet {
     }
 }
 
-/// The option with the sender's Ethernet address.
+/// The option with the sender's MAC address.
 fn option_type(kind: Kind) -> NdpOptionType {
     match kind {
         Kind::Solicitation => NdpOptionTypes::SourceLLAddr,
@@ -230,8 +230,8 @@ fn option_type(kind: Kind) -> NdpOptionType {
     }
 }
 
-/// The Ethernet address in the first option of type `wanted`. Fails if an option is longer than the message or has length zero, or if the
-/// address is not an Ethernet address.
+/// The MAC address in the first option of type `wanted`. Fails if an option is longer than the message or has length zero, or if the
+/// address is not a MAC address.
 ///
 /// `pnet_packet` does not read options here: it calculates their length with eight bits, so 32 units or more overflow, and it accepts
 /// length zero.

@@ -33,7 +33,7 @@ const ARP_ANNOUNCEMENT: [u8; 42] = [
     0xc0, 0x00, 0x02, 0x02,
 ];
 
-/// Captured on a veth pair: the Linux kernel of 2001:db8::2 asks for 2001:db8::1.
+/// Captured on a veth pair: the Linux kernel of 2001:db8::2 solicits 2001:db8::1.
 const NDP_REQUEST: [u8; 86] = [
     0x33, 0x33, 0xff, 0x00, 0x00, 0x01, 0x02, 0x00, 0x00, 0x00, 0x00, 0x0b, 0x86, 0xdd, 0x60, 0x00, 0x00, 0x00, 0x00,
     0x20, 0x3a, 0xff, 0x20, 0x01, 0x0d, 0xb8, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x02,
@@ -98,9 +98,9 @@ fn captured_requests_are_read() {
     assert_eq!(Packet::parse_frame(&NDP_REQUEST), Ok((Header { destination: group, source: THERE }, ndp)));
 }
 
-/// What each captured frame says: who has an address, and who asks for one.
+/// What each captured frame says: who has an address, and who requests one.
 #[test]
-fn claims_and_questions_are_recognised() {
+fn claims_and_requests_are_recognised() {
     let (here_v4, there_v4, here_v6, there_v6): (IpAddr, IpAddr, IpAddr, IpAddr) =
         (HERE_V4.into(), THERE_V4.into(), HERE_V6.into(), THERE_V6.into());
     let rows: [(&[u8], Option<IpAddr>, Option<IpAddr>); 8] = [
@@ -322,8 +322,8 @@ fn any_packet() -> impl Strategy<Value = Packet> {
         (any_mac(), unicast()).prop_map(|(mac, target)| Packet::probe(mac, target.into())),
         (any_mac(), unicast()).prop_map(|(mac, vip)| Packet::Ndp(ndp::Packet::announcement(mac, vip))),
         (any_mac(), unicast(), unicast(), any::<bool>(), any::<bool>()).prop_map(
-            |(sender_mac, source, target, asks, to_group)| {
-                let (kind, group) = match asks {
+            |(sender_mac, source, target, is_request, to_group)| {
+                let (kind, group) = match is_request {
                     true => (Kind::Solicitation, solicited_node_group(target)),
                     false => (Kind::Advertisement, Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1)),
                 };

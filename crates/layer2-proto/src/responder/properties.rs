@@ -47,7 +47,7 @@ fn any_packet_type() -> impl Strategy<Value = PacketType> {
     ]
 }
 
-/// Questions, probes, answers and announcements.
+/// Requests, probes, answers and announcements.
 fn any_packet() -> impl Strategy<Value = Packet> {
     (any_mac(), 0..6_u8, 0..3_u8, 0..7_u8).prop_map(|(mac, target, pairs, form)| {
         let target = address(target);
@@ -214,15 +214,15 @@ fn check_outputs(
                 prop_assert_eq!(Some(sent.sender_mac()), last.mac);
                 match purpose {
                     Purpose::Announcement { .. } => prop_assert!(last.link_up),
-                    Purpose::Answer { asker, .. } => {
-                        let asked = frame_in.ok_or_else(|| TestCaseError::fail("an answer without a request"))?;
-                        prop_assert_eq!(asked.requested(), sent.claimed());
-                        prop_assert!(asked.sender_mac() != MAC && asked.sender_mac() != SECOND_NIC);
-                        prop_assert_eq!(*asker, asked.sender_mac());
+                    Purpose::Answer { requester, .. } => {
+                        let received = frame_in.ok_or_else(|| TestCaseError::fail("an answer without a request"))?;
+                        prop_assert_eq!(received.requested(), sent.claimed());
+                        prop_assert!(received.sender_mac() != MAC && received.sender_mac() != SECOND_NIC);
+                        prop_assert_eq!(*requester, received.sender_mac());
                         // An answer to an IPv6 probe goes to all nodes.
-                        let is_to_group = asked.claimed().is_none() && purpose.vip().is_ipv6();
-                        prop_assert!(is_to_group || header.destination == *asker);
-                        prop_assert!(asker.is_unicast());
+                        let is_to_group = received.claimed().is_none() && purpose.vip().is_ipv6();
+                        prop_assert!(is_to_group || header.destination == *requester);
+                        prop_assert!(requester.is_unicast());
                     }
                 }
             }

@@ -49,7 +49,7 @@ fn ready(config: Config) -> Responder {
     responder
 }
 
-/// The question of `sender` for `target`.
+/// The request of `sender` for `target`.
 pub(super) fn request(sender_mac: MacAddr, sender: IpAddr, target: IpAddr) -> Packet {
     match (sender, target) {
         (IpAddr::V4(sender_ip), IpAddr::V4(target_ip)) => {
@@ -111,18 +111,18 @@ fn announcements(mac: MacAddr, vips: &[IpAddr]) -> Vec<(IpAddr, Packet)> {
     vips.iter().flat_map(|vip| Packet::announcement(mac, *vip).into_iter().map(|packet| (*vip, packet))).collect()
 }
 
-/// Routers that ignore announcements learn the Ethernet address from a request (RFC 826).
+/// Routers that ignore announcements learn the MAC address from a request (RFC 826).
 #[test]
-fn an_ipv4_vip_also_asks_for_the_gateways() {
+fn an_ipv4_vip_also_sends_requests_for_the_gateways() {
     let mut responder = ready(Config::default());
     let gateway = Ipv4Addr::new(192, 0, 2, 254);
     responder.handle_input(at(1), Input::SetGateways([gateway].into()));
     responder.handle_input(at(1), Input::Announce(VIPS.into()));
-    let asked =
+    let requests =
         announced(&drain(&mut responder)).into_iter().filter(|(_, packet)| packet.requested() == Some(gateway.into()));
     let by = |vip| (vip, Some(vip), MAC);
     assert_eq!(
-        asked.map(|(vip, packet)| (vip, packet.claimed(), packet.sender_mac())).collect::<Vec<_>>(),
+        requests.map(|(vip, packet)| (vip, packet.claimed(), packet.sender_mac())).collect::<Vec<_>>(),
         [by(V4.vip), by(V4.other_vip)]
     );
 }
@@ -259,7 +259,7 @@ fn frames_of_this_host_are_neither_answered_nor_conflicts() {
     }
 }
 
-/// The frame with this packet, to an Ethernet address that is not the packet's.
+/// The frame with this packet, to a MAC address that is not the packet's.
 fn sent_to(destination: MacAddr, packet: &Packet) -> Vec<u8> {
     let mut bytes = packet.frame_to(destination).as_bytes().to_vec();
     bytes[..6].copy_from_slice(&destination.0);
@@ -270,14 +270,14 @@ fn sent_to(destination: MacAddr, packet: &Packet) -> Vec<u8> {
 #[test]
 fn each_drop_reason_has_a_frame() {
     for Family { client, vip, .. } in FAMILIES {
-        let ask = request(CLIENT, client, vip);
+        let packet = request(CLIENT, client, vip);
         let bytes = |packet: &Packet| packet.frame_to(MacAddr::BROADCAST).as_bytes().to_vec();
         let group = MacAddr([0x33, 0x33, 0xff, 0, 0, 1]);
         let rows = [
             (bytes(&request(CLIENT, client, client)), DropReason::NotOurs),
-            (sent_to(OTHER_HOST, &ask), DropReason::OtherHost),
-            (sent_to(group, &ask), DropReason::OtherHost),
-            (bytes(&ask)[..41].to_vec(), DropReason::Truncated),
+            (sent_to(OTHER_HOST, &packet), DropReason::OtherHost),
+            (sent_to(group, &packet), DropReason::OtherHost),
+            (bytes(&packet)[..41].to_vec(), DropReason::Truncated),
             (Vec::new(), DropReason::Truncated),
             (bytes(&Packet::probe(CLIENT, client).answer(CLIENT)), DropReason::Reply),
             (bytes(&request(MacAddr::BROADCAST, client, vip)), DropReason::SenderNotUnicast),
@@ -288,11 +288,11 @@ fn each_drop_reason_has_a_frame() {
             assert_eq!(receive_frame(&mut responder, at(1), &bytes, PacketType::Broadcast), ignored(reason));
         }
         let mut responder = ready(Config::default());
-        let frame = bytes(&ask);
+        let frame = bytes(&packet);
         let outputs = receive_frame(&mut responder, at(1), &frame, PacketType::OtherHost);
         assert_eq!(outputs, ignored(DropReason::OtherHost));
         responder.handle_input(at(1), Input::SetMac(None));
-        assert_eq!(receive(&mut responder, at(1), &ask), ignored(DropReason::NoMac));
+        assert_eq!(receive(&mut responder, at(1), &packet), ignored(DropReason::NoMac));
     }
 }
 
@@ -321,10 +321,10 @@ fn nothing_is_answered_at_or_after_the_end_of_validity() {
     for Family { client, vip, .. } in FAMILIES {
         let mut responder = ready(Config::default());
         responder.handle_input(at(0), Input::ValidUntil(Some(at(4_500))));
-        let ask = request(CLIENT, client, vip);
-        assert!(answer(&receive(&mut responder, at(4_499), &ask)).is_some());
+        let packet = request(CLIENT, client, vip);
+        assert!(answer(&receive(&mut responder, at(4_499), &packet)).is_some());
         for ms in [4_500, 9_000] {
-            assert_eq!(receive(&mut responder, at(ms), &ask), ignored(DropReason::Fenced));
+            assert_eq!(receive(&mut responder, at(ms), &packet), ignored(DropReason::Fenced));
         }
         assert!(responder.is_fenced());
     }
@@ -425,13 +425,13 @@ fn a_changed_mac_and_a_link_that_came_back_are_announced_and_used() {
 fn a_sender_beyond_its_rate_is_refused_and_others_are_not() {
     for Family { client, vip, .. } in FAMILIES {
         let mut responder = ready(Config { per_source: Rate::new(20, 3), ..Config::default() });
-        let ask = request(CLIENT, client, vip);
+        let packet = request(CLIENT, client, vip);
         for _ in 0..3 {
-            assert!(answer(&receive(&mut responder, at(1), &ask)).is_some());
+            assert!(answer(&receive(&mut responder, at(1), &packet)).is_some());
         }
-        assert_eq!(receive(&mut responder, at(1), &ask), ignored(DropReason::RateLimitedSource));
+        assert_eq!(receive(&mut responder, at(1), &packet), ignored(DropReason::RateLimitedSource));
         assert!(answer(&receive(&mut responder, at(1), &request(OTHER_HOST, client, vip))).is_some());
-        assert!(answer(&receive(&mut responder, at(51), &ask)).is_some());
+        assert!(answer(&receive(&mut responder, at(51), &packet)).is_some());
     }
 }
 
@@ -440,21 +440,21 @@ fn under_a_storm_probes_are_refused_before_requests() {
     for Family { client, vip, .. } in FAMILIES {
         let mut responder = ready(Config { total: Rate::new(1, 8), ..Config::default() });
         let probe = Packet::probe(CLIENT, vip);
-        let ask = request(OTHER_HOST, client, vip);
+        let packet = request(OTHER_HOST, client, vip);
         let limited = ignored(DropReason::RateLimitedTotal);
         for _ in 0..6 {
             assert!(answer(&receive(&mut responder, at(1), &probe)).is_some());
         }
         assert_eq!(receive(&mut responder, at(1), &probe), limited);
         for _ in 0..2 {
-            assert!(answer(&receive(&mut responder, at(1), &ask)).is_some());
+            assert!(answer(&receive(&mut responder, at(1), &packet)).is_some());
         }
-        assert_eq!(receive(&mut responder, at(1), &ask), limited);
+        assert_eq!(receive(&mut responder, at(1), &packet), limited);
     }
 }
 
 #[test]
-fn a_router_may_ask_for_a_thousand_vips_at_once() {
+fn a_router_may_request_a_thousand_vips_at_once() {
     let v4 = |n: u16| IpAddr::from([10, 78, n.to_be_bytes()[0], n.to_be_bytes()[1]]);
     for (Family { client, .. }, vip) in FAMILIES.into_iter().zip([v4, v6]) {
         let vips: BTreeSet<IpAddr> = (1_000..2_000).map(vip).collect();

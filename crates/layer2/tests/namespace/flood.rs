@@ -63,7 +63,7 @@ fn kernel_drops_a_flood_of_hellos_and_no_other_hello() {
     });
 }
 
-/// A node forwards the datagrams of its pods with its own Ethernet address.
+/// A node forwards the datagrams of its pods with its own MAC address.
 #[test]
 fn flood_of_forwarded_datagrams_does_not_hide_the_hellos_of_a_node() {
     in_namespace("flood::flood_of_forwarded_datagrams_does_not_hide_the_hellos_of_a_node", |site| {
@@ -89,7 +89,7 @@ fn flood_of_forwarded_datagrams_does_not_hide_the_hellos_of_a_node() {
 #[test]
 fn flood_uses_only_a_part_of_a_core_and_stops_no_other_answer() {
     in_namespace("flood::flood_uses_only_a_part_of_a_core_and_stops_no_other_answer", |site| {
-        // The kernel drops nothing, as in a flood from many Ethernet addresses.
+        // The kernel drops nothing, as in a flood from many MAC addresses.
         let limits = Limits { flood: u32::MAX, ..Limits::default() };
         let (layer2, _observations) = site.start_with(Config { limits, ..Config::default() });
         let station = site.station();
@@ -119,7 +119,7 @@ fn flood_uses_only_a_part_of_a_core_and_stops_no_other_answer() {
     });
 }
 
-/// The flood has many Ethernet addresses, so the kernel does not drop it.
+/// The flood has many MAC addresses, so the kernel does not drop it.
 #[test]
 fn flood_of_hellos_uses_only_a_part_of_a_core() {
     in_namespace("flood::flood_of_hellos_uses_only_a_part_of_a_core", |site| {

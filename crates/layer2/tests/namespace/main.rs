@@ -42,7 +42,7 @@ fn only_vips_are_answered_with_the_interfaces_mac() {
         }
         site.set(&layer2, &VIPS);
         for (vip, other) in VIPS.into_iter().zip(OTHERS) {
-            let expected = site::question(vip).answer(NIC_MAC);
+            let expected = site::request(vip).answer(NIC_MAC);
             assert!(station.answers_to_all(vip, 20).iter().all(|seen| seen.packet == expected));
             assert!(station.answers(other, 20).is_empty());
         }
@@ -60,7 +60,7 @@ fn kernel_drops_frames_that_need_no_answer() {
         site.set(&layer2, &VIPS);
         let [v4, v6] = VIPS.map(|vip| {
             station.answers_to_all(vip, 1);
-            site::question(vip).frame_to(MacAddr::BROADCAST).as_bytes().to_vec()
+            site::request(vip).frame_to(MacAddr::BROADCAST).as_bytes().to_vec()
         });
         let others = [
             (&v4, 15, 6),   // ARP: hardware type
@@ -94,12 +94,12 @@ fn removed_vip_is_not_answered_after_set_returns() {
         let station = site.station();
         let flood = site.station();
         for (vip, other) in VIPS.into_iter().zip(OTHERS) {
-            // Each round asks for another address after the removal. So its answer is never one to an earlier request.
+            // Each round requests another address after the removal. So its answer is never one to an earlier request.
             let others: Vec<IpAddr> = std::iter::successors(Some(other), |other| successor(*other)).take(10).collect();
             let all = [others.as_slice(), &[vip]].concat();
             // Requests follow each other without a pause, so one is always in flight when a vip is removed.
             site::during(
-                || flood.ask(vip),
+                || flood.send_request(vip),
                 || {
                     for other in &others {
                         site.set(&layer2, &all);
@@ -151,10 +151,10 @@ fn new_vip_is_announced_five_times_in_all_forms() {
     });
 }
 
-/// Some routers learn an Ethernet address only from a request.
+/// Some routers learn a MAC address only from a request.
 #[test]
-fn new_vip_asks_for_the_gateways_on_its_subnet() {
-    in_namespace("new_vip_asks_for_the_gateways_on_its_subnet", |site| {
+fn new_vip_sends_requests_for_the_gateways_on_its_subnet() {
+    in_namespace("new_vip_sends_requests_for_the_gateways_on_its_subnet", |site| {
         ip(&format!("address add 10.77.0.1/24 dev {NIC}"));
         let (layer2, _observations) = site.start();
         eventually("the address", || !layer2.interfaces().borrow().by_name[&nic()].prefixes.is_empty());
@@ -211,7 +211,7 @@ fn changed_mac_is_announced_and_used_in_answers() {
         assert!(VIPS.iter().all(|vip| station.resolve(*vip) == Some(NIC_MAC)));
         wait_for_all_announcements(&layer2, &station);
         ip(&format!("link set dev {NIC} address {NEW_MAC}"));
-        // The test does not wait for the report of the new address, because the thread asks the kernel for the address before each answer.
+        // The test does not wait for the report of the new address, because the thread reads the address from the kernel before each answer.
         for vip in VIPS {
             let answers = station.answers_to_all(vip, 5);
             assert!(answers.iter().all(|seen| seen.packet.sender_mac() == NEW_MAC));
@@ -510,7 +510,7 @@ fn speakers_and_answers_of_other_hosts_are_heard() {
             say(b"one");
             assert_eq!(lans.heard().await, hello(b"one"));
 
-            lans.ask(&nic(), &VIPS.into());
+            lans.probe(&nic(), &VIPS.into());
             for vip in VIPS {
                 station.send(&Packet::probe(NIC_MAC, vip).answer(STATION));
                 assert_eq!(lans.heard().await, Heard::Host { interface: nic(), address: vip, source: STATION });
@@ -525,10 +525,10 @@ fn unicast(packet: &Packet, to: MacAddr, tag: &[u8]) -> Vec<u8> {
     [to.0.as_slice(), &STATION.0, tag, &frame.as_bytes()[12..]].concat()
 }
 
-/// A packet socket on a card also receives the frames of the card's VLANs. The test uses a macvlan, because its kernel may lack 802.1Q.
+/// A packet socket on an interface also receives the frames of the interface's VLANs. The test uses a macvlan, because its kernel may lack 802.1Q.
 #[test]
-fn frames_for_an_interface_on_top_of_the_card_are_not_answered() {
-    in_namespace("frames_for_an_interface_on_top_of_the_card_are_not_answered", |site| {
+fn frames_for_an_interface_on_top_of_the_nic_are_not_answered() {
+    in_namespace("frames_for_an_interface_on_top_of_the_nic_are_not_answered", |site| {
         ip(&format!("link add link {NIC} name upper0 address {NEW_MAC} up type macvlan"));
         let (layer2, _observations) = site.start();
         let station = site.station();
@@ -536,9 +536,9 @@ fn frames_for_an_interface_on_top_of_the_card_are_not_answered() {
         for vip in VIPS {
             station.answers_to_all(vip, 1);
             let before = layer2.metrics()[&nic()].frames_received;
-            station.send_bytes(&unicast(&site::question(vip), NEW_MAC, &[]));
+            station.send_bytes(&unicast(&site::request(vip), NEW_MAC, &[]));
             // VLAN 300, which the node does not have. A received frame would count as a flood of its sender.
-            station.send_bytes(&unicast(&site::question(vip), NIC_MAC, &[0x81, 0x00, 0x01, 0x2c]));
+            station.send_bytes(&unicast(&site::request(vip), NIC_MAC, &[0x81, 0x00, 0x01, 0x2c]));
             station.answers_to_all(vip, 1);
             assert_eq!(layer2.metrics()[&nic()].frames_received - before, 1);
         }
@@ -555,7 +555,7 @@ fn hosts_of_other_vlans_are_not_heard() {
         let mut lans = Lans::new(layer2.interfaces());
         site.runtime.block_on(async {
             for (vip, other) in VIPS.into_iter().zip(OTHERS) {
-                lans.ask(&nic(), &[vip].into());
+                lans.probe(&nic(), &[vip].into());
                 let answer = Packet::probe(NIC_MAC, other).answer(STATION);
                 // A VLAN that the node has, and VLAN 300, which it does not have.
                 station.send_bytes(&unicast(&answer, NEW_MAC, &[]));

@@ -208,8 +208,8 @@ impl Seen {
     }
 }
 
-/// The station's question for a vip.
-pub(crate) fn question(vip: IpAddr) -> Packet {
+/// The station's request for a vip.
+pub(crate) fn request(vip: IpAddr) -> Packet {
     match vip {
         IpAddr::V4(vip) => Packet::Arp(arp::Packet { sender_ip: STATION_V4, ..arp::Packet::probe(STATION, vip) }),
         IpAddr::V6(vip) => Packet::Ndp(ndp::Packet { source: STATION_V6, ..ndp::Packet::probe(STATION, vip) }),
@@ -230,8 +230,8 @@ impl Station {
         self.sockets[0].send(frame).expect("a frame is sent");
     }
 
-    pub(crate) fn ask(&self, vip: IpAddr) {
-        self.send(&question(vip));
+    pub(crate) fn send_request(&self, vip: IpAddr) {
+        self.send(&request(vip));
     }
 
     pub(crate) fn next(&self, end: Timestamp) -> Option<Seen> {
@@ -273,7 +273,7 @@ impl Station {
     pub(crate) fn resolve(&self, vip: IpAddr) -> Option<MacAddr> {
         let end = now() + TIMEOUT;
         while now() < end {
-            self.ask(vip);
+            self.send_request(vip);
             let until = now() + Duration::from_millis(100);
             while let Some(seen) = self.next(until) {
                 if seen.is_answer_for(vip) {
@@ -304,7 +304,7 @@ impl Station {
     fn send_requests(&self, vip: IpAddr, requests: usize) {
         self.discard_received();
         for _ in 0..requests {
-            self.ask(vip);
+            self.send_request(vip);
         }
     }
 }

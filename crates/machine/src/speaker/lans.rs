@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_announce::{Announcements, Reason};
-use ironlb_membership::{Cause, Hello, Lan, Link, Notice, Output as LanOutput};
+use ironlb_announce::Announcements;
+use ironlb_membership::{Cause, Election, Hello, Lan, Link, Notice, Output as LanOutput};
 use ironlb_model::{InterfaceName, MacAddr, NodeName, Prefix, Snapshot, Taken};
 
 use super::{Life, Speaker};
@@ -63,7 +63,7 @@ impl Speaker {
     }
 
     /// Another host announces a vip of this node. If the host is a node, the LAN decides which node keeps the vip. Otherwise this node
-    /// announces the vip, so that hosts with the Ethernet address of the other host correct it.
+    /// announces the vip, so that hosts with the MAC address of the other host correct it.
     pub(super) fn hear_claim(&mut self, interface: &InterfaceName, vip: IpAddr, source: MacAddr) {
         match self.node_with(source).cloned() {
             Some(node) if node != self.config.node => {
@@ -86,10 +86,10 @@ impl Speaker {
         self.must_decide();
     }
 
-    /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a wrong Ethernet address.
+    /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a wrong MAC address.
     pub(super) fn announce_again(&mut self, snapshot: &Snapshot) {
         let withheld = snapshot.speakers.values().flat_map(|report| &report.withheld);
-        let wrong = withheld.filter(|withheld| Reason::is_wrong_answer(&withheld.reason)).map(|withheld| withheld.vip);
+        let wrong = withheld.filter(|withheld| withheld.is_failed_probe()).map(|withheld| withheld.vip);
         let wrong: BTreeSet<IpAddr> = wrong.collect();
         for vip in wrong.difference(&self.answered_wrongly) {
             if let Some(interface) = self.memory.answering.get(vip) {
@@ -149,17 +149,17 @@ impl Speaker {
             let mut candidacies = elected.remove(interface).unwrap_or_default();
             // The last owner answers until kube-proxy on this node serves the vip. A new vip has no owner.
             let waits = |vip: &IpAddr| self.memory.waits_for_kube_proxy(*vip) && !new.contains(vip);
-            candidacies
-                .retain(|vip, _| lan.owns(*vip) || !(waits(vip) || waits_for_rules && lan.is_answered_by_other(*vip)));
+            candidacies.retain(|vip, _| {
+                lan.owners().is_own(*vip) || !(waits(vip) || waits_for_rules && lan.is_answered_by_other(*vip))
+            });
             // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the vip free.
-            if lan.lacks_hellos() {
-                candidacies.retain(|vip, _| !matches!(withheld.get(vip), Some(Reason::NoLocalEndpoint { .. })));
+            if lan.members().lack_hellos() {
+                candidacies.retain(|vip, _| {
+                    !matches!(withheld.get(vip), Some(ironlb_announce::Cause::NoLocalEndpoint { .. }))
+                });
             }
             let new = new.iter().filter(|vip| candidacies.contains_key(vip)).copied().collect();
-            lan.set_needed(interfaces.contains(interface));
-            lan.elect(self.now, candidacies, new);
-            lan.forget_epochs(exists);
-            lan.share_questions(lans);
+            lan.elect(self.now, Election { candidacies, new, is_needed: interfaces.contains(interface), lans }, exists);
         }
         self.defended.retain(|vip, _| exists(*vip));
     }
@@ -171,16 +171,16 @@ impl Speaker {
             found.extend(std::iter::from_fn(|| lan.poll_output()).map(|output| (interface.clone(), output)));
         }
         let mut has_changed = self.lans.extract_if(.., |_, lan| lan.has_left()).count() > 0;
-        let is_takeover = is_takeover(found.iter().map(|(_, output)| output));
+        let is_failover = is_failover(found.iter().map(|(_, output)| output));
         let mut outputs = VecDeque::new();
         for (interface, output) in found {
             match output {
                 LanOutput::Hello(hello) => {
                     // The first answer may need a new thread and a new socket. The next candidate must hear the claim meanwhile.
-                    let queue = if is_takeover { &mut self.outputs } else { &mut outputs };
+                    let queue = if is_failover { &mut self.outputs } else { &mut outputs };
                     queue.push_back(Output::Hello(interface, self.keys.sign(&hello.encode())));
                 }
-                LanOutput::Ask(addresses) => outputs.push_back(Output::Probe(interface, addresses)),
+                LanOutput::Probe(addresses) => outputs.push_back(Output::Probe(interface, addresses)),
                 LanOutput::Announce(vips) => outputs.push_back(Output::Announce(interface, vips)),
                 LanOutput::Notice(notice) => {
                     self.note(&notice);
@@ -214,10 +214,10 @@ impl Speaker {
     /// Finds out for which vips this node answers now.
     pub(super) fn answer(&mut self) {
         let waits = |vip: &IpAddr| self.memory.waits_for_kube_proxy(*vip);
-        let answers = self.lans.iter().flat_map(|(name, lan)| lan.answers().map(|vip| (vip, name.clone())));
+        let answers = self.lans.iter().flat_map(|(name, lan)| lan.owners().own().map(|vip| (vip, name.clone())));
         let answering: BTreeMap<IpAddr, InterfaceName> = answers.filter(|(vip, _)| !waits(vip)).collect();
         if answering != self.memory.answering {
-            self.taken.retain(|vip, _| self.lans.values().any(|lan| lan.owns(*vip)));
+            self.taken.retain(|vip, _| self.lans.values().any(|lan| lan.owners().is_own(*vip)));
             self.memory.answering = answering;
             self.send_answers();
         }
@@ -234,7 +234,7 @@ impl Speaker {
 }
 
 /// True if this node claims vips of dead nodes, and neither gains nor yields another vip.
-fn is_takeover<'o>(outputs: impl Iterator<Item = &'o LanOutput>) -> bool {
+fn is_failover<'o>(outputs: impl Iterator<Item = &'o LanOutput>) -> bool {
     let mut changes = outputs.filter_map(|output| match output {
         LanOutput::Notice(Notice::Gained { cause, .. }) => Some(matches!(cause, Cause::Dead(_))),
         LanOutput::Notice(Notice::Yielded { .. }) => Some(false),

@@ -22,7 +22,7 @@ impl Speaker {
         let last = snapshot.speakers.get(&self.config.node).filter(|_| matches!(self.life, Life::Leaving { .. }));
         let down =
             last.into_iter().flat_map(|last| last.hears.keys()).filter(|name| self.down_since.contains_key(*name));
-        let hears = self.lans.iter().map(|(name, lan)| (name.clone(), lan.heard().cloned().collect()));
+        let hears = self.lans.iter().map(|(name, lan)| (name.clone(), lan.members().heard().cloned().collect()));
         let shared = SpeakerReport {
             owned_count: u64::try_from(answering().count()).unwrap_or(u64::MAX),
             taken: owned.keys().filter_map(|vip| Some((*vip, self.taken.get(vip)?.clone()))).collect(),
@@ -55,7 +55,7 @@ impl Speaker {
     /// Finds the LANs on which no hello arrives, although the report of another speaker says that it sends hellos there.
     pub(super) fn find_missing_hellos(&mut self) {
         let has_sender = |name| self.snapshot.as_ref().is_some_and(|snapshot| self.has_sender_on(name, snapshot));
-        let missing = self.lans.iter().filter(|(name, lan)| lan.drops_hellos() && has_sender(*name));
+        let missing = self.lans.iter().filter(|(name, lan)| lan.members().are_hellos_dropped() && has_sender(*name));
         let since = |name: &InterfaceName| self.missing_hellos.get(name).copied().unwrap_or(self.now);
         let missing: BTreeMap<InterfaceName, Timestamp> =
             missing.map(|(name, _)| (name.clone(), since(name))).collect();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ironlb_announce::LocalView;
 use ironlb_membership::{Expected, Lan};
-use ironlb_model::{Health, InterfaceName, NodeName, Prefix, ReportedInterface, Snapshot, SpeakerReport, is_subnet};
+use ironlb_model::{Health, InterfaceName, NodeName, Prefix, Snapshot, SpeakerReport, is_same_lan, subnets};
 
 use super::Speaker;
 use crate::Facts;
@@ -23,7 +23,8 @@ impl Speaker {
         }
         // A claim on another LAN says nothing against the claim of this node.
         let own = self.memory.answering.keys().map(|vip| (*vip, &self.config.node));
-        let owners = self.lans.values().flat_map(Lan::owners).chain(own).map(|(vip, node)| (vip, node.clone()));
+        let owners =
+            self.lans.values().flat_map(|lan| lan.owners().all()).chain(own).map(|(vip, node)| (vip, node.clone()));
         let stale_for = self.stale_since().map(|since| self.now.since(since)).unwrap_or_default();
         let health =
             self.members().chain([(&self.config.node, Health { carrier: self.cluster_link.carrier, stale_for })]);
@@ -59,16 +60,16 @@ impl Speaker {
 
     /// The other nodes whose speakers are ready on a LAN of this node. A node may appear for each LAN.
     pub(super) fn members(&self) -> impl Iterator<Item = (&NodeName, Health)> {
-        self.lans.values().flat_map(Lan::ready)
+        self.lans.values().flat_map(|lan| lan.members().ready())
     }
 
     /// The nodes that are alive: by their hellos if they send them on a LAN of this node, or else by Kubernetes. During its start, a speaker
     /// has not heard all others.
     fn candidates(&self, snapshot: &Snapshot) -> BTreeSet<NodeName> {
-        let heard = self.lans.iter().filter(|(_, lan)| !lan.is_starting() && !lan.lacks_hellos());
-        let own: BTreeSet<Prefix> = heard.flat_map(|(name, _)| self.subnets(name)).collect();
+        let heard = self.lans.iter().filter(|(_, lan)| !lan.members().is_starting() && !lan.members().lack_hellos());
+        let own: Vec<Prefix> = heard.flat_map(|(name, _)| self.subnets(name)).collect();
         let elsewhere =
-            snapshot.speakers.values().filter(|report| is_alive(report, snapshot) && !sends_on(report, &own));
+            snapshot.speakers.values().filter(|report| snapshot.is_electable(&report.node) && !sends_on(report, &own));
         let members = self.members().map(|(node, _)| node);
         members.chain([&self.config.node]).chain(elsewhere.map(|report| &report.node)).cloned().collect()
     }
@@ -82,7 +83,7 @@ impl Speaker {
                 Expected {
                     node: other.node.clone(),
                     address: prefixes.find(|prefix| own.contains(&prefix.trunc())).map(Prefix::addr),
-                    is_alive: is_alive(other, snapshot),
+                    is_alive: snapshot.is_electable(&other.node),
                     has_key: other.key_id.as_ref().is_some_and(|id| self.keys.has(id)),
                     sends_hellos: sends_on(other, &own),
                 }
@@ -96,8 +97,8 @@ impl Speaker {
     /// True if the report of another living speaker says that it sends hellos on the LAN of this interface.
     pub(super) fn has_sender_on(&self, interface: &InterfaceName, snapshot: &Snapshot) -> bool {
         let own = self.subnets(interface);
-        let sends = |report: &SpeakerReport| lans_on(report, &own).any(|interface| interface.up);
-        self.others_on(interface, snapshot).any(|other| is_alive(other, snapshot) && sends(other))
+        let sends = |report: &SpeakerReport| report.lans_with(&own).any(|interface| interface.up);
+        self.others_on(interface, snapshot).any(|other| snapshot.is_electable(&other.node) && sends(other))
     }
 
     /// The Speaker objects of the other nodes on a subnet of this interface.
@@ -108,12 +109,11 @@ impl Speaker {
     ) -> impl Iterator<Item = &'a SpeakerReport> + use<'a> {
         let own = self.subnets(interface);
         let others = snapshot.speakers.values().map(Arc::as_ref).filter(|report| report.node != self.config.node);
-        others.filter(move |report| report.interfaces.iter().any(|interface| has_subnet(interface, &own)))
+        others.filter(move |report| report.interfaces.iter().any(|interface| is_same_lan(&interface.prefixes, &own)))
     }
 
-    fn subnets(&self, interface: &InterfaceName) -> BTreeSet<Prefix> {
-        let prefixes = self.interfaces.by_name.get(interface).into_iter().flat_map(|own| &own.prefixes);
-        prefixes.filter(|prefix| is_subnet(prefix)).map(Prefix::trunc).collect()
+    fn subnets(&self, interface: &InterfaceName) -> Vec<Prefix> {
+        self.interfaces.by_name.get(interface).map(|own| subnets(&own.prefixes).collect()).unwrap_or_default()
     }
 
     /// Uses the newest key, and each earlier key that a Speaker object shows: that node may have no API server. Without a snapshot, all
@@ -130,23 +130,6 @@ impl Speaker {
     }
 }
 
-/// True if Kubernetes shows that the speaker runs.
-fn is_alive(report: &SpeakerReport, snapshot: &Snapshot) -> bool {
-    report.ready && snapshot.nodes.get(&report.node).is_some_and(|node| node.ready)
-}
-
-/// The interfaces on one of these subnets on which the speaker sends hellos.
-fn lans_on<'r>(report: &'r SpeakerReport, own: &'r BTreeSet<Prefix>) -> impl Iterator<Item = &'r ReportedInterface> {
-    report
-        .interfaces
-        .iter()
-        .filter(|interface| report.hears.contains_key(&interface.name) && has_subnet(interface, own))
-}
-
-fn sends_on(report: &SpeakerReport, own: &BTreeSet<Prefix>) -> bool {
-    lans_on(report, own).next().is_some()
-}
-
-fn has_subnet(interface: &ReportedInterface, own: &BTreeSet<Prefix>) -> bool {
-    interface.prefixes.iter().any(|prefix| own.contains(&prefix.trunc()))
+fn sends_on(report: &SpeakerReport, own: &[Prefix]) -> bool {
+    report.lans_with(own).next().is_some()
 }

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{ExcludeLabel, Reason};
+use ironlb_announce::{Boot, ExcludeLabel};
 use ironlb_machine::{Decision, Facts, HandOver, Input, Output, Pace, Speaker};
 use ironlb_membership::{Config, Hello, Keys, Timing};
 use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Snapshot, SpeakerReport, SplitMix64, Timestamp};
@@ -62,6 +62,9 @@ pub(crate) enum Bug {
 }
 
 pub(crate) type Pid = usize;
+
+/// The default of `--boot-delay`.
+const BOOT_DELAY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone)]
 enum Event {
@@ -141,6 +144,7 @@ pub(crate) struct Node {
     pub(crate) is_unplugged: [bool; 2],
     /// True if a firewall drops its connections to the API server.
     is_blocked: bool,
+    fails_health_check: bool,
     /// The time for which its clock stood still, and since when it stands still now.
     paused: (Duration, Option<Timestamp>),
     /// The speaker with the lock, and the one that has asked for it.
@@ -284,7 +288,7 @@ impl Cluster {
     pub(crate) fn forget_announcements(&mut self) {
         if self.bug != Bug::NeverProbes {
             for service in Arc::make_mut(&mut self.site).services.values_mut().map(Arc::make_mut) {
-                service.unannounced = service.addresses().collect();
+                service.record.unannounced = service.addresses().collect();
             }
         }
     }
@@ -371,7 +375,7 @@ impl Cluster {
     /// The vips for which a speaker has found no answer, or several.
     pub(crate) fn answered_wrongly(&self) -> BTreeSet<IpAddr> {
         let withheld = self.decisions().flat_map(|(_, decision)| &decision.report.shared.withheld);
-        withheld.filter(|withheld| Reason::is_wrong_answer(&withheld.reason)).map(|withheld| withheld.vip).collect()
+        withheld.filter(|withheld| withheld.is_failed_probe()).map(|withheld| withheld.vip).collect()
     }
 
     /// The nodes that each running speaker hears, its own included.
@@ -446,7 +450,7 @@ impl Cluster {
             return;
         }
         if process.is_stopped || process.is_stalled || is_paused {
-            // The network card of a paused node drops frames. The kernel keeps them for a stopped process.
+            // The network interface of a paused node drops frames. The kernel keeps them for a stopped process.
             if !is_paused || !matches!(message, Message::Hello(..) | Message::Host(..)) {
                 process.inbox.push_back(message);
             }
@@ -587,11 +591,12 @@ impl Cluster {
             timing: Timing::default(),
         };
         let kept_snapshot = self.node(node).kept_snapshot.clone();
+        let boot = kept_snapshot.is_none().then(|| Boot::new(BOOT_DELAY));
         self.processes.push(Process {
             node,
             pod: pod.unwrap_or(pid),
             is_broken,
-            machine: Speaker::new(config, ExcludeLabel::Prefer, kept_snapshot.is_some(), now),
+            machine: Speaker::new(config, ExcludeLabel::Prefer, boot, now),
             is_running: true,
             is_stopped: false,
             is_stalled: false,
@@ -605,7 +610,7 @@ impl Cluster {
             facts: Facts {
                 gateways: [CLUSTER, FRONT].map(gateway).into(),
                 forwards: IpFamily::ALL.into(),
-                kube_proxy: Some(true),
+                kube_proxy: Some(!self.node(node).fails_health_check),
                 ..Facts::default()
             },
             taking: None,

@@ -8,7 +8,7 @@ use ironlb_model::Carrier;
 
 use crate::cluster::{Bug, Cluster, Fault, signed};
 use crate::random::Random;
-use crate::{UNEVEN_TAKEOVER, Verdict, fail, judge, measure, nothing_moved, owner, power_cut_in, site, started};
+use crate::{UNEVEN_FAILOVER, Verdict, fail, judge, measure, nothing_moved, owner, power_cut_in, site, started};
 
 /// The hellos of the next milliseconds.
 fn record(cluster: &mut Cluster, millis: u64) -> Vec<Vec<u8>> {
@@ -68,7 +68,7 @@ pub(crate) fn replay_of_a_speaker_that_has_ended(seed: u64, bug: Bug) -> Verdict
 }
 
 /// The host sends hellos with extreme values. 30 s after the last one nothing is left of them: each vip has one owner, the speakers hear each
-/// other, and a takeover is as fast as before.
+/// other, and a failover is as fast as before.
 pub(crate) fn false_hellos(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
     for _ in 0..cluster.random.between(1, 20) {
@@ -87,7 +87,7 @@ pub(crate) fn false_hellos(seed: u64, bug: Bug) -> Verdict {
     judge(&mut cluster, 0.0, 0.0)?;
     hear_each_other(&cluster)?;
     measure(&mut cluster);
-    power_cut_in(&mut cluster, UNEVEN_TAKEOVER)
+    power_cut_in(&mut cluster, UNEVEN_FAILOVER)
 }
 
 /// Gives some fields a false value. A value near the true one can do more harm than an extreme one.

@@ -2,7 +2,7 @@
 
 use crate::cluster::{Bug, Cluster, Fault, key};
 use crate::hostile::hear_each_other;
-use crate::{FIRST_HELLO, UNEVEN_TAKEOVER, Verdict, fail, judge, measure, nothing_moved, owner, power_cut_in, started};
+use crate::{FIRST_HELLO, UNEVEN_FAILOVER, Verdict, fail, judge, measure, nothing_moved, owner, power_cut_in, started};
 
 /// The time in which each speaker has read the Secret, and has seen the reports of the others.
 const READ: u64 = 16_000;
@@ -92,5 +92,5 @@ pub(crate) fn all_speakers_without(seed: u64, bug: Bug) -> Verdict {
     measure(&mut cluster);
     cluster.fault_after(0, Fault::Secret(vec![key(1)]));
     runs_calmly(&mut cluster, READ)?;
-    if cluster.members().len() > 1 { power_cut_in(&mut cluster, UNEVEN_TAKEOVER) } else { Ok(()) }
+    if cluster.members().len() > 1 { power_cut_in(&mut cluster, UNEVEN_FAILOVER) } else { Ok(()) }
 }

@@ -8,7 +8,7 @@ use ironlb_model::NodeName;
 use crate::cluster::{Bug, Cluster, Fault};
 use crate::{USUAL, WIRE, config, has_one_owner_each, only_its_vips_moved, owner, site};
 
-/// Hellos are rare on a large LAN. Two nodes still answer for the same vip for at most 50 ms. The test covers the start, a takeover, a pause
+/// Hellos are rare on a large LAN. Two nodes still answer for the same vip for at most 50 ms. The test covers the start, a failover, a pause
 /// of a virtual machine and a drain.
 #[test]
 fn a_large_lan_has_few_hellos_and_fails_over() {

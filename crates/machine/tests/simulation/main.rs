@@ -4,6 +4,7 @@
 //! fault that is put into the speakers on purpose must break a scenario. `random_faults.rs` combines faults at random.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed step is a failed test")]
 
+mod boot;
 mod cluster;
 mod connections;
 mod hostile;
@@ -30,13 +31,13 @@ use cluster::{Bug, CLUSTER, Cluster, Fault};
 
 type Verdict = Result<(), String>;
 
-/// The takeover after a power cut: silence, the questions to the kernel, the decision, and late processes.
-const TAKEOVER: f64 = 420.0;
+/// The failover after a power cut: silence, the probes to the kernel, the decision, and late processes.
+const FAILOVER: f64 = 420.0;
 
 /// The same if one node has most vips. Then the nodes may spread them in different ways, and a vip waits for its second candidate.
-const UNEVEN_TAKEOVER: f64 = TAKEOVER + 150.0;
+const UNEVEN_FAILOVER: f64 = FAILOVER + 150.0;
 
-/// The takeover if the kernel of the node answers. If the speaker of the node goes on just before, it listens first.
+/// The failover if the kernel of the node answers. If the speaker of the node goes on just before, it listens first.
 const SPEAKER_SILENT: f64 = 2650.0;
 
 /// Between the lengths of these silences, in milliseconds, other nodes take over.
@@ -115,14 +116,14 @@ fn only_its_vips_moved(cluster: &Cluster, before: &Owners, node: u32) -> Verdict
 
 /// A node loses its power. It takes nothing back when it returns.
 fn power_cut(seed: u64, bug: Bug) -> Verdict {
-    power_cut_in(&mut started(seed, bug), TAKEOVER)
+    power_cut_in(&mut started(seed, bug), FAILOVER)
 }
 
-fn power_cut_in(cluster: &mut Cluster, takeover: f64) -> Verdict {
+fn power_cut_in(cluster: &mut Cluster, failover: f64) -> Verdict {
     let (node, before) = (owner(cluster), cluster.owners());
     cluster.fault_after(0, Fault::Power(node, false));
     cluster.run(3000);
-    judge(cluster, takeover, WIRE)?;
+    judge(cluster, failover, WIRE)?;
     only_its_vips_moved(cluster, &before, node)?;
     let after = cluster.owners();
     measure(cluster);
@@ -139,7 +140,7 @@ fn power_cut_with_lost_frames(seed: u64, bug: Bug) -> Verdict {
     let (node, before) = (owner(&mut cluster), cluster.owners());
     cluster.fault_after(0, Fault::Power(node, false));
     cluster.run(3000);
-    judge(&mut cluster, TAKEOVER, FIRST_HELLO)?;
+    judge(&mut cluster, FAILOVER, FIRST_HELLO)?;
     only_its_vips_moved(&cluster, &before, node)
 }
 
@@ -203,7 +204,23 @@ fn power_cut_without_hellos(cluster: &mut Cluster) -> Verdict {
     only_its_vips_moved(cluster, &before, node)
 }
 
-/// The same behind a switch that answers ARP for the dead node.
+/// The time does not grow with the number of vips. `docs/high-availability.md` promises 3 s, and 0.5 s for each node.
+#[test]
+fn failover_of_300_vips_without_hellos_takes_seconds() {
+    for (seed, nodes) in [(1, 2), (2, 3), (3, 3), (4, 6)] {
+        let mut cluster = Cluster::new(nodes, 300, seed, Bug::None);
+        (cluster.network.lacks_hellos, cluster.watch_every) = (true, std::time::Duration::from_millis(20));
+        cluster.run(8000);
+        measure(&mut cluster);
+        let (node, before) = (owner(&mut cluster), cluster.owners());
+        cluster.fault_after(0, Fault::Power(node, false));
+        cluster.run(8000);
+        judge(&mut cluster, 3000.0 + 500.0 * f64::from(nodes), WIRE).unwrap();
+        only_its_vips_moved(&cluster, &before, node).unwrap();
+    }
+}
+
+/// A power cut behind a switch that answers ARP for the dead node.
 fn power_cut_behind_a_proxy(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
     cluster.network.has_proxy = true;
@@ -225,7 +242,7 @@ fn power_cut_on_a_quiet_lan(seed: u64, bug: Bug) -> Verdict {
         cluster.run(1050);
         cluster.client_asks();
     }
-    judge(&mut cluster, 1050.0 + TAKEOVER, WIRE)
+    judge(&mut cluster, 1050.0 + FAILOVER, WIRE)
 }
 
 /// The cable of a node is pulled, or its switch port dies. The node takes nothing back.
@@ -244,7 +261,7 @@ fn cut_off(seed: u64, bug: Bug) -> Verdict {
     cut(&mut cluster, true);
     let length = cluster.random.between(1000, 8000);
     cluster.run(length);
-    judge(&mut cluster, TAKEOVER, WIRE)?;
+    judge(&mut cluster, FAILOVER, WIRE)?;
     let after = cluster.owners();
     measure(&mut cluster);
     cut(&mut cluster, false);
@@ -285,7 +302,7 @@ fn paused(seed: u64, bug: Bug) -> Verdict {
     cluster.fault_after(0, Fault::Pause(node, true));
     cluster.fault_after(length, Fault::Pause(node, false));
     cluster.run(12_000);
-    judge(&mut cluster, TAKEOVER, FIRST_HELLO)
+    judge(&mut cluster, FAILOVER, FIRST_HELLO)
 }
 
 /// A speaker is killed and starts again.

@@ -32,7 +32,7 @@ impl Network {
         self.cut.iter().any(|(from, to)| *from == node || *to == node)
     }
 
-    /// Cuts or mends one direction.
+    /// Cuts or repairs one direction.
     pub(crate) fn cut(&mut self, from: u32, to: u32, is_cut: bool) {
         set(&mut self.cut, (from, to), is_cut);
     }
@@ -45,7 +45,7 @@ impl Network {
         set(&mut self.deaf, node, is_deaf);
     }
 
-    /// True if the node cannot answer a client: it does not receive the question, or does not send the answer.
+    /// True if the node cannot answer a client: it does not receive the probe, or does not send the answer.
     pub(crate) fn is_off(&self, node: u32) -> bool {
         self.mute.contains(&node) || self.deaf.contains(&node)
     }

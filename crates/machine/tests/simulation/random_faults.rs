@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_model::{
-    Announcement, Asn, BgpConf, BgpPeer, Eip, IpFamily, LocalBgpConfig, Neighbor, Peering, SplitMix64, TrafficPolicy,
+    Announcement, Asn, BgpConf, BgpPeer, Eip, IpFamily, LocalBgpConfig, Neighbor, Peering, Snapshot, SplitMix64,
+    TrafficPolicy,
 };
 use proptest::prelude::*;
 
@@ -17,6 +18,9 @@ use crate::{Verdict, config, site};
 
 /// The number of attempts to begin a fault in one run.
 const FAULTS: usize = 20;
+
+/// A quiet period, in milliseconds. Chosen: longer than each timer of a speaker that a fault of a run starts.
+const QUIET: u64 = 180_000;
 
 /// The time between two checks, in milliseconds.
 const STEP: u64 = 250;
@@ -36,12 +40,7 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
     let chosen: &[usize] = random.one_of(&[&[1][..], &[2], &[0, 1], &[1, 2], &[0, 1, 2]]);
     site.eips = chosen.iter().map(|n| (eips[*n].name.clone(), Arc::new(eips[*n].clone()))).collect();
     site.speakers.clear();
-    let families = [IpFamily::V4].into();
-    let local_config = Some(LocalBgpConfig { asn: Asn::new(64_512), families, ..LocalBgpConfig::default() });
-    let peering = Some(Peering::new(Neighbor::Address(site::ip("192.168.0.254")), Asn::new(65_000).unwrap()));
-    site.bgp_confs
-        .insert("default".into(), Arc::new(BgpConf { name: "default".into(), local_config, ..BgpConf::default() }));
-    site.bgp_peers.insert("router".into(), Arc::new(BgpPeer { name: "router".into(), peering, ..BgpPeer::default() }));
+    add_router(&mut site);
     let mut cluster = Cluster::of(site, seed, bug);
     cluster.watch_every = Duration::MAX;
     for node in cluster.all() {
@@ -55,6 +54,16 @@ fn cluster(seed: u64, bug: Bug) -> Cluster {
         }
     }
     cluster
+}
+
+/// Adds the BgpConf, and the BgpPeer of the router.
+pub(crate) fn add_router(site: &mut Snapshot) {
+    let families = [IpFamily::V4].into();
+    let local_config = Some(LocalBgpConfig { asn: Asn::new(64_512), families, ..LocalBgpConfig::default() });
+    let peering = Some(Peering::new(Neighbor::Address(site::ip("192.168.0.254")), Asn::new(65_000).unwrap()));
+    site.bgp_confs
+        .insert("default".into(), Arc::new(BgpConf { name: "default".into(), local_config, ..BgpConf::default() }));
+    site.bgp_peers.insert("router".into(), Arc::new(BgpPeer { name: "router".into(), peering, ..BgpPeer::default() }));
 }
 
 fn any_node(cluster: &mut Cluster) -> u32 {
@@ -116,7 +125,7 @@ fn any_fault(cluster: &mut Cluster, kinds: &[u64]) -> Option<(Fault, Option<Faul
 struct Run {
     cluster: Cluster,
     /// The steps that end the present faults.
-    mends: Vec<Fault>,
+    repairs: Vec<Fault>,
     /// Since when each breach lasts, or since the last fault if that is later.
     open: BTreeMap<String, u64>,
     /// The last times at which a speaker had old objects, and at which the API server was down.
@@ -160,41 +169,41 @@ impl Run {
         self.open.clear();
     }
 
-    fn mend(&mut self, index: usize) {
-        match self.mends.remove(index) {
+    fn repair(&mut self, index: usize) {
+        match self.repairs.remove(index) {
             // A rollback: the older pod stays, or starts again if it was deleted already.
             Fault::DeletePod(pid) => {
                 let node = self.cluster.processes[pid].node;
                 self.inject(Fault::DeletePod(pid));
                 let stays = self.cluster.processes.iter().any(|process| process.node == node && !process.is_terminated);
-                if !stays && !self.mends.contains(&Fault::Start(node)) {
+                if !stays && !self.repairs.contains(&Fault::Start(node)) {
                     self.inject(Fault::Start(node));
                 }
             }
-            mend => self.inject(mend),
+            repair => self.inject(repair),
         }
     }
 
     fn run(&mut self) -> Verdict {
         self.wait(4000, true)?;
-        // A rule that counts from the last decision fails only after a long time without one.
-        if self.cluster.random.one_in(4) {
-            self.cluster.run(120_000);
-        }
         // A run with few kinds of faults combines these kinds more often.
         let count = self.cluster.random.one_of(&[3, 5, 10, 40]);
         let kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 19)).collect();
         let mut left = FAULTS;
-        while left > 0 || !self.mends.is_empty() {
-            let open = self.mends.len() as u64;
+        while left > 0 || !self.repairs.is_empty() {
+            // A rule that waits for an event, or counts from the last decision, fails only after a long time without one.
+            if self.cluster.random.one_in(FAULTS as u64 * 2) {
+                self.wait(QUIET, true)?;
+            }
+            let open = self.repairs.len() as u64;
             if left == 0 || self.cluster.random.between(1, 6) <= open {
                 let index = usize::try_from(self.cluster.random.between(1, open) - 1).unwrap();
-                self.mend(index);
-            } else if let Some((fault, mend)) = any_fault(&mut self.cluster, &kinds)
-                && mend.as_ref().is_none_or(|mend| !self.mends.contains(mend))
+                self.repair(index);
+            } else if let Some((fault, repair)) = any_fault(&mut self.cluster, &kinds)
+                && repair.as_ref().is_none_or(|repair| !self.repairs.contains(repair))
             {
                 left -= 1;
-                self.mends.extend(mend);
+                self.repairs.extend(repair);
                 self.inject(fault);
             } else {
                 left -= 1;
@@ -211,14 +220,14 @@ impl Run {
 pub(crate) fn random_faults(seed: u64, bug: Bug) -> Verdict {
     let mut run = Run {
         cluster: cluster(seed, bug),
-        mends: Vec::new(),
+        repairs: Vec::new(),
         open: BTreeMap::new(),
         old_objects_at: None,
         outage_at: None,
     };
     run.run().map_err(|breach| {
         let fronts: Vec<bool> = run.cluster.nodes.iter().map(|node| node.has_front).collect();
-        let (log, open) = (run.cluster.log.join("\n"), &run.mends);
+        let (log, open) = (run.cluster.log.join("\n"), &run.repairs);
         format!("{log}\nseed {seed}, second LAN {fronts:?}, not yet {open:?}: {breach}")
     })
 }
@@ -240,7 +249,8 @@ fn a_speaker_that_ends_leaves_its_routes_unless_it_is_drained_and_other_nodes_ha
         [(false, false, 0..1, true), (true, false, 5000..6001, false), (true, true, 0..1, true)]
     {
         let mut cluster = (0..).map(|seed| cluster(seed, Bug::None)).find(|one| one.vips.contains(&vip)).unwrap();
-        cluster.run(6000);
+        // No node withdraws a route in favour of a booting node.
+        cluster.run(15_000);
         for node in cluster.all() {
             cluster.fault(Fault::Drain(node, if node == 0 { is_drained } else { is_last }));
         }

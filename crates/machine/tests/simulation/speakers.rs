@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{ExcludeLabel, MAX_OWNED};
+use ironlb_announce::{Boot, ExcludeLabel, MAX_OWNED};
 use ironlb_machine::{Decision, Facts, HandOver, Input, Output};
 use ironlb_membership::{Config, Epoch, Hello, Timing};
 use ironlb_model::{InterfaceName, MacAddr, Snapshot, Timestamp, TrafficPolicy, WithheldVip};
@@ -30,7 +30,7 @@ impl Speaker {
     fn new(node: u32, timing: Timing, label: ExcludeLabel, claims: &str, now: Timestamp) -> Self {
         let config =
             Config { node: node_name(node), incarnation: 1 + u64::from(node), boot_time: Duration::ZERO, timing };
-        let mut machine = ironlb_machine::Speaker::new(config, label, false, now);
+        let mut machine = ironlb_machine::Speaker::new(config, label, Some(Boot::new(Duration::ZERO)), now);
         machine.handle_input(now, Input::Interfaces(Arc::new(interfaces(node))));
         machine.handle_input(now, Input::Adopt { claims: &HandOver::parse(claims), is_handed_over: true });
         Self { machine, answers: BTreeSet::new(), decision: None, has_exited: false }
@@ -178,7 +178,7 @@ fn a_node_that_comes_back_takes_no_vip_that_had_no_endpoint_meanwhile() {
     put_endpoints(&mut site, "s0", &[0]);
     let mut lan = Lan::new(2, Timing::default(), &site);
     lan.run(Duration::from_secs(3), |_| {});
-    // Several takeovers, so that the epoch is higher than that of a new vip.
+    // Several failovers, so that the epoch is higher than that of a new vip.
     for endpoint in [1, 0, 1, 0] {
         put_endpoints(&mut site, "s0", &[endpoint]);
         lan.show(&site);
@@ -275,7 +275,7 @@ fn a_vip_without_an_answer_is_announced_again_after_each_report() {
     lan.run(Duration::from_secs(3), |_| {});
     assert_eq!(lan.answering(vip(0)), [0].into());
     let before = lan.announcements;
-    let fault = WithheldVip { vip: vip(0), reason: "NotAnswered".to_owned(), message: String::new() };
+    let fault = WithheldVip { vip: vip(0), reason: "NoArpReply".to_owned(), message: String::new() };
     for (withheld, announcements) in [(vec![fault.clone()], 1), (vec![fault.clone()], 1), (vec![], 1), (vec![fault], 2)]
     {
         let mut report = crate::site::report(1);

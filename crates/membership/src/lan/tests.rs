@@ -1,4 +1,7 @@
+use std::time::Duration;
+
 use super::*;
+use crate::timing::Timing;
 
 fn at(millis: u64) -> Timestamp {
     Timestamp::from_millis(millis)
@@ -12,6 +15,10 @@ fn lan(now: Timestamp) -> Lan {
     );
     lan.set_link(now, Link { is_up: true, ..Link::default() });
     lan
+}
+
+fn elect(lan: &mut Lan, candidacies: BTreeMap<IpAddr, Candidacy>, new: BTreeSet<IpAddr>, lans: usize) {
+    lan.elect(at(1000), Election { candidacies, new, is_needed: true, lans }, |_| true);
 }
 
 fn sent(lan: &mut Lan) -> Vec<u64> {
@@ -110,7 +117,7 @@ fn each_change_of_the_self_test_is_an_output() {
             assert!(outputs.contains(&Output::Changed), "{before:?}");
         }
         // First no host answers, then two.
-        if now > at(30_000) && outputs.contains(&Output::Ask([vip].into())) {
+        if now > at(30_000) && outputs.contains(&Output::Probe([vip].into())) {
             [3, 4].into_iter().for_each(|host| lan.hear_host(now, vip, MacAddr([host; 6]), false));
         }
     }
@@ -118,19 +125,19 @@ fn each_change_of_the_self_test_is_an_output() {
 }
 
 #[test]
-fn a_node_on_several_lans_asks_five_questions_a_second_in_total() {
+fn a_node_on_several_lans_sends_five_probes_a_second_in_total() {
     for lans in [1, 3] {
         let mut lan = lan(at(1000));
-        lan.share_questions(lans);
+        elect(&mut lan, BTreeMap::new(), BTreeSet::new(), lans);
         let mut owner = owner_of((0..100).map(|n| IpAddr::from([192, 0, 2, n])));
-        let mut questions = 0;
+        let mut probes = 0;
         for now in (1000..61_000).step_by(25).map(at) {
             pass_hellos(now, &mut owner, &mut lan);
             lan.handle_timeout(now);
-            questions += std::iter::from_fn(|| lan.poll_output()).filter(|o| matches!(o, Output::Ask(_))).count();
+            probes += std::iter::from_fn(|| lan.poll_output()).filter(|o| matches!(o, Output::Probe(_))).count();
         }
-        let in_total = questions * lans;
-        assert!((200..=300).contains(&in_total), "{lans} LANs: {in_total} questions in a minute");
+        let in_total = probes * lans;
+        assert!((200..=300).contains(&in_total), "{lans} LANs: {in_total} probes in a minute");
     }
 }
 
@@ -140,18 +147,18 @@ fn only_an_answer_of_a_host_outside_the_cluster_stops_a_probe() {
     let vip: IpAddr = [192, 0, 2, 7].into();
     for is_node in [true, false] {
         let mut lan = lan(at(1000));
-        lan.elect(at(1000), [(vip, Candidacy::Candidate { rank: 0 })].into(), [vip].into());
-        let mut questions = 0;
+        elect(&mut lan, [(vip, Candidacy::Candidate { rank: 0 })].into(), [vip].into(), 1);
+        let mut probes = 0;
         for now in (1000..4000).step_by(25).map(at) {
             lan.handle_timeout(now);
             while let Some(output) = lan.poll_output() {
-                if matches!(output, Output::Ask(addresses) if addresses.contains(&vip)) {
-                    questions += 1;
+                if matches!(output, Output::Probe(addresses) if addresses.contains(&vip)) {
+                    probes += 1;
                     lan.hear_host(now, vip, MacAddr([4; 6]), is_node);
                 }
             }
         }
-        assert_eq!((questions, lan.owns(vip)), (3, is_node));
+        assert_eq!((probes, lan.owners().is_own(vip)), (3, is_node));
     }
 }
 
@@ -160,7 +167,7 @@ fn further_candidates_wait_longer_only_while_the_owner_answers() {
     let vip: IpAddr = [192, 0, 2, 7].into();
     for (state, wait) in [(State::Ready, 500), (State::Deaf, 150)] {
         let mut lan = lan(at(1000));
-        lan.elect(at(1000), [(vip, Candidacy::Candidate { rank: 1 })].into(), BTreeSet::new());
+        elect(&mut lan, [(vip, Candidacy::Candidate { rank: 1 })].into(), BTreeSet::new(), 1);
         let mut owner = owner_of([vip]);
         let mut claimed_at = None;
         for millis in (1000..4000).step_by(25) {
@@ -176,7 +183,7 @@ fn further_candidates_wait_longer_only_while_the_owner_answers() {
                 }
             }
             lan.handle_timeout(now);
-            claimed_at = claimed_at.or(lan.owns(vip).then_some(millis));
+            claimed_at = claimed_at.or(lan.owners().is_own(vip).then_some(millis));
         }
         let claimed_at = claimed_at.unwrap();
         assert!((2500 + wait..2600 + wait).contains(&claimed_at), "{state:?}: claimed at {claimed_at} ms");

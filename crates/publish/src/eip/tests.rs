@@ -1,19 +1,17 @@
 use ironlb_model::{Announcement, IngressAddress, Issue, IssueReason, OptIn, Service};
 
 use super::*;
-use crate::condition::{
-    AGGREGATE_NOT_ADVERTISED, EXHAUSTED, NOT_WEIGHTED, OVERLAPPING, RESERVATION_HELD, SECOND_DEFAULT, condition,
-};
 use crate::testing::*;
+use ironlb_diagnose::{MAX_USED_BYTES, MAX_USED_ENTRIES, condition, project_eips};
 use ironlb_ipam::AddressConflict;
+use ironlb_ipam::Overlay;
+use ironlb_model::{Eip, EipName, Snapshot, TrafficPolicy};
+use std::net::IpAddr;
+use std::sync::Arc;
 
 /// The status that is written for an Eip. `None` if no write is needed.
 fn written(snapshot: &Snapshot, name: &str) -> Option<EipStatusText> {
-    project_eips(snapshot, &Overlay::default())
-        .iter()
-        .find(|u| u.name().as_str() == name)
-        .expect("there")
-        .patch()
+    patch(project_eips(snapshot, &Overlay::default()).iter().find(|u| u.name().as_str() == name).expect("there"))
         .map(|patch| patch.status)
 }
 
@@ -29,7 +27,7 @@ fn after(snapshot: &Snapshot, name: &str) -> Snapshot {
     let projections = project_eips(snapshot, &Overlay::default());
     let projection = projections.iter().find(|eip| eip.name().as_str() == name).expect("there");
     let mut after = snapshot.clone();
-    let eip = patched_eip(projection.eip, &projection.patch().expect("something to write"));
+    let eip = patched_eip(projection.eip, &patch(projection).expect("something to write"));
     after.eips.insert(name.into(), Arc::new(eip));
     after
 }
@@ -51,7 +49,7 @@ fn status_is_exactly_as_from_openelb() {
     );
     assert_eq!((status.usage, status.pool_size, status.occupied, status.ready, status.v4), (2, 3, false, true, true));
     assert_eq!((status.first_ip.as_deref(), status.last_ip.as_deref()), (Some("192.0.2.91"), Some("192.0.2.93")));
-    assert_eq!(conditions_of(&before, "a"), ["Ready True Ready", "Exhausted False FreeAddresses"]);
+    assert_eq!(conditions_of(&before, "a"), ["Ready True Ready", "Exhausted False Ready"]);
     assert_eq!(written(&after(&before, "a"), "a"), None, "no further write");
 }
 
@@ -89,7 +87,7 @@ fn held_excluded_addresses_do_not_make_an_eip_full() {
     let held = |n: u8| {
         service(&format!("n/s{n}")).with(|s| {
             s.ingress = [IngressAddress::Ip(IpAddr::from([10, 0, 0, n]))].into();
-            s.remembered = s.addresses().collect();
+            s.record = ironlb_model::Record::of(s.addresses());
         })
     };
     let some = snapshot(std::slice::from_ref(&pool), &[held(1), held(2)]);
@@ -125,22 +123,22 @@ fn each_fault_is_a_condition() {
         let shown: Vec<String> = conditions_of(&snapshot, name);
         assert_eq!(shown, more, "{name}");
     };
-    let free = "Exhausted False FreeAddresses";
+    let free = "Exhausted False Ready";
     all("first", &["Ready True Ready", free]);
-    all("overlaps", &["Ready True Ready", free, "Overlapping True Overlapping"]);
-    all("second", &["Ready True Ready", free, "SecondDefault True SecondDefault"]);
-    all("bad", &["Ready False Unreadable", "Exhausted True NoFreeAddress", "InvalidField True InvalidField"]);
-    all("off", &["Ready True Disabled", free]);
-    all("going", &["Ready True Deleting", free]);
+    all("overlaps", &["Ready True Ready", free, "EipOverlap True EipOverlap"]);
+    all("second", &["Ready True Ready", free, "FieldIgnored True FieldIgnored"]);
+    all("bad", &["Ready False InvalidField", "Exhausted True Exhausted", "InvalidField True InvalidField"]);
+    all("off", &["Ready True EipUnavailable", free]);
+    all("going", &["Ready True EipUnavailable", free]);
     all("vip", &["Ready True Ready", free, "ServedAsLayer2 True ServedAsLayer2"]);
-    all("shrunk", &["Ready True Ready", free, "HeldOutside True HeldOutside"]);
+    all("shrunk", &["Ready True Ready", free, "AddressNotInEip True AddressNotInEip"]);
     let message = |name: &str, kind: &str| {
         let all = project_eips(&snapshot, &Overlay::default());
         let one = all.iter().find(|u| u.name().as_str() == name).unwrap();
         one.conditions.iter().find(|c| c.kind == kind).unwrap().message.clone()
     };
     assert_eq!(message("bad", "InvalidField"), "spec.address: x is no address; spec.priority: y is no number");
-    assert!(message("overlaps", "Overlapping").starts_with("10.0.0.9 is also in Eip first"));
+    assert!(message("overlaps", "EipOverlap").starts_with("10.0.0.9 is also in Eip first"));
     assert_eq!(
         written(&snapshot, "shrunk").unwrap().used.len(),
         1,
@@ -162,7 +160,7 @@ fn second_default_eip_is_reported_only_for_the_same_family() {
     ] {
         let snapshot = snapshot(&eips, &[]);
         let all = project_eips(&snapshot, &Overlay::default());
-        let second = all.iter().filter(|u| u.conditions.iter().any(|c| c.kind == SECOND_DEFAULT));
+        let second = all.iter().filter(|u| u.conditions.iter().any(|c| c.kind == "FieldIgnored"));
         assert_eq!(second.map(|u| u.name().as_str()).collect::<Vec<_>>(), seconds);
     }
 }
@@ -174,19 +172,19 @@ fn weights_without_effect_are_reported() {
     let of = |name: &str, address: &str, policy| service(name).holds(&[address]).with(|s| s.traffic_policy = policy);
     let local = of("n/local", "10.0.0.1", TrafficPolicy::Local);
     let conditions_with = |services: &[Service]| conditions_of(&snapshot(std::slice::from_ref(&pool), services), "a");
-    let well = ["Ready True Ready", "Exhausted False FreeAddresses"];
+    let well = ["Ready True Ready", "Exhausted False Ready"];
     assert_eq!(conditions_with(std::slice::from_ref(&local)), well);
     let all = [local, of("n/one", "10.0.0.2", TrafficPolicy::Cluster), of("n/two", "10.0.0.3", TrafficPolicy::Cluster)];
-    assert_eq!(conditions_with(&all), [well[0], well[1], "NotWeighted True NotWeighted"]);
+    assert_eq!(conditions_with(&all), [well[0], well[1], "FieldIgnored True FieldIgnored"]);
     let snapshot = snapshot(&[pool], &all);
     let conditions = project_eips(&snapshot, &Overlay::default()).remove(0).conditions;
-    let message = &conditions.iter().find(|condition| condition.kind == NOT_WEIGHTED).unwrap().message;
+    let message = &conditions.iter().find(|condition| condition.kind == "FieldIgnored").unwrap().message;
     assert!(message.contains("for 2 Services") && message.contains("the first is n/one"), "{message}");
 }
 
 #[test]
 fn old_condition_is_removed_and_conditions_of_others_stay() {
-    let stale = condition(OVERLAPPING, ConditionStatus::True, OVERLAPPING, "m".to_owned());
+    let stale = condition("EipOverlap", ConditionStatus::True, "EipOverlap", "m".to_owned());
     let theirs = condition("example.org/Mark", ConditionStatus::True, "R", "m".to_owned());
     let pool = eip("a", "10.0.0.1").with(|e| e.status.conditions = vec![stale, theirs]);
     let kinds: Vec<_> =
@@ -212,10 +210,10 @@ fn too_long_list_is_cut_and_counters_stay_exact() {
     let many: Vec<_> = (0..20_001).map(|n| held(n, "s")).collect();
     let status = written(&snapshot(&[eip("a", "10.0.0.0/8")], &many), "a").unwrap();
     assert_eq!((status.used.len(), status.usage), (MAX_USED_ENTRIES, 20_001));
-    assert!(status.conditions.iter().any(|c| c.condition.kind == USED_TRUNCATED));
+    assert!(status.conditions.iter().any(|c| c.condition.kind == "StatusTruncated"));
     assert!(!status.used.contains_key("10.0.78.32"), "the highest addresses are left out");
     let some = written(&snapshot(&[eip("a", "10.0.0.0/8")], &many[..20_000]), "a").unwrap();
-    assert!(some.conditions.iter().all(|c| c.condition.kind != USED_TRUNCATED));
+    assert!(some.conditions.iter().all(|c| c.condition.kind != "StatusTruncated"));
 
     let long: Vec<_> = (0..10_000).map(|n| held(n, &"x".repeat(57))).collect();
     let status = written(&snapshot(&[eip("a", "10.0.0.0/8")], &long), "a").unwrap();
@@ -233,7 +231,7 @@ fn aggregate_with_addresses_outside_the_eip_is_reported() {
         });
         let now = snapshot(&[pool], &[]);
         let all = project_eips(&now, &Overlay::default());
-        all[0].conditions.iter().find(|c| c.kind == AGGREGATE_NOT_ADVERTISED).map(|c| c.message.clone())
+        all[0].conditions.iter().find(|c| c.kind == "FieldIgnored").map(|c| c.message.clone())
     };
     let text = message("192.0.2.96-192.0.2.99", Announcement::Bgp).expect("a condition");
     assert!(text.starts_with("spec.bgp.aggregationLength: 192.0.2.96/27 is not advertised"), "{text}");
@@ -260,7 +258,7 @@ fn nodes_without_a_discard_route_are_reported_on_the_eip() {
     let message = |now: &Snapshot, name: &str| {
         let all = project_eips(now, &Overlay::default());
         let one = all.iter().find(|u| u.name().as_str() == name).expect("there");
-        one.conditions.iter().find(|c| c.kind == DISCARD_ROUTE_MISSING).map(|c| c.message.clone())
+        one.conditions.iter().find(|c| c.kind == "DiscardRouteMissing").map(|c| c.message.clone())
     };
     report(&mut now, "n1", &["192.0.2.0/24"]);
     assert_eq!(
@@ -284,7 +282,7 @@ fn held_reservations_are_reported() {
     let held = |services: &[Service]| {
         let now = snapshot(&[pool()], services);
         let conditions = project_eips(&now, &Overlay::default()).remove(0).conditions;
-        conditions.into_iter().find(|c| c.kind == RESERVATION_HELD).map(|c| c.message)
+        conditions.into_iter().find(|c| c.kind == "ReservationHeld").map(|c| c.message)
     };
     let message = held(&[service("n/a").holds(&["10.0.0.1"]), service("n/web")]).expect("a condition");
     assert!(message.contains("10.0.0.1, held by Service n/a"), "{message}");
@@ -298,7 +296,7 @@ fn eip_is_exhausted_if_only_reserved_addresses_are_free() {
     let services = [service("n/a").holds(&["10.0.0.1"]), service("n/b").holds(&["10.0.0.2"]), service("n/c")];
     let exhausted = |snapshot: &Snapshot| {
         let shown = project_eips(snapshot, &Overlay::default()).remove(0);
-        let one = shown.conditions.into_iter().find(|c| c.kind == EXHAUSTED).expect("always there");
+        let one = shown.conditions.into_iter().find(|c| c.kind == "Exhausted").expect("always there");
         (one.status == ConditionStatus::True, one.message, shown.occupied)
     };
     let mut full = snapshot(&[pool()], &services);
@@ -314,18 +312,18 @@ fn eip_is_exhausted_if_only_reserved_addresses_are_free() {
 #[test]
 fn partly_unreadable_eip_reports_that() {
     let pool = eip("a", "10.0.0.1-10.0.0.4").with(|e| e.withholds = true);
-    assert_eq!(conditions_of(&snapshot(&[pool], &[]), "a")[0], "Ready True Withholding");
+    assert_eq!(conditions_of(&snapshot(&[pool], &[]), "a")[0], "Ready True EipUnavailable");
 }
 
 #[test]
 fn eip_shows_how_many_addresses_it_gives_out() {
     let pool = eip("a", "192.168.0.0/30").default_eip();
-    let held = service("n/s").holds(&["192.168.0.1"]).with(|s| s.remembered = ips(&["192.168.0.1"]).into());
+    let held = service("n/s").holds(&["192.168.0.1"]).with(|s| s.record = record(&["192.168.0.1"]));
     let mut snapshot = snapshot(&[pool], &[held]);
     add_node(&mut snapshot, "n1", "192.168.0.2", &[("eth0", &["192.168.0.2/24"])]);
     add_node(&mut snapshot, "n2", "192.168.0.3", &[("eth0", &["192.168.0.3/24"])]);
     let shown = project_eips(&snapshot, &Overlay::default()).remove(0);
-    let status = shown.patch().unwrap().status;
+    let status = patch(&shown).unwrap().status;
     assert_eq!((status.usage, status.pool_size, status.occupied), (1, 1, true));
     let message = |kind: &str| shown.conditions.iter().find(|c| c.kind == kind).unwrap().message.clone();
     assert!(message("Exhausted").starts_with("1 of 1 IPv4 address in use"), "{}", message("Exhausted"));
@@ -340,7 +338,7 @@ fn only_addresses_that_ironlb_keeps_are_in_use() {
     for (given_by_ironlb, usage) in [(true, 1), (false, 0)] {
         let held = service("n/s").holds(&["192.168.0.3"]).with(|s| {
             if given_by_ironlb {
-                s.remembered = ips(&["192.168.0.3"]).into();
+                s.record = record(&["192.168.0.3"]);
             }
         });
         let mut snapshot = snapshot(&[eip("a", "192.168.0.0/29")], &[held]);
@@ -357,8 +355,8 @@ fn conflict_names_the_address_and_the_host() {
         let conflicts = ips(addresses).into_iter().map(|address| (address, conflict.clone())).collect();
         let snapshot = snapshot(&[pool], &[service("n/a").holds(&["10.0.0.1"])]);
         let conditions = project_eips(&snapshot, &Overlay { conflicts, ..Overlay::default() }).remove(0).conditions;
-        let condition = conditions.into_iter().find(|c| c.kind == CONFLICT)?;
-        assert_eq!((condition.status, condition.reason.as_str()), (ConditionStatus::True, "Conflict"));
+        let condition = conditions.into_iter().find(|c| c.kind == "AddressConflict")?;
+        assert_eq!((condition.status, condition.reason.as_str()), (ConditionStatus::True, "AddressConflict"));
         Some(condition.message)
     };
     let with = |detection| eip("a", "10.0.0.1-10.0.0.2").with(|e| e.conflict_detection = detection);

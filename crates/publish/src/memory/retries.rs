@@ -17,6 +17,8 @@ pub struct Retry {
     pub message: String,
     /// The write failed because the object had changed. The wait ends as soon as the snapshot shows a newer version than this.
     pub stale: Option<ResourceVersion>,
+    /// The uid of the Service. The wait ends if the Service is created again.
+    pub uid: Option<String>,
 }
 
 impl Retry {
@@ -29,7 +31,7 @@ impl Retry {
         now: Timestamp,
     ) -> Self {
         let attempts = earlier.map_or(0, |retry| retry.attempts).saturating_add(1);
-        Self { attempts, until: now + delay(&object.to_string(), attempts), message, stale }
+        Self { attempts, until: now + delay(&object.to_string(), attempts), message, stale, uid: None }
     }
 }
 

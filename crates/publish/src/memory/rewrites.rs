@@ -1,27 +1,34 @@
-//! Another program undoes a write of the controller again and again. The controller then waits longer before each repetition.
+//! Another controller undoes a write of ironlb again and again. ironlb then waits longer before each repetition.
 //!
 //! A write is a repetition if the object should show the same as after the last write of this kind. So news is never delayed. The wait doubles,
-//! so it is about as long as the other program has kept on.
+//! so it is about as long as the other controller has kept on.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{ObjectRef, Timestamp, fnv};
+use ironlb_model::{ObjectRef, Service, Snapshot, Timestamp, fnv};
 
-/// So many repetitions do not wait. Chosen: a person may replace a manifest twice in a minute.
+use crate::in_flight::Write;
+
+/// So many repetitions do not wait. Chosen: a person may replace a manifest twice in a row.
 const AT_ONCE: u32 = 2;
 /// The first wait. Chosen: much longer than a write, and too short for a user to mind.
 const FIRST: Duration = Duration::from_secs(5);
-/// The longest wait. Chosen, as for a contended status.
+/// The longest wait. Chosen: long enough for an administrator to notice, and it ends without an action by the user.
 const LONGEST: Duration = Duration::from_mins(10);
-/// A write is forgotten if no repetition follows within this time after its wait. Chosen: slower programs cause no load.
-const HOLDS: Duration = Duration::from_mins(1);
+/// A write is forgotten if no repetition follows within this time after its wait. Chosen: slower controllers cause no load, and a wait
+/// would only leave the Service without its address for longer.
+const HOLDS: Duration = Duration::from_secs(20);
+
+/// The kind of a write that changes the addresses of a Service.
+const ADDRESSES: &str = "Addresses";
 
 /// What a write makes of an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Aim {
-    /// The [`category`](crate::Action::category) of the action.
+    /// [`ADDRESSES`], or the [`category`](crate::Action::category) of the action.
     kind: &'static str,
     /// A hash, because the controller may write 10,000 Services in a minute.
     hash: u64,
@@ -31,11 +38,18 @@ impl Aim {
     pub(crate) fn new(kind: &'static str, wanted: &impl Debug) -> Self {
         Self { kind, hash: fnv(format!("{wanted:?}").bytes()) }
     }
+
+    /// The Service should have these addresses. A Service that was created again has another uid, so its writes repeat none.
+    pub(crate) fn addresses(service: &Service, addresses: &[IpAddr]) -> Self {
+        Self::new(ADDRESSES, &(&service.uid, addresses))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct LastWrite {
-    hash: u64,
+    aim: Aim,
+    /// Of a Service: its addresses after the write.
+    addresses: Vec<IpAddr>,
     repetitions: u32,
     /// The next repetition waits until this time.
     not_before: Timestamp,
@@ -46,21 +60,38 @@ pub(super) struct Rewrites(BTreeMap<(ObjectRef, &'static str), LastWrite>);
 
 impl Rewrites {
     /// Notes a write that succeeded. True if it is the first one that had to wait.
-    pub(super) fn on_written(&mut self, object: &ObjectRef, Aim { kind, hash }: Aim, now: Timestamp) -> bool {
-        let key = (object.clone(), kind);
-        let last = self.0.get(&key).filter(|last| last.hash == hash);
+    pub(super) fn on_written(&mut self, object: &ObjectRef, write: &Write, now: Timestamp) -> bool {
+        let (aim, key) = (write.aim, (object.clone(), write.aim.kind));
+        let last = self.0.get(&key).filter(|last| last.aim == aim);
         let repetitions = last.map_or(0, |last| last.repetitions.saturating_add(1));
         let doubled = |times| FIRST.saturating_mul(2_u32.saturating_pow(times)).min(LONGEST);
-        let wait = repetitions.checked_sub(AT_ONCE).map_or(Duration::ZERO, doubled);
-        self.0.insert(key, LastWrite { hash, repetitions, not_before: now + wait });
+        let not_before = now + repetitions.checked_sub(AT_ONCE).map_or(Duration::ZERO, doubled);
+        self.0.insert(key, LastWrite { aim, addresses: write.addresses.clone(), repetitions, not_before });
         repetitions == AT_ONCE + 1
     }
 
     /// The time until which this write waits, if it does. `aim` takes microseconds, so it is called only if a write of the object waits.
     pub(super) fn not_before(&self, object: &ObjectRef, aim: impl Fn() -> Aim, now: Timestamp) -> Option<Timestamp> {
         let of_object = self.0.range((object.clone(), "")..).take_while(|((other, _), _)| other == object);
-        let mut waiting = of_object.filter(|(_, last)| last.not_before > now);
-        waiting.find(|((_, kind), last)| aim() == Aim { kind, hash: last.hash }).map(|(_, last)| last.not_before)
+        of_object
+            .map(|(_, last)| last)
+            .find(|last| last.not_before > now && last.aim == aim())
+            .map(|last| last.not_before)
+    }
+
+    /// The Services that wait for an address that was removed from their status, each with the end of its wait.
+    pub(super) fn contended<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        now: Timestamp,
+    ) -> impl Iterator<Item = (&'a Service, Timestamp)> {
+        self.0.iter().filter(move |(_, last)| last.not_before > now).filter_map(|((object, _), last)| {
+            let ObjectRef::Service(id) = object else { return None };
+            let service = snapshot.services.get(id)?;
+            let is_undone = last.addresses.iter().any(|address| service.addresses().all(|held| held != *address));
+            (is_undone && last.aim == Aim::addresses(service, &last.addresses))
+                .then_some((service.as_ref(), last.not_before))
+        })
     }
 
     pub(super) fn forget_old(&mut self, now: Timestamp) {

@@ -3,9 +3,9 @@ use std::sync::Arc;
 use ironlb_model::{Service, ServiceId};
 
 use super::*;
-use crate::condition::ADDRESS_ASSIGNED;
 use crate::testing::*;
 use crate::{Action, Step, step};
+use ironlb_model::ADDRESS_ASSIGNED;
 
 /// One Service, one Eip, and the controller's memory.
 struct TestCluster {
@@ -17,7 +17,9 @@ impl TestCluster {
     fn new() -> Self {
         let mut snapshot = snapshot(&[eip("a", "10.0.0.1-10.0.0.9").default_eip()], &[service("n/s")]);
         // The status of the Eip is already correct, so it needs no write.
-        let text = crate::eip::project_eips(&snapshot, &Overlay::default())[0].patch().expect("never written").status;
+        let text = crate::eip::patch(&ironlb_diagnose::project_eips(&snapshot, &Overlay::default())[0])
+            .expect("never written")
+            .status;
         let eip = Arc::make_mut(snapshot.eips.get_mut(&EipName::from("a")).unwrap());
         (eip.status.pool_size, eip.status.v4, eip.status.ready) = (text.pool_size, text.v4, text.ready);
         (eip.status.first_ip, eip.status.last_ip) = (text.first_ip, text.last_ip);
@@ -67,7 +69,10 @@ fn write_in_flight_is_not_repeated() {
     cluster.show(|s| s.version = ResourceVersion(6));
     assert_eq!(cluster.patch(4), None, "only an older change");
     cluster.show(|s| s.version = ResourceVersion(7));
-    assert!(cluster.patch(5).is_some(), "the watch has shown the write, and another program emptied the status again");
+    assert!(
+        cluster.patch(5).is_some(),
+        "the watch has shown the write, and another controller emptied the status again"
+    );
     cluster.answer(id, written(9), 6);
     assert_eq!(cluster.memory.in_flight().services().count(), 1, "a second outcome for one action is ignored");
 }
@@ -246,10 +251,10 @@ fn controller_pauses_after_three_reversals_of_a_status() {
     assert!(patch.conditions.iter().any(|write| matches!(
         write,
         ironlb_model::ConditionWrite::Set { condition, .. } if condition.kind == ADDRESS_ASSIGNED
-            && condition.reason == "StatusContended"
-            && condition.message.starts_with("other-lb changed the status back")
+            && condition.reason == "WritesReverted"
+            && condition.message.starts_with("other-lb keeps changing the status back")
     )));
-    assert!(cluster.memory.first_contention_end().is_some());
+    assert!(step.next_wake.is_some());
 
     // After the pause, the controller tries again.
     let patched_id =
@@ -261,17 +266,33 @@ fn controller_pauses_after_three_reversals_of_a_status() {
         s.version = ResourceVersion(version);
     });
     assert!(service_patches(&cluster.step(at + 1)).is_empty());
-    let step = cluster.step(at + 600_001);
+    let step = cluster.step(at + 5000);
     assert_ne!(service_patches(&step)["n/s"].ingress, None);
 }
 
 #[test]
-fn lost_status_is_no_contention() {
-    let mut cluster = TestCluster::new();
-    for (round, at) in [(0_u64, 0), (1, 40_000), (2, 80_000), (3, 120_000)] {
-        let id = cluster.patch(at).unwrap_or_else(|| panic!("round {round}"));
-        cluster.answer(id, written(10 * round + 11), at);
-        cluster.show(|s| s.version = ResourceVersion(10 * round + 12));
+fn slow_reversals_and_recreated_services_do_not_wait() {
+    for (interval, is_recreated) in [(40_000, false), (1000, true)] {
+        let mut cluster = TestCluster::new();
+        for round in 0..10 {
+            let at = round * interval;
+            let step = cluster.step(at);
+            assert_ne!(service_patches(&step)["n/s"].ingress, None, "round {round} of {interval} ms");
+            cluster.answer(step.actions[0].id, written(10 * round + 11), at);
+            cluster.show(|s| {
+                s.version = ResourceVersion(10 * round + 12);
+                s.uid = if is_recreated { round.to_string() } else { s.uid.clone() };
+            });
+        }
     }
-    assert_eq!(cluster.memory.first_contention_end(), None);
+}
+
+#[test]
+fn recreated_service_does_not_wait_for_the_failures_of_the_old_one() {
+    let mut cluster = TestCluster::new();
+    let id = cluster.patch(0).expect("an address");
+    cluster.answer(id, refused("too large"), 0);
+    assert!(cluster.patch(1).is_none());
+    cluster.show(|s| s.uid = "new".to_owned());
+    assert!(cluster.patch(2).is_some());
 }

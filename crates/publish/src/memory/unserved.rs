@@ -6,9 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ironlb_ipam::{NotOurs, Plan, how_to_opt_in};
-use ironlb_model::{Event, EventType, ObjectRef, ServiceId, Snapshot, Timestamp};
-
-use crate::event;
+use ironlb_model::{Event, EventType, ObjectRef, Reason, ServiceId, Snapshot, Timestamp};
 
 /// Chosen: the API server keeps an Event for an hour by default.
 const REPEAT: Duration = Duration::from_mins(50);
@@ -37,7 +35,7 @@ impl Unserved {
         let (mut before, mut events, mut has_more) = (std::mem::take(&mut self.told), Vec::new(), false);
         for entry in &plan.services {
             let (service, Err(why)) = (&entry.service, entry.verdict.ours) else { continue };
-            let Some(mend) = how_to_opt_in(service, why, snapshot) else { continue };
+            let Some(fix) = how_to_opt_in(service, why, snapshot) else { continue };
             let told = before.remove(&service.id);
             if let Some(told) = told.filter(|(uid, reason, due)| *uid == service.uid && *reason == why && *due > now) {
                 self.told.insert(service.id.clone(), told);
@@ -48,8 +46,8 @@ impl Unserved {
                     object: ObjectRef::Service(service.id.clone()),
                     uid: service.uid.clone(),
                     kind: EventType::Warning,
-                    reason: event::NOT_SERVED,
-                    message: format!("{}: ironlb does not serve this Service, because {mend}", why.category()),
+                    reason: Reason::NotServed.name(),
+                    message: format!("ironlb does not serve this Service, because {fix}"),
                 });
             } else {
                 has_more = true;
@@ -76,7 +74,7 @@ mod tests {
     fn told(now: &mut Snapshot, memory: &mut crate::Memory, at: u64) -> (Vec<String>, Option<Timestamp>) {
         let steps = settle(now, memory, seconds(at));
         let messages = steps.iter().flat_map(|step| &step.actions).filter_map(|planned| match &planned.action {
-            Action::Emit(event) if event.reason == event::NOT_SERVED => Some(event.message.clone()),
+            Action::Emit(event) if event.reason == Reason::NotServed => Some(event.message.clone()),
             Action::PatchService(patch) => panic!("{patch:?}"),
             _ => None,
         });
@@ -88,11 +86,11 @@ mod tests {
         let s = || plain("n/s");
         let of_class = |class: &str| s().with(|s| s.load_balancer_class = Some(class.to_owned()));
         for (service, is_default, want) in [
-            (s().with(|s| s.opt_in = OptIn::Mistaken), false, "OtherAnnotation"),
-            (s(), true, "NotAnnotated"),
-            (s().eip("a"), false, "NotAnnotated"),
-            (s().requested(&["10.0.0.1"]), false, "NotAnnotated"),
-            (of_class("ironlb"), false, "OtherClass"),
+            (s().with(|s| s.opt_in = OptIn::Mistaken), false, "is not exactly"),
+            (s(), true, "has no annotation"),
+            (s().eip("a"), false, "has no annotation"),
+            (s().requested(&["10.0.0.1"]), false, "has no annotation"),
+            (of_class("ironlb"), false, "loadBalancerClass"),
             (s(), false, ""),
             (s().requested(&["192.0.2.1"]), false, ""),
             (s().holds(&["192.0.2.1"]), true, ""),
@@ -102,7 +100,7 @@ mod tests {
         ] {
             let pool = eip("a", "10.0.0.1").with(|eip| eip.is_default = is_default);
             let (messages, _) = told(&mut snapshot(&[pool], std::slice::from_ref(&service)), &mut memory(), 0);
-            assert_eq!(messages.concat().split(':').next(), Some(want), "{service:?}");
+            assert!(messages.concat().contains(want) && messages.is_empty() == want.is_empty(), "{service:?}");
         }
         let mut beside = snapshot(&[eip("a", "10.0.0.1").default_eip()], &[s()]);
         let other = OtherLoadBalancer { product: Product::MetalLb, object: String::new(), serves_classless: true };

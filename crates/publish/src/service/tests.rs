@@ -19,9 +19,9 @@ fn allocated_address_is_in_status_label_and_record() {
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1").default_eip()], &[service("n/s")])).unwrap();
     assert_eq!(*shown.ingress, [IngressAddress::Ip(ip("10.0.0.1"))]);
     assert_eq!(shown.label, Some(EipName::from("a")));
-    assert_eq!(*shown.record.addresses, ips(&["10.0.0.1"]));
+    assert_eq!(shown.record.allocated().collect::<Vec<_>>(), ips(&["10.0.0.1"]));
     assert_eq!(assigned_of(&shown), (ConditionStatus::True, "Assigned", "10.0.0.1 from Eip a"));
-    assert_eq!(shown.conditions[1].reason, "NoSpeaker");
+    assert_eq!(shown.conditions[1].reason, "SpeakerNotReady");
 }
 
 #[test]
@@ -29,10 +29,10 @@ fn new_address_is_recorded_until_a_node_announces_it() {
     let pool = eip("a", "10.0.0.1").default_eip();
     let mut new = snapshot(std::slice::from_ref(&pool), &[service("n/s")]);
     assert_eq!(projected(&new).unwrap().record.unannounced, ips(&["10.0.0.1"]));
-    let restored = service("n/s").with(|s| s.remembered = ips(&["10.0.0.1"]).into());
+    let restored = service("n/s").with(|s| s.record = record(&["10.0.0.1"]));
     assert!(projected(&snapshot(&[pool], &[restored])).unwrap().record.unannounced.is_empty());
     // The first address was used by another host.
-    let written = service("n/s").holds(&["10.0.0.1"]).with(|s| s.unannounced = ips(&["10.0.0.9", "10.0.0.1"]));
+    let written = service("n/s").holds(&["10.0.0.1"]).with(|s| s.record.unannounced = ips(&["10.0.0.9", "10.0.0.1"]));
     new.services.insert(written.id.clone(), std::sync::Arc::new(written));
     assert_eq!(projected(&new).unwrap().record.unannounced, ips(&["10.0.0.9", "10.0.0.1"]));
     add_speaker(&mut new, "n1", &[("10.0.0.1", "eth0")], &[]);
@@ -62,9 +62,9 @@ fn request_for_a_missing_family_is_reported() {
 fn condition_without_an_address_says_why_and_what_to_do() {
     let shown = projected(&snapshot(&[], &[service("n/s")])).unwrap();
     let (status, reason, message) = assigned_of(&shown);
-    assert_eq!((status, reason), (ConditionStatus::False, "NoEip"));
+    assert_eq!((status, reason), (ConditionStatus::False, "NoMatchingEip"));
     assert!(message.contains("create an Eip with IPv4 addresses"), "{message}");
-    assert_eq!((shown.ingress.len(), shown.label, shown.conditions.len()), (0, None, 1));
+    assert_eq!((shown.ingress.len(), shown.label, shown.conditions.len()), (0, None, 2));
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn refused_request_is_reported_beside_the_kept_address() {
     let held = service("n/s").holds(&["10.0.0.1"]).requested(&["10.9.9.9"]);
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1")], &[held])).unwrap();
     let (status, reason, message) = assigned_of(&shown);
-    assert_eq!((status, reason), (ConditionStatus::True, "WishOutsideEveryEip"));
+    assert_eq!((status, reason), (ConditionStatus::True, "RequestedAddressNotInEip"));
     assert!(message.starts_with("10.0.0.1 from Eip a; the requested address 10.9.9.9 is in no Eip"), "{message}");
 }
 
@@ -81,7 +81,7 @@ fn missing_family_is_an_error_only_if_it_is_required() {
     let four = eip("a", "10.0.0.1").default_eip();
     for (policy, status, reason) in [
         (FamilyPolicy::PreferDualStack, ConditionStatus::True, "Assigned"),
-        (FamilyPolicy::RequireDualStack, ConditionStatus::False, "WrongFamily"),
+        (FamilyPolicy::RequireDualStack, ConditionStatus::False, "NoMatchingEip"),
     ] {
         let shown = projected(&snapshot(std::slice::from_ref(&four), &[service("n/s").dual(policy)])).unwrap();
         let condition = assigned_of(&shown);
@@ -92,33 +92,33 @@ fn missing_family_is_an_error_only_if_it_is_required() {
 
 #[test]
 fn lost_addresses_stay_recorded_until_the_service_gets_them_back() {
-    let lost = service("n/s").with(|s| s.remembered = ips(&["10.0.0.1"]).into());
+    let lost = service("n/s").with(|s| s.record = record(&["10.0.0.1"]));
     let off = eip("a", "10.0.0.1").default_eip().with(|e| e.disabled = true);
     let shown = projected(&snapshot(&[off], std::slice::from_ref(&lost))).unwrap();
-    assert_eq!((shown.ingress.len(), shown.record.addresses.to_vec()), (0, ips(&["10.0.0.1"])));
-    let dual = lost.dual(FamilyPolicy::PreferDualStack).with(|s| s.remembered = ips(&["10.0.0.1", "fd00::1"]).into());
+    assert_eq!((shown.ingress.len(), shown.record.allocated().collect()), (0, ips(&["10.0.0.1"])));
+    let dual = lost.dual(FamilyPolicy::PreferDualStack).with(|s| s.record = record(&["10.0.0.1", "fd00::1"]));
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1").default_eip()], &[dual])).unwrap();
-    assert_eq!(*shown.record.addresses, ips(&["10.0.0.1", "fd00::1"]));
+    assert_eq!(shown.record.allocated().collect::<Vec<_>>(), ips(&["10.0.0.1", "fd00::1"]));
 }
 
 #[test]
 fn label_follows_the_first_vip_and_stays_without_an_eip() {
     let held = service("n/s").holds(&["10.0.0.1"]).with(|s| {
-        s.remembered = ips(&["10.0.0.1"]).into();
+        s.record = record(&["10.0.0.1"]);
         s.eip_label = Some("old".into());
     });
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1")], std::slice::from_ref(&held))).unwrap();
     assert_eq!(shown.label, Some("a".into()));
     let shown = projected(&snapshot(&[], std::slice::from_ref(&held))).unwrap();
     assert_eq!(shown.label, Some("old".into()));
-    assert_eq!(assigned_of(&shown).1, "PoolMissing");
+    assert_eq!(assigned_of(&shown).1, "AddressNotInEip");
 }
 
 #[test]
 fn leaving_service_keeps_nothing_of_ironlb() {
     let left = service("n/s").holds(&["10.0.0.1"]).with(|s| {
-        s.opt_in = OptIn::Absent;
-        s.remembered = ips(&["10.0.0.1"]).into();
+        s.opt_in = OptIn::Other;
+        s.record = record(&["10.0.0.1"]);
         s.ingress.push(IngressAddress::Foreign("lb.example.org".to_owned()));
         s.eip_label = Some("a".into());
     });
@@ -159,11 +159,11 @@ fn one_patch_writes_everything() {
     let (patch, events) = patch_of(&fresh).unwrap();
     assert_eq!(patch.ingress, Some(vec![IngressAddress::Ip(ip("10.0.0.1"))]));
     assert_eq!(patch.label, Some(Change::Set("a".into())));
-    assert_eq!(patch.addresses, Some(Change::Set("10.0.0.1".to_owned())));
+    assert_eq!(patch.record.unwrap().addresses, record(&["10.0.0.1"]).addresses);
     assert!(patch.remove_finalizer);
-    assert_eq!(patch.conditions.len(), 2);
+    assert_eq!(patch.conditions.len(), 3);
     assert_eq!(events[0], "Normal AssignIP: success to assign ip: 10.0.0.1");
-    assert!(events[1].starts_with("Warning SetBalancer: NoSpeaker: no speaker reports"), "{events:?}");
+    assert!(events[1].starts_with("Warning SetBalancer: SpeakerNotReady: no speaker reports"), "{events:?}");
     assert_eq!(patch_of(&snapshot(&[pool()], &[after(&fresh)])), None);
 }
 
@@ -184,7 +184,7 @@ fn vip_in_external_ips_of_another_service_causes_one_event() {
     let listed = snapshot(&[pool()], &[holder, lister.clone()]);
     let (patch, events) = patch_of(&listed).unwrap();
     let [event] = &events[..] else { panic!("{events:?}") };
-    assert!(event.starts_with("Warning VipInExternalIps: a Service of another namespace lists 10.0.0.1"), "{event}");
+    assert!(event.starts_with("Warning ExternalIpConflict: a Service of another namespace lists 10.0.0.1"), "{event}");
     assert_eq!(patch.ingress, None);
     assert_eq!(patch_of(&snapshot(&[pool()], &[after(&listed), lister])), None);
 }
@@ -198,11 +198,11 @@ fn refusal_causes_one_event() {
         ),
         (
             service("n/s").requested(&["10.9.9.9"]),
-            "Warning ConstructRequest: failed to construct allocate request: WishOutsideEveryEip",
+            "Warning ConstructRequest: failed to construct allocate request: RequestedAddressNotInEip",
         ),
         (
             service("n/s").requested(&["10.0.0.9"]).eip("a"),
-            "Warning AssignIPFailed: WishOutsideEip: the requested address 10.0.0.9 is not in",
+            "Warning AssignIPFailed: RequestedAddressNotInEip: the requested address 10.0.0.9 is not in",
         ),
     ] {
         let refused = snapshot(&[pool()], &[one]);
@@ -284,12 +284,12 @@ fn only_services_that_were_ours_are_cleared() {
     let left = after(&snapshot(&[pool()], &[service("n/s")])).with(|s| s.opt_in = OptIn::Absent);
     let (patch, events) = patch_of(&snapshot(&[pool()], &[left])).unwrap();
     assert_eq!(
-        (patch.ingress, patch.label, patch.addresses),
-        (Some(vec![]), Some(Change::Remove), Some(Change::Remove))
+        (patch.ingress, patch.label, patch.record),
+        (Some(vec![]), Some(Change::Remove), Some(Record::default()))
     );
     assert!(
         patch.conditions.iter().all(|write| matches!(write, ConditionWrite::Remove { .. }))
-            && patch.conditions.len() == 2
+            && patch.conditions.len() == 3
     );
     assert_eq!(events, ["Normal ReleaseIP: success to release ip: 10.0.0.1"]);
     let never = service("n/s").with(|s| s.opt_in = OptIn::Absent);

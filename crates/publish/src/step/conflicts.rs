@@ -5,9 +5,9 @@ use std::sync::Arc;
 use ironlb_ipam::AddressConflict;
 use ironlb_model::{ConflictDetection, Eip, EipName, ServiceId, Snapshot};
 
-use crate::condition::CONFLICT;
 use crate::testing::*;
-use crate::{Action, Memory, Step, explain};
+use crate::{Action, Memory, Step};
+use ironlb_diagnose::explain;
 
 /// An Eip with two addresses.
 fn two(detection: ConflictDetection) -> Eip {
@@ -31,13 +31,14 @@ fn conflict_causes_one_event_and_ends_by_itself() {
     let mut memory = memory();
     settle(&mut snapshot, &mut memory, 1);
     // A node has announced the address, so the Service keeps it.
-    Arc::make_mut(snapshot.services.get_mut(&ServiceId::new("n", "a")).unwrap()).unannounced.clear();
+    Arc::make_mut(snapshot.services.get_mut(&ServiceId::new("n", "a")).unwrap()).record.unannounced.clear();
     report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 0xee, 7)]);
     let (rest, events) = settle(&mut snapshot, &mut memory, 100);
-    assert_eq!(events, ["Conflict Eip a"]);
+    assert_eq!(events, ["AddressConflict Eip a"]);
     assert_eq!(rest.next_wake, Some(seconds(160)));
-    let shows =
-        |snapshot: &Snapshot| snapshot.eips[&EipName::from("a")].status.conditions.iter().any(|c| c.kind == CONFLICT);
+    let shows = |snapshot: &Snapshot| {
+        snapshot.eips[&EipName::from("a")].status.conditions.iter().any(|c| c.kind == "AddressConflict")
+    };
     assert!(shows(&snapshot));
     // The nodes hear the host again and again: the controller writes nothing and sends no Event.
     for heard in 8..20 {
@@ -55,11 +56,11 @@ fn conflict_causes_one_event_and_ends_by_itself() {
     snapshot.services.clear();
     snapshot.services.insert(ServiceId::new("n", "b"), Arc::new(service("n/b").requested(&["10.0.0.1"])));
     let (rest, _) = settle(&mut snapshot, &mut memory, 130);
-    assert_eq!(reasons(&rest.plan, "n/b"), ["InConflict"]);
+    assert_eq!(reasons(&rest.plan, "n/b"), ["AddressConflict"]);
     assert_eq!(rest.next_wake, Some(seconds(180)));
     let (rest, events) = settle(&mut snapshot, &mut memory, 180);
     assert_eq!((vips(&rest.plan, "n/b"), shows(&snapshot)), (ips(&["10.0.0.1"]), false));
-    assert!(events.iter().all(|event| !event.starts_with("Conflict")), "{events:?}");
+    assert!(events.iter().all(|event| !event.starts_with("AddressConflict")), "{events:?}");
 }
 
 #[test]
@@ -92,5 +93,5 @@ fn explain_shows_conflicts_from_reports_and_conditions() {
     let requested = service("n/c").created(2).requested(&["10.0.0.1"]).ports(&[443]);
     snapshot.services.insert(ServiceId::new("n", "c"), Arc::new(requested));
     let explanation = explain(&snapshot, &ServiceId::new("n", "c")).unwrap();
-    assert_eq!(explanation.verdict.unmet[0].category(), "InConflict");
+    assert_eq!(explanation.verdict.unmet[0].reason().name(), "AddressConflict");
 }

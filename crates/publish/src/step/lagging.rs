@@ -32,7 +32,7 @@ enum Op {
     LoseStatus { index: u8 },
     /// The status of the Eip is emptied.
     LoseEipStatus,
-    /// Another program removes the label and OpenELB's finalizer.
+    /// Another controller removes the label and OpenELB's finalizer.
     RemoveMarks { index: u8 },
     /// An Eip with a better priority is created or deleted.
     BetterEip { is_there: bool },

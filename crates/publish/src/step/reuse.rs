@@ -53,11 +53,11 @@ fn other_services_get_a_released_address_only_after_the_delay() {
     assert_eq!(cluster.held("n/b"), ["10.0.0.2"], "the other address is free");
     cluster.store(service("n/c"));
     let waits = cluster.settle(102);
-    assert_eq!(reasons(&waits.plan, "n/c"), ["EipFull"]);
+    assert_eq!(reasons(&waits.plan, "n/c"), ["NoFreeAddress"]);
     let said = waits.plan.verdict(&ServiceId::new("n", "c")).unwrap().unmet[0].to_string();
     assert!(said.contains("2 of 2 in use in Eip a or released a short time ago (spec.reuseDelay)"), "{said}");
     assert_eq!(waits.next_wake, Some(seconds(160)));
-    assert_eq!(reasons(&cluster.settle(159).plan, "n/c"), ["EipFull"]);
+    assert_eq!(reasons(&cluster.settle(159).plan, "n/c"), ["NoFreeAddress"]);
     cluster.settle(160);
     assert_eq!(cluster.held("n/c"), ["10.0.0.1"]);
 }
@@ -116,7 +116,7 @@ fn request_for_a_blocked_address_waits_with_a_reason() {
     cluster.settle(100);
     cluster.store(service("n/b").requested(&["10.0.0.1"]));
     let waits = cluster.settle(101);
-    assert_eq!(reasons(&waits.plan, "n/b"), ["ReuseDelayed"]);
+    assert_eq!(reasons(&waits.plan, "n/b"), ["AddressReserved"]);
     assert_eq!(waits.next_wake, Some(seconds(160)));
     let said = waits.plan.verdict(&ServiceId::new("n", "b")).unwrap().unmet[0].to_string();
     assert!(
@@ -186,7 +186,7 @@ fn address_is_blocked_although_no_snapshot_showed_its_holder() {
     cluster.memory.on_written(first.actions[0].id, WriteOutcome::Written { version: ResourceVersion(99) }, seconds(1));
     cluster.delete("n/a");
     cluster.store(service("n/b"));
-    assert_eq!(reasons(&cluster.settle(2).plan, "n/b"), ["EipFull"]);
+    assert_eq!(reasons(&cluster.settle(2).plan, "n/b"), ["NoFreeAddress"]);
 }
 
 #[test]

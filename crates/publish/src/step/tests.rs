@@ -2,7 +2,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    BgpConf, Change, EipName, EipPatch, FamilyPolicy, Issue, IssueReason, OptIn, ResourceVersion, Sharing, WallTime,
+    BgpConf, EipName, EipPatch, FamilyPolicy, Issue, IssueReason, OptIn, ResourceVersion, Sharing, WallTime,
     WriteOutcome,
 };
 
@@ -111,13 +111,13 @@ fn openelb_after_the_take_over_is_reported_and_takes_no_address() {
     let (first, second) = (step(&snapshot, &mut memory, seconds(1)), step(&snapshot, &mut memory, seconds(1)));
     assert_eq!(vips(&first.plan, "n/holder"), ips(&["10.0.0.1"]));
     assert_eq!(vips(&first.plan, "n/by-class"), ips(&["10.0.0.2"]));
-    assert_eq!(reasons(&first.plan, "n/annotated"), ["OpenElbAfterTakeOver"]);
+    assert_eq!(reasons(&first.plan, "n/annotated"), ["OpenElbRunning"]);
     assert!(!service_patches(&first)["n/holder"].remove_finalizer);
     let events = first.actions.iter().filter_map(|planned| match &planned.action {
         Action::Emit(event) => Some((event.reason, event.message.contains("remove DaemonSet openelb-system/"))),
         _ => None,
     });
-    assert_eq!(events.collect::<Vec<_>>(), [("OpenElbAfterTakeOver", true)]);
+    assert_eq!(events.collect::<Vec<_>>(), [("OpenElbRunning", true)]);
     assert!(second.actions.is_empty(), "{:?}", second.actions);
 }
 
@@ -177,7 +177,7 @@ fn larger_eip_status_is_written_less_often() {
     }
 }
 
-const MAX_BYTES: usize = crate::eip::MAX_USED_BYTES;
+const MAX_BYTES: usize = ironlb_diagnose::MAX_USED_BYTES;
 
 #[test]
 fn finalizer_of_openelb_is_removed_after_the_status_write() {
@@ -211,7 +211,11 @@ fn record_of_openelb_stays_until_each_service_has_its_address() {
     memory.on_written(first.actions[0].id, refused("no"), seconds(1));
     let again = step(&snapshot, &mut memory, seconds(2));
     let patch = service_patches(&again).remove("n/s").expect("a retry");
-    assert_eq!(patch.addresses, Some(Change::Set("10.0.0.5".to_owned())), "the retry has the same address");
+    assert_eq!(
+        patch.record.as_ref().unwrap().addresses,
+        record(&["10.0.0.5"]).addresses,
+        "the retry has the same address"
+    );
     all_written(&again, &mut memory, 7, seconds(2));
     assert!(
         eip_patches(&step(&snapshot, &mut memory, seconds(3))).is_empty(),
@@ -270,7 +274,7 @@ fn faults_of_bgp_objects_become_conditions() {
     };
     assert_eq!((patch.object.to_string().as_str(), patch.generation), ("BgpConf other", 3));
     let condition = &patch.conditions[0].condition;
-    assert_eq!((condition.kind.as_str(), condition.reason.as_str()), ("Ignored", "Ignored"));
+    assert_eq!((condition.kind.as_str(), condition.reason.as_str()), ("FieldIgnored", "FieldIgnored"));
     assert_eq!(condition.message, "metadata.name: only default is used");
     memory.on_written(*id, written(2), seconds(1));
     let mut shown = (*snapshot.bgp_confs["other"]).clone();
@@ -337,19 +341,22 @@ fn settled(snapshot: &mut Snapshot, at: u64) {
 fn each_address_has_its_own_record_of_the_named_eips() {
     let eips = [eip("a", "10.0.0.1,fd00::1"), eip("b", "10.0.1.1"), eip("six", "fd00::9")];
     let mut now = snapshot(&eips, &[service("n/s").dual(FamilyPolicy::RequireDualStack).eip("a")]);
-    let record = |now: &Snapshot| now.services[&ServiceId::new("n", "s")].requested_eip.clone().unwrap().to_string();
+    let record = |now: &Snapshot| {
+        let entries = now.services[&ServiceId::new("n", "s")].record.addresses.iter();
+        entries.map(|entry| entry.requested_eip.as_ref().unwrap().as_str()).collect::<Vec<_>>().join(";")
+    };
     let name = |now: &mut Snapshot, eips: &str| {
         Arc::make_mut(now.services.get_mut(&ServiceId::new("n", "s")).unwrap()).wanted_eip = Some(eips.into());
     };
     settled(&mut now, 1);
-    assert_eq!(record(&now), "a");
+    assert_eq!(record(&now), "a;a");
     // Eip b has no IPv6 address. The IPv6 address waits until the Service names an Eip that has one.
     name(&mut now, "b");
     settled(&mut now, 2);
     assert_eq!((vips(&planned(&now), "n/s"), record(&now)), (ips(&["fd00::1", "10.0.1.1"]), "a;b".to_owned()));
     name(&mut now, "b,six");
     settled(&mut now, 3);
-    assert_eq!((vips(&planned(&now), "n/s"), record(&now)), (ips(&["10.0.1.1", "fd00::9"]), "b,six".to_owned()));
+    assert_eq!((vips(&planned(&now), "n/s"), record(&now)), (ips(&["10.0.1.1", "fd00::9"]), "b,six;b,six".to_owned()));
 }
 
 #[test]
@@ -368,10 +375,10 @@ fn services_that_share_by_the_rule_of_openelb_keep_the_address() {
         let mut now = snapshot(std::slice::from_ref(eip), &[first, second]);
         settled(&mut now, 1);
         for service in now.services.values() {
-            let condition = service.condition(crate::ADDRESS_ASSIGNED).unwrap();
+            let condition = service.condition(ironlb_model::ADDRESS_ASSIGNED).unwrap();
             assert_eq!(
                 (condition.reason.as_str(), service.addresses().collect()),
-                ("SharedByOlderRule", ips(&["10.0.0.1"]))
+                ("SharingNotAllowed", ips(&["10.0.0.1"]))
             );
         }
     }
@@ -428,7 +435,7 @@ fn objects_of_openelb_are_adopted_without_moving_an_address() {
         ("shop/a", vec!["192.0.2.93"]),
         ("shop/b", vec!["192.0.2.93"]),
         ("shop/lost", vec!["192.0.2.99"]),
-        ("shop/off", vec![]),
+        ("shop/off", vec!["192.0.2.91"]),
     ] {
         assert_eq!(held(id), ips(&want), "{id}");
     }
@@ -436,7 +443,7 @@ fn objects_of_openelb_are_adopted_without_moving_an_address() {
     let pool = &snapshot.eips[&EipName::from("pool")];
     assert!(!pool.has_openelb_finalizer);
     let used: Vec<String> = pool.status.used.iter().map(|(a, ids)| format!("{a} {ids:?}")).collect();
-    assert_eq!(used.len(), 3, "{used:?}");
+    assert_eq!(used.len(), 4, "{used:?}");
     assert_eq!(done.iter().filter(|category| **category == "RemoveFinalizer").count(), 1);
 }
 
@@ -453,8 +460,8 @@ mod any_cluster {
             let mut snapshot = snapshot;
             prop_assert!(settle(&mut snapshot, &mut memory()).is_some());
             for service in snapshot.services.values() {
-                let is_ours = snapshot.settings.selects(service) && !service.deleting;
-                let condition = service.condition(crate::ADDRESS_ASSIGNED);
+                let is_ours = snapshot.settings.serves(service) && !service.deleting;
+                let condition = service.condition(ironlb_model::ADDRESS_ASSIGNED);
                 prop_assert_eq!(condition.is_some(), is_ours, "{:?}", service);
                 if is_ours && service.ingress.is_empty() {
                     prop_assert!(condition.is_some_and(|c| !c.message.is_empty() && c.reason != "Assigned"));
@@ -469,9 +476,9 @@ fn restored_service_waits_five_minutes_for_the_eip_of_its_address() {
     use crate::testing::settle;
 
     let id = ServiceId::new("n", "s");
-    let restored = || service("n/s").with(|s| s.remembered = ips(&["10.0.1.5"]).into());
+    let restored = || service("n/s").with(|s| s.record = record(&["10.0.1.5"]));
     let held = |now: &Snapshot| now.services[&id].addresses().collect::<Vec<_>>();
-    let explained = |now: &Snapshot| crate::explain(now, &id).unwrap().verdict.reason();
+    let explained = |now: &Snapshot| ironlb_diagnose::explain(now, &id).unwrap().verdict.reason().name();
     for (arrives_at, want) in [(299, "10.0.1.5"), (300, "10.0.0.1")] {
         let (mut now, mut memory) = (snapshot(&[eip("a", "10.0.0.1")], &[restored()]), memory());
         settle(&mut now, &mut memory, seconds(0));
@@ -486,7 +493,7 @@ fn restored_service_waits_five_minutes_for_the_eip_of_its_address() {
     let (mut now, mut memory) = (snapshot(&[], &[restored()]), memory());
     settle(&mut now, &mut memory, seconds(0));
     let wake = settle(&mut now, &mut memory, seconds(300)).pop().unwrap().next_wake;
-    assert_eq!((explained(&now), wake), ("NoEip", None));
+    assert_eq!((explained(&now), wake), ("NoMatchingEip", None));
     now.services.insert(id.clone(), Arc::new(restored().with(|s| s.uid = "another".to_owned())));
     settle(&mut now, &mut memory, seconds(301));
     assert_eq!(explained(&now), "WaitingForEip");
@@ -501,7 +508,7 @@ fn restored_service_waits_five_minutes_for_the_eip_of_its_address() {
 
 /// The Service names `first`, the user edits the Eips, and then the Service names `second`. Each round has a new leader.
 #[test]
-fn replace_moves_the_same_addresses_as_apply() {
+fn replace_keeps_the_addresses_and_a_second_edit_moves_them_as_apply_does() {
     let id = ServiceId::new("n", "s");
     let (a, b) = ("10.0.0.1,fd00::1", "10.0.0.10,fd00::10");
     let edits: [&[(&str, &str)]; 5] = [
@@ -528,25 +535,21 @@ fn replace_moves_the_same_addresses_as_apply() {
                 now.eips.insert((*name).into(), Arc::new(eip(name, addresses).with(|eip| eip.status = status)));
             }
             settled(&mut now, 2);
-            let [applied, replaced] = [false, true].map(|replaces| {
-                let mut now = now.clone();
-                // The second replace finds an address that still waits to move.
-                for at in [3, 4] {
-                    let service = Arc::make_mut(now.services.get_mut(&id).unwrap());
-                    name(service, second);
-                    if replaces {
-                        remove_marks(service);
-                    }
-                    settled(&mut now, at);
-                }
-                (now.services[&id].ingress.clone(), planned(&now).services[0].verdict.outdated.clone())
-            });
-            // Without a named Eip, the message cannot tell "none" from the Eip that had the address. Then the address stays.
-            assert!(
-                applied == replaced || first.is_empty() && replaced.0 == now.services[&id].ingress,
-                "{first:?}, {edit:?}, {second:?}"
-            );
-            moved += usize::from(first == "a" && replaced.0 != now.services[&id].ingress);
+            let edited = |now: &mut Snapshot, eips: &str| {
+                name(Arc::make_mut(now.services.get_mut(&id).unwrap()), eips);
+                settled(now, 3);
+                now.services[&id].ingress.clone()
+            };
+            let (held, applied) = (now.services[&id].ingress.clone(), edited(&mut now.clone(), second));
+            remove_marks(Arc::make_mut(now.services.get_mut(&id).unwrap()));
+            assert_eq!(edited(&mut now, second), held, "{first:?}, {edit:?}, {second:?}");
+            if applied != held {
+                let message = &now.services[&id].condition(ironlb_model::ADDRESS_ASSIGNED).unwrap().message;
+                assert!(message.contains("and then set it again"), "{message}");
+                edited(&mut now, "");
+                assert_eq!(edited(&mut now, second), applied, "{first:?}, {edit:?}, {second:?}");
+                moved += 1;
+            }
         }
     }
     assert!(moved >= 4, "{moved}");

@@ -1,4 +1,4 @@
-//! Another program undoes each write of the controller.
+//! Another controller undoes each write of the controller.
 
 use std::sync::Arc;
 
@@ -31,9 +31,10 @@ fn actions(steps: &[Step]) -> impl Iterator<Item = &Action> {
 #[test]
 fn no_object_is_rewritten_without_end() {
     type Undo = fn(&mut Snapshot);
-    let rows: [(&str, Undo); 6] = [
+    let rows: [(&str, Undo); 7] = [
         ("label and annotations", |now| remove_marks(the_service(now))),
-        ("a fixed annotation", |now| the_service(now).remembered = ips(&["10.0.0.7"]).into()),
+        ("a fixed annotation", |now| the_service(now).record = record(&["10.0.0.7"])),
+        ("addresses", |now| the_service(now).ingress.clear()),
         ("conditions", |now| the_service(now).conditions.clear()),
         ("the address of another Service", |now| {
             the_service(now).ingress =
@@ -51,9 +52,9 @@ fn no_object_is_rewritten_without_end() {
                 .extend(settle(&mut now, &mut memory, seconds(at)).into_iter().filter(|step| !step.actions.is_empty()));
         }
         let writes = actions(&steps).filter(|action| !matches!(action, Action::Emit(_))).count();
-        // Each change of an address also changes the status of the Eip.
-        assert!((4..50).contains(&writes), "{what}: {writes} writes in an hour");
-        // After the other program has stopped, one more write ends it.
+        // Each change of an address also changes the conditions, and the status of the Eip.
+        assert!((4..80).contains(&writes), "{what}: {writes} writes in an hour");
+        // After the other controller has stopped, one more write ends it.
         undo(&mut now);
         let wake = settle(&mut now, &mut memory, seconds(3700)).pop().unwrap().next_wake.expect(what);
         let steps = settle(&mut now, &mut memory, wake);
@@ -70,9 +71,22 @@ fn user_is_told_once_and_news_does_not_wait() {
         remove_marks(the_service(&mut now));
         steps.extend(settle(&mut now, &mut memory, seconds(at)));
     }
-    let told = actions(&steps).filter(|action| matches!(action, Action::Emit(event) if event.reason == "WritesUndone"));
+    let told =
+        actions(&steps).filter(|action| matches!(action, Action::Emit(event) if event.reason == "WritesReverted"));
     assert_eq!((told.count(), &the_service(&mut now).eip_label), (1, &None));
     add_speaker(&mut now, "n1", &[("10.0.0.2", "eth0")], &[]);
     settle(&mut now, &mut memory, seconds(200));
-    assert_eq!(the_service(&mut now).condition(crate::ANNOUNCED).unwrap().reason, "Layer2");
+    assert_eq!(the_service(&mut now).condition(ironlb_model::ANNOUNCED).unwrap().reason, "Layer2");
+}
+
+#[test]
+fn user_who_changes_the_type_back_and_forth_does_not_wait() {
+    let (mut now, mut memory) = served();
+    for at in 100..120 {
+        let service = the_service(&mut now);
+        service.is_load_balancer = at % 2 == 1;
+        service.ingress.clear();
+        settle(&mut now, &mut memory, seconds(at));
+        assert_eq!(the_service(&mut now).addresses().count(), usize::from(at % 2 == 1), "at {at}");
+    }
 }

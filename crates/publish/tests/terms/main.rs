@@ -72,7 +72,7 @@ fn search(limits: Limits) -> Result<Searched, String> {
 }
 
 /// True under `make soak`, which searches further.
-#[expect(clippy::disallowed_methods, reason = "the crate is pure, and this is a program around it")]
+#[expect(clippy::disallowed_methods, reason = "the crate is pure, and this is a controller around it")]
 fn is_soak() -> bool {
     std::env::var_os("IRONLB_SOAK").is_some_and(|value| value == "1")
 }

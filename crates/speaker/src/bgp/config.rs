@@ -36,7 +36,7 @@ pub(crate) fn wanted(plan: &BgpPlan, node: Option<&Node>, passwords: Passwords<'
             Err(error) => _ = wanted.unmet.insert(name.clone(), error),
         }
     }
-    // Without a session the speaker does not listen, so another program can use the port.
+    // Without a session the speaker does not listen, so another process can use the port.
     let listener = own.listen_port.map(|port| Listener { port, addresses: own.listen_addresses.clone() });
     wanted.setup.listener = listener.filter(|_| !wanted.setup.sessions.is_empty());
     wanted

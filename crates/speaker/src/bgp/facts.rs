@@ -121,7 +121,11 @@ impl BgpFacts {
             own,
             peers: sessions.chain(refused).collect(),
             unmet: unmet.clone().into_iter().chain(reasons).collect(),
-            refused: plan.refused.iter().map(|(name, refused)| (name.clone(), refused.reason.category())).collect(),
+            refused: plan
+                .refused
+                .iter()
+                .map(|(name, refused)| (name.clone(), refused.reason.reason().name()))
+                .collect(),
             status,
         }
     }
@@ -182,6 +186,7 @@ impl BgpFacts {
             asn: self.own.as_ref().ok().map(|(asn, _)| asn.get().into()),
             router_id: self.own.as_ref().ok().map(|(_, id)| id.to_string()),
             message: self.own.as_ref().err().cloned(),
+            booting: report.booting.then_some(true),
             listeners: Some(listeners.collect()),
             advertised_count: Some(count(report.advertised_count)),
             advertised: Some(report.advertised.iter().map(ToString::to_string).collect()),

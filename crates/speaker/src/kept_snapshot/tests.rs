@@ -29,7 +29,7 @@ fn everything(nodes: u32, services: u32, number: u32) -> Snapshot {
         site::edit_node(&mut all, 0, |node| node.drain = Some(DrainCause::Shutdown));
         let report = Arc::make_mut(all.speakers.get_mut(&site::node_name(0)).expect("just made"));
         report.owned.insert(site::vip(number), "eth0".into());
-        report.withheld.push(WithheldVip { vip: site::vip(1), reason: "NoPool".into(), message: "ü".into() });
+        report.withheld.push(WithheldVip { vip: site::vip(1), reason: "NoMatchingEip".into(), message: "ü".into() });
     }
     if services > 0 {
         site::edit_service(&mut all, "s0", |service| {

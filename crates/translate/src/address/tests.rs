@@ -1,8 +1,8 @@
 use super::*;
 
 fn ranges(text: &str) -> Vec<String> {
-    let (ranges, faults) = parse_list(text);
-    assert_eq!(faults, [], "{text:?}");
+    let (ranges, problems) = parse_list(text);
+    assert_eq!(problems, [], "{text:?}");
     ranges.iter().map(ToString::to_string).collect()
 }
 
@@ -31,7 +31,7 @@ fn every_form_of_openelb_and_lists_of_them_are_read() {
 }
 
 #[test]
-fn a_fault_says_which_part_and_what_to_write() {
+fn a_problem_says_which_part_and_what_to_write() {
     for (text, want) in [
         ("", "it is empty: write an address"),
         (" ", "it is empty: write an address"),
@@ -56,17 +56,17 @@ fn a_fault_says_which_part_and_what_to_write() {
         ("192.0.2.0/24-192.0.3.0/24", "no valid prefix length"),
         ("-", "\"\" is not an IP address"),
     ] {
-        let (_, faults) = parse_list(text);
-        assert_eq!(faults.len(), 1, "{text:?}: {faults:?}");
-        assert!(faults[0].to_string().contains(want), "{text:?}: {}", faults[0]);
+        let (_, problems) = parse_list(text);
+        assert_eq!(problems.len(), 1, "{text:?}: {problems:?}");
+        assert!(problems[0].to_string().contains(want), "{text:?}: {}", problems[0]);
     }
 }
 
 #[test]
 fn one_bad_part_does_not_stop_the_others() {
-    let (ranges, faults) = parse_list("192.0.2.1,nonsense,192.0.2.2,192.0.2.9-192.0.2.8");
+    let (ranges, problems) = parse_list("192.0.2.1,nonsense,192.0.2.2,192.0.2.9-192.0.2.8");
     assert_eq!(ranges.iter().map(ToString::to_string).collect::<Vec<_>>(), ["192.0.2.1", "192.0.2.2"]);
-    assert_eq!(faults.len(), 2);
+    assert_eq!(problems.len(), 2);
 }
 
 #[test]
@@ -74,8 +74,8 @@ fn the_limits_are_the_crds() {
     let list = |parts: usize| vec!["::1"; parts].join(",");
     assert!(parse_list(&list(MAX_PARTS)).1.is_empty());
     assert!(parse_list(&vec!["1.2.3.4"; MAX_PARTS].join(",")).1.is_empty());
-    assert_eq!(parse_list(&list(MAX_PARTS + 1)), (vec![], vec![AddressFault::TooManyParts(MAX_PARTS + 1)]));
+    assert_eq!(parse_list(&list(MAX_PARTS + 1)), (vec![], vec![AddressError::TooManyParts(MAX_PARTS + 1)]));
     let padded = |length: usize| format!("{:<length$}", "192.0.2.1");
     assert!(parse_list(&padded(MAX_CHARACTERS)).1.is_empty());
-    assert_eq!(parse_list(&padded(MAX_CHARACTERS + 1)), (vec![], vec![AddressFault::TooLong(4097)]));
+    assert_eq!(parse_list(&padded(MAX_CHARACTERS + 1)), (vec![], vec![AddressError::TooLong(4097)]));
 }

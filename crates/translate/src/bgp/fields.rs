@@ -6,21 +6,21 @@ use ironlb_api as api;
 use ironlb_api::bgp_peer::{PeerConf, Transport};
 use ironlb_model::{Asn, GracefulRestart};
 
-use crate::faults::Faults;
+use crate::problems::Problems;
 
 /// Reads `gracefulRestart`. `None` if it is not enabled.
 pub(super) fn graceful_restart(
     field: &str,
     given: Option<&api::GracefulRestart>,
-    faults: &mut Faults,
+    problems: &mut Problems,
 ) -> Option<GracefulRestart> {
     // RFC 4724 section 3: the restart time is a field of 12 bits.
     const MOST: u16 = 4095;
     let given = given.filter(|given| given.enabled == Some(true))?;
-    ignored_in_graceful_restart(field, given, faults);
+    ignored_in_graceful_restart(field, given, problems);
     let path = format!("{field}.restartTime");
     let time = given.restart_time.filter(|time| *time != 0);
-    let time = faults.number(&path, time, 1..=MOST, &format!("ironlb uses {DEFAULT_RESTART_TIME} s"));
+    let time = problems.number(&path, time, 1..=MOST, &format!("ironlb uses {DEFAULT_RESTART_TIME} s"));
     Some(GracefulRestart {
         restart_time: Duration::from_secs(time.unwrap_or(DEFAULT_RESTART_TIME).into()),
         helper_only: given.helper_only.unwrap_or(false),
@@ -41,28 +41,28 @@ pub(crate) fn asn(given: Option<api::Asn>) -> Option<Asn> {
 const NOTHING_IS_IMPORTED: &str = "ironlb counts the routes that it receives, but does not use them";
 
 /// Reports the fields of a BgpConf that have no effect.
-pub(super) fn ignored_in_conf(spec: &api::BgpConfSpec, faults: &mut Faults) {
+pub(super) fn ignored_in_conf(spec: &api::BgpConfSpec, problems: &mut Problems) {
     let is_set = spec.use_multiple_paths == Some(true);
-    faults.without_effect("spec.useMultiplePaths", is_set, NOTHING_IS_IMPORTED);
+    problems.without_effect("spec.useMultiplePaths", is_set, NOTHING_IS_IMPORTED);
 }
 
 /// Reports the fields of a BgpPeer that have no effect.
-pub(super) fn ignored_in_peer(spec: &api::BgpPeerSpec, faults: &mut Faults) {
+pub(super) fn ignored_in_peer(spec: &api::BgpPeerSpec, problems: &mut Problems) {
     let is_set = spec.using_port_forward == Some(true);
-    faults.without_effect(
+    problems.without_effect(
         "spec.usingPortForward",
         is_set,
         "set spec.listenPort of the BgpConf to the port that routers know",
     );
     if let Some(conf) = &spec.conf {
-        ignored_in_peer_conf(conf, faults);
+        ignored_in_peer_conf(conf, problems);
     }
     if let Some(transport) = &spec.transport {
-        ignored_in_transport(transport, faults);
+        ignored_in_transport(transport, problems);
     }
     let timers = spec.timers.as_ref().and_then(|timers| timers.config.as_ref());
     let interval = timers.and_then(|timers| timers.minimum_advertisement_interval.as_deref()).map(str::trim);
-    faults.without_effect(
+    problems.without_effect(
         "spec.timers.config.minimumAdvertisementInterval",
         interval.is_some_and(|text| !matches!(text, "" | "0")),
         "ironlb sends each change at once, because most changes are nodes that can no longer take traffic",
@@ -71,14 +71,14 @@ pub(super) fn ignored_in_peer(spec: &api::BgpPeerSpec, faults: &mut Faults) {
         let path = format!("spec.afiSafis[{index}]");
         let is_off = entry.config.as_ref().is_some_and(|config| config.enabled == Some(false));
         let why = "every listed family is enabled: remove the family from the list";
-        faults.without_effect(&format!("{path}.config.enabled"), is_off, why);
+        problems.without_effect(&format!("{path}.config.enabled"), is_off, why);
         let receives = entry.add_paths.as_ref().and_then(|paths| paths.config.as_ref()).and_then(|c| c.receive);
         let field = format!("{path}.addPaths.config.receive");
-        faults.without_effect(&field, receives == Some(true), NOTHING_IS_IMPORTED);
+        problems.without_effect(&field, receives == Some(true), NOTHING_IS_IMPORTED);
     }
 }
 
-fn ignored_in_peer_conf(conf: &PeerConf, faults: &mut Faults) {
+fn ignored_in_peer_conf(conf: &PeerConf, problems: &mut Problems) {
     let is_text = |text: Option<&str>| text.is_some_and(|text| !text.trim().is_empty());
     let is_number = |number: Option<i64>| number.is_some_and(|number| number != 0);
     for (field, is_set, why) in [
@@ -93,11 +93,11 @@ fn ignored_in_peer_conf(conf: &PeerConf, faults: &mut Faults) {
         ("sendCommunity", is_number(conf.send_community), "communities are always sent"),
         ("allowOwnAs", is_number(conf.allow_own_as), NOTHING_IS_IMPORTED),
     ] {
-        faults.without_effect(&format!("spec.conf.{field}"), is_set, why);
+        problems.without_effect(&format!("spec.conf.{field}"), is_set, why);
     }
 }
 
-fn ignored_in_transport(transport: &Transport, faults: &mut Faults) {
+fn ignored_in_transport(transport: &Transport, problems: &mut Problems) {
     let given = transport.remote_address.as_deref().is_some_and(|text| !text.trim().is_empty());
     for (field, is_set, why) in [
         (
@@ -108,12 +108,12 @@ fn ignored_in_transport(transport: &Transport, faults: &mut Faults) {
         ("remoteAddress", given, "ironlb uses spec.conf.neighborAddress"),
         ("tcpMss", transport.tcp_mss.is_some_and(|mss| mss != 0), "the kernel finds the MSS of the path itself"),
     ] {
-        faults.without_effect(&format!("spec.transport.{field}"), is_set, why);
+        problems.without_effect(&format!("spec.transport.{field}"), is_set, why);
     }
 }
 
 /// Reports the fields of an enabled `gracefulRestart` that have no effect.
-pub(super) fn ignored_in_graceful_restart(field: &str, given: &api::GracefulRestart, faults: &mut Faults) {
+pub(super) fn ignored_in_graceful_restart(field: &str, given: &api::GracefulRestart, problems: &mut Problems) {
     const A_STATE: &str = "it is a state, not a setting";
     let is_number = |number: Option<i64>| number.is_some_and(|number| number != 0);
     let has_mode = given.mode.as_deref().is_some_and(|mode| !mode.trim().is_empty());
@@ -138,6 +138,6 @@ pub(super) fn ignored_in_graceful_restart(field: &str, given: &api::GracefulRest
         ("localRestarting", given.local_restarting == Some(true), A_STATE),
         ("mode", has_mode, "set helperOnly and notificationEnabled instead"),
     ] {
-        faults.without_effect(&format!("{field}.{name}"), is_set, why);
+        problems.without_effect(&format!("{field}.{name}"), is_set, why);
     }
 }

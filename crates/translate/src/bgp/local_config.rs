@@ -8,48 +8,48 @@ use ironlb_model::{BGP_PORT, IpFamily, IssueReason, LocalBgpConfig};
 
 use super::fields::{asn, graceful_restart, ignored_in_conf};
 use crate::address;
-use crate::faults::Faults;
+use crate::problems::Problems;
 
 /// Reads the spec. A field that cannot be read counts as absent, and an issue reports it.
-pub(super) fn local_config(spec: &api::BgpConfSpec, faults: &mut Faults) -> LocalBgpConfig {
-    faults.compare("spec.routerId", spec.router_id.as_ref(), "spec.routerID", spec.router_id_v1alpha1.as_ref());
-    faults.compare("spec.listenPort", spec.listen_port.as_ref(), "spec.port", spec.port_v1alpha1.as_ref());
-    ignored_in_conf(spec, faults);
+pub(super) fn local_config(spec: &api::BgpConfSpec, problems: &mut Problems) -> LocalBgpConfig {
+    problems.compare("spec.routerId", spec.router_id.as_ref(), "spec.routerID", spec.router_id_v1alpha1.as_ref());
+    problems.compare("spec.listenPort", spec.listen_port.as_ref(), "spec.port", spec.port_v1alpha1.as_ref());
+    ignored_in_conf(spec, problems);
     LocalBgpConfig {
         asn: asn(spec.asn),
         as_per_rack: spec.as_per_rack.as_ref().map(|racks| {
             racks.iter().filter_map(|(rack, number)| asn(Some(*number)).map(|asn| (rack.clone(), asn))).collect()
         }),
-        router_id: router_id(spec.router_id.as_deref().or(spec.router_id_v1alpha1.as_deref()), faults),
-        listen_port: listen_port(spec.listen_port.or(spec.port_v1alpha1), faults),
-        listen_addresses: listen_addresses(spec.listen_addresses.as_deref().unwrap_or_default(), faults),
-        families: families(spec.families.as_deref().unwrap_or_default(), faults),
-        graceful_restart: graceful_restart("spec.gracefulRestart", spec.graceful_restart.as_ref(), faults),
+        router_id: router_id(spec.router_id.as_deref().or(spec.router_id_v1alpha1.as_deref()), problems),
+        listen_port: listen_port(spec.listen_port.or(spec.port_v1alpha1), problems),
+        listen_addresses: listen_addresses(spec.listen_addresses.as_deref().unwrap_or_default(), problems),
+        families: families(spec.families.as_deref().unwrap_or_default(), problems),
+        graceful_restart: graceful_restart("spec.gracefulRestart", spec.graceful_restart.as_ref(), problems),
         policy: spec.policy.clone().filter(|name| !name.is_empty()),
     }
 }
 
 /// A BGP identifier is any number except 0, written as an IPv4 address (RFC 6286 section 2.1).
-fn router_id(text: Option<&str>, faults: &mut Faults) -> Option<Ipv4Addr> {
+fn router_id(text: Option<&str>, problems: &mut Problems) -> Option<Ipv4Addr> {
     const INSTEAD: &str = "each node's first IPv4 InternalIP is its identifier";
-    match faults.address("spec.routerId", text, INSTEAD)? {
+    match problems.address("spec.routerId", text, INSTEAD)? {
         IpAddr::V4(id) if !id.is_unspecified() => Some(id),
         other => {
             let message = format!(
                 "{other} is no BGP identifier: write an IPv4 address other than 0.0.0.0; until then, {INSTEAD}"
             );
-            faults.invalid("spec.routerId", message);
+            problems.invalid("spec.routerId", message);
             None
         }
     }
 }
 
 /// If the port is absent or 0, the port of BGP counts. If it is negative, the speakers do not listen.
-fn listen_port(given: Option<i64>, faults: &mut Faults) -> Option<u16> {
+fn listen_port(given: Option<i64>, problems: &mut Problems) -> Option<u16> {
     match given {
         None | Some(0) => Some(BGP_PORT),
         Some(..0) => None,
-        Some(port) => faults.number(
+        Some(port) => problems.number(
             "spec.listenPort",
             Some(port),
             1..=u16::MAX,
@@ -58,12 +58,12 @@ fn listen_port(given: Option<i64>, faults: &mut Faults) -> Option<u16> {
     }
 }
 
-fn listen_addresses(texts: &[String], faults: &mut Faults) -> Vec<IpAddr> {
+fn listen_addresses(texts: &[String], problems: &mut Problems) -> Vec<IpAddr> {
     let mut addresses = Vec::with_capacity(texts.len());
     for (index, text) in texts.iter().enumerate() {
         match address::parse_address(text.trim()) {
             Ok(address) => addresses.push(address),
-            Err(fault) => faults.invalid(&format!("spec.listenAddresses[{index}]"), fault.to_string()),
+            Err(problem) => problems.invalid(&format!("spec.listenAddresses[{index}]"), problem.to_string()),
         }
     }
     if addresses.is_empty() && !texts.is_empty() {
@@ -74,7 +74,7 @@ fn listen_addresses(texts: &[String], faults: &mut Faults) -> Vec<IpAddr> {
 }
 
 /// GoBGP's numbers of address families. An empty list means all families.
-fn families(numbers: &[i64], faults: &mut Faults) -> BTreeSet<IpFamily> {
+fn families(numbers: &[i64], problems: &mut Problems) -> BTreeSet<IpFamily> {
     if numbers.is_empty() {
         return [IpFamily::V4, IpFamily::V6].into();
     }
@@ -85,7 +85,7 @@ fn families(numbers: &[i64], faults: &mut Faults) -> BTreeSet<IpFamily> {
             1 => _ = families.insert(IpFamily::V6),
             other => {
                 let message = format!("family {other} is not served: 0 is IPv4 unicast and 1 is IPv6 unicast");
-                faults.add(&format!("spec.families[{index}]"), IssueReason::Ignored, message);
+                problems.add(&format!("spec.families[{index}]"), IssueReason::Ignored, message);
             }
         }
     }
@@ -100,26 +100,26 @@ mod tests {
     use super::*;
 
     fn read(spec: Value) -> (LocalBgpConfig, Vec<String>) {
-        let mut faults = Faults::of(ObjectRef::BgpConf("default".into()));
-        let read = local_config(&serde_json::from_value(spec).unwrap(), &mut faults);
-        (read, faults.issues.into_iter().map(|issue| issue.field).collect())
+        let mut problems = Problems::of(ObjectRef::BgpConf("default".into()));
+        let read = local_config(&serde_json::from_value(spec).unwrap(), &mut problems);
+        (read, problems.issues.into_iter().map(|issue| issue.field).collect())
     }
 
     #[test]
     fn an_empty_spec_has_no_as_number_and_the_default_port() {
-        let (read, faults) = read(json!({}));
-        assert_eq!((read.asn, read.listen_port, read.as_per_rack, faults.len()), (None, Some(179), None, 0));
+        let (read, problems) = read(json!({}));
+        assert_eq!((read.asn, read.listen_port, read.as_per_rack, problems.len()), (None, Some(179), None, 0));
         assert_eq!(read.families, [IpFamily::V4, IpFamily::V6].into());
     }
 
     #[test]
     fn every_field_is_read() {
-        let (read, faults) = read(json!({
+        let (read, problems) = read(json!({
             "as": 4_200_000_000_u32, "asPerRack": {"a": 65001, "b": 0}, "routerId": "192.0.2.1", "listenPort": 17900,
             "listenAddresses": ["192.0.2.1", "2001:db8::1"], "families": [1], "policy": "export",
             "gracefulRestart": {"enabled": true, "restartTime": 60, "notificationEnabled": true},
         }));
-        assert_eq!(faults, [""; 0]);
+        assert_eq!(problems, [""; 0]);
         assert_eq!(read.asn.map(ironlb_model::Asn::get), Some(4_200_000_000));
         assert_eq!(read.as_per_rack.unwrap().len(), 1, "0 is no AS number");
         assert_eq!((read.router_id, read.listen_port), (Some(Ipv4Addr::new(192, 0, 2, 1)), Some(17900)));
@@ -131,8 +131,8 @@ mod tests {
 
     #[test]
     fn the_v1alpha1_spelling_counts_if_the_newer_one_is_absent() {
-        let (read, faults) = read(json!({"routerID": "192.0.2.1", "port": -1}));
-        assert_eq!((read.router_id.is_some(), read.listen_port, faults.len()), (true, None, 0));
+        let (read, problems) = read(json!({"routerID": "192.0.2.1", "port": -1}));
+        assert_eq!((read.router_id.is_some(), read.listen_port, problems.len()), (true, None, 0));
     }
 
     #[test]

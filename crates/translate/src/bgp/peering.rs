@@ -11,8 +11,8 @@ use ironlb_model::{
 };
 
 use super::fields::{asn, graceful_restart, ignored_in_peer};
-use crate::faults::Faults;
 use crate::interface;
+use crate::problems::Problems;
 use crate::quote::quoted;
 
 /// The key in a Secret if the BgpPeer names none.
@@ -22,13 +22,13 @@ const PASSWORD_KEY: &str = "password";
 const MAX_PASSWORD: usize = 80;
 
 /// Reads the spec. `None` if a session is impossible, or if it would lack a setting that the user relies on, such as a password.
-pub(super) fn peering(spec: &api::BgpPeerSpec, faults: &mut Faults) -> Option<Peering> {
+pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Option<Peering> {
     let (new, old) = (spec.conf.as_ref(), spec.config.as_ref());
     let (address, old_address) =
         (new.and_then(|c| c.neighbor_address.as_ref()), old.and_then(|c| c.neighbor_address.as_ref()));
     let (number, old_number) = (new.and_then(|c| c.peer_as), old.and_then(|c| c.peer_as));
-    faults.compare("spec.conf.neighborAddress", address, "spec.config.neighborAddress", old_address);
-    faults.compare(
+    problems.compare("spec.conf.neighborAddress", address, "spec.config.neighborAddress", old_address);
+    problems.compare(
         "spec.conf.peerAs",
         number.map(|asn| asn.0).as_ref(),
         "spec.config.peerAs",
@@ -37,25 +37,25 @@ pub(super) fn peering(spec: &api::BgpPeerSpec, faults: &mut Faults) -> Option<Pe
     let neighbor = neighbor(
         address.or(old_address).map(String::as_str),
         new.and_then(|c| c.neighbor_interface.as_deref()),
-        faults,
+        problems,
     );
     let peer_as = asn(number.or(old_number));
     if peer_as.is_none() {
-        faults
+        problems
             .invalid("spec.conf.peerAs", "the peer's AS number is missing; without it there is no session".to_owned());
     }
-    let password = password(spec, faults);
-    let families = neighbor.as_ref().map(|neighbor| families(spec, neighbor, faults));
-    let source_address = source_address(spec.source_address.as_deref(), neighbor.as_ref(), faults);
-    let node_selector = faults.selector("spec.nodeSelector", spec.node_selector.as_ref());
-    let (distance, timers) = (distance(spec, faults), timers(spec.timers.as_ref(), faults));
+    let password = password(spec, problems);
+    let families = neighbor.as_ref().map(|neighbor| families(spec, neighbor, problems));
+    let source_address = source_address(spec.source_address.as_deref(), neighbor.as_ref(), problems);
+    let node_selector = problems.selector("spec.nodeSelector", spec.node_selector.as_ref());
+    let (distance, timers) = (distance(spec, problems), timers(spec.timers.as_ref(), problems));
     let transport = spec.transport.as_ref();
     let port = transport.and_then(|t| t.remote_port).filter(|port| *port != 0);
-    let port = faults.number("spec.transport.remotePort", port, 1..=u16::MAX, "ironlb uses 179").unwrap_or(BGP_PORT);
-    let graceful_restart = graceful_restart("spec.gracefulRestart", spec.graceful_restart.as_ref(), faults);
-    let bfd = bfd(spec.bfd.as_ref(), faults);
-    let as_path = as_path(new, faults);
-    ignored_in_peer(spec, faults);
+    let port = problems.number("spec.transport.remotePort", port, 1..=u16::MAX, "ironlb uses 179").unwrap_or(BGP_PORT);
+    let graceful_restart = graceful_restart("spec.gracefulRestart", spec.graceful_restart.as_ref(), problems);
+    let bfd = bfd(spec.bfd.as_ref(), problems);
+    let as_path = as_path(new, problems);
+    ignored_in_peer(spec, problems);
     Some(Peering {
         neighbor: neighbor?,
         asn: peer_as?,
@@ -79,35 +79,35 @@ pub(super) fn peering(spec: &api::BgpPeerSpec, faults: &mut Faults) -> Option<Pe
 /// An issue already reports the error.
 struct Reported;
 
-fn neighbor(address: Option<&str>, interface: Option<&str>, faults: &mut Faults) -> Option<Neighbor> {
+fn neighbor(address: Option<&str>, interface: Option<&str>, problems: &mut Problems) -> Option<Neighbor> {
     const ADDRESS: &str = "spec.conf.neighborAddress";
     let interface = match interface.map(str::trim).filter(|name| !name.is_empty()).map(interface::parse_short_name) {
         None => None,
         Some(Ok(name)) => Some(name),
-        Some(Err(fault)) => {
-            faults.invalid("spec.conf.neighborInterface", fault.to_string());
+        Some(Err(problem)) => {
+            problems.invalid("spec.conf.neighborInterface", problem.to_string());
             return None;
         }
     };
     let given = address.is_some_and(|text| !text.trim().is_empty());
-    match (faults.address(ADDRESS, address, "there is no session"), interface) {
+    match (problems.address(ADDRESS, address, "there is no session"), interface) {
         (Some(IpAddr::V6(address)), Some(interface)) if address.is_unicast_link_local() => {
             Some(Neighbor::LinkLocal { address, interface })
         }
         (Some(IpAddr::V6(address)), None) if address.is_unicast_link_local() => {
             let message = format!("{address} is link-local: name its interface in spec.conf.neighborInterface");
-            faults.invalid(ADDRESS, message);
+            problems.invalid(ADDRESS, message);
             None
         }
         (Some(address), _) if address.is_unspecified() || address.is_multicast() => {
-            faults.invalid(ADDRESS, format!("{address} is not the address of a host: write the address of the peer"));
+            problems.invalid(ADDRESS, format!("{address} is not the address of a host: write the address of the peer"));
             None
         }
         (Some(address), _) => Some(Neighbor::Address(address)),
         (None, Some(interface)) if !given => Some(Neighbor::Interface(interface)),
         (None, _) => {
             if !given {
-                faults.invalid(ADDRESS, "the peer's address is missing; without it there is no session".to_owned());
+                problems.invalid(ADDRESS, "the peer's address is missing; without it there is no session".to_owned());
             }
             None
         }
@@ -115,17 +115,17 @@ fn neighbor(address: Option<&str>, interface: Option<&str>, faults: &mut Faults)
 }
 
 /// If the password cannot be read, there is no session: it must not run unprotected.
-fn password(spec: &api::BgpPeerSpec, faults: &mut Faults) -> Result<Option<Password>, Reported> {
+fn password(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Result<Option<Password>, Reported> {
     let plain = spec.conf.as_ref().and_then(|conf| conf.auth_password.as_deref()).filter(|text| !text.is_empty());
     if let Some(reference) = &spec.password_secret_ref {
         let Some(name) = reference.name.clone().filter(|name| !name.is_empty()) else {
             let message = "name the Secret; until this is corrected there is no session".to_owned();
-            faults.invalid("spec.passwordSecretRef.name", message);
+            problems.invalid("spec.passwordSecretRef.name", message);
             return Err(Reported);
         };
         if plain.is_some() {
             let message = "ironlb uses spec.passwordSecretRef: remove the clear text".to_owned();
-            faults.add("spec.conf.authPassword", IssueReason::Ignored, message);
+            problems.add("spec.conf.authPassword", IssueReason::Ignored, message);
         }
         let key = reference.key.clone().filter(|key| !key.is_empty());
         return Ok(Some(Password::Secret { name, key: key.unwrap_or_else(|| PASSWORD_KEY.to_owned()) }));
@@ -136,13 +136,13 @@ fn password(spec: &api::BgpPeerSpec, faults: &mut Faults) -> Result<Option<Passw
                 "it has {} bytes, and the limit is {MAX_PASSWORD}; until this is corrected there is no session",
                 text.len()
             );
-            faults.invalid("spec.conf.authPassword", message);
+            problems.invalid("spec.conf.authPassword", message);
             Err(Reported)
         }
         Some(text) => {
             let message = "every user with read access to BgpPeers can read this password: put the password into a Secret and name the \
                         Secret in spec.passwordSecretRef";
-            faults.add("spec.conf.authPassword", IssueReason::ClearTextPassword, message.to_owned());
+            problems.add("spec.conf.authPassword", IssueReason::ClearTextPassword, message.to_owned());
             Ok(Some(Password::Plain(text.to_owned())))
         }
         None => Ok(None),
@@ -152,36 +152,36 @@ fn password(spec: &api::BgpPeerSpec, faults: &mut Faults) -> Result<Option<Passw
 fn source_address(
     text: Option<&str>,
     neighbor: Option<&Neighbor>,
-    faults: &mut Faults,
+    problems: &mut Problems,
 ) -> Result<Option<IpAddr>, Reported> {
     const FIELD: &str = "spec.sourceAddress";
     let given = text.is_some_and(|text| !text.trim().is_empty());
-    let address = faults.address(FIELD, text, "there is no session");
+    let address = problems.address(FIELD, text, "there is no session");
     if given && address.is_none() {
         return Err(Reported);
     }
     if let (Some(own), Some(Neighbor::Address(peer))) = (address, neighbor)
         && own.is_ipv4() != peer.is_ipv4()
     {
-        faults.invalid(FIELD, format!("{own} cannot reach {peer}, which is of the other family"));
+        problems.invalid(FIELD, format!("{own} cannot reach {peer}, which is of the other family"));
         return Err(Reported);
     }
     Ok(address)
 }
 
-fn distance(spec: &api::BgpPeerSpec, faults: &mut Faults) -> Distance {
+fn distance(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Distance {
     let multihop = spec.ebgp_multihop.as_ref().filter(|multihop| multihop.enabled == Some(true));
     let ttl = multihop.map(|multihop| {
         let ttl = multihop.multihop_ttl.filter(|ttl| *ttl != 0);
-        faults.number("spec.ebgpMultihop.multihopTtl", ttl, 1..=u8::MAX, "ironlb uses 255").unwrap_or(u8::MAX)
+        problems.number("spec.ebgpMultihop.multihopTtl", ttl, 1..=u8::MAX, "ironlb uses 255").unwrap_or(u8::MAX)
     });
     let hops = spec.ttl_security.filter(|hops| *hops != 0);
-    let hops = faults.number("spec.ttlSecurity", hops, 1..=254, "ironlb uses 1 (a neighbour on the same link)");
+    let hops = problems.number("spec.ttlSecurity", hops, 1..=254, "ironlb uses 1 (a neighbour on the same link)");
     match (spec.ttl_security.filter(|hops| *hops != 0), ttl) {
         (Some(_), multihop) => {
             if multihop.is_some() {
                 let message = "ironlb uses spec.ttlSecurity, which also sets the TTL: remove one of them".to_owned();
-                faults.add("spec.ebgpMultihop", IssueReason::Ignored, message);
+                problems.add("spec.ebgpMultihop", IssueReason::Ignored, message);
             }
             Distance::Security(hops.unwrap_or(1))
         }
@@ -190,23 +190,23 @@ fn distance(spec: &api::BgpPeerSpec, faults: &mut Faults) -> Distance {
     }
 }
 
-fn timers(given: Option<&api::bgp_peer::Timers>, faults: &mut Faults) -> SessionTimers {
+fn timers(given: Option<&api::bgp_peer::Timers>, problems: &mut Problems) -> SessionTimers {
     const PATH: &str = "spec.timers.config";
     let default = SessionTimers::default();
     let Some(given) = given.and_then(|timers| timers.config.as_ref()) else { return default };
     let longest = u64::from(u16::MAX);
     let mut hold_time =
-        faults.seconds(&format!("{PATH}.holdTime"), given.hold_time.as_deref(), 0..=longest, default.hold_time);
+        problems.seconds(&format!("{PATH}.holdTime"), given.hold_time.as_deref(), 0..=longest, default.hold_time);
     // RFC 4271 section 4.2: "The calculated value MUST be either zero or at least three seconds."
     if (1..3).contains(&hold_time.as_secs()) {
         let message = "a hold time is 0 or at least 3 seconds; until this is corrected, ironlb uses 3".to_owned();
-        faults.invalid(&format!("{PATH}.holdTime"), message);
+        problems.invalid(&format!("{PATH}.holdTime"), message);
         hold_time = Duration::from_secs(3);
     }
     let field = format!("{PATH}.keepaliveInterval");
-    let keepalive = faults.seconds(&field, given.keepalive_interval.as_deref(), 0..=longest, Duration::ZERO);
+    let keepalive = problems.seconds(&field, given.keepalive_interval.as_deref(), 0..=longest, Duration::ZERO);
     SessionTimers {
-        connect_retry: faults.seconds(
+        connect_retry: problems.seconds(
             &format!("{PATH}.connectRetry"),
             given.connect_retry.as_deref(),
             1..=longest,
@@ -217,13 +217,17 @@ fn timers(given: Option<&api::bgp_peer::Timers>, faults: &mut Faults) -> Session
     }
 }
 
-fn families(spec: &api::BgpPeerSpec, neighbor: &Neighbor, faults: &mut Faults) -> BTreeMap<IpFamily, FamilySettings> {
+fn families(
+    spec: &api::BgpPeerSpec,
+    neighbor: &Neighbor,
+    problems: &mut Problems,
+) -> BTreeMap<IpFamily, FamilySettings> {
     let own = neighbor.families();
     let listed = spec.afi_safis.as_deref().unwrap_or_default();
     if listed.is_empty() {
         let old = spec.add_paths.as_ref().and_then(|paths| paths.send_max);
         let mut settings = FamilySettings::UNLISTED;
-        if let Some(send_max) = send_max("spec.addPaths.sendMax", old, faults) {
+        if let Some(send_max) = send_max("spec.addPaths.sendMax", old, problems) {
             settings.add_path_send = send_max;
         }
         return own.into_iter().map(|family| (family, settings)).collect();
@@ -232,7 +236,7 @@ fn families(spec: &api::BgpPeerSpec, neighbor: &Neighbor, faults: &mut Faults) -
     for (index, entry) in listed.iter().enumerate() {
         let path = format!("spec.afiSafis[{index}]");
         let paths = entry.add_paths.as_ref().and_then(|paths| paths.config.as_ref()).and_then(|c| c.send_max);
-        let add_path_send = send_max(&format!("{path}.addPaths.config.sendMax"), paths, faults).unwrap_or(0);
+        let add_path_send = send_max(&format!("{path}.addPaths.config.sendMax"), paths, problems).unwrap_or(0);
         let family = entry.config.as_ref().and_then(|config| config.family.as_ref());
         let named = family.map(|family| (family.afi.as_deref(), family.safi.as_deref().unwrap_or("SAFI_UNICAST")));
         let families = match named {
@@ -245,7 +249,7 @@ fn families(spec: &api::BgpPeerSpec, neighbor: &Neighbor, faults: &mut Faults) -
                     quoted(afi),
                     quoted(safi)
                 );
-                faults.add(&format!("{path}.config.family"), IssueReason::Ignored, message);
+                problems.add(&format!("{path}.config.family"), IssueReason::Ignored, message);
                 continue;
             }
         };
@@ -255,13 +259,13 @@ fn families(spec: &api::BgpPeerSpec, neighbor: &Neighbor, faults: &mut Faults) -
     }
     if read.is_empty() {
         let message = "none of the families is served; without one there is no session".to_owned();
-        faults.invalid("spec.afiSafis", message);
+        problems.invalid("spec.afiSafis", message);
     }
     read
 }
 
 /// Changes to the AS paths of routes to external peers.
-fn as_path(conf: Option<&api::bgp_peer::PeerConf>, faults: &mut Faults) -> AsPathSettings {
+fn as_path(conf: Option<&api::bgp_peer::PeerConf>, problems: &mut Problems) -> AsPathSettings {
     const FIELD: &str = "spec.conf.removePrivateAs";
     let Some(conf) = conf else { return AsPathSettings::default() };
     let word = conf.remove_private_as.as_deref().map(str::trim).unwrap_or_default();
@@ -273,18 +277,18 @@ fn as_path(conf: Option<&api::bgp_peer::PeerConf>, faults: &mut Faults) -> AsPat
             // The user wants to hide private numbers, so an unknown word removes them.
             let message =
                 format!("{} is none of NONE, ALL, REPLACE; until this is corrected, ironlb uses ALL", quoted(word));
-            faults.invalid(FIELD, message);
+            problems.invalid(FIELD, message);
             PrivateAs::Remove
         }
     };
     AsPathSettings { private, replace_peer: conf.replace_peer_as.unwrap_or(false) }
 }
 
-fn send_max(field: &str, given: Option<i64>, faults: &mut Faults) -> Option<u8> {
-    faults.number(field, given, 0..=u8::MAX, "ADD-PATH is not offered")
+fn send_max(field: &str, given: Option<i64>, problems: &mut Problems) -> Option<u8> {
+    problems.number(field, given, 0..=u8::MAX, "ADD-PATH is not offered")
 }
 
-fn bfd(given: Option<&api::bgp_peer::Bfd>, faults: &mut Faults) -> Option<BfdSettings> {
+fn bfd(given: Option<&api::bgp_peer::Bfd>, problems: &mut Problems) -> Option<BfdSettings> {
     /// The default of most routers: 300 ms, three times.
     const INTERVAL: u64 = 300;
     /// The longest interval. Chosen: with a longer one, BGP's hold time finds a failure first.
@@ -293,13 +297,14 @@ fn bfd(given: Option<&api::bgp_peer::Bfd>, faults: &mut Faults) -> Option<BfdSet
     const MIN_TTL: u8 = 254;
     let given = given.filter(|bfd| bfd.enabled == Some(true))?;
     let mut interval = |field: &str, number: Option<i64>| {
-        let read = faults.number(field, number, 1..=LONGEST, &format!("ironlb uses {INTERVAL} ms"));
+        let read = problems.number(field, number, 1..=LONGEST, &format!("ironlb uses {INTERVAL} ms"));
         Duration::from_millis(read.unwrap_or(INTERVAL))
     };
     let receive_interval = interval("spec.bfd.receiveInterval", given.receive_interval);
     let transmit_interval = interval("spec.bfd.transmitInterval", given.transmit_interval);
-    let multiplier = faults.number("spec.bfd.detectMultiplier", given.detect_multiplier, 1..=u8::MAX, "ironlb uses 3");
-    let ttl = faults.number("spec.bfd.minimumTtl", given.minimum_ttl, 1..=u8::MAX, &format!("ironlb uses {MIN_TTL}"));
+    let multiplier =
+        problems.number("spec.bfd.detectMultiplier", given.detect_multiplier, 1..=u8::MAX, "ironlb uses 3");
+    let ttl = problems.number("spec.bfd.minimumTtl", given.minimum_ttl, 1..=u8::MAX, &format!("ironlb uses {MIN_TTL}"));
     Some(BfdSettings {
         receive_interval,
         transmit_interval,

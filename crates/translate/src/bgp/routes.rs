@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ironlb_api as api;
 use ironlb_model::RouteSettings;
 
-use crate::faults::Faults;
+use crate::problems::Problems;
 use crate::quote::quoted;
 
 /// Well-known communities and the names that routers use (IANA, "BGP Well-known Communities").
@@ -25,14 +25,14 @@ const WELL_KNOWN: [(&str, u32); 9] = [
 const MAX_PREPEND: u8 = 32;
 
 /// Reads `spec.bgp`. A value that cannot be read is left out, and an issue reports it.
-pub(crate) fn routes(given: Option<&api::EipBgp>, faults: &mut Faults) -> RouteSettings {
+pub(crate) fn routes(given: Option<&api::EipBgp>, problems: &mut Problems) -> RouteSettings {
     let Some(given) = given else { return RouteSettings::default() };
     let length = |most: u8| move |length: &u8| *length < most;
     RouteSettings {
-        aggregation_v4: faults
+        aggregation_v4: problems
             .number("spec.bgp.aggregationLength", given.aggregation_length, 1..=32, "each address has its own route")
             .filter(length(32)),
-        aggregation_v6: faults
+        aggregation_v6: problems
             .number(
                 "spec.bgp.aggregationLengthV6",
                 given.aggregation_length_v6,
@@ -40,16 +40,16 @@ pub(crate) fn routes(given: Option<&api::EipBgp>, faults: &mut Faults) -> RouteS
                 "each address has its own route",
             )
             .filter(length(128)),
-        local_pref: faults.number("spec.bgp.localPref", given.local_pref, 0..=u32::MAX, "ironlb uses the default"),
-        med: faults.number("spec.bgp.med", given.med, 0..=u32::MAX, "none is sent"),
-        communities: texts("spec.bgp.communities", given.communities.as_deref(), faults, community),
+        local_pref: problems.number("spec.bgp.localPref", given.local_pref, 0..=u32::MAX, "ironlb uses the default"),
+        med: problems.number("spec.bgp.med", given.med, 0..=u32::MAX, "none is sent"),
+        communities: texts("spec.bgp.communities", given.communities.as_deref(), problems, community),
         large_communities: texts(
             "spec.bgp.largeCommunities",
             given.large_communities.as_deref(),
-            faults,
+            problems,
             large_community,
         ),
-        prepend: faults
+        prepend: problems
             .number(
                 "spec.bgp.asPathPrepend",
                 given.as_path_prepend,
@@ -65,14 +65,14 @@ pub(crate) fn routes(given: Option<&api::EipBgp>, faults: &mut Faults) -> RouteS
 fn texts<T: Ord>(
     field: &str,
     given: Option<&[String]>,
-    faults: &mut Faults,
+    problems: &mut Problems,
     parse: fn(&str) -> Result<T, String>,
 ) -> BTreeSet<T> {
     let mut read = BTreeSet::new();
     for (index, text) in given.unwrap_or_default().iter().enumerate() {
         match parse(text.trim()) {
             Ok(value) => _ = read.insert(value),
-            Err(message) => faults.invalid(&format!("{field}[{index}]"), message),
+            Err(message) => problems.invalid(&format!("{field}[{index}]"), message),
         }
     }
     read
@@ -112,19 +112,19 @@ mod tests {
     use super::*;
 
     fn read(given: Value) -> (RouteSettings, Vec<String>) {
-        let mut faults = Faults::of(ObjectRef::Eip("pool".into()));
-        let read = routes(Some(&serde_json::from_value(given).unwrap()), &mut faults);
-        (read, faults.issues.into_iter().map(|issue| issue.field).collect())
+        let mut problems = Problems::of(ObjectRef::Eip("pool".into()));
+        let read = routes(Some(&serde_json::from_value(given).unwrap()), &mut problems);
+        (read, problems.issues.into_iter().map(|issue| issue.field).collect())
     }
 
     #[test]
     fn every_field_is_read() {
-        let (read, faults) = read(json!({
+        let (read, problems) = read(json!({
             "aggregationLength": 24, "aggregationLengthV6": 64, "localPref": 200, "med": 0, "asPathPrepend": 2,
             "communities": ["65000:1", "NO_EXPORT", "graceful-shutdown"], "largeCommunities": ["64496:1:4294967295"],
             "peers": ["leaf1", "leaf2"], "weighted": true,
         }));
-        assert_eq!(faults, [""; 0]);
+        assert_eq!(problems, [""; 0]);
         assert_eq!((read.aggregation_v4, read.aggregation_v6), (Some(24), Some(64)));
         assert_eq!((read.local_pref, read.med, read.prepend, read.weighted), (Some(200), Some(0), 2, true));
         assert_eq!(read.communities, [65000 << 16 | 1, 0xFFFF_0000, 0xFFFF_FF01].into());
@@ -134,8 +134,8 @@ mod tests {
 
     #[test]
     fn a_route_of_full_length_is_no_aggregate() {
-        let (read, faults) = read(json!({"aggregationLength": 32, "aggregationLengthV6": 128}));
-        assert_eq!((read, faults.len()), (RouteSettings::default(), 0));
+        let (read, problems) = read(json!({"aggregationLength": 32, "aggregationLengthV6": 128}));
+        assert_eq!((read, problems.len()), (RouteSettings::default(), 0));
     }
 
     #[test]

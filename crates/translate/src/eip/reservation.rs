@@ -6,26 +6,26 @@ use std::net::IpAddr;
 use ironlb_api as api;
 use ironlb_model::{AddressRange, Pool, Reservation, Reservee, ServiceId};
 
-use crate::faults::Faults;
+use crate::problems::Problems;
 use crate::{address, selector};
 
 /// Reads the list. Also returns true if addresses cannot be read. Then the Eip allocates no address, because any address might be reserved.
-pub(super) fn read(given: &[api::Reservation], pool: &Pool, faults: &mut Faults) -> (Vec<Reservation>, bool) {
+pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Problems) -> (Vec<Reservation>, bool) {
     let mut reserved = Reserved::default();
     let mut unreadable = false;
     let mut read = Vec::with_capacity(given.len());
     for (index, given) in given.iter().enumerate() {
-        let reservee = reservee(index, given, faults);
+        let reservee = reservee(index, given, problems);
         let field = format!("spec.reservations[{index}].address");
         let (ranges, bad) = address::parse_list(given.address.as_deref().unwrap_or_default());
         unreadable |= !bad.is_empty();
-        for fault in bad {
-            faults.invalid(&field, format!("{fault}; until this is corrected the Eip gives out no address"));
+        for problem in bad {
+            problems.invalid(&field, format!("{problem}; until this is corrected the Eip gives out no address"));
         }
         if !pool.is_empty()
             && let [outside, ..] = Pool::new(&ranges, pool.ranges()).ranges()
         {
-            faults.invalid(
+            problems.invalid(
                 &field,
                 format!("this Eip does not give out {outside}: add the address to spec.address, remove it from spec.exclude, or remove it here"),
             );
@@ -33,7 +33,7 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, faults: &mut Faults)
         let mut addresses = Vec::new();
         for range in Pool::new(&ranges, &[]).ranges() {
             if let Some((shared, first)) = reserved.overlapping(*range).first().copied() {
-                faults.invalid(
+                problems.invalid(
                     &field,
                     format!(
                         "{shared} is also in spec.reservations[{first}], which has priority: remove it from one of the two"
@@ -48,11 +48,11 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, faults: &mut Faults)
 }
 
 /// The Services of an entry. If they are not clear, no Service gets the addresses.
-fn reservee(index: usize, given: &api::Reservation, faults: &mut Faults) -> Reservee {
+fn reservee(index: usize, given: &api::Reservation, problems: &mut Problems) -> Reservee {
     let text =
         |field: &Option<String>| field.as_deref().map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned);
-    let mut fault = |message: &str| {
-        faults.invalid(
+    let mut problem = |message: &str| {
+        problems.invalid(
             &format!("spec.reservations[{index}]"),
             format!("{message}; until this is corrected no Service gets the address"),
         );
@@ -60,12 +60,12 @@ fn reservee(index: usize, given: &api::Reservation, faults: &mut Faults) -> Rese
     };
     match (text(&given.namespace), text(&given.name), &given.service_selector) {
         (Some(namespace), Some(name), None) => Reservee::Service(ServiceId::new(&namespace, &name)),
-        (None, Some(_), None) => fault("a name without a namespace names no Service: add namespace"),
-        (_, Some(_), Some(_)) => fault("it has both name and serviceSelector: remove one of them"),
-        (_, None, None) => fault("it names no Service: add namespace and name, or serviceSelector"),
+        (None, Some(_), None) => problem("a name without a namespace names no Service: add namespace"),
+        (_, Some(_), Some(_)) => problem("it has both name and serviceSelector: remove one of them"),
+        (_, None, None) => problem("it names no Service: add namespace and name, or serviceSelector"),
         (namespace, None, Some(given)) => match selector::read(given) {
             Ok(selector) => Reservee::Selected { namespace: namespace.map(Into::into), selector },
-            Err(message) => fault(&message),
+            Err(message) => problem(&message),
         },
     }
 }

@@ -46,6 +46,7 @@ fn an_eip_of_openelb_is_read() {
             is_default: false,
             auto_assign: true,
             avoid_buggy_ips: false,
+            node_addresses: [].into(),
             service_selector: None,
             node_selector: None,
             enforce_selectors: false,
@@ -115,14 +116,14 @@ fn an_invalid_field_is_reported_and_gives_no_address_away() {
     assert_eq!(issues.len(), 2);
     assert!(issues[1].starts_with("spec.layer2.interfaces[0]: "), "{issues:?}");
 
-    for (word, want, faults) in [
+    for (word, want, problems) in [
         ("", ConflictDetection::Enforce, 0),
         ("Enforce", ConflictDetection::Enforce, 0),
         ("Off", ConflictDetection::Off, 0),
         ("warn", ConflictDetection::Enforce, 1),
     ] {
         let (read, issues) = read(json!({"address": "192.0.2.1", "layer2": {"conflictDetection": word}}));
-        assert_eq!((read.conflict_detection, issues.len()), (want, faults), "{word:?}: {issues:?}");
+        assert_eq!((read.conflict_detection, issues.len()), (want, problems), "{word:?}: {issues:?}");
         assert!(issues.iter().all(|issue| issue.starts_with("spec.layer2.conflictDetection: \"warn\"")), "{issues:?}");
     }
 
@@ -223,12 +224,12 @@ fn an_invalid_quota_or_delay_gives_no_address_away() {
 
 #[test]
 fn only_the_value_true_makes_the_default_eip() {
-    for (value, want, faults) in
+    for (value, want, problems) in
         [("true", true, 0), ("True", false, 1), ("false", false, 0), ("", false, 0), ("1", false, 1)]
     {
         let (read, issues) = read_object(json!({"metadata": {"name": "pool", "annotations": {
             "eip.openelb.kubesphere.io/is-default-eip": value}}, "spec": {"address": "192.0.2.1"}}));
-        assert_eq!((read.is_default, issues.len()), (want, faults), "{value:?}");
+        assert_eq!((read.is_default, issues.len()), (want, problems), "{value:?}");
     }
 }
 
@@ -251,4 +252,19 @@ fn the_status_of_openelb_is_read() {
     assert_eq!(used, ["192.0.2.1=default/a;default/b", "192.0.2.2=shop/web"]);
     assert!(read.status.has_unreadable_used && read.status.occupied && read.status.v4 && read.status.ready);
     assert_eq!((read.status.usage, read.status.pool_size), (3, 3));
+}
+
+#[test]
+fn only_single_addresses_may_be_on_a_node() {
+    for (address, is_set, wanted, issues) in [
+        ("192.0.2.1, 192.0.2.2/32, 192.0.2.3-192.0.2.9, 2001:db8::1", true, "192.0.2.1 192.0.2.2 2001:db8::1", 0),
+        ("192.0.2.0/31", true, "", 1),
+        ("192.0.2.1", false, "", 0),
+    ] {
+        let spec =
+            api::EipSpec { address: address.to_owned(), allow_node_addresses: Some(is_set), ..Default::default() };
+        let (read, found) = eip(&api::Eip::new("a", spec));
+        let read: Vec<String> = read.node_addresses.iter().map(ToString::to_string).collect();
+        assert_eq!((read.join(" ").as_str(), found.len()), (wanted, issues), "{address}");
+    }
 }

@@ -8,12 +8,17 @@ use ironlb_model::{
 
 use super::file::{BgpActions, Conditions, WrittenStatement};
 use super::sets::{Sets, prefix};
-use super::{Faults, disposition};
+use super::{Problems, disposition};
 use crate::bgp::{community, large_community};
 use crate::quote::quoted;
 
 /// Reads a statement. `None` if a part is invalid. Then an issue reports it.
-pub(super) fn statement(given: &WrittenStatement, policy: &str, sets: &Sets, faults: &mut Faults) -> Option<Statement> {
+pub(super) fn statement(
+    given: &WrittenStatement,
+    policy: &str,
+    sets: &Sets,
+    problems: &mut Problems,
+) -> Option<Statement> {
     let place = format!("policy {}, statement {}", quoted(policy), quoted(&given.name));
     let read = conditions(&given.conditions, sets)
         .and_then(|conditions| Ok((conditions, actions(&given.actions.bgp_actions)?)));
@@ -22,10 +27,10 @@ pub(super) fn statement(given: &WrittenStatement, policy: &str, sets: &Sets, fau
             name: given.name.clone(),
             conditions,
             actions,
-            disposition: disposition(&given.actions.route_disposition, &place, faults),
+            disposition: disposition(&given.actions.route_disposition, &place, problems),
         }),
         Err(message) => {
-            faults.add(&place, IssueReason::InvalidField, &message);
+            problems.add(&place, IssueReason::InvalidField, &message);
             None
         }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ironlb_model::{IssueReason, Pattern, Prefix, PrefixRange};
 
-use super::Faults;
+use super::Problems;
 use super::file::{DefinedSets, ListedPrefix};
 use crate::bgp::well_known_community;
 use crate::quote::quoted;
@@ -21,46 +21,51 @@ pub(super) struct Sets {
 }
 
 impl Sets {
-    pub(super) fn read(given: &DefinedSets, faults: &mut Faults) -> Self {
+    pub(super) fn read(given: &DefinedSets, problems: &mut Problems) -> Self {
         let mut sets = Self::default();
         for set in &given.prefix_sets {
             let place = format!("defined-sets.prefix-sets {}", quoted(&set.prefix_set_name));
-            let read = all(&place, &set.prefix_list, faults, prefix_range);
+            let read = all(&place, &set.prefix_list, problems, prefix_range);
             sets.prefixes.extend(read.map(|read| (set.prefix_set_name.clone(), read)));
         }
         for set in &given.neighbor_sets {
             let place = format!("defined-sets.neighbor-sets {}", quoted(&set.neighbor_set_name));
-            let read = all(&place, &set.neighbor_info_list, faults, |text| prefix(text));
+            let read = all(&place, &set.neighbor_info_list, problems, |text| prefix(text));
             sets.neighbors.extend(read.map(|read| (set.neighbor_set_name.clone(), read)));
         }
         let given = &given.bgp_defined_sets;
         for set in &given.community_sets {
             let place = format!("community-sets {}", quoted(&set.community_set_name));
-            let read = all(&place, &set.community_list, faults, |text| community(text));
+            let read = all(&place, &set.community_list, problems, |text| community(text));
             sets.communities.extend(read.map(|read| (set.community_set_name.clone(), read)));
         }
         for set in &given.ext_community_sets {
             let place = format!("ext-community-sets {}", quoted(&set.ext_community_set_name));
-            let read = all(&place, &set.ext_community_list, faults, |text| ext_community(text));
+            let read = all(&place, &set.ext_community_list, problems, |text| ext_community(text));
             sets.ext_communities.extend(read.map(|read| (set.ext_community_set_name.clone(), read)));
         }
         for set in &given.as_path_sets {
             let place = format!("as-path-sets {}", quoted(&set.as_path_set_name));
-            let read = all(&place, &set.as_path_list, faults, |text| as_path(text));
+            let read = all(&place, &set.as_path_list, problems, |text| as_path(text));
             sets.as_paths.extend(read.map(|read| (set.as_path_set_name.clone(), read)));
         }
         for set in &given.large_community_sets {
             let place = format!("large-community-sets {}", quoted(&set.large_community_set_name));
-            let read = all(&place, &set.large_community_list, faults, |text| exact_or_pattern(text, 2));
+            let read = all(&place, &set.large_community_list, problems, |text| exact_or_pattern(text, 2));
             sets.large_communities.extend(read.map(|read| (set.large_community_set_name.clone(), read)));
         }
         sets
     }
 }
 
-fn all<G, T>(place: &str, given: &[G], faults: &mut Faults, read: impl Fn(&G) -> Result<T, String>) -> Option<Vec<T>> {
+fn all<G, T>(
+    place: &str,
+    given: &[G],
+    problems: &mut Problems,
+    read: impl Fn(&G) -> Result<T, String>,
+) -> Option<Vec<T>> {
     let members: Result<Vec<T>, String> = given.iter().map(read).collect();
-    members.inspect_err(|message| faults.add(place, IssueReason::InvalidField, message)).ok()
+    members.inspect_err(|message| problems.add(place, IssueReason::InvalidField, message)).ok()
 }
 
 /// Reads a prefix. An address counts as a prefix of full length.

@@ -7,18 +7,18 @@ use k8s_openapi::api::core::v1::ServiceSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{MAX_REQUEST, cut, eip_name};
-use crate::faults::Faults;
+use crate::problems::Problems;
 use crate::{metadata, requested};
 
 type Written<'o> = (RequestSource, &'o str);
 
 /// Sets the requests of a Service whose other fields are read.
-pub(super) fn read(meta: &ObjectMeta, spec: &ServiceSpec, service: &mut Service, faults: &mut Faults) {
+pub(super) fn read(meta: &ObjectMeta, spec: &ServiceSpec, service: &mut Service, problems: &mut Problems) {
     let mut foreign = ForeignRequests::default();
-    addresses(meta, spec, service, &mut foreign, faults);
+    addresses(meta, spec, service, &mut foreign, problems);
     if let Some((source, text)) = first(written(meta, Request::Eip), |a, b| a == b, &mut foreign) {
         if text.len() > MAX_REQUEST {
-            faults.invalid(&field(source), format!("only the first {MAX_REQUEST} bytes are read: name fewer Eips"));
+            problems.invalid(&field(source), format!("only the first {MAX_REQUEST} bytes are read: name fewer Eips"));
         }
         service.wanted_eip = eip_name(Some(cut(text, MAX_REQUEST)));
         foreign.eip_source = source.is_foreign().then_some(source);
@@ -53,7 +53,7 @@ fn addresses(
     spec: &ServiceSpec,
     service: &mut Service,
     foreign: &mut ForeignRequests,
-    faults: &mut Faults,
+    problems: &mut Problems,
 ) {
     let in_spec = spec.load_balancer_ip.as_deref().map(|text| (RequestSource::LoadBalancerIp, text));
     // `spec.loadBalancerIP` has room for only one of two addresses.
@@ -66,7 +66,7 @@ fn addresses(
     match requested::parse(text) {
         Ok(requested) => service.requested = requested,
         Err(message) => {
-            faults.invalid(&field(source), format!("the requested address cannot be read: {message}"));
+            problems.invalid(&field(source), format!("the requested address cannot be read: {message}"));
             service.requested_unreadable = Some(cut(text, MAX_REQUEST).to_owned());
         }
     }
@@ -89,14 +89,13 @@ fn addresses(
     }
 }
 
-/// True if this request would replace an address of the Service, and the user has not made it since ironlb reads such annotations.
+/// True if this request would replace an address of the Service, and the record does not show that the user made it later.
 fn is_ignored(requested: IpAddr, service: &Service) -> bool {
     // A Service whose status was lost gets its addresses back.
-    let had = || service.addresses().chain(service.recorded());
+    let had = || service.addresses().chain(service.record.all());
     let would_replace =
         had().any(|held| IpFamily::of(held) == IpFamily::of(requested)) && had().all(|held| held != requested);
-    would_replace
-        && service.ignored_record.as_deref().is_none_or(|record| requested::parse_recorded(record).contains(&requested))
+    would_replace && (service.record.addresses.is_empty() || service.record.ignored_requests.contains(&requested))
 }
 
 fn field(source: RequestSource) -> String {
@@ -111,7 +110,9 @@ mod tests {
 
     const OWN: &str = "eip.openelb.kubesphere.io/v1alpha1";
     const METALLB: &str = "metallb.io/loadBalancerIPs";
-    const RECORD: &str = "ironlb.io/ignored-addresses";
+    const RECORD: &str = "ironlb.io/allocation";
+    const PLAIN: &str = r#"{"addresses": [{"ip": "10.0.0.1"}]}"#;
+    const IGNORING: &str = r#"{"addresses": [{"ip": "10.0.0.1"}], "ignoredRequests": ["10.0.0.2"]}"#;
 
     fn service(annotations: &Value, in_spec: Option<&str>, holds: &[&str]) -> Service {
         let ingress: Vec<Value> = holds.iter().map(|ip| json!({"ip": ip})).collect();
@@ -173,13 +174,13 @@ mod tests {
     fn only_a_request_that_the_user_has_changed_replaces_an_address() {
         for (annotations, in_spec, holds, wanted) in [
             (json!({METALLB: "10.0.0.2"}), None, &["10.0.0.1"][..], "!10.0.0.2"),
-            (json!({METALLB: "10.0.0.2", RECORD: "10.0.0.2"}), None, &["10.0.0.1"], "!10.0.0.2"),
-            (json!({METALLB: "10.0.0.2", "ironlb.io/addresses": "10.0.0.1"}), None, &[], "!10.0.0.2"),
+            (json!({METALLB: "10.0.0.2", RECORD: IGNORING}), None, &["10.0.0.1"], "!10.0.0.2"),
+            (json!({METALLB: "10.0.0.2", RECORD: r#"{"inherited": ["10.0.0.1"]}"#}), None, &[], "!10.0.0.2"),
             (json!({METALLB: "10.0.0.2"}), Some("10.0.0.1"), &["10.0.0.1"], "10.0.0.1 !10.0.0.2"),
             (json!({METALLB: "10.0.0.2,fd00::2"}), None, &["10.0.0.1"], "fd00::2 !10.0.0.2"),
             (json!({METALLB: "10.0.0.1"}), None, &["10.0.0.1"], "10.0.0.1"),
-            (json!({METALLB: "10.0.0.3", RECORD: "10.0.0.2"}), None, &["10.0.0.1"], "10.0.0.3"),
-            (json!({METALLB: "10.0.0.2", RECORD: ""}), None, &["10.0.0.1"], "10.0.0.2"),
+            (json!({METALLB: "10.0.0.3", RECORD: IGNORING}), None, &["10.0.0.1"], "10.0.0.3"),
+            (json!({METALLB: "10.0.0.2", RECORD: PLAIN}), None, &["10.0.0.1"], "10.0.0.2"),
             (json!({OWN: "10.0.0.2"}), None, &["10.0.0.1"], "10.0.0.2"),
         ] {
             assert_eq!(summary(&service(&annotations, in_spec, holds)), wanted, "{annotations}");

@@ -55,14 +55,10 @@ fn the_service_of_the_quick_start_is_read() {
             request_source: None,
             overruled_request: None,
             requested_unreadable: None,
-            remembered: vec![].into(),
+            record: ironlb_model::Record::default(),
             cluster_addresses: addresses(&["10.96.0.9"]),
             external_ips: addresses(&["192.0.2.8"]),
-            requested_eip: None,
             foreign: None,
-            ignored_record: None,
-            unannounced: vec![],
-            inherited: vec![],
             families: [IpFamily::V4].into(),
             family_policy: FamilyPolicy::SingleStack,
             traffic_policy: TrafficPolicy::Local,
@@ -165,12 +161,10 @@ fn an_issue_names_the_service_the_field_and_the_correction() {
 
 #[test]
 fn addresses_are_read_in_every_form_and_other_texts_are_kept() {
-    let (read, _) = read(
-        json!({"metadata": {"name": "s", "annotations": {"ironlb.io/addresses": "192.0.2.7,2001:db8::7", "ironlb.io/requested-eip": " a;b "}},
-        "status": {"loadBalancer": {"ingress": [
-            {"ip": "192.000.002.007"}, {"ip": "2001:DB8:0::7"}, {"ip": "::ffff:192.0.2.9"}, {"hostname": "lb.example.org"}, {"ip": "1.2..3"}, {},
-        ]}}}),
-    );
+    let (read, _) = read(json!({"metadata": {"name": "s"},
+    "status": {"loadBalancer": {"ingress": [
+        {"ip": "192.000.002.007"}, {"ip": "2001:DB8:0::7"}, {"ip": "::ffff:192.0.2.9"}, {"hostname": "lb.example.org"}, {"ip": "1.2..3"}, {},
+    ]}}}));
     let foreign = |text: &str| IngressAddress::Foreign(text.to_owned());
     let ip = |text: &str| IngressAddress::Ip(text.parse().unwrap());
     assert_eq!(
@@ -184,8 +178,6 @@ fn addresses_are_read_in_every_form_and_other_texts_are_kept() {
             foreign("")
         ]
     );
-    assert_eq!(*read.remembered, addresses(&["192.0.2.7", "2001:db8::7"]));
-    assert_eq!(read.requested_eip, Some("a;b".into()));
 }
 
 #[test]
@@ -226,14 +218,13 @@ fn long_annotations_and_lists_do_not_reach_the_decisions() {
     let ports: Vec<_> = (1..=5000).map(|port| json!({"port": port})).collect();
     let object = json!({
         "metadata": {"name": "s", "namespace": "n", "annotations": {
-            annotation::WANTED_EIP: names, annotation::REQUESTED_EIP: names, annotation::WANTED_ADDRESS: addresses,
-            annotation::ADDRESSES: addresses, annotation::UNANNOUNCED: addresses}},
+            annotation::WANTED_EIP: names, annotation::WANTED_ADDRESS: addresses,
+            annotation::ALLOCATION: addresses}},
         "spec": {"type": "LoadBalancer", "ports": ports},
         "status": {"loadBalancer": {"ingress": [{"ip": "10.0.19.135"}]}},
     });
     let (read, issues) = service(&serde_json::from_value(object).unwrap());
     assert!(issues.iter().any(|issue| issue.field.contains(annotation::WANTED_EIP)), "{issues:?}");
-    assert_eq!(read.unannounced.last().copied(), read.addresses().next(), "the newest address stays");
     assert_eq!(read.ports.len(), 5000, "the controller compares all ports");
     let size = |service: &Service| format!("{service:?}{issues:?}").len();
     assert!(size(&Service { ports: [].into(), ..read.clone() }) < 8000);

@@ -31,17 +31,17 @@ const REQUESTS: u32 = 100;
 /// The answers that these requests need. Requests can be lost until the speaker has found the flooding host.
 const ANSWERS: usize = 98;
 
-/// The same if the flood has many Ethernet addresses, so that the kernel cannot drop it. Chosen: clients ask three times.
+/// The same if the flood has many MAC addresses, so that the kernel cannot drop it. Chosen: clients ask three times.
 const ANSWERS_WITHOUT_FILTER: usize = 50;
 
-/// Floods the speaker of the first node. The speaker of the second node is killed, and the last flood has its Ethernet address.
+/// Floods the speaker of the first node. The speaker of the second node is killed, and the last flood has its MAC address.
 pub(crate) async fn floods(site: &mut Site, vips: &[IpAddr]) -> Result<bool> {
     let vip = vips.iter().find_map(|vip| if let IpAddr::V4(vip) = vip { Some(*vip) } else { None });
     let vip = vip.context("an IPv4 vip")?;
     let vip6 = *vips.iter().find(|vip| vip.is_ipv6()).context("an IPv6 vip")?;
     let node = site.host(2);
     site.kill_speaker(2);
-    let mac: MacAddr = link(&node).await?["address"].as_str().context("an Ethernet address")?.parse()?;
+    let mac: MacAddr = link(&node).await?["address"].as_str().context("a MAC address")?.parse()?;
     let index = link(&site.host(NODES + 1)).await?["ifindex"].as_u64().context("an index")?.try_into()?;
     // The first node owns all vips after 2 s.
     tokio::time::sleep(Duration::from_secs(5)).await;

@@ -35,7 +35,7 @@ const MEMORY: [(usize, f64); 2] = [(1_000, 24.0), (10_000, 60.0)];
 /// A speaker announces at most this number of vips in a second (`--announce-rate`).
 const PACE: u32 = 500;
 
-/// The time between two faults. A speaker takes no vips in its first second, and the kernel of a client keeps a new Ethernet address of a vip
+/// The time between two faults. A speaker takes no vips in its first second, and the kernel of a client keeps a new MAC address of a vip
 /// for a second (`locktime` in arp(7)).
 const SETTLED: Duration = Duration::from_secs(1);
 
@@ -215,7 +215,7 @@ async fn killed_speakers(site: &mut Site, is_restarted: bool) -> Result<bool> {
         site.all_hear_each_other().await?;
         let [probe] = probes;
         for (failure, count) in probe.stop()?.by_failure() {
-            // The new owner does not know the connection that is open at the takeover.
+            // The new owner does not know the connection that is open at the failover.
             let allowed = usize::from(!is_restarted && failure == Failure::Broken);
             *failures.entry(failure).or_insert(0) += count.saturating_sub(allowed);
         }

@@ -67,7 +67,7 @@ impl Site {
         let kubeconfig = on_the_lan(&server)?;
         let applied = Command::new(&binary).args(["crds", "apply", "--kubeconfig"]).arg(server.admin()).output()?;
         ensure!(applied.status.success(), "crds apply: {}", String::from_utf8_lossy(&applied.stderr));
-        let controller = Process::controller(&binary, &server.admin(), server.folder(), "controller")?;
+        let controller = Process::controller(&binary, &server.admin(), server.directory(), "controller")?;
         let mut site = Self {
             server,
             network,
@@ -105,7 +105,7 @@ impl Site {
 
     /// Creates objects with kubectl.
     pub(crate) fn apply(&self, objects: &[Value]) -> Result<()> {
-        let file = self.server.folder().join("objects.json");
+        let file = self.server.directory().join("objects.json");
         std::fs::write(&file, json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string())?;
         self.server
             .kubectl(&["apply", "--server-side", "-f", file.to_str().context("a path that is not text")?])
@@ -154,7 +154,7 @@ impl Site {
             &self.binary,
             &arguments,
             &self.kubeconfig,
-            self.server.folder(),
+            self.server.directory(),
             host.name(),
             metrics,
             |command| host.run(|| command.spawn())?,
@@ -164,7 +164,7 @@ impl Site {
     }
 
     fn state_of(&self, number: u8) -> PathBuf {
-        self.server.folder().join(format!("state-n{number}"))
+        self.server.directory().join(format!("state-n{number}"))
     }
 
     /// Kills the speaker of a node (SIGKILL). The node and its web server go on.
@@ -220,7 +220,7 @@ impl Site {
 
     /// Starts to connect to a vip, 100 times a second.
     pub(crate) fn probe(&self, vip: IpAddr) -> Result<Probe> {
-        let log = self.server.folder().join(format!("client-{vip}.log"));
+        let log = self.server.directory().join(format!("client-{vip}.log"));
         Ok(Probe::start(&self.host(NODES + 1), SocketAddr::new(vip, 80), &log, ONE_SYN)?)
     }
 }
@@ -230,7 +230,7 @@ fn on_the_lan(server: &ApiServer) -> Result<PathBuf> {
     let mut config: Value = serde_json::from_str(&std::fs::read_to_string(server.admin())?)?;
     config["clusters"][0]["cluster"] = json!({
         "server": format!("https://192.168.0.254:{}", server.port()), "insecure-skip-tls-verify": true});
-    let path: &Path = &server.folder().join("lan.conf");
+    let path: &Path = &server.directory().join("lan.conf");
     std::fs::write(path, config.to_string())?;
     Ok(path.to_owned())
 }

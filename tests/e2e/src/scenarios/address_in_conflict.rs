@@ -56,12 +56,12 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     }
     ns.print(&condition.message);
     let announced = ns.condition("holder", condition::ANNOUNCED, "False").await?;
-    ensure!(announced.reason == "SeveralAnswer" && announced.message.contains(&mac.to_string()), "{announced:?}");
+    ensure!(announced.reason == "MultipleResponders" && announced.message.contains(&mac.to_string()), "{announced:?}");
 
     // The Service keeps the vip and is still reachable. Another Service gets another address, and a condition with the
     // reason.
     let requesting = from("requests").requests(&vip.to_string()).port("TCP", 443);
-    let refused = requesting.clone().waits("InConflict", &[&mac.to_string(), node.name()]);
+    let refused = requesting.clone().waits("AddressConflict", &[&mac.to_string(), node.name()]);
     row::apply_and_check(ns, &[refused.clone(), from("comes").gets(&other)]).await?;
     row::check(ns, std::slice::from_ref(&holder)).await?;
     owner::stays_with(cluster, vip, node).await?;
@@ -70,7 +70,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ns.kubectl(&["delete", "service", "holder"]).await?;
     row::apply_and_check(
         ns,
-        &[refused, from("late").waits("EipFull", &["2 of 2", "used by a host outside the cluster"])],
+        &[refused, from("late").waits("NoFreeAddress", &["2 of 2", "used by a host outside the cluster"])],
     )
     .await?;
     hosts.shutdown().await;
@@ -79,21 +79,25 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     is_reported_once(ns, vip).await
 }
 
-/// Waits until the Eip has the condition `Conflict`, or no longer has it.
+/// Waits until the Eip has the condition `AddressConflict`, or no longer has it.
 async fn conflict(ns: &TestNamespace<'_>, wanted: bool) -> Result<Option<Condition>> {
-    wait_for(PATIENCE, &format!("condition Conflict on the Eip to {}", if wanted { "come" } else { "go" }), || async {
-        let conditions = ns.eip_status(ns.name()).await?.conditions.unwrap_or_default();
-        let condition = conditions.into_iter().find(|condition| condition.type_ == "Conflict");
-        Ok((condition.is_some() == wanted).then_some(condition))
-    })
+    wait_for(
+        PATIENCE,
+        &format!("condition AddressConflict on the Eip to {}", if wanted { "come" } else { "go" }),
+        || async {
+            let conditions = ns.eip_status(ns.name()).await?.conditions.unwrap_or_default();
+            let condition = conditions.into_iter().find(|condition| condition.type_ == "AddressConflict");
+            Ok((condition.is_some() == wanted).then_some(condition))
+        },
+    )
     .await
 }
 
 /// One Event, although the host claimed the vip many times.
 async fn is_reported_once(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
-    ns.cluster_event(ns.name(), "Conflict").await?;
+    ns.cluster_event(ns.name(), "AddressConflict").await?;
     let events: Api<Event> = Api::all(ns.cluster().site.client());
-    let fields = format!("involvedObject.name={},reason=Conflict", ns.name());
+    let fields = format!("involvedObject.name={},reason=AddressConflict", ns.name());
     let events = events.list(&ListParams::default().fields(&fields)).await?.items;
     let notes: Vec<String> = events.iter().map(|event| event.message.clone().unwrap_or_default()).collect();
     ensure!(matches!(&notes[..], [note] if note.contains(&vip.to_string())), "not exactly one Event: {notes:#?}");

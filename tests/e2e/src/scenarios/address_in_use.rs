@@ -11,11 +11,12 @@ use crate::cluster::PATIENCE;
 use crate::namespace::TestNamespace;
 use crate::row::{self, row};
 use crate::runner::Scenario;
+use crate::{owner, web};
 
 /// An Eip contains a node's address. One Service requests it, and another load balancer writes it into a status.
 pub const SCENARIO: Scenario = Scenario {
     name: "address-in-use",
-    shows: "no Service gets or keeps the address of a node, and a Service that requests it shows the node's name; a Service with a host name in its status still gets an address; a speaker corrects a false write that blocks an address",
+    shows: "no Service gets or keeps the address of a node, and a Service that requests it shows the node's name; a Service with a host name in its status still gets an address; with allowNodeAddresses a Service serves on an address of a node, and only that node answers for it; a speaker corrects a false write that blocks an address, and finds a new gateway in a quiet cluster",
     first_address: 136,
     run: |ns| Box::pin(run(ns)),
 };
@@ -40,7 +41,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         named.gets("10.210.0.1"),
     ];
     row::apply_and_check(ns, &rows).await?;
-    row::apply_and_check(ns, &[from("late", "pool").waits("EipFull", &["1 of 1"])]).await?;
+    row::apply_and_check(ns, &[from("late", "pool").waits("NoFreeAddress", &["1 of 1"])]).await?;
 
     let status = ns.eip_shows(&ns.prefixed("pool"), &[(ns.vip(0), "any")]).await?;
     ensure!((status.pool_size, status.occupied) == (Some(1), Some(true)), "size of the Eip: {status:?}");
@@ -48,7 +49,38 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let names: Vec<_> = shown.iter().flatten().filter_map(|entry| entry.hostname.as_deref()).collect();
     ensure!(names == ["web.example.org"], "the host name is gone: {shown:?}");
     false_report_is_corrected(ns).await?;
+    floating_address(ns).await?;
+    new_gateway_is_reported(ns).await?;
     row::apply_and_check(ns, &[from("after", "names").gets("10.210.0.2")]).await
+}
+
+/// A provider's floating address is on `lo` of a node.
+async fn floating_address(ns: &TestNamespace<'_>) -> Result<()> {
+    let (site, vip) = (&ns.cluster().site, ns.vip(1));
+    let (node, address, speakers) = (site.node(2), vip.to_string(), Api::<Speaker>::all(site.client()));
+    node.exec(&["ip", "address", "add", &address, "dev", "lo"]).await?;
+    wait_for(PATIENCE, "the speaker to report the address", || async {
+        let status = speakers.get(node.name()).await?.status.unwrap_or_default();
+        Ok(status.other_addresses.unwrap_or_default().contains(&address).then_some(()))
+    })
+    .await?;
+    ns.deploy_web(1).await?;
+    row::eip(ns, "floating", json!({"address": address})).await?;
+    let web = row("web").eip(&ns.prefixed("floating")).with("selector", json!({"app": "web"}));
+    let web = web.with("ports", json!([{"port": 80, "targetPort": 8080}]));
+    row::apply_and_check(ns, &[web.clone().waits("AddressInUse", &["allowNodeAddresses"])]).await?;
+
+    row::eip(ns, "floating", json!({"address": address, "allowNodeAddresses": true})).await?;
+    row::check(ns, &[web.gets(&address)]).await?;
+    web::answers_come_from_all(ns, vip, 1).await?;
+    let reason = r#"--output=jsonpath={.status.conditions[?(@.type=="ironlb.io/Announced")].reason}"#;
+    ensure!(ns.kubectl(&["get", "service/web", reason]).await? == "OnNode", "the Service does not name the node");
+    let owned = site.kubectl(&["get", "speakers", "--output=jsonpath={..owned[*].vip}"]).await?;
+    ensure!(owned.split(' ').all(|owned| owned != address), "a speaker answers for the address of a node");
+
+    // On no node, it is an address like any other.
+    node.exec(&["ip", "address", "delete", &format!("{address}/32"), "dev", "lo"]).await?;
+    owner::of(ns.cluster(), vip).await.map(drop)
 }
 
 /// Writes a free address into the gateways of a Speaker, and a field that the speaker does not write now.
@@ -63,6 +95,22 @@ async fn false_report_is_corrected(ns: &TestNamespace<'_>) -> Result<()> {
         Ok((!is_blocked && status.drain.is_none()).then_some(()))
     })
     .await
+}
+
+/// Changes only a route, so no watch and no interface wakes the speaker.
+async fn new_gateway_is_reported(ns: &TestNamespace<'_>) -> Result<()> {
+    let site = &ns.cluster().site;
+    let (speakers, node, gateway) = (Api::<Speaker>::all(site.client()), site.node(3), ns.vip(1).to_string());
+    for (command, is_expected) in [("add", true), ("delete", false)] {
+        // The speaker looks up the route to this address. A route to it alone leaves the traffic of the node as it is.
+        node.exec(&["ip", "route", command, "192.0.2.1", "via", &gateway]).await?;
+        wait_for(PATIENCE, &format!("the Speaker to follow ip route {command}"), || async {
+            let gateways = speakers.get(node.name()).await?.status.and_then(|status| status.gateways);
+            Ok((gateways.unwrap_or_default().contains(&gateway) == is_expected).then_some(()))
+        })
+        .await?;
+    }
+    Ok(())
 }
 
 /// Writes the ingress of a Service, as another load balancer does.

@@ -35,7 +35,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let history = ServiceHistory::open(ns).await?;
 
     // The pool is full, and one Service waits. A better Eip serves it.
-    row::apply_and_check(ns, &[row("four").waits("EipFull", &["3 of 3", &ns.prefixed("pool")])]).await?;
+    row::apply_and_check(ns, &[row("four").waits("NoFreeAddress", &["3 of 3", &ns.prefixed("pool")])]).await?;
     row::eip(ns, "better", json!({"address": "10.204.1.0/30", "namespaces": bound, "priority": -10})).await?;
     let four = row("four").gets("10.204.1.0");
     row::check(ns, &[holders.clone(), vec![four.clone()]].concat()).await?;
@@ -45,12 +45,12 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     row::check(ns, &holders).await?;
 
     row::eip(ns, "pool", pool(POOL, true)).await?;
-    let late = row("late").eip(&ns.prefixed("pool")).waits("EipDisabled", &[&ns.prefixed("pool")]);
+    let late = row("late").eip(&ns.prefixed("pool")).waits("EipUnavailable", &[&ns.prefixed("pool")]);
     row::apply_and_check(ns, &[holders.clone(), vec![late]].concat()).await?;
 
     // The pool shrinks to one address, then grows again.
     row::eip(ns, "pool", pool("10.204.0.0", true)).await?;
-    row::check(ns, &with_reason_except(&holders[..1], "HeldOutsideEip", true)).await?;
+    row::check(ns, &with_reason_except(&holders[..1], "AddressNotInEip", true)).await?;
     outside(ns, true).await?;
     row::eip(ns, "pool", pool(POOL, false)).await?;
     row::check(ns, &holders).await?;
@@ -60,7 +60,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     row::check(ns, &holders).await?;
 
     ns.kubectl(&["delete", "eip", &ns.prefixed("pool")]).await?;
-    row::check(ns, &with_reason_except(&[], "PoolMissing", false)).await?;
+    row::check(ns, &with_reason_except(&[], "AddressNotInEip", false)).await?;
     row::eip(ns, "pool", pool(POOL, false)).await?;
     row::check(ns, &holders).await?;
 
@@ -86,15 +86,14 @@ async fn labels_are_restored(ns: &TestNamespace<'_>, history: &ServiceHistory) -
     let before = history.states("one", 0).await?.len();
     ns.kubectl(&["label", "service", "one", &format!("{}-", label::EIP)]).await?;
     ns.kubectl(&["label", "service", "two", "--overwrite", &format!("{}=elsewhere", label::EIP)]).await?;
-    ns.kubectl(&["annotate", "service", "three", &format!("{}-", annotation::ADDRESSES)]).await?;
-    let wrong = format!("{}=10.204.1.3", annotation::ADDRESSES);
+    ns.kubectl(&["annotate", "service", "three", &format!("{}-", annotation::ALLOCATION)]).await?;
+    let wrong = format!("{}={}", annotation::ALLOCATION, row::record(&["10.204.1.3"]));
     ns.kubectl(&["annotate", "service", "one", "--overwrite", &wrong]).await?;
     wait_for(PATIENCE, "ironlb to restore label and annotation", || async {
         for (name, address) in ADDRESSES {
             let service = ns.get_service(name).await?;
-            let (label, remembered) =
-                (service.labels().get(label::EIP), service.annotations().get(annotation::ADDRESSES));
-            let is_back = label == Some(&eip) && remembered.map(String::as_str) == Some(address);
+            let (label, remembered) = (service.labels().get(label::EIP), row::recorded(&service));
+            let is_back = label == Some(&eip) && remembered.as_deref() == Some(address);
             ensure!(is_back, "{name} has {label:?} and {remembered:?}");
         }
         Ok(Some(()))
@@ -104,11 +103,8 @@ async fn labels_are_restored(ns: &TestNamespace<'_>, history: &ServiceHistory) -
     let states = history.states("one", before).await?;
     ensure!(states.iter().any(|state| !state.labels().contains_key(label::EIP)), "the label was never missing");
     // The condition about the announcement may change too, also before the first change.
-    let marks = states.iter().map(|state| {
-        let remembered = state.annotations().get(annotation::ADDRESSES);
-        (state.labels().get(label::EIP).map(String::as_str), remembered.map(String::as_str))
-    });
-    let whole = (Some(eip.as_str()), Some(ADDRESSES[0].1));
+    let marks = states.iter().map(|state| (state.labels().get(label::EIP), row::recorded(state)));
+    let whole = (Some(&eip), Some(ADDRESSES[0].1.to_owned()));
     let mut marks: Vec<_> = marks.skip_while(|marks| *marks == whole).collect();
     marks.dedup();
     ensure!(marks.len() <= 4, "{} states instead of at most 4: {marks:?}", marks.len());
@@ -118,10 +114,10 @@ async fn labels_are_restored(ns: &TestNamespace<'_>, history: &ServiceHistory) -
 /// Waits until the Eip reports Services with addresses outside its spec, or no longer reports them.
 async fn outside(ns: &TestNamespace<'_>, wanted: bool) -> Result<()> {
     let eip = ns.prefixed("pool");
-    wait_for(PATIENCE, &format!("HeldOutside of Eip {eip} to be {wanted}"), || async {
+    wait_for(PATIENCE, &format!("AddressNotInEip of Eip {eip} to be {wanted}"), || async {
         let status = ns.eip_status(&eip).await?;
         let is_reported =
-            status.conditions.unwrap_or_default().iter().any(|condition| condition.type_ == "HeldOutside");
+            status.conditions.unwrap_or_default().iter().any(|condition| condition.type_ == "AddressNotInEip");
         let shown = status.used.unwrap_or_default().len();
         ensure!(shown == ADDRESSES.len() && status.usage == Some(3), "it lists {shown} and counts {:?}", status.usage);
         Ok((is_reported == wanted).then_some(()))
@@ -149,7 +145,7 @@ async fn range_moves_to_another_eip(ns: &TestNamespace<'_>) -> Result<()> {
     row::apply_and_check(ns, &[named.clone().gets("10.204.2.0")]).await?;
     row::eip(ns, "from", json!({"address": "10.204.3.0/30"})).await?;
     row::eip(ns, "to", range.clone()).await?;
-    let stays = |eip: &str| named.clone().has("10.204.2.0", "HeldInOtherEip", &["10.204.2.0", &ns.prefixed(eip)]);
+    let stays = |eip: &str| named.clone().has("10.204.2.0", "RequestIgnored", &["10.204.2.0", &ns.prefixed(eip)]);
     row::check(ns, &[stays("to")]).await?;
     row::eip(ns, "last", range).await?;
     row::eip(ns, "to", json!({"address": "10.204.4.0/30"})).await?;
@@ -167,11 +163,11 @@ async fn only_the_user_changes_the_eip(ns: &TestNamespace<'_>) -> Result<()> {
 async fn impossible_requests(ns: &TestNamespace<'_>, holders: &[Row]) -> Result<()> {
     let [one, three, two] = holders else { bail!("three holders") };
     let impossible = [
-        one.clone().requests("192.0.2.77").has("10.204.0.0", "WishOutsideEveryEip", &["10.204.0.0", "192.0.2.77"]),
+        one.clone().requests("192.0.2.77").has("10.204.0.0", "RequestedAddressNotInEip", &["10.204.0.0", "192.0.2.77"]),
         two.clone().eip("not-there").has("10.204.0.2", "EipNotFound", &["10.204.0.2", "not-there"]),
         three.clone().requests("10.204.0.0").has(
             "10.204.0.1",
-            "WishTaken",
+            "AddressTaken",
             &["10.204.0.1", "addresses-stay/one", "80/TCP"],
         ),
     ];

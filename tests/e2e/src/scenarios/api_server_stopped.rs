@@ -16,7 +16,7 @@ pub const SCENARIO: Scenario = Scenario {
     run: |ns| Box::pin(run(ns)),
 };
 
-/// At 100 attempts per second. Chosen: 20 times as long as a takeover needs.
+/// At 100 attempts per second. Chosen: 20 times as long as a failover needs.
 const ATTEMPTS: usize = 800;
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {

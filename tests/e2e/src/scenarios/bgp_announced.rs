@@ -56,7 +56,7 @@ async fn family_without_session(ns: &TestNamespace<'_>) -> Result<()> {
     }
     let condition = wait_for(PATIENCE, "a reason for the IPv6 address", || async {
         let condition = ns.condition("both", condition::ANNOUNCED, "False").await?;
-        Ok((condition.reason == "FamilyNotCarried").then_some(condition))
+        Ok((condition.reason == "AddressFamilyNotEnabled").then_some(condition))
     })
     .await?;
     ensure!(

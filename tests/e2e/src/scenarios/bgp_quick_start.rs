@@ -177,7 +177,7 @@ async fn is_reported(ns: &TestNamespace<'_>) -> Result<()> {
         Ok(Some(()))
     })
     .await?;
-    ns.cluster_event(PEER, "SessionUp").await?;
+    ns.cluster_event(PEER, "Established").await?;
     wait_for(PATIENCE, "the Speakers to show their sessions", || async {
         for (node, status) in owner::speakers(cluster).await? {
             let bgp = status.bgp.unwrap_or_default();

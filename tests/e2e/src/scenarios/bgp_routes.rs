@@ -5,7 +5,6 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::SystemTime;
 
 use anyhow::{Context, Result, ensure};
-use ironlb_api::names::condition;
 use ironlb_lab::router::{NextHop, RoutePath};
 use ironlb_lab::{Neighbour, Router, RouterConfig, wait_for};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -335,7 +334,7 @@ async fn aggregate(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> {
         paths(router, AGGREGATE, |paths| count(paths, nodes.len())).await?;
     }
     wait_for_missing_discards(ns, Some(nodes.len())).await?;
-    let event = ns.cluster_event(&ns.prefixed("many"), condition::DISCARD_ROUTE_MISSING).await?;
+    let event = ns.cluster_event(&ns.prefixed("many"), "DiscardRouteMissing").await?;
     ensure!(event.contains(AGGREGATE), "the Event is {event}");
     let looping = crossings(ns, vips[0]).await?;
     ensure!(looping.iter().any(|times| *times > 2), "without a discard route packets cross the LAN {looping:?} times");
@@ -366,7 +365,7 @@ const DISCARD: [&[&str]; 2] =
 async fn wait_for_missing_discards(ns: &TestNamespace<'_>, nodes: Option<usize>) -> Result<()> {
     wait_for(PATIENCE, &format!("the Eip to report missing discard routes on {nodes:?} nodes"), || async {
         let conditions = ns.eip_status(&ns.prefixed("many")).await?.conditions.unwrap_or_default();
-        let condition = conditions.iter().find(|shown| shown.type_ == condition::DISCARD_ROUTE_MISSING);
+        let condition = conditions.iter().find(|shown| shown.type_ == "DiscardRouteMissing");
         let begins = nodes.map(|nodes| format!("{nodes} nodes ("));
         let is_so = match &begins {
             Some(begins) => condition.is_some_and(|condition| condition.message.starts_with(begins)),

@@ -1,21 +1,23 @@
 //! Eips and BGP objects in the chart's values, from the installation to `helm uninstall`.
 
-use std::net::Ipv4Addr;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::cluster::TestCluster;
+use ironlb_lab::wait_for;
+
+use crate::cluster::{PATIENCE, TestCluster};
 use crate::namespace::TestNamespace;
 use crate::page::Page;
 use crate::release::{self, NAMESPACE, RELEASE, checkout};
 use crate::runner::Scenario;
 use crate::web;
+use crate::{owner, row};
 
 /// Near the end of its site, because it deletes the CRDs and installs ironlb again.
 pub const SCENARIO: Scenario = Scenario {
     name: "chart-objects",
-    shows: "one `helm install` with the values of docs/gitops.md gives a working load balancer; a misspelt field is named and changes nothing; an upgrade and a rollback change fields and delete no object; the hooks keep no rights; an upgrade that forgets serviceSelection or loadBalancerClass is refused; `helm uninstall` leaves the objects",
+    shows: "one `helm install` with the values of docs/gitops.md gives a working load balancer; a misspelt field is named and changes nothing; an upgrade and a rollback change fields and delete no object; the hooks keep no permissions; an installation that forgets serviceSelection keeps and announces the address, until the documented hand-over; `helm uninstall` leaves the objects",
     first_address: 93,
     run: |ns| Box::pin(run(ns)),
 };
@@ -30,12 +32,12 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     release::uninstall(cluster).await?;
     site.shell(&checkout(""), "kubectl delete -f crds").await?;
 
-    let folder = ns.folder()?;
-    write_values(cluster, &folder).await?;
-    std::os::unix::fs::symlink(checkout("charts"), folder.join("charts"))?;
+    let directory = ns.directory()?;
+    write_values(cluster, &directory).await?;
+    std::os::unix::fs::symlink(checkout("charts"), directory.join("charts"))?;
     let page = Page::read("docs/gitops.md")?;
     let command = page.shell_after("This command installs ironlb")?.trim();
-    let helm = async |more: &str| site.shell(&folder, &format!("{command} {more}")).await;
+    let helm = async |more: &str| site.shell(&directory, &format!("{command} {more}")).await;
     helm("").await?;
     ns.deploy_web(1).await?;
     ns.kubectl(&["create", "service", "loadbalancer", "web", "--tcp=80:8080"]).await?;
@@ -54,48 +56,47 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     site.helm(&["rollback", RELEASE, "1", "--namespace", NAMESPACE]).await?;
     objects_are(cluster, INSTALLED).await?;
 
-    forgotten_values(ns, vip).await?;
-
     release::uninstall(cluster).await?;
     objects_are(cluster, INSTALLED).await?;
-    restore(ns).await
+    // The default of `serviceSelection` does not select the Service.
+    release::install(cluster).await?;
+    row::check(ns, &[row::row("web").has(&vip.to_string(), "NotSelected", &["serviceSelection"])]).await?;
+    ns.event("web", "NotSelected").await?;
+    owner::of(cluster, vip).await?;
+    web::answers_come_from_all(ns, vip, 1).await?;
+
+    let hand_over = Page::read("docs/other-load-balancers.md")?.shell_after("Remove what ironlb wrote")?.to_owned();
+    site.shell(&directory, &hand_over.replace("kubectl", &format!("kubectl --namespace {}", ns.name()))).await?;
+    wait_for(PATIENCE, "no node to own the address", || async {
+        let owned = site.kubectl(&["get", "speakers", "--output=jsonpath={..owned[*].vip}"]).await?;
+        Ok(owned.split(' ').all(|owned| owned != vip.to_string()).then_some(()))
+    })
+    .await?;
+    let left = ns.kubectl(&["get", "service", "web", "--output=jsonpath={.metadata.annotations} {.status}"]).await?;
+    ensure!(!left.contains("ironlb.io/"), "ironlb wrote on the Service after the hand-over: {left}");
+    ensure!(ns.addresses("web").await? == [vip.to_string()], "the hand-over removed the address");
+    delete_objects(ns).await
 }
 
-/// An upgrade must name the values that select Services, if the release has set them.
-async fn forgotten_values(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
-    let upgrade = async |values: &str| release::helm(ns.cluster(), "upgrade", &["--set", values]).await;
-    let refusal =
-        upgrade("commonLabels.half=applied").await.err().context("a forgotten value ended serviceSelection=all")?;
-    let changed = ns.kubectl(&["get", "clusterroles", "--selector=half", "--output=name"]).await?;
-    ensure!(changed.is_empty(), "the refused upgrade has changed {changed}");
-    ensure!(refusal.to_string().contains("Set serviceSelection"), "{refusal}");
-    ensure!(ns.addresses("web").await? == [vip.to_string()], "the Service lost its address");
-
-    upgrade("serviceSelection=annotated,loadBalancerClass=mine").await?;
-    let refusal = upgrade("logLevel=info").await.err().context("a forgotten value changed the class")?;
-    ensure!(refusal.to_string().contains("Set loadBalancerClass"), "{refusal}");
-    Ok(())
-}
-
-/// Writes the `values.yaml` of docs/gitops.md into a folder.
-pub(super) async fn write_values(cluster: &TestCluster, folder: &Path) -> Result<()> {
+/// Writes the `values.yaml` of docs/gitops.md into a directory.
+pub(super) async fn write_values(cluster: &TestCluster, directory: &Path) -> Result<()> {
     let page = Page::read("docs/gitops.md")?;
-    cluster.site.shell(folder, page.shell_after("## Eips and BGP objects in the values")?).await.map(drop)
+    cluster.site.shell(directory, page.shell_after("## Eips and BGP objects in the values")?).await.map(drop)
 }
 
-/// Deletes the objects of the values, and installs ironlb as the next scenario expects it.
-pub(super) async fn restore(ns: &TestNamespace<'_>) -> Result<()> {
-    ns.kubectl(&[["delete"].as_slice(), &OF_VALUES].concat()).await?;
-    release::install(ns.cluster()).await
+/// Deletes the objects of the values.
+pub(super) async fn delete_objects(ns: &TestNamespace<'_>) -> Result<()> {
+    ns.kubectl(&[["delete"].as_slice(), &OF_VALUES].concat()).await.map(drop)
 }
 
-/// Checks the objects of the values, and that no hook still has its rights.
+/// Checks the objects of the values, and that no hook still has its permissions.
 async fn objects_are(cluster: &TestCluster, wanted: &str) -> Result<()> {
     let get = ["get", "--output=jsonpath={range .items[*]}{.metadata.name}={.spec.listenPort} {end}"];
     let found = cluster.site.kubectl(&[get.as_slice(), &OF_VALUES].concat()).await?;
     ensure!(found.trim() == wanted, "the objects are {found:?} instead of {wanted:?}");
     let of_hooks = "--selector=app.kubernetes.io/component in (crds,objects)";
-    let rights = cluster.site.kubectl(&["get", "clusterroles,clusterrolebindings", of_hooks, "--output=name"]).await?;
-    ensure!(rights.is_empty(), "the hooks keep rights: {rights}");
+    let permissions =
+        cluster.site.kubectl(&["get", "clusterroles,clusterrolebindings", of_hooks, "--output=name"]).await?;
+    ensure!(permissions.is_empty(), "the hooks keep permissions: {permissions}");
     Ok(())
 }

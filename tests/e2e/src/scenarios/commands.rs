@@ -12,10 +12,10 @@ use crate::namespace::{SCENARIO as LABEL, TestNamespace};
 use crate::release::{self, NAMESPACE};
 use crate::runner::Scenario;
 
-/// A healthy site, and then four faults at once.
+/// A healthy site, and then four problems at once.
 pub const SCENARIO: Scenario = Scenario {
     name: "commands",
-    shows: "by kubectl exec, status --wait ends with 0 only on a healthy site, doctor names each fault, and explain and bgp lack no right; a report has no secret",
+    shows: "by kubectl exec, status --wait ends with 0 only on a healthy site, doctor names each problem, and explain and bgp lack no permission; a report has no secret",
     first_address: 140,
     run: |ns| Box::pin(run(ns)),
 };
@@ -31,22 +31,31 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         .await?;
     ns.apply(&manifests::service("sticky", &ns.prefixed("routed"), "sessionAffinity: ClientIP")).await?;
 
-    contains(&exec(ns, "status --wait --timeout 100s", 0).await?, &[" leads, as its Lease says", "All is well."])?;
+    contains(&exec(ns, "status --wait --timeout 100s", 0).await?, &[" leads, as its Lease says", "No errors found."])?;
     let explained = exec(ns, &format!("explain service {}/web", ns.name()), 0).await?;
     contains(&explained, &["as Deployment ironlb-system/ironlb-controller runs", "endpoints: 1 of 1 ready"])?;
     ensure!(!explained.contains("Left out"), "{explained}");
     let sessions = exec(ns, "bgp", 0).await?;
     ensure!(sessions.matches("ESTABLISHED").count() == site.nodes().len() * site.routers().len(), "{sessions}");
     let advice = exec(ns, "doctor", 0).await?;
-    contains(&advice, &["ADVICE NoBfd", "up to 9 s", "ADVICE NoGracefulRestart", "ADVICE AffinityBehindEcmp"])?;
+    contains(
+        &advice,
+        &[
+            "WARNING BfdDisabled",
+            "up to 9 s",
+            "A test in a pod proves nothing",
+            "WARNING GracefulRestartDisabled",
+            "WARNING AffinityBehindEcmp",
+        ],
+    )?;
     ensure!(!advice.contains('\u{1b}'), "colour without a terminal: {advice:?}");
     let on_terminal = format!(
         "script -qec 'kubectl -n {NAMESPACE} exec -it deployment/ironlb-controller -- ironlb doctor' /dev/null"
     );
-    contains(&site.shell(&ns.folder()?, &on_terminal).await?, &["\u{1b}[32mAll is well."])?;
+    contains(&site.shell(&ns.directory()?, &on_terminal).await?, &["\u{1b}[32mNo errors found."])?;
 
     let outcome = async {
-        faults(ns).await?;
+        problems(ns).await?;
         report(ns).await
     };
     let outcome = outcome.await;
@@ -60,14 +69,14 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 pub(super) async fn exec(ns: &TestNamespace<'_>, command: &str, code: u8) -> Result<String> {
     let script =
         format!("kubectl -n {NAMESPACE} exec deployment/ironlb-controller -- ironlb {command} && echo 0 || echo $?");
-    let output = ns.cluster().site.shell(&ns.folder()?, &script).await?;
+    let output = ns.cluster().site.shell(&ns.directory()?, &script).await?;
     let output = output
         .strip_suffix(&format!("\n{code}\n"))
         .with_context(|| format!("{command} did not end with {code}:\n{output}"))?;
     Ok(output.to_owned())
 }
 
-async fn faults(ns: &TestNamespace<'_>) -> Result<()> {
+async fn problems(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     let peer = fabric::peer_name(ns, site.routers().first().context("no router")?);
     ns.kubectl(&["patch", "bgppeer", &peer, "--type=merge", "--patch", r#"{"spec": {"conf": {"peerAs": 65099}}}"#])
@@ -81,11 +90,11 @@ async fn faults(ns: &TestNamespace<'_>) -> Result<()> {
     site.kubectl(&[["--namespace", NAMESPACE, "delete", "pods"].as_slice(), &of_n3].concat()).await?;
 
     let causes = [
-        "FAULT PodSecurity",
+        "ERROR PodSecurityViolation",
         "Node n3: it has no pod",
-        "FAULT SessionDown",
-        "Set spec.conf.peerAs",
-        "FAULT EipFull",
+        "ERROR BgpSessionDown",
+        "set spec.conf.peerAs",
+        "ERROR NoFreeAddress",
         "/hostile",
     ];
     let found = wait_for(PATIENCE, "doctor to name each cause", || async {
@@ -96,10 +105,10 @@ async fn faults(ns: &TestNamespace<'_>) -> Result<()> {
     ns.print(&found);
     ns.print(&exec(ns, "bgp", 0).await?);
     let waited = exec(ns, "status --wait --timeout 3s", 1).await?;
-    contains(&waited, &["FAULT PodSecurity", "FAULT EipFull"])?;
+    contains(&waited, &["ERROR PodSecurityViolation", "ERROR NoFreeAddress"])?;
     let explained = exec(ns, &format!("explain service {}/hostile", ns.name()), 0).await?;
     let page = exec(ns, "doctor -o json", 1).await?;
-    ensure!(serde_json::from_str::<Value>(&page)?["well"] == false, "{page}");
+    ensure!(serde_json::from_str::<Value>(&page)?["healthy"] == false, "{page}");
     for output in [found, waited, explained, page] {
         ensure!(!output.contains(['\u{1b}', '\u{9b}']), "a tenant commands the terminal: {output:?}");
     }
@@ -132,23 +141,27 @@ async fn report(ns: &TestNamespace<'_>) -> Result<()> {
     .await?;
     contains(&ns.kubectl(&["get", "bgppeers", "-o", "json"]).await?, &[&format!("{SECRET}-applied")])?;
 
-    let folder = ns.folder()?;
-    Plugin::unpack(ns).await?.call(&["report", "--file", &format!("{}/outside.tar.gz", folder.display())]).await?;
+    let directory = ns.directory()?;
+    Plugin::unpack(ns).await?.call(&["report", "--file", &format!("{}/outside.tar.gz", directory.display())]).await?;
     let inside =
         format!("kubectl -n {NAMESPACE} exec deployment/ironlb-controller -- ironlb report --file - >inside.tar.gz");
-    site.shell(&folder, &inside).await?;
+    site.shell(&directory, &inside).await?;
     let key = site
-        .shell(&folder, &format!("kubectl -n {NAMESPACE} get secret ironlb-hello-key -o jsonpath='{{.data.*}}'"))
+        .shell(&directory, &format!("kubectl -n {NAMESPACE} get secret ironlb-hello-key -o jsonpath='{{.data.*}}'"))
         .await?;
     ensure!(key.len() >= 32, "the key for hellos is {key:?}");
     for archive in ["outside.tar.gz", "inside.tar.gz"] {
-        let all = site.shell(&folder, &format!("tar -xzOf {archive}")).await?;
+        let all = site.shell(&directory, &format!("tar -xzOf {archive}")).await?;
         let leak = all.lines().find(|line| line.contains(SECRET) || line.contains(key.trim()));
         ensure!(leak.is_none(), "{archive} has a secret: {leak:?}");
-        contains(&all, &["\"authPassword\": \"(removed)\"", "FAULT PodSecurity", "192.168.0.250", "Policy {"])?;
+        contains(
+            &all,
+            &["\"authPassword\": \"(removed)\"", "ERROR PodSecurityViolation", "192.168.0.250", "Policy {"],
+        )?;
     }
-    let read =
-        async |pattern: &str| site.shell(&folder, &format!("tar -xzOf outside.tar.gz --wildcards '*/{pattern}'")).await;
+    let read = async |pattern: &str| {
+        site.shell(&directory, &format!("tar -xzOf outside.tar.gz --wildcards '*/{pattern}'")).await
+    };
     let left_out = read("left-out.txt").await?;
     ensure!(left_out.is_empty(), "an administrator's report lacks {left_out}");
     contains(&read("logs/ironlb-speaker-*").await?, &[&ns.prefixed("r1")])?;

@@ -78,7 +78,7 @@ async fn share_address(ns: &TestNamespace<'_>, node: &Node, elsewhere: &Node) ->
         "type": condition::ADDRESS_ASSIGNED, "status": "True", "reason": "Assigned", "message": "from an Eip",
         "lastTransitionTime": Timestamp::now(),
     }]);
-    let deposed = local_service("deposed", ns).annotated(annotation::ADDRESSES, &vip.to_string());
+    let deposed = local_service("deposed", ns).annotated(annotation::ALLOCATION, &row::record(&[&vip.to_string()]));
     row::apply(ns, &[deposed, local_service("by-hand", ns)]).await?;
     let services: Api<Service> = Api::namespaced(cluster.site.client(), ns.name());
     for (name, status) in [("deposed", of_a_leader), ("by-hand", ingress)] {
@@ -91,7 +91,7 @@ async fn share_address(ns: &TestNamespace<'_>, node: &Node, elsewhere: &Node) ->
         let speakers = owner::speakers(cluster).await?;
         let withheld = speakers.values().filter_map(|status| status.withheld.as_ref()).flatten();
         let mut messages = withheld
-            .filter(|withheld| withheld.vip == vip.to_string() && withheld.reason.as_deref() == Some("PortClash"))
+            .filter(|withheld| withheld.vip == vip.to_string() && withheld.reason.as_deref() == Some("PortConflict"))
             .filter_map(|withheld| withheld.message.as_ref());
         Ok(messages.any(|message| message.contains(&clash)).then_some(()))
     })

@@ -82,7 +82,7 @@ async fn last_node_keeps(ns: &TestNamespace<'_>, vip: Ipv4Addr, drained: &Node, 
     for node in &others {
         mark(ns, node, Cause::Annotation, true).await?;
     }
-    shows(cluster, last.name(), "Annotation, DrainRefusedLast for 1").await?;
+    shows(cluster, last.name(), "Annotation, keeping 1").await?;
     owner::stays_with(cluster, vip, last).await?;
     // The last node first: otherwise it hands over to the others.
     for node in others.into_iter().rev() {

@@ -15,7 +15,7 @@ use crate::namespace::TestNamespace;
 use crate::release;
 use crate::runner::Scenario;
 
-/// A Service with an address, a waiting one, one of another load balancer, a missing one, and a user with few rights.
+/// A Service with an address, a waiting one, one of another load balancer, a missing one, and a user with few permissions.
 pub const SCENARIO: Scenario = Scenario {
     name: "explain",
     shows: "kubectl ironlb explain shows which load balancer serves a Service, which Eips were tried, its address, and why no node announces it; kubectl ironlb status shows the whole cluster",
@@ -60,7 +60,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         ],
     )?;
     let waits = plugin.explain(&["waits", "--namespace", namespace]).await?;
-    contains(&waits, &["it gets none: EipFull", &format!("1 of 1 in use in Eip {pool}"), "named", "1/1"])?;
+    contains(&waits, &["it gets none: NoFreeAddress", &format!("1 of 1 in use in Eip {pool}"), "named", "1/1"])?;
     let others = plugin.explain(&[&format!("{namespace}/others")]).await?;
     contains(&others, &["no: its spec.loadBalancerClass is example.com/other, and ironlb serves ironlb.io/ironlb"])?;
 
@@ -68,14 +68,14 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let page: Value = serde_json::from_str(&text).with_context(|| text.clone())?;
     let eip = page["families"][0]["eips"].as_array().and_then(|eips| eips.iter().find(|eip| eip["name"] == pool));
     let eip = eip.with_context(|| format!("Eip {pool} is missing: {page:#}"))?;
-    ensure!(eip["finding"] == "EipFull" && eip["used"] == 1 && eip["total"] == 1, "{eip:#}");
-    ensure!(page["verdict"] == "Pending" && page["unmet"][0]["reason"] == "EipFull", "{page:#}");
+    ensure!(eip["finding"] == "NoFreeAddress" && eip["used"] == 1 && eip["total"] == 1, "{eip:#}");
+    ensure!(page["verdict"] == "Pending" && page["unmet"][0]["reason"] == "NoFreeAddress", "{page:#}");
 
     let missing = plugin.explain(&[&format!("{namespace}/missing")]).await;
     let error = missing.err().context("a missing Service was explained")?.to_string();
     contains(&error, &[&format!("there is no Service {namespace}/missing"), &format!("{namespace}/held")])?;
 
-    // A user with rights in one namespace gets that Service, and a list of the missing rights.
+    // A user with permissions in one namespace gets that Service, and a list of the missing permissions.
     let viewer = plugin.viewer(ns).await?;
     let part = plugin.explain(&[&format!("{namespace}/held"), "--kubeconfig", &viewer]).await?;
     contains(
@@ -83,12 +83,12 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         &[
             "yes: annotation lb.kubesphere.io/v1alpha1 is openelb",
             &format!("{vip}, as its status shows"),
-            "you lack the right to list services in all namespaces",
-            "you lack the right to list eips.network.kubesphere.io",
-            "you lack the right to list speakers.ironlb.io",
+            "you lack the permission to list services in all namespaces",
+            "you lack the permission to list eips.network.kubesphere.io",
+            "you lack the permission to list speakers.ironlb.io",
         ],
     )?;
-    ensure!(!part.contains("EipFull") && !part.contains("NoEip"), "a decision without the Eips:\n{part}");
+    ensure!(!part.contains("NoFreeAddress") && !part.contains("NoMatchingEip"), "a decision without the Eips:\n{part}");
     status(ns, &plugin, &viewer).await?;
     view_shows_it(ns).await
 }
@@ -115,7 +115,7 @@ async fn status(ns: &TestNamespace<'_>, plugin: &Plugin<'_>, viewer: &str) -> Re
     }
     ensure!(line(&[pool, "layer2", "1/1"])?.contains("Exhausted=True"), "{output}");
     let (waits, held) = (format!("{namespace}/waits"), format!("{namespace}/held"));
-    ensure!(line(&[&waits, "EipFull"])?.contains("1 of 1 in use"), "{output}");
+    ensure!(line(&[&waits, "NoFreeAddress"])?.contains("1 of 1 in use"), "{output}");
     line(&[&held, "NoEndpoints"])?;
     ensure!(
         !output.contains(&format!("{namespace}/others")),
@@ -126,10 +126,10 @@ async fn status(ns: &TestNamespace<'_>, plugin: &Plugin<'_>, viewer: &str) -> Re
     let is_fresh = lease["hasRunOut"] == false && lease["renewedSecondsAgo"].is_u64();
     ensure!(is_fresh && lease["lastsSeconds"] == 15, "the Lease of a leader that works: {lease}");
     let lacking = page["services"]["withoutAddress"].as_array().context("no list")?;
-    ensure!(lacking.iter().any(|one| one["service"] == waits && one["reason"] == "EipFull"), "{page:#}");
-    // A user with few rights gets a list of the missing rights. Missing data must not look like missing objects.
+    ensure!(lacking.iter().any(|one| one["service"] == waits && one["reason"] == "NoFreeAddress"), "{page:#}");
+    // A user with few permissions gets a list of the missing permissions. Missing data must not look like missing objects.
     let part = plugin.call(&["status", "--kubeconfig", viewer]).await?;
-    contains(&part, &["Controller\n  not known", "you lack the right to list services in all namespaces"])?;
+    contains(&part, &["Controller\n  not known", "you lack the permission to list services in all namespaces"])?;
     ensure!(!part.contains("Eips\n"), "{part}");
     Ok(())
 }
@@ -168,24 +168,24 @@ pub(super) fn contains(text: &str, facts: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// The plugin in a folder, as users have it in PATH.
+/// The plugin in a directory, as users have it in PATH.
 pub(super) struct Plugin<'a> {
     ns: &'a TestNamespace<'a>,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl<'a> Plugin<'a> {
     /// Copies the binary of a running container.
     pub(super) async fn unpack(ns: &'a TestNamespace<'a>) -> Result<Self> {
-        let folder = ns.folder()?;
+        let directory = ns.directory()?;
         let node = ns.cluster().site.node(1);
         let speaker = release::speaker_on(node).await?;
-        let (program, link) = (folder.join("ironlb"), folder.join("kubectl-ironlb"));
+        let (program, link) = (directory.join("ironlb"), directory.join("kubectl-ironlb"));
         fs::copy(format!("/proc/{}/exe", speaker.lab_pid), &program).context("the speaker's program")?;
         if !link.exists() {
             symlink(&program, &link)?;
         }
-        Ok(Self { ns, folder })
+        Ok(Self { ns, directory })
     }
 
     /// `kubectl ironlb explain service ...`
@@ -196,7 +196,7 @@ impl<'a> Plugin<'a> {
     /// `kubectl ironlb ...`
     pub(super) async fn call(&self, arguments: &[&str]) -> Result<String> {
         let command = [["ironlb"].as_slice(), arguments].concat();
-        self.ns.cluster().site.kubectl_with_plugins(&self.folder, &command).await
+        self.ns.cluster().site.kubectl_with_plugins(&self.directory, &command).await
     }
 
     /// The kubeconfig of a user who may only read the namespace.
@@ -210,7 +210,7 @@ impl<'a> Plugin<'a> {
         })
         .await?;
         let token = ns.kubectl(&["create", "token", "viewer"]).await?;
-        let path = self.folder.join("viewer.json");
+        let path = self.directory.join("viewer.json");
         fs::write(&path, ns.kubeconfig_of(&token).await?)?;
         Ok(text(&path)?.to_owned())
     }

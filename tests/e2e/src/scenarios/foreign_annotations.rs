@@ -31,7 +31,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         row("kube-vip").annotated("kube-vip.io/loadbalancerIPs", "10.233.0.7").gets("10.233.0.7"),
         row("both").requests("10.233.0.8").annotated(METALLB, "10.233.0.9").has(
             "10.233.0.8",
-            "RequestsDisagree",
+            "RequestIgnored",
             &[METALLB],
         ),
         row("missing").annotated(POOL, "missing").waits("EipNotFound", &[POOL]),
@@ -40,8 +40,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ];
     row::apply_and_check(ns, &first).await?;
 
-    // The Service looks as an ironlb that did not read this annotation has left it.
-    ns.kubectl(&["annotate", "service/old", &format!("{METALLB}=10.233.0.10"), "ironlb.io/ignored-addresses-"]).await?;
+    // Without the record, the Service looks like one that another load balancer has served.
+    ns.kubectl(&["annotate", "service/old", &format!("{METALLB}=10.233.0.10"), "ironlb.io/allocation-"]).await?;
     let ignored = old.clone().has("10.233.0.0", "RequestIgnored", &[METALLB, "10.233.0.10"]);
     row::check(ns, std::slice::from_ref(&ignored)).await?;
     let second = [

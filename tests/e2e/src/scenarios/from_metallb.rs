@@ -38,12 +38,12 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
     Plugin::unpack(ns).await?;
     release::uninstall(cluster).await?;
-    let guide = Guide { page: Page::read("docs/migration-from-metallb.md")?, ns, folder: ns.folder()? };
+    let guide = Guide { page: Page::read("docs/migration-from-metallb.md")?, ns, directory: ns.directory()? };
     create_state(&guide).await?;
     let history = ServiceHistory::open(ns).await?;
 
     guide.step("## 1. Convert").await?;
-    guide.step("Then ask what would change:").await?;
+    guide.step("Check what would change:").await?;
     install(&guide).await?;
     guide.check("Check once more").await?;
     beside_metallb(ns).await?;
@@ -56,7 +56,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     web::answers_come_from_all(ns, ns.vip(0), 1).await?;
     check_finds_mistakes(&guide).await?;
 
-    guide.step("## Going back").await?;
+    guide.step("## Roll back").await?;
     guide.step("Then remove what ironlb wrote").await?;
     owner::no_answer(cluster, ns.vip(0)).await?;
     ensure!(guide.speakers().await? == cluster.site.nodes().len(), "MetalLB's speakers are not back");
@@ -135,7 +135,7 @@ fn taken_over() -> [Row; 6] {
 struct Guide<'a> {
     page: Page,
     ns: &'a TestNamespace<'a>,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Guide<'_> {
@@ -143,7 +143,7 @@ impl Guide<'_> {
         // A second installation finds the namespace, and the scenario's own waits replace the pauses.
         let commands = commands.replace("kubectl create namespace", ": ").replace("sleep ", ": ");
         let commands = commands.replace("charts/ironlb", &checkout("charts/ironlb").display().to_string());
-        self.ns.cluster().site.shell(&self.folder, &format!("PATH=$PWD:$PATH\n{commands}")).await
+        self.ns.cluster().site.shell(&self.directory, &format!("PATH=$PWD:$PATH\n{commands}")).await
     }
 
     /// Runs the first commands after a text of the page.

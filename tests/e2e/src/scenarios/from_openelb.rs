@@ -67,7 +67,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     guide.check_both().await?;
 
     // The speakers last. Each remaining object of OpenELB keeps ironlb passive.
-    let removal: Vec<&str> = guide.page.shell_after("the speakers, which answer, last:")?.lines().collect();
+    let removal: Vec<&str> = guide.page.shell_after("delete these objects, in this order:")?.lines().collect();
     let [webhooks, deployments, speakers] = removal[..] else { bail!("not three commands: {removal:#?}") };
     guide.run(webhooks).await?;
     guide.run(deployments).await?;
@@ -94,10 +94,10 @@ async fn openelb_returns(guide: &Guide<'_>) -> Result<()> {
     cluster.site.kubectl(&["--namespace", NAMESPACE, "delete", "pods", "--all"]).await?;
     release::wait_until_ready(cluster).await?;
     let fits = |text: &str| text.contains("remove Deployment load-balancers/openelb-controller,");
-    events(ns, "six-layer2", "OpenElbAfterTakeOver", fits).await?;
+    events(ns, "six-layer2", "OpenElbRunning", fits).await?;
     owner::of(cluster, vip(91)).await?;
 
-    let uninstall = guide.page.shell_after("## Going back")?.lines().next().context("no command")?;
+    let uninstall = guide.page.shell_after("## Roll back")?.lines().next().context("no command")?;
     let words: Vec<&str> = uninstall.split_whitespace().skip(1).collect();
     cluster.site.helm(&words).await?;
     owner::no_answer(cluster, vip(91)).await?;
@@ -112,17 +112,17 @@ async fn openelb_returns(guide: &Guide<'_>) -> Result<()> {
 struct Guide<'a> {
     page: Page,
     ns: &'a TestNamespace<'a>,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl<'a> Guide<'a> {
     fn open(ns: &'a TestNamespace<'a>) -> Result<Self> {
-        Ok(Self { page: Page::read("docs/migration-from-openelb.md")?, ns, folder: ns.folder()? })
+        Ok(Self { page: Page::read("docs/migration-from-openelb.md")?, ns, directory: ns.directory()? })
     }
 
     async fn run(&self, commands: &str) -> Result<String> {
         let commands = commands.replace("openelb-system", OPENELB);
-        self.ns.cluster().site.shell(&self.folder, &commands).await
+        self.ns.cluster().site.shell(&self.directory, &commands).await
     }
 
     /// Runs the first commands after a text of the page. Their output must contain all `facts`.
@@ -136,17 +136,17 @@ impl<'a> Guide<'a> {
 
     /// Section 1: copies, protocols, and the requests of each Service.
     async fn check_before(&self) -> Result<()> {
-        self.shows("Keep a copy of everything:", &[]).await?;
+        self.shows("Then back up your objects:", &[]).await?;
         for (file, holds) in [("pools.yaml", "192.168.0.91-192.168.0.97"), ("services.yaml", "ip: 192.168.0.91")] {
-            let text = std::fs::read_to_string(self.folder.join(file)).context(file)?;
+            let text = std::fs::read_to_string(self.directory.join(file)).context(file)?;
             ensure!(text.contains(holds), "{file} does not contain {holds}");
         }
         let columns = |line: &str| line.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-        let pools = self.shows("Which protocols do your pools have?", &[]).await?;
+        let pools = self.shows("List the protocols of your pools.", &[]).await?;
         let has = |table: &str, wanted: &[&str]| table.lines().any(|line| columns(line) == wanted);
         ensure!(has(&pools, &["six-layer2", "layer2", "192.168.0.91-192.168.0.97", "<none>"]), "{pools}");
         ensure!(has(&pools, &["six-bgp", "<none>", "198.51.100.0/29", "<none>"]), "{pools}");
-        let services = self.shows("Which Services does OpenELB serve", &[]).await?;
+        let services = self.shows("List the Services that OpenELB serves", &[]).await?;
         let plain = [self.ns.name(), "six-plain", "192.168.0.91", "six-layer2", "openelb", "<none>", "<none>"];
         ensure!(has(&services, &plain), "{services}");
         let named = |name: &str| services.lines().find(|line| columns(line).get(1).is_some_and(|word| word == name));
@@ -162,12 +162,12 @@ impl<'a> Guide<'a> {
         let install = self.page.shell_after("## 2. Install ironlb")?;
         let wanted = format!("helm install {RELEASE} charts/ironlb --namespace {NAMESPACE} --set {IMAGE}");
         ensure!(install.contains(&wanted), "the page installs with {install:?}, the scenarios with {wanted:?}");
-        let behind = "ironlb says what, and does nothing else:";
+        let behind = "ironlb is waiting for, run:";
         let output = self.shows(behind, &["OpenElbRunning", "WITHHELD"]).await?;
         let withheld = output.lines().skip_while(|line| !line.contains("WITHHELD")).skip(1);
         ensure!(withheld.clone().count() == self.ns.cluster().site.nodes().len(), "{output}");
 
-        let behind = "Does the BgpConf name a policy";
+        let behind = "If the BgpConf names a policy";
         let given = self.page.shell_after(behind)?.replace("NAME", "our-policy");
         self.run("kubectl -n openelb-system create configmap our-policy --from-literal=gobgp.conf='# none'").await?;
         self.run(&given).await?;
@@ -184,7 +184,7 @@ impl<'a> Guide<'a> {
 
     /// Removes the rest of OpenELB.
     async fn remove_rest(&self) -> Result<()> {
-        self.shows("At last, what is left of OpenELB:", &[]).await?;
+        self.shows("Finally, delete the rest of OpenELB:", &[]).await?;
         let left = self.ns.cluster().site.kubectl(&["get", "namespaces", "-o=name"]).await?;
         ensure!(!left.contains(OPENELB), "{left}");
         Ok(())
@@ -276,20 +276,19 @@ fn rows() -> Vec<Row> {
         row("six-first").gets("192.168.0.92"),
         row("six-second").has("192.168.0.92", "Shared", &["take-over/six-first"]),
         row("six-lost").gets("192.168.0.93"),
-        row("six-clash-a").has("192.168.0.95", "SharedClash", &["take-over/six-clash-b", "80/TCP"]),
-        row("six-clash-b").has("192.168.0.95", "SharedClash", &["take-over/six-clash-a", "80/TCP"]),
+        row("six-clash-a").has("192.168.0.95", "PortConflict", &["take-over/six-clash-b", "80/TCP"]),
+        row("six-clash-b").has("192.168.0.95", "PortConflict", &["take-over/six-clash-a", "80/TCP"]),
         row("six-bgp").gets("198.51.100.0"),
         row("six-full").gets("198.51.100.77"),
         row("six-disabled").gets("198.51.100.80"),
         row("six-v6").gets("2001:db8:6::"),
-        row("six-leaving").has("198.51.100.90", "PoolMissing", &[]),
-        row("six-poolless").has("198.51.100.200", "PoolMissing", &[]),
+        row("six-leaving").has("198.51.100.90", "AddressNotInEip", &[]),
+        row("six-poolless").has("198.51.100.200", "AddressNotInEip", &[]),
         row("six-orphan").waits("EipNotFound", &["six-no-more"]),
         row("six-node-proxy").waits("EipNotFound", &["six-no-more"]),
-        row("six-unannotated").is_released(),
         row("six-internal").is_released(),
         row("five-plain").gets("192.168.0.101"),
-        row("five-two-requests").has("192.168.0.102", "HeldByOlderRule", &["192.168.0.103"]),
+        row("five-two-requests").has("192.168.0.102", "ConflictingRequests", &["192.168.0.103"]),
         row("five-named").gets("192.168.0.104"),
         row("five-old").gets("192.168.0.106"),
     ]
@@ -306,7 +305,7 @@ const USED: [(&str, &[(&str, &str)]); 7] = [
             ("192.168.0.95", "take-over/six-clash-a;take-over/six-clash-b"),
         ],
     ),
-    ("six-bgp", &[("198.51.100.0", "take-over/six-bgp")]),
+    ("six-bgp", &[("198.51.100.0", "take-over/six-bgp"), ("198.51.100.1", "take-over/six-unannotated")]),
     ("six-full", &[("198.51.100.77", "take-over/six-full")]),
     ("six-disabled", &[("198.51.100.80", "take-over/six-disabled")]),
     ("six-v6", &[("2001:db8:6::", "take-over/six-v6")]),
@@ -324,6 +323,7 @@ const USED: [(&str, &[(&str, &str)]); 7] = [
 /// Checks that ironlb serves everything and that no address has changed.
 async fn taken_over(ns: &TestNamespace<'_>, history: &ServiceHistory) -> Result<()> {
     row::check(ns, &rows()).await?;
+    ns.event("six-unannotated", "NotServed").await?;
     wait_for(PATIENCE, "every finalizer of OpenELB to be removed", || async {
         let left = finalizers(ns).await?;
         ensure!(left.is_empty(), "finalizers are left: {left:?}");

@@ -27,11 +27,11 @@ const VALUES: &str =
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
-    let folder = ns.folder()?;
-    chart_objects::write_values(cluster, &folder).await?;
+    let directory = ns.directory()?;
+    chart_objects::write_values(cluster, &directory).await?;
     release::uninstall(cluster).await?;
 
-    let chart = render(cluster, &folder, VALUES).await?;
+    let chart = render(cluster, &directory, VALUES).await?;
     chart.sync(cluster).await?;
     ns.deploy_web(1).await?;
     ns.kubectl(&["create", "service", "loadbalancer", "web", "--tcp=80:8080"]).await?;
@@ -39,18 +39,19 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     release::wait_until_ready(cluster).await?;
 
     let before = state(cluster).await?;
-    let again = render(cluster, &folder, VALUES).await?;
+    let again = render(cluster, &directory, VALUES).await?;
     ensure!(again == chart, "the same values render another chart");
     again.sync(cluster).await?;
     let after = state(cluster).await?;
     ensure!(after == before, "the second sync changed\n{before}\nto\n{after}");
 
-    let changed = render(cluster, &folder, &format!("{VALUES},eips.pool.spec.priority=1")).await?;
+    let changed = render(cluster, &directory, &format!("{VALUES},eips.pool.spec.priority=1")).await?;
     ensure!(changed.objects != chart.objects, "only hooks show a changed Eip, and Argo CD does not compare hooks");
     let drift = chart.drift(cluster).await?;
 
     kubectl(cluster, &["delete"], &chart.objects).await?;
-    chart_objects::restore(ns).await?;
+    chart_objects::delete_objects(ns).await?;
+    release::install(cluster).await?;
     ensure!(drift.is_empty(), "the cluster differs from the chart:\n{}", drift.join("\n"));
     Ok(())
 }
@@ -63,7 +64,7 @@ struct Rendered {
     objects: Vec<Value>,
 }
 
-async fn render(cluster: &TestCluster, folder: &Path, values: &str) -> Result<Rendered> {
+async fn render(cluster: &TestCluster, directory: &Path, values: &str) -> Result<Rendered> {
     let chart = checkout("charts/ironlb");
     let script = format!(
         "helm template {RELEASE} '{}' --namespace {NAMESPACE} --values values.yaml --set {values} > chart.yaml
@@ -71,7 +72,7 @@ async fn render(cluster: &TestCluster, folder: &Path, values: &str) -> Result<Re
         chart.display()
     );
     let mut rendered = Rendered::default();
-    for object in serde_json::Deserializer::from_str(&cluster.site.shell(folder, &script).await?).into_iter() {
+    for object in serde_json::Deserializer::from_str(&cluster.site.shell(directory, &script).await?).into_iter() {
         let object: Value = object?;
         match object["metadata"]["annotations"]["helm.sh/hook-weight"].as_str() {
             Some(weight) => rendered.waves.entry(weight.parse()?).or_default().push(object),

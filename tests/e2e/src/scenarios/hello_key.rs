@@ -50,10 +50,10 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let_speakers_read(cluster, "none").await?;
     other.exec(&["rm", "/run/ironlb/keys"]).await?;
     release::kill_speaker(other).await?;
-    owner::wait_for_condition(cluster, "MissingKey", &[other.name()]).await?;
+    owner::wait_for_condition(cluster, "MissingHelloKey", &[other.name()]).await?;
     owner::stays_with(cluster, vip, holder).await?;
     let_speakers_read(cluster, SECRET).await?;
-    owner::wait_for_condition(cluster, "MissingKey", &[]).await?;
+    owner::wait_for_condition(cluster, "MissingHelloKey", &[]).await?;
     release::wait_until_ready(cluster).await?;
     owner::stays_with(cluster, vip, holder).await?;
     handover::check_owners(&capture.look(Clone::clone)?, vip, &[owner::mac_of(holder)?])
@@ -74,7 +74,7 @@ async fn common_key(cluster: &TestCluster) -> Result<String> {
     .await
 }
 
-/// Changes the name in the speakers' right to read the key. The rule is the third one of their Role.
+/// Changes the name in the speakers' permission to read the key. The rule is the third one of their Role.
 async fn let_speakers_read(cluster: &TestCluster, secret: &str) -> Result<()> {
     let patch = json!([{"op": "replace", "path": "/rules/2/resourceNames/0", "value": secret}]).to_string();
     let command = ["--namespace", NAMESPACE, "patch", "role", "ironlb-speaker", "--type=json", "--patch", &patch];

@@ -16,7 +16,7 @@ pub const SCENARIO: Scenario = Scenario {
     run: |ns| Box::pin(run(ns)),
 };
 
-/// A name that systemd would give to a network card.
+/// A name that systemd would give to a network interface.
 const ALTERNATIVE_NAME: &str = "enp1s0";
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {

@@ -26,25 +26,25 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     host.exec(&["ip", "link", "set", "kube-ipvs0", "arp", "off"]).await?;
     host.exec(&["ip", "address", "add", &format!("{vip}/32"), "dev", "kube-ipvs0"]).await?;
     let reported = async {
-        owner::wait_for_condition(cluster, "KernelAnswers", &[node.name()]).await?;
+        owner::wait_for_condition(cluster, "StrictArpDisabled", &[node.name()]).await?;
         // `strictARP` changes only this setting. No object and no interface changes with it.
         for (value, nodes) in [(1, [].as_slice()), (0, &[node.name()])] {
             host.exec(&["sysctl", "-w", &format!("net.ipv4.conf.all.arp_ignore={value}")]).await?;
-            owner::wait_for_condition(cluster, "KernelAnswers", nodes).await?;
+            owner::wait_for_condition(cluster, "StrictArpDisabled", nodes).await?;
         }
         anyhow::Ok(())
     };
     let reported = reported.await;
     host.exec(&["ip", "link", "delete", "kube-ipvs0"]).await?;
     reported?;
-    owner::wait_for_condition(cluster, "KernelAnswers", &[]).await?;
+    owner::wait_for_condition(cluster, "StrictArpDisabled", &[]).await?;
 
-    // The route to other networks uses a second card.
+    // The route to other networks uses a second interface.
     let filter = |mode: u8| format!("echo {mode} >/proc/sys/net/ipv4/conf/{NIC}/rp_filter");
     let second = "ip link add second up type veth peer name second-peer && ip link set second-peer up";
     host.exec(&["sh", "-c", &format!("{second} && ip route add 198.51.100.0/24 dev second && {}", filter(1))]).await?;
     let reported = async {
-        owner::wait_for_condition(cluster, "BadReturnPath", &[node.name()]).await?;
+        owner::wait_for_condition(cluster, "AsymmetricRouting", &[node.name()]).await?;
         ns.condition("web", condition::ANNOUNCED, "True").await?;
         owner::stays_with(cluster, vip, node).await?;
         // One of several next hops is enough for the filter.
@@ -63,7 +63,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
             NIC,
         ])
         .await?;
-        owner::wait_for_condition(cluster, "BadReturnPath", &[]).await
+        owner::wait_for_condition(cluster, "AsymmetricRouting", &[]).await
     };
     let reported = reported.await;
     host.exec(&["sh", "-c", &format!("{} && ip link delete second", filter(0))]).await?;

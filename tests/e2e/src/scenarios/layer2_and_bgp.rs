@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result, ensure};
-use ironlb_api::names::condition::{ANNOUNCED, LAYER2_AND_BGP};
+use ironlb_api::names::condition::ANNOUNCED;
 use ironlb_lab::netns::NIC;
 use ironlb_lab::wait_for;
 use serde_json::{Value, json};
@@ -49,7 +49,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ns.kubectl(&["patch", "service", SERVICE, "--type=merge", "--patch", &local]).await?;
     let node = web::ready_pods(ns).await?.into_values().next().context("no pod is ready")?;
     has_both(ns, vip, &[&node]).await.context("policy Local")?;
-    shows(ns, "True", LAYER2_AND_BGP, &[&format!("node {node} answers"), &format!("1 node ({node})")]).await
+    shows(ns, "True", "Layer2AndBgp", &[&format!("node {node} answers"), &format!("1 node ({node})")]).await
 }
 
 async fn without_bgp(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
@@ -75,7 +75,7 @@ async fn without_layer2(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
     owner::no_answer(ns.cluster(), vip).await?;
     shows(ns, "True", "Bgp", &["advertised by 3 nodes"]).await?;
     patch(ns, json!({"protocol": "layer2", "alsoBgp": true, "interface": "missing0"})).await?;
-    shows(ns, "False", "InterfaceMissing", &["Layer 2: no node", "advertised by 3 nodes"]).await?;
+    shows(ns, "False", "InterfaceNotFound", &["Layer 2: no node", "advertised by 3 nodes"]).await?;
     patch(ns, json!({"interface": null})).await?;
     has_both(ns, vip, &ALL).await?;
     let report = web::stop(client).await?;
@@ -86,10 +86,10 @@ async fn without_layer2(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
 /// A route would take the traffic of the other host.
 async fn used_address(ns: &TestNamespace<'_>, used: Ipv4Addr) -> Result<()> {
     ns.apply(&manifests::service("used", EIP, &format!("loadBalancerIP: {used}"))).await?;
-    let is_routed = wait_for(PATIENCE, "the reason InConflict", || async {
+    let is_routed = wait_for(PATIENCE, "the reason AddressConflict", || async {
         let shown = condition_of(&ns.get_service("used").await?, ANNOUNCED);
         let is_routed = !fabric::next_hops(ns.cluster().site.router(1), used).await?.is_empty();
-        Ok((is_routed || shown.is_some_and(|shown| shown.reason == "InConflict")).then_some(is_routed))
+        Ok((is_routed || shown.is_some_and(|shown| shown.reason == "AddressConflict")).then_some(is_routed))
     });
     ensure!(!is_routed.await?, "the router has a route to {used}");
     Ok(())
@@ -99,7 +99,7 @@ async fn used_address(ns: &TestNamespace<'_>, used: Ipv4Addr) -> Result<()> {
 async fn has_both(ns: &TestNamespace<'_>, vip: Ipv4Addr, nodes: &[&str]) -> Result<()> {
     fabric::wait_for_next_hops(ns, vip, nodes).await?;
     owner::of(ns.cluster(), vip).await?;
-    shows(ns, "True", LAYER2_AND_BGP, &["answers on", &format!("advertised by {} node", nodes.len())]).await
+    shows(ns, "True", "Layer2AndBgp", &["answers on", &format!("advertised by {} node", nodes.len())]).await
 }
 
 async fn patch(ns: &TestNamespace<'_>, spec: Value) -> Result<()> {

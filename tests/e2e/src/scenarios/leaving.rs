@@ -30,7 +30,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     };
     row::apply_and_check(ns, &numbered(&NAMES)).await?;
     let next = ["next-0", "next-1", "next-2", "next-3", "next-4"];
-    let waiting: Vec<Row> = next.iter().map(|name| row(name).eip(&eip).waits("EipFull", &["5 of 5"])).collect();
+    let waiting: Vec<Row> = next.iter().map(|name| row(name).eip(&eip).waits("NoFreeAddress", &["5 of 5"])).collect();
     row::apply_and_check(ns, &waiting).await?;
 
     let leaves = |name: &str| row(name).eip(&eip).is_released();

@@ -41,8 +41,10 @@ async fn reservations(ns: &TestNamespace<'_>) -> Result<()> {
     let others = [
         from("unreserved-1").gets("10.208.0.1"),
         from("unreserved-2").gets("10.208.0.3"),
-        from("unreserved-3").waits("EipFull", &["2 of 2", "2 more reserved", "spec.reservations"]),
-        from("requests-reserved").requests("10.208.0.0").waits("Reserved", &["10.208.0.0", "spec.reservations[0]"]),
+        from("unreserved-3").waits("NoFreeAddress", &["2 of 2", "2 more reserved", "spec.reservations"]),
+        from("requests-reserved")
+            .requests("10.208.0.0")
+            .waits("AddressReserved", &["10.208.0.0", "spec.reservations[0]"]),
     ];
     // Services without a reservation come first. They get no reserved address.
     row::apply_and_check(ns, &others).await?;
@@ -88,10 +90,10 @@ async fn reuse_delay(ns: &TestNamespace<'_>) -> Result<()> {
     row::apply_and_check(ns, &[back.clone(), from("stays").gets("10.208.2.1")]).await?;
     ns.kubectl(&["delete", "service", "comes-back"]).await?;
     let next = from("next");
-    row::apply_and_check(ns, &[next.clone().waits("EipFull", &["spec.reuseDelay"])]).await?;
+    row::apply_and_check(ns, &[next.clone().waits("NoFreeAddress", &["spec.reuseDelay"])]).await?;
     row::apply_and_check(ns, &[back]).await?;
     ns.kubectl(&["delete", "service", "comes-back"]).await?;
-    row::check(ns, &[next.clone().waits("EipFull", &["spec.reuseDelay"])]).await?;
+    row::check(ns, &[next.clone().waits("NoFreeAddress", &["spec.reuseDelay"])]).await?;
     // A changed delay applies at once.
     row::eip(ns, "delay", spec("1s")).await?;
     row::check(ns, &[next.gets("10.208.2.0")]).await

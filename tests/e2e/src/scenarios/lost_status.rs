@@ -35,7 +35,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     row::apply_and_check(ns, &query).await?;
     // From now on, no Service requests its address.
     row::apply_and_check(ns, &held).await?;
-    let waiting = row("waiting").waits("EipFull", &["4 of 4"]);
+    let waiting = row("waiting").waits("NoFreeAddress", &["4 of 4"]);
     row::apply_and_check(ns, std::slice::from_ref(&waiting)).await?;
     let mut used = Vec::new();
     for (name, address) in ADDRESSES {
@@ -70,7 +70,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     row::check(ns, &lost).await?;
     row::eip(ns, "pool", pool).await?;
     row::check(ns, &held).await?;
-    row::check(ns, &[competitor.waits("EipFull", &["4 of 4"])]).await?;
+    row::check(ns, &[competitor.waits("NoFreeAddress", &["4 of 4"])]).await?;
     ns.eip_shows(&eip, &used).await.map(drop)
 }
 
@@ -94,7 +94,7 @@ async fn backup(ns: &TestNamespace<'_>) -> Result<Vec<Value>> {
             continue;
         }
         ensure!(
-            service.annotations().contains_key(annotation::ADDRESSES),
+            service.annotations().contains_key(annotation::ALLOCATION),
             "{} lacks the annotation",
             service.name_any()
         );

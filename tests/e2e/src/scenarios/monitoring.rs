@@ -35,7 +35,7 @@ const EMPTY_PANELS: [&str; 2] = ["Warnings of speakers", "Errors of the API serv
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
     let [monitor, rule, dashboard] = install(ns).await?;
-    let prometheus = Prometheus::start(&ns.folder()?, &rule["spec"])?;
+    let prometheus = Prometheus::start(&ns.directory()?, &rule["spec"])?;
     let steps = async {
         // One Eip is full by design. The other has ten addresses.
         let vip = ns.serve_web(2).await?;
@@ -161,7 +161,9 @@ async fn raise_alerts(ns: &TestNamespace<'_>, prometheus: &Prometheus, routed: &
     ns.apply(&fabric::object(ns, "BgpPeer", "locked", locked)).await?;
     let peer = fabric::peer_name(ns, site.router(2));
     let wanted = [
-        format!("IronlbServiceWaiting: Services in namespace {eip} that wait for an address with reason EipFull: 1."),
+        format!(
+            "IronlbServiceWaiting: Services in namespace {eip} that wait for an address with reason NoFreeAddress: 1."
+        ),
         format!(
             "IronlbAddressUnreachable: Addresses of Eip {nowhere} that clients may not reach, with reason NodeNotSelected: 1."
         ),

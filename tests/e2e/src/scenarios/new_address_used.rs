@@ -47,7 +47,7 @@ async fn without_the_used(ns: &TestNamespace<'_>) -> Result<()> {
     owner::of(cluster, free).await?;
     let announced = ns.condition("requests", condition::ANNOUNCED, "False").await?;
     ns.print(&announced.message);
-    ensure!(announced.reason == "InConflict", "the reason is {}: {}", announced.reason, announced.message);
+    ensure!(announced.reason == "AddressConflict", "the reason is {}: {}", announced.reason, announced.message);
     row::check(ns, &[requesting]).await?;
     for node in cluster.site.nodes() {
         let mac = owner::mac_of(node)?;

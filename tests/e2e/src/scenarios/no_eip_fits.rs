@@ -33,8 +33,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let message = format!(
         "no free address: 1 of 1 in use in Eip {eip}; enlarge spec.address, or delete a Service that has one of the addresses"
     );
-    let note = format!("EipFull: {message}");
-    pending(ns, "second", ("EipFull", &message), (event::ASSIGN_IP_FAILED, &note)).await?;
+    let note = format!("NoFreeAddress: {message}");
+    pending(ns, "second", ("NoFreeAddress", &message), (event::ASSIGN_IP_FAILED, &note)).await?;
     ns.kubectl(&["delete", "service", "first"]).await?;
     ensure!(ns.address_of("second").await? == vip, "second did not get the released address");
 
@@ -44,8 +44,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let message = format!(
         "the requested address {requested} is not in Eip {eip}; request an address of this Eip, or name another Eip in annotation {WANTED_EIP}"
     );
-    let note = format!("WishOutsideEip: {message}");
-    pending(ns, "third", ("WishOutsideEip", &message), (event::ASSIGN_IP_FAILED, &note)).await?;
+    let note = format!("RequestedAddressNotInEip: {message}");
+    pending(ns, "third", ("RequestedAddressNotInEip", &message), (event::ASSIGN_IP_FAILED, &note)).await?;
     ns.eip_shows(eip, &[(vip, "second")]).await.map(drop)
 }
 

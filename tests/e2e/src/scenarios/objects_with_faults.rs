@@ -32,11 +32,11 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ))
     .await?;
 
-    wait_for_condition(ns, "bgpconf", &unused, "Ignored", "True").await?;
+    wait_for_condition(ns, "bgpconf", &unused, "FieldIgnored", "True").await?;
     let asn = site.kubectl(&["get", "bgpconf", &unused, "-o", "jsonpath={.spec.as}"]).await?;
     ensure!(asn.trim() == "4294967295", "the 4-octet AS number became {asn}");
     wait_for_condition(ns, "eip", &reversed, "Ready", "False").await?;
-    wait_for_condition(ns, "eip", &second, "Overlapping", "True").await?;
+    wait_for_condition(ns, "eip", &second, "EipOverlap", "True").await?;
 
     ns.service("other").await?;
     let vip = ns.address_of("other").await?;

@@ -59,11 +59,12 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     row::apply_and_check(ns, &[first_theirs.clone().is_held_by_other("203.0.113.2")]).await?;
     let taken = first_ours.clone().annotated(GIVES, "203.0.113.3").is_held_by_other("203.0.113.3");
     row::apply_and_check(ns, &[taken]).await?;
+    let begun = std::time::Instant::now();
     let contended = [
         // The API server stores the writer of existing fields only. So a removed field shows no writer.
-        emptied.annotated(GIVES, "").waits("StatusContended", &["three times"]),
+        emptied.annotated(GIVES, "").waits("WritesReverted", &["keeps clearing"]),
         // The new address belongs to ironlb's Eip, but the user requests another one.
-        replaced.annotated(GIVES, "10.207.0.9").has("10.207.0.9", "StatusContended", &[MANAGER]),
+        replaced.annotated(GIVES, "10.207.0.9").has("10.207.0.9", "WritesReverted", &[MANAGER]),
     ];
     row::apply_and_check(ns, &contended).await?;
     row::check(ns, &[theirs]).await?;
@@ -94,8 +95,10 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let given =
         emptied_states.windows(2).filter(|pair| addresses(&pair[0]).is_empty() && !addresses(&pair[1]).is_empty());
     let given = given.count();
+    // Three writes do not wait. Then the wait is 5 s and doubles.
+    let allowed = 3 + usize::try_from((begun.elapsed().as_secs() / 5 + 1).ilog2())?;
     ensure!(
-        given <= 3 && writes <= 15,
+        given <= allowed && writes <= 3 + 4 * allowed,
         "ironlb restored the address {given} times; the other one wrote {writes} times"
     );
     ns.print(&format!("the other one wrote {writes} times; ironlb restored the address {given} times"));

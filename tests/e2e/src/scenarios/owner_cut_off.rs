@@ -1,5 +1,5 @@
 //! The owner reaches its clients and the other nodes, but not the API server. Then the switch drops all its frames. At last an owner
-//! with two cards loses the one for the cluster.
+//! with two interfaces loses the one for the cluster.
 
 use anyhow::{Result, ensure};
 use ironlb_api::names::condition;
@@ -14,7 +14,7 @@ use crate::{handover, manifests, owner, release, web};
 /// First the other speakers hear the owner, so no node takes the vip. Then the owner hears them, but they do not hear the owner.
 pub const SCENARIO: Scenario = Scenario {
     name: "owner-cut-off",
-    shows: "an owner that cannot reach the API server keeps its vip, and no other node answers; an owner that receives frames and sends none loses its vip, and does not take it back; an owner without its card for the cluster gives its vip to another node",
+    shows: "an owner that cannot reach the API server keeps its vip, and no other node answers; an owner that receives frames and sends none loses its vip, and does not take it back; an owner without its interface for the cluster gives its vip to another node",
     first_address: 158,
     run: |ns| Box::pin(run(ns)),
 };
@@ -41,14 +41,14 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     owner::stays_with(cluster, vip, moved?).await?;
 
     let hosts = || cluster.site.nodes().iter().map(Node::name).chain([CLIENT]);
-    hosts().try_for_each(|host| cluster.site.add_card(host))?;
-    let outcome = without_cluster_card(ns).await;
-    hosts().try_for_each(|host| cluster.site.remove_card(host))?;
+    hosts().try_for_each(|host| cluster.site.add_interface(host))?;
+    let outcome = without_cluster_nic(ns).await;
+    hosts().try_for_each(|host| cluster.site.remove_interface(host))?;
     outcome
 }
 
 /// The clients are on the second LAN. There the owner still sends hellos, but it reaches no pod of another node.
-async fn without_cluster_card(ns: &TestNamespace<'_>) -> Result<()> {
+async fn without_cluster_nic(ns: &TestNamespace<'_>) -> Result<()> {
     let (site, vip, eip) = (&ns.cluster().site, Site::second_address(100), ns.prefixed("second"));
     ns.apply(&manifests::eip(&eip, ns.name(), &vip.to_string()).replace(NIC, SECOND_NIC)).await?;
     ns.apply(&manifests::service("second", &eip, "")).await?;
@@ -71,8 +71,8 @@ async fn without_cluster_card(ns: &TestNamespace<'_>) -> Result<()> {
     let new = named_owner(old.name()).await?;
     web::wait_until_forwarded(ns, &site.netns(CLIENT), (vip, 80).into()).await?;
     let used = site.netns(CLIENT).exec(&["ip", "neighbour", "show", &vip.to_string()]).await?;
-    let card = new.netns().exec(&["ip", "-brief", "link", "show", SECOND_NIC]).await?;
-    let mac = card.split_whitespace().nth(2).unwrap_or("no MAC address");
+    let nic = new.netns().exec(&["ip", "-brief", "link", "show", SECOND_NIC]).await?;
+    let mac = nic.split_whitespace().nth(2).unwrap_or("no MAC address");
     ensure!(used.contains(mac), "the Service names {} with {mac}, and the client uses {used}", new.name());
     site.cable(old.name(), true)?;
     site.nodes_recovered().await

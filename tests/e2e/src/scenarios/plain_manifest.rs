@@ -14,7 +14,7 @@ use crate::{owner, web};
 /// The last scenario of its site, because it removes ironlb.
 pub const SCENARIO: Scenario = Scenario {
     name: "plain-manifest",
-    shows: "`kubectl apply -f` installs ironlb in a cluster without its CRDs and namespace; a second apply with another image tag replaces every pod, moves no address and fails no connection; no apply makes a CRD older or ends serviceSelection=all by mistake; `kubectl delete -f` keeps Eips and Secrets; the first log line has version and commit",
+    shows: "`kubectl apply -f` installs ironlb in a cluster without its CRDs and namespace; a second apply with another image tag replaces every pod, moves no address and fails no connection; no apply makes a CRD older; `kubectl delete -f` keeps Eips and Secrets; the first log line has version and commit",
     first_address: 171,
     run: |ns| Box::pin(run(ns)),
 };
@@ -63,11 +63,6 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let refusal = site.kubectl(&older).await.err().context("a CRD became older")?.to_string();
     ensure!(refusal.contains("the cluster has a newer version"), "{refusal}");
 
-    let forgotten = manifest(cluster, next, "").await?;
-    let refusal =
-        site.apply(&forgotten).await.err().context("a forgotten value ended serviceSelection=all")?.to_string();
-    ensure!(refusal.matches("Set serviceSelection").count() == 2, "{refusal}");
-
     version_is_shown(cluster).await?;
 
     let deleted = site.kubectl_with(&["delete", "-f", "-"], &second).await;
@@ -88,9 +83,10 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 
 /// Runs `make manifests`, and returns the file.
 async fn manifest(cluster: &TestCluster, image: &str, values: &str) -> Result<String> {
-    let folder = cluster.record("manifests");
-    let folder = folder.display();
-    let script = format!("make manifests IMAGE={image} SET={values} DIST='{folder}' >&2; cat '{folder}/ironlb.yaml'");
+    let directory = cluster.record("manifests");
+    let directory = directory.display();
+    let script =
+        format!("make manifests IMAGE={image} SET={values} DIST='{directory}' >&2; cat '{directory}/ironlb.yaml'");
     cluster.site.shell(&checkout(""), &script).await
 }
 

@@ -56,7 +56,7 @@ async fn run_without_api_server(ns: &TestNamespace<'_>) -> Result<()> {
     cluster.site.api_ready().await?;
     let failover = failover?;
     ns.print(&format!("{} -> {}: {}", failover.from.name(), failover.to.name(), failover.report));
-    ns.record_time("takeover", failover.taken_over_after);
+    ns.record_time("failover", failover.taken_over_after);
     ns.record_time("outage", failover.outage());
     check_capture(vip, &failover)?;
     failover.from.power_on().await?;
@@ -83,14 +83,14 @@ async fn once(ns: &TestNamespace<'_>, vip: Ipv4Addr, record: &str) -> Result<()>
 
     let failover = failover::cut_power_of_owner(cluster, vip, record).await?;
     ns.print(&format!("{} -> {}: {}", failover.from.name(), failover.to.name(), failover.report));
-    ns.record_time("takeover", failover.taken_over_after);
+    ns.record_time("failover", failover.taken_over_after);
     ns.record_time("outage", failover.outage());
     check_capture(vip, &failover)?;
     let now = owner::of(cluster, vip).await?;
     ensure!(now.name() == failover.to.name(), "{vip} moved to {}", now.name());
     ensure!(ns.addresses("web").await? == before, "the Service's address changed");
-    let takeovers = release::speaker_metrics(failover.to).await?.sum("ironlb_speaker_takeover_seconds_count", &[]);
-    ensure!(takeovers > 0.0, "the new owner's metrics show no takeover");
+    let failovers = release::speaker_metrics(failover.to).await?.sum("ironlb_speaker_failover_seconds_count", &[]);
+    ensure!(failovers > 0.0, "the new owner's metrics show no failover");
 
     return_power(cluster, vip, &failover).await?;
     ensure!(

@@ -23,10 +23,10 @@ const NET_ADMIN: u64 = 1 << 12;
 const NET_RAW: u64 = 1 << 13;
 const SYS_NICE: u64 = 1 << 23;
 
-/// Compares the process table with the container runtime, and checks the rights of each process.
+/// Compares the process table with the container runtime, and checks the permissions of each process.
 pub const SCENARIO: Scenario = Scenario {
     name: "processes-in-pods",
-    shows: "every ironlb process on the nodes is in a container of a pod whose owner Helm made, with only the rights that it needs and a read-only root",
+    shows: "every ironlb process on the nodes is in a container of a pod whose owner Helm made, with only the permissions that it needs and a read-only root",
     first_address: 132,
     run: |ns| Box::pin(run(ns)),
 };
@@ -53,7 +53,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
                 node.name()
             );
             let name = container.name.as_deref().unwrap_or_default();
-            check_rights(container.lab_pid, name).with_context(|| format!("{name} on {}", node.name()))?;
+            check_permissions(container.lab_pid, name).with_context(|| format!("{name} on {}", node.name()))?;
             if name == "speaker" {
                 check_priority(container.lab_pid).with_context(|| format!("{name} on {}", node.name()))?;
             }
@@ -66,9 +66,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     nothing_outside(&found)
 }
 
-/// Checks the rights of a process in the kernel: user and capabilities, no new privileges, a filter for system calls,
+/// Checks the permissions of a process in the kernel: user and capabilities, no new privileges, a filter for system calls,
 /// and a read-only root.
-fn check_rights(pid: u32, container: &str) -> Result<()> {
+fn check_permissions(pid: u32, container: &str) -> Result<()> {
     let (user, capabilities) = match container {
         "speaker" => (0, NET_ADMIN | NET_RAW | NET_BIND_SERVICE | SYS_NICE),
         "controller" => (65_532, 0),
@@ -89,7 +89,7 @@ fn check_rights(pid: u32, container: &str) -> Result<()> {
         let found = u64::from_str_radix(field(set)?, 16)?;
         ensure!(found == capabilities, "{set} is {found:#x} instead of {capabilities:#x}");
     }
-    ensure!(field("NoNewPrivs")? == "1", "its child processes could get more rights");
+    ensure!(field("NoNewPrivs")? == "1", "its child processes could get more permissions");
     ensure!(field("Seccomp")? == "2", "its system calls are not filtered");
     let written = fs::write(process.join("root").join("written"), "");
     ensure!(

@@ -78,7 +78,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     }
     ns.event("refused", event::UPDATE_SERVICE_STATUS).await?;
     let found = super::commands::exec(ns, "doctor", 1).await?;
-    ensure!(found.contains("FAULT WriteRefused") && found.contains("refused by the test"), "{found}");
+    ensure!(found.contains("ERROR StatusNotWritten") && found.contains("refused by the test"), "{found}");
 
     let label = format!("{LABEL}={}", ns.name());
     let kinds = "validatingadmissionpolicybindings,validatingadmissionpolicies";

@@ -30,7 +30,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     row::eip(ns, "pool", json!({"address": "10.209.0.0/31"})).await?;
     row::eip(ns, "changing", json!({"address": "10.209.1.0/28"})).await?;
     let from = |name: &str| row(name).eip(&eip);
-    let refused = from("refused").waits("EipFull", &["2 of 2"]);
+    let refused = from("refused").waits("NoFreeAddress", &["2 of 2"]);
     row::apply_and_check(ns, &[from("given").gets("10.209.0.0"), from("other").gets("10.209.0.1")]).await?;
     row::apply_and_check(ns, std::slice::from_ref(&refused)).await?;
     let missing = row("missing").eip("not-there").waits("EipNotFound", &["not-there"]);
@@ -100,11 +100,11 @@ async fn shown(ns: &TestNamespace<'_>, eip: &str) -> Result<()> {
         ensure!(described.contains(text), "kubectl describe service does not show {text:?}:\n{described}");
     }
     let described = ns.kubectl(&["describe", "service", "refused"]).await?;
-    for text in ["AssignIPFailed", "EipFull", "2 of 2 in use", "enlarge spec.address"] {
+    for text in ["AssignIPFailed", "NoFreeAddress", "2 of 2 in use", "enlarge spec.address"] {
         ensure!(described.contains(text), "kubectl describe service does not show {text:?}:\n{described}");
     }
     let described = ns.kubectl(&["describe", "eip", eip]).await?;
-    for text in ["Exhausted", "NoFreeAddress", "2 of 2", "reported-once/given"] {
+    for text in ["Exhausted", "2 of 2", "reported-once/given"] {
         ensure!(described.contains(text), "kubectl describe eip does not show {text:?}:\n{described}");
     }
     Ok(())

@@ -73,8 +73,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     wait_for(PATIENCE, "the Speaker object to report the stored snapshot", || async {
         let speakers = owner::speakers(cluster).await?;
         let conditions = speakers.get(node.name()).and_then(|status| status.conditions.as_deref()).unwrap_or_default();
-        let stale = conditions.iter().find(|condition| condition.type_ == "StaleSnapshot");
-        Ok(stale.filter(|stale| (stale.status.as_str(), stale.reason.as_str()) == ("False", "ListsComplete")).map(drop))
+        let stale = conditions.iter().find(|condition| condition.type_ == "ApiServerUnreachable");
+        Ok(stale.filter(|stale| (stale.status.as_str(), stale.reason.as_str()) == ("False", "Ready")).map(drop))
     })
     .await
 }

@@ -34,7 +34,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         let own = |text: &str| text.replace(ROUTER, &router.ipv4().to_string());
         let file = Some((name.to_owned(), own(page.block_after(heading, "text")?)));
         router.start(RouterConfig { file, ..RouterConfig::new(0) }).await?;
-        let objects = ns.folder()?.join("objects.yaml");
+        let objects = ns.directory()?.join("objects.yaml");
         let named = format!("name: {}", fabric::peer_name(ns, router));
         std::fs::write(
             &objects,

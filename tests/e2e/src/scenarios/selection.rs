@@ -113,11 +113,15 @@ fn requests() -> Vec<Row> {
             .families("RequireDualStack", &["IPv4", "IPv6"])
             .requests("fd00:201:64::7,10.201.1.15")
             .gets("10.201.1.15,fd00:201:64::7"),
-        from("requested-excluded").requests("10.201.1.2").waits("WishExcluded", &["10.201.1.2", "spec.exclude"]),
-        from("requested-outside").requests("10.201.0.9").waits("WishOutsideEip", &["10.201.0.9", &named("requested")]),
-        row("requested-nowhere").requests("192.0.2.77").waits("WishOutsideEveryEip", &["192.0.2.77"]),
-        from("requested-unreadable").requests("10.201.1.300").waits("WishUnreadable", &["10.201.1.300"]),
-        from("requested-of-a-family").requests("fd00:201:64::8").waits("WishWrongFamily", &["fd00:201:64::8", "IPv6"]),
+        from("requested-excluded")
+            .requests("10.201.1.2")
+            .waits("RequestedAddressNotInEip", &["10.201.1.2", "spec.exclude"]),
+        from("requested-outside")
+            .requests("10.201.0.9")
+            .waits("RequestedAddressNotInEip", &["10.201.0.9", &named("requested")]),
+        row("requested-nowhere").requests("192.0.2.77").waits("RequestedAddressNotInEip", &["192.0.2.77"]),
+        from("requested-unreadable").requests("10.201.1.300").waits("InvalidField", &["10.201.1.300"]),
+        from("requested-of-a-family").requests("fd00:201:64::8").waits("InvalidField", &["fd00:201:64::8", "IPv6"]),
     ]
 }
 
@@ -128,16 +132,16 @@ fn pools() -> Vec<Row> {
     let last_of_20 = "3fff:fff:ffff:ffff:ffff:ffff:ffff:ffff";
     vec![
         from("not-buggy", "buggy").gets("10.201.3.1"),
-        from("requested-buggy", "buggy").requests("10.201.3.0").waits("WishExcluded", &["avoidBuggyIPs"]),
+        from("requested-buggy", "buggy").requests("10.201.3.0").waits("RequestedAddressNotInEip", &["avoidBuggyIPs"]),
         from("list-1", "list").gets("10.201.4.1"),
         from("list-2", "list").gets("10.201.4.16"),
         from("list-3", "list").gets("10.201.4.17"),
-        from("list-4", "list").waits("EipFull", &["3 of 3", &named("list")]),
-        from("disabled", "disabled").waits("EipDisabled", &[&named("disabled")]),
-        from("reversed", "reversed").waits("EipUnreadable", &[&named("reversed")]),
+        from("list-4", "list").waits("NoFreeAddress", &["3 of 3", &named("list")]),
+        from("disabled", "disabled").waits("EipUnavailable", &[&named("disabled")]),
+        from("reversed", "reversed").waits("EipUnavailable", &[&named("reversed")]),
         from("not-there", "not-there").waits("EipNotFound", &[&named("not-there")]),
         from("one", "one").gets("10.201.5.32"),
-        v6("one-of-a-family", "one").waits("WrongFamily", &[&named("one"), "IPv6"]),
+        v6("one-of-a-family", "one").waits("NoMatchingEip", &[&named("one"), "IPv6"]),
         from("first-of-8", "eight").gets("11.0.0.0"),
         from("last-of-8", "eight").requests("11.255.255.255").gets("11.255.255.255"),
         v6("first-of-64", "sixty-four").gets("fd00:201:64::"),
@@ -157,8 +161,8 @@ fn bound() -> Vec<Row> {
         row("of-labels").labelled("tier", "gold").gets("10.201.8.0"),
         // Other Services can still request such an Eip by name, unless `enforceSelectors` is set.
         row("outsider-by-name").eip(&named("of-team")).requests("10.201.6.3").gets("10.201.6.3"),
-        row("outsider-enforced").eip(&named("strict")).waits("EipNotForService", &[&named("strict")]),
-        row("outsider-requested-enforced").requests("10.201.9.2").waits("EipNotForService", &[&named("strict")]),
+        row("outsider-enforced").eip(&named("strict")).waits("NoMatchingEip", &[&named("strict")]),
+        row("outsider-requested-enforced").requests("10.201.9.2").waits("NoMatchingEip", &[&named("strict")]),
         row("insider-enforced").in_namespace("team").eip(&named("strict")).gets("10.201.9.0"),
         row("not-automatic").in_namespace("manual").gets("10.201.12.0"),
         row("manual-by-name").in_namespace("manual").eip(&named("manual")).gets("10.201.11.0"),
@@ -173,7 +177,7 @@ fn ranked() -> Vec<Row> {
         row("rank-1").in_namespace("ranked").gets("10.201.10.2"),
         row("rank-2").in_namespace("ranked").gets("10.201.10.1"),
         row("rank-3").in_namespace("ranked").gets("10.201.10.3"),
-        row("rank-4").in_namespace("ranked").waits("EipFull", &["3 of 3", full]),
+        row("rank-4").in_namespace("ranked").waits("NoFreeAddress", &["3 of 3", full]),
     ]
 }
 
@@ -182,7 +186,7 @@ fn by_protocol() -> Vec<Row> {
     vec![
         row("old-1").annotated(PROTOCOL, "layer2").gets("10.201.13.1"),
         row("old-2").annotated(PROTOCOL, "layer2").gets("10.201.13.2"),
-        row("any-1").annotated(PROTOCOL, "bgp").waits("NoEipForProtocol", &["bgp"]),
+        row("any-1").annotated(PROTOCOL, "bgp").waits("NoMatchingEip", &["bgp"]),
     ]
 }
 
@@ -207,7 +211,7 @@ async fn defaults(ns: &TestNamespace<'_>) -> Result<()> {
     row::annotated_eip(ns, "default-2", default, json!({"address": "10.201.15.0/30", "priority": 1})).await?;
     wait_for(PATIENCE, "the condition of the second default Eip", || async {
         let conditions = ns.eip_status(&named("default-2")).await?.conditions.unwrap_or_default();
-        let condition = conditions.iter().find(|condition| condition.type_ == "SecondDefault");
+        let condition = conditions.iter().find(|condition| condition.type_ == "FieldIgnored");
         Ok(condition
             .filter(|condition| condition.status == "True" && condition.message.contains(&named("default")))
             .map(drop))

@@ -53,19 +53,19 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let newcomers = [
         second.clone(),
         third.clone(),
-        twin.clone().waits("WishTaken", &[CLUSTER, by_first, "80/TCP"]),
-        local.clone().waits("SharingWouldMoveOwner", &[CLUSTER, by_first, "externalTrafficPolicy"]),
+        twin.clone().waits("AddressTaken", &[CLUSTER, by_first, "80/TCP"]),
+        local.clone().waits("AddressTaken", &[CLUSTER, by_first, "externalTrafficPolicy"]),
         asks("neighbour", NAMESPACE, "TCP", 443).has(NAMESPACE, "Shared", &["shared-addresses/namesake"]),
         asks("other-namespace", NAMESPACE, "TCP", 443)
             .in_namespace("other")
-            .waits("SharingForbidden", &[NAMESPACE, HIDDEN, "one namespace"]),
+            .waits("AddressTaken", &[NAMESPACE, HIDDEN, "one namespace"]),
         asks("one-sided", AUTOMATIC, "TCP", 443)
-            .waits("SharingNotRequested", &[AUTOMATIC, "shared-addresses/automatic", "both Services"]),
+            .waits("AddressTaken", &[AUTOMATIC, "shared-addresses/automatic", "both Services"]),
         asks("other-namespace-2", AUTOMATIC, "TCP", 443)
             .in_namespace("other")
-            .waits("SharingNotRequested", &[AUTOMATIC, HIDDEN]),
-        asks("other-namespace-3", CLUSTER, "TCP", 80).in_namespace("other").waits("WishTaken", &[CLUSTER, HIDDEN]),
-        not_alone.clone().waits("SharingForbidden", &[NEVER, by_alone, "does not allow sharing"]),
+            .waits("AddressTaken", &[AUTOMATIC, HIDDEN]),
+        asks("other-namespace-3", CLUSTER, "TCP", 80).in_namespace("other").waits("AddressTaken", &[CLUSTER, HIDDEN]),
+        not_alone.clone().waits("AddressTaken", &[NEVER, by_alone, "does not allow sharing"]),
     ];
     row::apply_and_check(ns, &newcomers).await?;
     row::check(ns, &holders).await?;
@@ -75,10 +75,10 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     // After a changed port, two Services with one address are no longer compatible. Both keep the address, and both get
     // a condition.
     let clashes =
-        second.clone().port("TCP", 80).has(CLUSTER, "SharedClash", &[by_first, "80/TCP", "clients reach only one"]);
+        second.clone().port("TCP", 80).has(CLUSTER, "PortConflict", &[by_first, "80/TCP", "clients reach only one"]);
     row::apply_and_check(ns, &[clashes]).await?;
     let clashes =
-        first.clone().has(CLUSTER, "SharedClash", &["shared-addresses/second", "80/TCP", "clients reach only one"]);
+        first.clone().has(CLUSTER, "PortConflict", &["shared-addresses/second", "80/TCP", "clients reach only one"]);
     row::check(ns, &[clashes]).await?;
     row::apply_and_check(ns, &[second, first, third.clone()]).await?;
 
@@ -88,7 +88,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         twin.has(CLUSTER, "Shared", &["shared-addresses/second"]),
         third.has(CLUSTER, "Shared", &[HIDDEN]),
         not_alone.gets(NEVER),
-        local.waits("SharingWouldMoveOwner", &[CLUSTER]),
+        local.waits("AddressTaken", &[CLUSTER]),
     ];
     row::check(ns, &served).await
 }

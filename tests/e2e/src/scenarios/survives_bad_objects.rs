@@ -57,7 +57,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     written?;
     // Unreadable objects get an Event. The very long one is readable and gets a condition.
     for (kind, name, ..) in bad_objects().iter().filter(|(_, name, ..)| *name != "bad-long") {
-        let fields = format!("--field-selector=involvedObject.name={name},reason=Unreadable");
+        let fields = format!("--field-selector=involvedObject.name={name},reason=InvalidField");
         wait_for(PATIENCE, &format!("an Event on {kind} {name}"), || async {
             let notes = site
                 .kubectl(&["--namespace=default", "get", "events", &fields, "-o=jsonpath={.items[*].message}"])

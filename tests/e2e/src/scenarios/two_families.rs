@@ -69,7 +69,7 @@ async fn later_family(ns: &TestNamespace<'_>) -> Result<()> {
         ns,
         &[
             prefer.clone().has("10.202.10.0", "Assigned", &["no IPv6 address", "two-families-later"]),
-            require.clone().has_only("10.202.10.1", "WrongFamily", &["10.202.10.1", "IPv6"]),
+            require.clone().has_only("10.202.10.1", "NoMatchingEip", &["10.202.10.1", "IPv6"]),
             single.clone(),
         ],
     )

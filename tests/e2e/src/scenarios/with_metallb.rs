@@ -29,7 +29,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let [first, second, third, fourth] = [0, 1, 2, 3].map(|number| ns.vip(number).to_string());
     let before = served("before").requests(&first).gets(&first);
     let waiting = served("waiting").requests("192.0.2.77");
-    row::apply_and_check(ns, &[before.clone(), waiting.clone().waits("WishOutsideEip", &[])]).await?;
+    row::apply_and_check(ns, &[before.clone(), waiting.clone().waits("RequestedAddressNotInEip", &[])]).await?;
     let node = owner::of(ns.cluster(), ns.vip(0)).await?;
 
     // The controller checks every 30 s. A waiting Service shows when it has found MetalLB.

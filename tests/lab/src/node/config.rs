@@ -5,22 +5,22 @@ use std::fs;
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use crate::control_plane::pki_folder;
-use crate::place::node_folder;
+use crate::control_plane::pki_directory;
+use crate::place::node_directory;
 use crate::realtime;
 use crate::spec::{Address, POD_NETWORKS, ProxyMode, SANDBOX_IMAGE, SiteSpec};
 
-/// The folder of Debian's package containernetworking-plugins.
+/// The directory of Debian's package containernetworking-plugins.
 const PLUGINS: &str = "/usr/lib/cni";
 
-/// Writes the configuration files into the node's folder.
+/// Writes the configuration files into the node's directory.
 pub(super) fn write(address: &Address, minor_version: u32) -> Result<()> {
-    let folder = node_folder(&address.name);
-    fs::create_dir_all(folder.join("cni"))?;
-    fs::write(folder.join("cni/10-pods.conflist"), pod_network(address)?)?;
-    fs::write(folder.join("containerd.toml"), containerd(&folder.display().to_string()))?;
-    realtime::write_runc(&folder.join("runc"))?;
-    fs::write(folder.join("kubelet.json"), kubelet(address, minor_version)?)?;
+    let directory = node_directory(&address.name);
+    fs::create_dir_all(directory.join("cni"))?;
+    fs::write(directory.join("cni/10-pods.conflist"), pod_network(address)?)?;
+    fs::write(directory.join("containerd.toml"), containerd(&directory.display().to_string()))?;
+    realtime::write_runc(&directory.join("runc"))?;
+    fs::write(directory.join("kubelet.json"), kubelet(address, minor_version)?)?;
     Ok(())
 }
 
@@ -43,7 +43,7 @@ fn pod_network(address: &Address) -> Result<String> {
     }))?)
 }
 
-fn containerd(folder: &str) -> String {
+fn containerd(directory: &str) -> String {
     // NRI uses one socket for the whole machine. "opt" writes into the machine's own /opt. The other plugins only delay
     // the start: they look for file systems that do not exist. Without privileges, a container cannot lower OOM scores.
     // containerd 1.6 needs version 2 of this file, and containerd 2 converts it.
@@ -62,18 +62,18 @@ disabled_plugins = [
   disable_apparmor = true
 [plugins.'io.containerd.grpc.v1.cri'.cni]
   bin_dir = "{PLUGINS}"
-  conf_dir = "{folder}/cni"
+  conf_dir = "{directory}/cni"
 [plugins.'io.containerd.grpc.v1.cri'.containerd]
   snapshotter = "overlayfs"
 [plugins.'io.containerd.grpc.v1.cri'.containerd.runtimes.runc]
   runtime_type = "io.containerd.runc.v2"
-  options.BinaryName = "{folder}/runc"
+  options.BinaryName = "{directory}/runc"
 "#
     )
 }
 
 fn kubelet(address: &Address, minor_version: u32) -> Result<String> {
-    let pki = pki_folder();
+    let pki = pki_directory();
     let mut config = json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",

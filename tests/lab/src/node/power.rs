@@ -10,7 +10,7 @@ use super::Node;
 use crate::cgroups::Cgroups;
 use crate::daemon::Daemon;
 use crate::lan;
-use crate::place::{self, node_folder};
+use crate::place::{self, node_directory};
 
 impl Node {
     /// Starts the node's first process. The node's network namespace must exist.
@@ -38,7 +38,7 @@ impl Node {
         }
         lan::detach(self.name())?;
         lan::attach(&self.address, &self.hosts)?;
-        let run = node_folder(self.name()).join("run");
+        let run = node_directory(self.name()).join("run");
         fs::remove_dir_all(&run).with_context(|| run.display().to_string())?;
         self.boot()?;
         self.start_runtime(&[]).await?;
@@ -50,7 +50,7 @@ impl Node {
     pub(crate) fn kill_processes(&self) -> Result<()> {
         let first = self.power.lock().unwrap_or_else(PoisonError::into_inner).take();
         let Some((mut first, _)) = first else { bail!("{} has no power", self.name()) };
-        fs::remove_file(node_folder(self.name()).join("first"))?;
+        fs::remove_file(node_directory(self.name()).join("first"))?;
         self.components().into_iter().for_each(Daemon::expect_end);
         first.kill()?;
         // They are dead, but they are children of this process. The first process ends only after they are reaped.

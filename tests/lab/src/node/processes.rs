@@ -49,7 +49,7 @@ impl Node {
             let mut words = line.split_whitespace();
             let (Some(id), Some(pid), Some("RUNNING")) = (words.next(), words.next(), words.next()) else { continue };
             let pid: u32 = pid.parse().with_context(|| format!("ctr task list: {line}"))?;
-            // The container has ended since the list was made.
+            // The container has exited since the list was made.
             let Some(lab_pid) = in_sandbox.get(&pid).copied() else { continue };
             let info = match self.exec(&["ctr", "-n", "k8s.io", "container", "info", id]).await {
                 // The container was removed since the list was made.

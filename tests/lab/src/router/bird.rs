@@ -19,8 +19,8 @@ pub(super) fn paths_command(prefix: &str) -> String {
     format!("show route all where net = {prefix}")
 }
 
-pub(super) fn describe(address: &Address, config: &RouterConfig, folder: &Path) -> (Files, Vec<Program>) {
-    let folder = folder.display().to_string();
+pub(super) fn describe(address: &Address, config: &RouterConfig, directory: &Path) -> (Files, Vec<Program>) {
+    let directory = directory.display().to_string();
     let mut text = format!("log stderr all;\nrouter id {};\nprotocol device {{ scan time 1; }}\n", address.v4);
     for (ipv6, family) in [(false, "ipv4"), (true, "ipv6")] {
         _ = writeln!(
@@ -35,7 +35,7 @@ pub(super) fn describe(address: &Address, config: &RouterConfig, folder: &Path) 
         // Scenarios count the starts of a session in the log.
         _ = writeln!(text, "protocol bgp n{number} {{ debug {{ events }}; {} }}", session(address, config, neighbour));
     }
-    let argv = ["bird", "-f", "-c", &format!("{folder}/bird.conf"), "-s", &format!("{folder}/bird.ctl")];
+    let argv = ["bird", "-f", "-c", &format!("{directory}/bird.conf"), "-s", &format!("{directory}/bird.ctl")];
     let argv = argv.map(str::to_owned).to_vec();
     (vec![("bird.conf".into(), text + &config.extra)], vec![Program { name: "bird", argv }])
 }

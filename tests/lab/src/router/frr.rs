@@ -26,8 +26,8 @@ pub(super) fn paths_command(prefix: &str) -> String {
     format!("show bgp {family} unicast {prefix} json")
 }
 
-pub(super) fn describe(address: &Address, config: &RouterConfig, folder: &Path) -> (Files, Vec<Program>) {
-    let folder = folder.display().to_string();
+pub(super) fn describe(address: &Address, config: &RouterConfig, directory: &Path) -> (Files, Vec<Program>) {
+    let directory = directory.display().to_string();
     let own = |name: &str| match name {
         "bgpd" => bgpd(address, config),
         "bfdd" => bfdd(address, config),
@@ -42,12 +42,12 @@ pub(super) fn describe(address: &Address, config: &RouterConfig, folder: &Path) 
             .map(str::to_owned)
             .to_vec();
         argv.extend([format!("/usr/lib/frr/{name}"), "-u".into(), "frr".into(), "-g".into(), "frr".into()]);
-        argv.extend(["-f".into(), format!("{folder}/{name}.conf"), "-i".into(), format!("{folder}/{name}.pid")]);
-        argv.extend(["-z".into(), format!("{folder}/zserv.api"), "--vty_socket".into(), folder.clone()]);
+        argv.extend(["-f".into(), format!("{directory}/{name}.conf"), "-i".into(), format!("{directory}/{name}.pid")]);
+        argv.extend(["-z".into(), format!("{directory}/zserv.api"), "--vty_socket".into(), directory.clone()]);
         argv.extend(["-P".into(), "0".into(), "--log".into(), "stdout".into()]);
         match name {
             "bgpd" => argv.extend(["-p".into(), config.port.to_string()]),
-            "bfdd" => argv.extend(["--bfdctl".into(), format!("{folder}/bfdd.sock")]),
+            "bfdd" => argv.extend(["--bfdctl".into(), format!("{directory}/bfdd.sock")]),
             _ => {}
         }
         Program { name, argv }
@@ -142,30 +142,30 @@ fn bfdd(address: &Address, config: &RouterConfig) -> String {
     text + "exit\n"
 }
 
-/// Gives the folder to FRR's user, under which the daemons run.
-pub(super) fn set_owner(folder: &Path) -> Result<()> {
+/// Gives the directory to FRR's user, under which the daemons run.
+pub(super) fn set_owner(directory: &Path) -> Result<()> {
     let user = User::from_name("frr")?.context("no user frr. Is Debian's package frr installed?")?;
     let group = Group::from_name("frrvty")?.context("no group frrvty")?;
-    let files = std::fs::read_dir(folder)?.flatten().map(|entry| entry.path());
-    for path in files.chain([folder.to_owned()]) {
+    let files = std::fs::read_dir(directory)?.flatten().map(|entry| entry.path());
+    for path in files.chain([directory.to_owned()]) {
         chown(&path, Some(user.uid), Some(group.gid)).with_context(|| path.display().to_string())?;
     }
     Ok(())
 }
 
 /// Fails if the daemon does not answer. A daemon accepts connections before it reads its configuration, and answers afterwards.
-pub(super) async fn answers(folder: &Path, daemon: &str) -> Result<()> {
+pub(super) async fn answers(directory: &Path, daemon: &str) -> Result<()> {
     let name = daemon.rsplit('/').next().unwrap_or(daemon);
-    ask(folder, name, "show version").await?;
+    ask(directory, name, "show version").await?;
     if name == "zebra" {
-        UnixStream::connect(folder.join("zserv.api")).await?;
+        UnixStream::connect(directory.join("zserv.api")).await?;
     }
     Ok(())
 }
 
 /// Runs a command at one daemon, without `vtysh`. Tests ask often, and each start of `vtysh` needs 0.1 s of CPU time.
-pub(super) async fn ask(folder: &Path, daemon: &str, command: &str) -> Result<String> {
-    let socket = folder.join(format!("{daemon}.vty"));
+pub(super) async fn ask(directory: &Path, daemon: &str, command: &str) -> Result<String> {
+    let socket = directory.join(format!("{daemon}.vty"));
     let mut vty = UnixStream::connect(&socket).await.with_context(|| socket.display().to_string())?;
     let mut text = String::new();
     for line in ["enable", command] {

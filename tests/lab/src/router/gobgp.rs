@@ -27,13 +27,13 @@ pub(super) fn originate(prefix: &str, address: &Address) -> String {
     format!("global rib add {prefix} nexthop {next_hop} origin igp -a {}", family(prefix))
 }
 
-pub(super) fn describe(address: &Address, config: &RouterConfig, folder: &Path) -> (Files, Vec<Program>) {
+pub(super) fn describe(address: &Address, config: &RouterConfig, directory: &Path) -> (Files, Vec<Program>) {
     let mut text = format!(
         "[global.config]\nas = {}\nrouter-id = \"{}\"\nport = {}\n{}\n",
         config.asn, address.v4, config.port, config.extra
     );
     config.neighbours.iter().for_each(|neighbour| text += &session(address, neighbour));
-    let file = folder.join("gobgpd.toml").display().to_string();
+    let file = directory.join("gobgpd.toml").display().to_string();
     // The API uses TCP. Each namespace has its own loopback, so every router can use the default port.
     let argv = ["gobgpd", "-f", &file, "--api-hosts", "127.0.0.1:50051", "--pprof-disable", "-p"];
     let argv = argv.map(str::to_owned).to_vec();

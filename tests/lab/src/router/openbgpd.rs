@@ -18,15 +18,15 @@ pub(super) fn paths_command(prefix: &str) -> String {
     format!("-j show rib detail {}", if prefix.contains(':') { "inet6" } else { "inet" })
 }
 
-/// Creates the home folder of OpenBGPD's user. Its child processes need it. Usually systemd creates it.
+/// Creates the home directory of OpenBGPD's user. Its child processes need it. Usually systemd creates it.
 pub(super) fn create_home() -> Result<()> {
     std::fs::create_dir_all("/run/openbgpd").context("/run/openbgpd")
 }
 
-pub(super) fn describe(address: &Address, config: &RouterConfig, folder: &Path) -> (Files, Vec<Program>) {
-    let folder = folder.display().to_string();
+pub(super) fn describe(address: &Address, config: &RouterConfig, directory: &Path) -> (Files, Vec<Program>) {
+    let directory = directory.display().to_string();
     let mut text = format!(
-        "socket \"{folder}/bgpd.sock\"\nAS {asn}\nrouter-id {v4}\nfib-update no\n\
+        "socket \"{directory}/bgpd.sock\"\nAS {asn}\nrouter-id {v4}\nfib-update no\n\
          listen on {v4} port {port}\nlisten on {v6} port {port}\n",
         asn = config.asn,
         v4 = address.v4,
@@ -39,7 +39,7 @@ pub(super) fn describe(address: &Address, config: &RouterConfig, folder: &Path) 
     text += "allow from any\ndeny to any\n";
     config.originate.iter().for_each(|prefix| _ = writeln!(text, "allow to any prefix {prefix}"));
     text += &config.extra;
-    let argv = ["/usr/sbin/bgpd", "-d", "-v", "-f", &format!("{folder}/bgpd.conf")].map(str::to_owned).to_vec();
+    let argv = ["/usr/sbin/bgpd", "-d", "-v", "-f", &format!("{directory}/bgpd.conf")].map(str::to_owned).to_vec();
     (vec![("bgpd.conf".into(), text)], vec![Program { name: "bgpd", argv }])
 }
 

@@ -14,7 +14,7 @@ use nix::sys::signal::{SigSet, Signal};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, dup2_stderr, dup2_stdin, dup2_stdout, sethostname};
 
-use super::{INSIDE, KEPT, ROLE, SITE_FOLDER, detach_mounts, mount_on};
+use super::{INSIDE, KEPT, ROLE, SITE_DIRECTORY, detach_mounts, mount_on};
 use crate::cgroups::Cgroups;
 use crate::realtime;
 
@@ -39,8 +39,8 @@ pub(super) fn first_process() -> Result<()> {
     mount_on(Path::new("/sys"), "sysfs", None)?;
     cgroups.mount()?;
     mount_on(Path::new("/run"), "tmpfs", Some("mode=755"))?;
-    for folder in ["/run/netns", "/run/lock", SITE_FOLDER] {
-        fs::create_dir_all(folder)?;
+    for directory in ["/run/netns", "/run/lock", SITE_DIRECTORY] {
+        fs::create_dir_all(directory)?;
     }
     realtime::link(cpu_group)?;
     let site = Command::new(this_command)

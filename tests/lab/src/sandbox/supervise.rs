@@ -12,7 +12,7 @@ use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::unistd::{Pid, geteuid, setsid};
 
-use super::{INSIDE, ROLE, Sandbox, State, init, state_folder, sweep};
+use super::{INSIDE, ROLE, Sandbox, State, init, state_directory, sweep};
 use crate::cgroups::Cgroups;
 use crate::owner::SiteId;
 use crate::slots;
@@ -55,7 +55,7 @@ pub(super) fn supervisor(detached: bool) -> Result<Sandbox> {
         let _ = first.wait();
         ended
     });
-    let _ = fs::remove_file(state_folder()?.join(format!("{id}.json")));
+    let _ = fs::remove_file(state_directory()?.join(format!("{id}.json")));
     cgroups.remove(&id.to_string())?;
     drop(slot);
     std::process::exit(outcome?);

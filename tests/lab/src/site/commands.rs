@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail};
 
 use super::Site;
 use crate::binaries::Binaries;
-use crate::control_plane::{ADMIN, log_folder, pki_folder};
+use crate::control_plane::{ADMIN, log_directory, pki_directory};
 use crate::netns::run_blocking;
 use crate::wait::PATIENCE;
 
@@ -17,7 +17,7 @@ use crate::wait::PATIENCE;
 const TAIL: usize = 40;
 
 impl Site {
-    /// Runs kubectl with all rights. Returns its standard output.
+    /// Runs kubectl with all permissions. Returns its standard output.
     pub async fn kubectl(&self, arguments: &[&str]) -> Result<String> {
         self.kubectl_with(arguments, "").await
     }
@@ -29,25 +29,25 @@ impl Site {
         self.run(argv, input.to_owned()).await
     }
 
-    /// [`Site::kubectl`] with a folder of plugins in PATH.
-    pub async fn kubectl_with_plugins(&self, folder: &Path, arguments: &[&str]) -> Result<String> {
-        let path = format!("PATH={}:{}", folder.display(), self.binaries.search_path());
+    /// [`Site::kubectl`] with a directory of plugins in PATH.
+    pub async fn kubectl_with_plugins(&self, directory: &Path, arguments: &[&str]) -> Result<String> {
+        let path = format!("PATH={}:{}", directory.display(), self.binaries.search_path());
         let mut argv = vec!["/usr/bin/env".to_owned(), path, self.binaries.path("kubectl")];
         argv.extend(arguments.iter().map(|argument| (*argument).to_owned()));
         self.run(argv, String::new()).await
     }
 
-    /// Runs Helm with all rights. Returns its standard output.
+    /// Runs Helm with all permissions. Returns its standard output.
     pub async fn helm(&self, arguments: &[&str]) -> Result<String> {
         let mut argv = vec![self.binaries.path("helm")];
         argv.extend(arguments.iter().map(|argument| (*argument).to_owned()));
         self.run(argv, String::new()).await
     }
 
-    /// Runs a shell script in a folder and returns its standard output. `kubectl` and `helm` use the site. The script
+    /// Runs a shell script in a directory and returns its standard output. `kubectl` and `helm` use the site. The script
     /// ends at the first command that fails.
-    pub async fn shell(&self, folder: &Path, script: &str) -> Result<String> {
-        let script = format!("cd '{}'\n{script}", folder.display());
+    pub async fn shell(&self, directory: &Path, script: &str) -> Result<String> {
+        let script = format!("cd '{}'\n{script}", directory.display());
         self.run(vec!["/bin/bash".to_owned(), "-euc".to_owned(), script], String::new()).await
     }
 
@@ -69,11 +69,11 @@ impl Site {
     }
 
     /// Prints facts about a failure to standard error: pods, Events, and logs of pods that are not
-    /// ready. If `IRONLB_LAB_LOGS` is set, all logs are copied to that folder.
+    /// ready. If `IRONLB_LAB_LOGS` is set, all logs are copied to that directory.
     pub async fn dump_logs(&self) {
-        if let Some(folder) = std::env::var_os("IRONLB_LAB_LOGS") {
-            match copy_tree(&log_folder(), Path::new(&folder)) {
-                Ok(()) => eprintln!("--- all logs of the site: {}", Path::new(&folder).display()),
+        if let Some(directory) = std::env::var_os("IRONLB_LAB_LOGS") {
+            match copy_tree(&log_directory(), Path::new(&directory)) {
+                Ok(()) => eprintln!("--- all logs of the site: {}", Path::new(&directory).display()),
                 Err(error) => eprintln!("--- the logs could not be copied: {error:#}"),
             }
         }
@@ -139,9 +139,9 @@ pub(crate) fn with_kubeconfig(argv: &[String], binaries: &Binaries) -> Result<Co
     let (program, arguments) = argv.split_first().context("an empty command")?;
     let mut command = Command::new(program);
     command.args(arguments).env("PATH", binaries.search_path());
-    command.env("KUBECONFIG", pki_folder().join(format!("{ADMIN}.conf")));
+    command.env("KUBECONFIG", pki_directory().join(format!("{ADMIN}.conf")));
     for name in ["HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME", "KUBECACHEDIR"] {
-        command.env(name, Path::new(crate::sandbox::SITE_FOLDER).join("home"));
+        command.env(name, Path::new(crate::sandbox::SITE_DIRECTORY).join("home"));
     }
     Ok(command)
 }

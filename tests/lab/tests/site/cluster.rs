@@ -1,4 +1,4 @@
-//! The cluster of a site is real: pods answer through kube-proxy, and users have only their usual rights.
+//! The cluster of a site is real: pods answer through kube-proxy, and users have only their usual permissions.
 
 use std::collections::BTreeSet;
 
@@ -69,7 +69,7 @@ pub(crate) async fn is_real(site: &Site) -> Result<()> {
     let shown = shown.err().map(|error| format!("{error:#}")).unwrap_or_default();
     ensure!(shown.contains("Usage"), "kubectl exec gave {shown:?}");
     processes_are_known(site).await?;
-    rights_are_limited(site).await?;
+    permissions_are_limited(site).await?;
     // The kubelet needs this setting. The machine keeps its own value.
     let settings = site.node(1).exec(&["cat", "/proc/sys/vm/overcommit_memory"]).await?;
     ensure!(settings.trim() == "1", "the kubelet does not see the kernel setting that it needs: {settings:?}");
@@ -104,8 +104,8 @@ async fn check_processes(node: &Node) -> Result<()> {
     Ok(())
 }
 
-/// Only the lab's own kubectl has all rights.
-async fn rights_are_limited(site: &Site) -> Result<()> {
+/// Only the lab's own kubectl has all permissions.
+async fn permissions_are_limited(site: &Site) -> Result<()> {
     let may = async |user: &str, action: &[&str]| -> Result<bool> {
         let config = format!("--kubeconfig=/run/lab/pki/{user}.conf");
         let asked = site.kubectl(&[&["auth", "can-i"], action, &[&config]].concat()).await;

@@ -7,7 +7,7 @@ use std::time::{Instant, SystemTime};
 use anyhow::{Context, Result, ensure};
 use ironlb_lab::capture::Capture;
 use ironlb_lab::netns::SWITCH;
-use ironlb_lab::sandbox::SITE_FOLDER;
+use ironlb_lab::sandbox::SITE_DIRECTORY;
 use ironlb_lab::{PATIENCE, Site, wait_for};
 use ironlb_model::MacAddr;
 
@@ -118,7 +118,7 @@ async fn power_cut(site: &Site) -> Result<()> {
     let node = site.node(3);
     let mac = MacAddr([2, 0, 0, 0, 0, 3]);
     ensure!(mac.to_string() == node.mac(), "the MAC address is {}", node.mac());
-    let record = Path::new(SITE_FOLDER).join("power-cut.pcap");
+    let record = Path::new(SITE_DIRECTORY).join("power-cut.pcap");
     let mut capture = Capture::start(&site.netns(SWITCH), "br0", &record)?;
     // The capture must contain a frame from the node before the power cut.
     wait_until_reached(site, "n3", "192.168.0.1").await?;

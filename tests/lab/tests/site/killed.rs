@@ -45,8 +45,8 @@ struct Machine {
     /// any time.
     groups: BTreeSet<String>,
     processes_of_ours: BTreeSet<u32>,
-    /// Folders that the programs of a node would create outside the node's own folders.
-    folders: BTreeSet<String>,
+    /// Directories that the programs of a node would create outside the node's own directories.
+    directories: BTreeSet<String>,
 }
 
 /// Kills sites at many moments and compares the machine before and after.
@@ -191,7 +191,7 @@ impl Machine {
             namespaces: namespaces(|groups| !groups.contains("ironlb-lab."))?,
             groups: walk(Path::new("/sys/fs/cgroup")).into_iter().filter(|path| is_unowned(path)).collect(),
             processes_of_ours: descendants()?,
-            folders: ["/opt", "/etc", "/run", "/var/lib", "/var/log", "/usr/libexec"]
+            directories: ["/opt", "/etc", "/run", "/var/lib", "/var/log", "/usr/libexec"]
                 .into_iter()
                 .flat_map(two_deep)
                 .collect(),
@@ -224,7 +224,7 @@ impl Machine {
             mounts: &self.mounts - &earlier.mounts,
             namespaces_by_name: &self.namespaces_by_name - &earlier.namespaces_by_name,
             processes_of_ours: &self.processes_of_ours - &earlier.processes_of_ours,
-            folders: &self.folders - &earlier.folders,
+            directories: &self.directories - &earlier.directories,
         }
     }
 }
@@ -298,19 +298,19 @@ fn all_processes() -> Result<Vec<u32>> {
     Ok(fs::read_dir("/proc")?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect())
 }
 
-fn two_deep(folder: &str) -> Vec<String> {
-    let inside = |folder: &Path| -> Vec<PathBuf> {
-        let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+fn two_deep(directory: &str) -> Vec<String> {
+    let inside = |directory: &Path| -> Vec<PathBuf> {
+        let entries = fs::read_dir(directory).into_iter().flatten().flatten();
         entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())).map(|entry| entry.path()).collect()
     };
-    let first = inside(Path::new(folder));
-    let second: Vec<PathBuf> = first.iter().flat_map(|folder| inside(folder)).collect();
+    let first = inside(Path::new(directory));
+    let second: Vec<PathBuf> = first.iter().flat_map(|directory| inside(directory)).collect();
     first.into_iter().chain(second).map(|path| path.display().to_string()).collect()
 }
 
-fn walk(folder: &Path) -> Vec<String> {
-    let mut found = vec![folder.display().to_string()];
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+fn walk(directory: &Path) -> Vec<String> {
+    let mut found = vec![directory.display().to_string()];
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
             found.extend(walk(&entry.path()));
         }

@@ -77,8 +77,8 @@ async fn on_site(sandbox: &Sandbox, spec: SiteSpec, test: impl AsyncFnOnce(&Site
 
 /// Fails if a network namespace remains, or a process other than this one and the sandbox's first.
 fn nothing_is_left() -> Result<()> {
-    let names = |folder: &str| -> Result<Vec<String>> {
-        let entries = std::fs::read_dir(folder)?.flatten();
+    let names = |directory: &str| -> Result<Vec<String>> {
+        let entries = std::fs::read_dir(directory)?.flatten();
         Ok(entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect())
     };
     let left = names("/run/netns")?;

@@ -1,6 +1,6 @@
 //! Eips with `alsoBgp`.
 
-use ironlb_model::well_known::condition::{ANNOUNCED, LAYER2_AND_BGP};
+use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{ADDRESS_ASSIGNED, Condition, ConditionStatus, InterfaceChoice, MacAddr, Service};
 
 use super::*;
@@ -41,7 +41,7 @@ fn each_protocol_fails_alone_and_its_reason_is_reported_once() {
         (local, 1, 1, &[]),
         (|site| site.bgp_confs.clear(), 1, 0, &["BgpNotConfigured"]),
         (|site| site.bgp_peers.clear(), 1, 0, &["NoBgpPeer"]),
-        (without_interface, 0, 2, &["InterfaceMissing"]),
+        (without_interface, 0, 2, &["InterfaceNotFound"]),
         (|site| put_endpoints(site, "s0", &[]), 0, 0, &["NoEndpoints"]),
     ];
     for (n, (change, answering, advertising, reasons)) in rows.into_iter().enumerate() {
@@ -55,7 +55,7 @@ fn each_protocol_fails_alone_and_its_reason_is_reported_once() {
 #[test]
 fn new_vip_is_advertised_after_its_probe_or_if_no_node_can_probe() {
     let mut site = both();
-    edit_service(&mut site, "s0", |service| service.unannounced = [vip(0)].into());
+    edit_service(&mut site, "s0", |service| service.record.unannounced = [vip(0)].into());
     assert_eq!(outcome(&site, on_lan).1, 0, "the probe runs");
     let used = |n| LocalView { used: (n == 0).then(|| (vip(0), MacAddr([2; 6]))).into_iter().collect(), ..on_lan(n) };
     assert_eq!(outcome(&site, used).1, 0, "one node has found another host");
@@ -79,7 +79,7 @@ fn speaker_that_starts_keeps_both_protocols_of_a_deleted_eip() {
         message: String::new(),
     };
     edit_service(&mut site, "s0", |service| {
-        let conditions = [(ADDRESS_ASSIGNED, "PoolMissing"), (ANNOUNCED, LAYER2_AND_BGP)].map(shown).into();
+        let conditions = [(ADDRESS_ASSIGNED, "AddressNotInEip"), (ANNOUNCED, "Layer2AndBgp")].map(shown).into();
         *service = Service { conditions, ..service.clone() }.trimmed().unwrap();
     });
     assert_eq!(outcome(&site, on_lan), (1, 2, Vec::new()));

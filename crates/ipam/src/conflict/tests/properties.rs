@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use proptest::test_runner::Config;
 
 use super::*;
-use crate::plan::ServiceVerdict;
+use crate::verdict::ServiceVerdict;
 use crate::verdict::Vip;
 
 /// The real planner, or a broken one.
@@ -47,7 +47,8 @@ fn no_new_service_gets_a_claimed_address(
             let mut eips = snapshot.eips.values().filter(|eip| eip.spans(*address));
             let enforces =
                 eips.clone().count() > 0 && eips.all(|eip| eip.conflict_detection == ConflictDetection::Enforce);
-            let had_it = service.remembered.contains(address) || service.addresses().any(|held| held == *address);
+            let had_it = service.record.allocated().any(|recorded| recorded == *address)
+                || service.addresses().any(|held| held == *address);
             if enforces && !had_it && overlay.conflicts.contains_key(address) {
                 return Err(format!("{} got {address}, which a host outside the cluster claims", service.id));
             }
@@ -103,7 +104,7 @@ fn moving_holders(snapshot: &Snapshot, overlay: &Overlay) -> Plan {
 fn without_reasons(snapshot: &Snapshot, overlay: &Overlay) -> Plan {
     let mut plan = plan(snapshot, overlay);
     for entry in &mut plan.services {
-        entry.verdict.unmet.retain(|reason| reason.category() != "InConflict");
+        entry.verdict.unmet.retain(|reason| variant(reason) != "InConflict");
     }
     plan
 }

@@ -64,7 +64,7 @@ fn choosing_again(snapshot: &Snapshot) -> Plan {
         snapshot.services.values().flat_map(|s| s.addresses().collect::<Vec<_>>()).filter(IpAddr::is_ipv4).max();
     for service in changed.services.values_mut() {
         let service = Arc::make_mut(service);
-        (service.ingress, service.remembered) = Default::default();
+        (service.ingress, service.record.addresses) = Default::default();
     }
     if let Some(highest) = highest {
         let blocker = service("zz/blocker").with(|s| {
@@ -90,7 +90,7 @@ fn choosing_the_eip_again(snapshot: &Snapshot) -> Plan {
             snapshot.eips.values().any(|e| gives(&e))
         };
         service.ingress.retain(|entry| matches!(entry, IngressAddress::Ip(a) if is_offered(a)));
-        service.remembered.clear();
+        service.record.addresses.clear();
     }
     with_services_of(snapshot, real_planner(&changed))
 }

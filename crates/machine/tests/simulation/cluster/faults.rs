@@ -57,6 +57,8 @@ pub(crate) enum Fault {
     ControlPlane(bool),
     /// The router answers in BGP, or not.
     Router(bool),
+    /// The kube-proxy of a node passes its health check, or not.
+    Health(u32, bool),
 }
 
 impl Fault {
@@ -191,6 +193,13 @@ impl Cluster {
             Fault::ApiServer(node, has_it) => self.node_mut(node).is_blocked = !has_it,
             Fault::ControlPlane(runs) => self.has_api_server = runs,
             Fault::Router(answers) => self.has_router = answers,
+            Fault::Health(node, passes) => {
+                self.node_mut(node).fails_health_check = !passes;
+                self.each_of(node, |cluster, pid| {
+                    cluster.processes[pid].facts.kube_proxy = Some(passes);
+                    cluster.tell(pid, 0, Message::Facts);
+                });
+            }
         }
     }
 

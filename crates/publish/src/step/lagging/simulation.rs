@@ -12,7 +12,8 @@ use ironlb_model::{
 
 use super::{Fate, Op, Rules};
 use crate::testing::*;
-use crate::{ADDRESS_ASSIGNED, Action, ActionId, Limits, Memory, Planned, step};
+use crate::{Action, ActionId, Limits, Memory, Planned, step};
+use ironlb_model::ADDRESS_ASSIGNED;
 
 const TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -43,6 +44,8 @@ pub(super) struct Simulation {
     ever_requested: BTreeSet<(ServiceId, IpAddr)>,
     /// The addresses of Services whose status was lost. An entry ends when another event may keep the Service from getting them back.
     lost: BTreeMap<ServiceId, Vec<IpAddr>>,
+    /// The Services that have ever lost their status.
+    statusless: BTreeSet<ServiceId>,
 }
 
 pub(super) fn id(index: u8) -> ServiceId {
@@ -76,6 +79,7 @@ impl Simulation {
             reported: BTreeMap::new(),
             ever_requested: BTreeSet::new(),
             lost: BTreeMap::new(),
+            statusless: BTreeSet::new(),
         };
         simulation.store_eip(pool());
         simulation.deliver(usize::MAX);
@@ -226,7 +230,7 @@ impl Simulation {
         let mut view = self.view.clone();
         for service in view.services.values_mut().map(Arc::make_mut) {
             match self.rules {
-                Rules::NothingRemembered if service.ingress.is_empty() => service.remembered.clear(),
+                Rules::NothingRemembered if service.ingress.is_empty() => service.record.addresses.clear(),
                 Rules::OnlyWithAnEip if service.opt_in == OptIn::Ours && view.eips.is_empty() => {
                     service.opt_in = OptIn::Other
                 }
@@ -354,7 +358,10 @@ impl Simulation {
             Op::OptIn { index, is_in } => {
                 self.change(*index, |s| s.opt_in = if *is_in { OptIn::Ours } else { OptIn::Absent });
             }
-            Op::LoseStatus { index } => self.lose_status(&id(*index)),
+            Op::LoseStatus { index } => {
+                self.statusless.insert(id(*index));
+                self.lose_status(&id(*index));
+            }
             Op::LoseEipStatus => {
                 if let Some(eip) = self.eips.get(&EipName::from("a")) {
                     let status = ironlb_model::EipStatus::default();
@@ -419,7 +426,9 @@ impl Simulation {
             self.eips.values().any(|e| e.spans(*a) && !e.disabled)
                 && self.eips.values().all(|e| !e.disabled)
                 && others().all(|o| {
-                    !o.requested.contains(a) && !o.remembered.contains(a) && o.addresses().all(|held| held != *a)
+                    !o.requested.contains(a)
+                        && !o.record.allocated().any(|recorded| recorded == *a)
+                        && o.addresses().all(|held| held != *a)
                 })
         };
         let requests_another = before.requested.iter().any(|requested| !held.contains(requested));
@@ -427,7 +436,7 @@ impl Simulation {
             && !held.is_empty()
             && !before.deleting
             && !requests_another
-            && held == *before.remembered
+            && before.record.allocated().eq(held.iter().copied())
             && held.iter().all(is_clear)
         {
             self.lost.insert(id.clone(), held);
@@ -486,9 +495,11 @@ impl Simulation {
                 return Err(format!("in the end {service:?}"));
             }
             let vips: Vec<IpAddr> = service.addresses().collect();
-            // Addresses that a disabled or shrunk Eip cannot allocate now stay recorded for later.
-            if *service.remembered != vips && !(vips.is_empty() && is_ours) {
-                return Err(format!("{} holds {vips:?} and remembers {:?}", service.id, service.remembered));
+            // Addresses that a disabled or shrunk Eip cannot allocate now stay recorded for later. So do those of a Service that has
+            // lost its status, because nothing shows then whether its owner or the settings have deselected it.
+            let may_stay = vips.is_empty() && (is_ours || self.statusless.contains(&service.id));
+            if !may_stay && !service.record.allocated().eq(vips.iter().copied()) {
+                return Err(format!("{} holds {vips:?} and remembers {:?}", service.id, service.record.addresses));
             }
             for address in vips {
                 held.entry(address).or_default().insert(service.id.clone());

@@ -100,7 +100,8 @@ fn encode_service(text: &mut String, numbers: &mut Numbers, service: &Service) {
     let (version, created) = (numbers.version(service.version), numbers.time(service.created));
     let assigned = service.assigned_at.map(|at| numbers.time(at));
     let held: Vec<IpAddr> = service.addresses().collect();
-    write!(text, " [{} {version} {created} {assigned:?} {held:?} {:?}", service.id.name, service.remembered).unwrap();
+    write!(text, " [{} {version} {created} {assigned:?} {held:?} {:?}", service.id.name, service.record.addresses)
+        .unwrap();
     for condition in &service.conditions {
         write!(text, " {} {}", condition.reason, condition.message).unwrap();
     }

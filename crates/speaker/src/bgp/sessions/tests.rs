@@ -229,10 +229,10 @@ fn bgp_peer_without_possible_session_has_a_reason() {
     };
     assert_eq!(reported(0), ("leaf", None, ""));
     let (peer, reason, message) = reported(1);
-    assert_eq!((peer, reason), ("leaf-again", Some("SameNeighbor")));
+    assert_eq!((peer, reason), ("leaf-again", Some("DuplicateNeighbor")));
     assert!(message.starts_with("BgpPeer leaf has the session with this neighbour"), "{message}");
     let message = "the BgpPeer has IPv6, but spec.families of the BgpConf does not; change one of the two";
-    assert_eq!(reported(2), ("six", Some("NoCommonFamily"), message));
+    assert_eq!(reported(2), ("six", Some("AddressFamilyNotEnabled"), message));
     let state = |peer: &str| facts.peer_key(peer, ClockPair::read())?.status.peer_state?.session_state;
     assert_eq!(state("leaf-again").as_deref(), Some("IDLE"));
 }
@@ -289,7 +289,7 @@ async fn speaker_that_ends_names_itself_as_the_cause() {
     };
     sessions.apply(&plan, &snapshot, &own(), &no_password);
     sessions.leave(Leave::ForRestart).await;
-    assert_eq!(error(&sessions).as_deref(), Some("the speaker has ended"));
+    assert_eq!(error(&sessions).as_deref(), Some("the speaker has exited"));
     sessions.apply(&plan, &snapshot, &own(), &no_password);
     assert_eq!(error(&sessions), None);
 }

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 use super::*;
 
 fn read(spec: Value) -> (Option<Peering>, Vec<String>) {
-    let mut faults = Faults::of(ObjectRef::BgpPeer("leaf1".into()));
-    let read = peering(&serde_json::from_value(spec).unwrap(), &mut faults);
-    (read, faults.issues.into_iter().map(|issue| issue.field).collect())
+    let mut problems = Problems::of(ObjectRef::BgpPeer("leaf1".into()));
+    let read = peering(&serde_json::from_value(spec).unwrap(), &mut problems);
+    (read, problems.issues.into_iter().map(|issue| issue.field).collect())
 }
 
 /// The smallest valid spec with additional fields.
@@ -28,9 +28,9 @@ fn seconds(number: u64) -> Duration {
 
 #[test]
 fn the_smallest_peer_has_openelbs_defaults() {
-    let (read, faults) = read(with(json!({})));
+    let (read, problems) = read(with(json!({})));
     let read = read.unwrap();
-    assert_eq!(faults, [""; 0]);
+    assert_eq!(problems, [""; 0]);
     assert_eq!(read, Peering::new(Neighbor::Address("192.0.2.1".parse().unwrap()), Asn::new(65001).unwrap()));
     assert_eq!((read.local_asn, read.port), (None, 179));
     assert_eq!(read.families, [(IpFamily::V4, FamilySettings { add_path_send: 10, without_restart: false })].into());
@@ -41,7 +41,7 @@ fn the_smallest_peer_has_openelbs_defaults() {
 
 #[test]
 fn every_field_is_read() {
-    let (read, faults) = read(with(json!({
+    let (read, problems) = read(with(json!({
         "conf": {"localAs": 65100, "authPassword": "secret", "adminDown": true, "removePrivateAs": "ALL", "replacePeerAs": true},
         "ebgpMultihop": {"enabled": true, "multihopTtl": 5},
         "timers": {"config": {"connectRetry": "5", "holdTime": "9", "keepaliveInterval": "3"}},
@@ -56,7 +56,7 @@ fn every_field_is_read() {
         "sourceAddress": "192.0.2.9", "nextHopSelf": true,
     })));
     let read = read.unwrap();
-    assert_eq!(faults, ["spec.conf.authPassword"], "a Secret is the better place");
+    assert_eq!(problems, ["spec.conf.authPassword"], "a Secret is the better place");
     assert_eq!((read.local_asn, read.admin_down, read.passive, read.port), (Asn::new(65100), true, true, 17900));
     assert_eq!((read.distance, read.next_hop_self), (Distance::Ttl(5), true));
     let timers = read.timers;
@@ -86,19 +86,19 @@ fn a_neighbour_is_an_address_a_link_local_address_or_an_interface() {
         (json!({"neighborInterface": "a/b", "peerAs": 1}), None),
         (json!({"peerAs": 1}), None),
     ] {
-        let (read, faults) = read(json!({"conf": conf.clone()}));
+        let (read, problems) = read(json!({"conf": conf.clone()}));
         assert_eq!(read.as_ref().map(|peering| peering.neighbor.to_string()).as_deref(), want, "{conf}");
         let ordinary = read.as_ref().map(|peering| Peering::new(peering.neighbor.clone(), peering.asn));
         assert_eq!(read, ordinary, "all other fields have their defaults");
-        assert_eq!(faults.is_empty(), want.is_some(), "{conf}: {faults:?}");
+        assert_eq!(problems.is_empty(), want.is_some(), "{conf}: {problems:?}");
     }
 }
 
 #[test]
 fn the_older_spelling_counts_if_the_newer_one_is_absent() {
-    let (read, faults) =
+    let (read, problems) =
         read(json!({"config": {"neighborAddress": "192.0.2.1", "peerAs": 65001}, "addPaths": {"sendMax": 3}}));
-    assert_eq!(faults, [""; 0]);
+    assert_eq!(problems, [""; 0]);
     assert_eq!(read.unwrap().families[&IpFamily::V4].add_path_send, 3);
 }
 
@@ -135,8 +135,8 @@ fn an_invalid_field_is_reported() {
         (json!({"bfd": {"enabled": true, "detectMultiplier": 256}}), "spec.bfd.detectMultiplier", true),
         (json!({"bfd": {"enabled": true, "minimumTtl": 0}}), "spec.bfd.minimumTtl", true),
     ] {
-        let (read, faults) = read(with(further.clone()));
-        assert_eq!(faults, [field], "{further}");
+        let (read, problems) = read(with(further.clone()));
+        assert_eq!(problems, [field], "{further}");
         assert_eq!(read.is_some(), runs, "{further}");
     }
     let (hold, security) = (with(json!({"timers": {"config": {"holdTime": "2"}}})), with(json!({"ttlSecurity": 300})));
@@ -147,9 +147,9 @@ fn an_invalid_field_is_reported() {
 #[test]
 fn without_a_served_family_there_is_no_session() {
     let spec = with(json!({"afiSafis": [{"config": {"family": {"afi": "AFI_LS", "safi": "SAFI_LS"}}}]}));
-    let (read, faults) = read(spec);
+    let (read, problems) = read(spec);
     assert!(read.is_none());
-    assert_eq!(faults, ["spec.afiSafis[0].config.family", "spec.afiSafis"]);
+    assert_eq!(problems, ["spec.afiSafis[0].config.family", "spec.afiSafis"]);
 }
 
 /// An issue names each field of OpenELB that is set but has no effect.
@@ -189,8 +189,8 @@ fn a_field_without_effect_is_reported_and_the_session_runs() {
         ),
         (json!({"gracefulRestart": {"enabled": true, "mode": "x"}}), "spec.gracefulRestart.mode"),
     ] {
-        let (read, faults) = read(with(further.clone()));
-        assert_eq!((faults, read.is_some()), (vec![field.to_owned()], true), "{further}");
+        let (read, problems) = read(with(further.clone()));
+        assert_eq!((problems, read.is_some()), (vec![field.to_owned()], true), "{further}");
     }
     let nothing = json!({
         "usingPortForward": false,

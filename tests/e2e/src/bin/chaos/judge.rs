@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::plan::{self, Action, Card, Fault, Limit, Scope};
+use crate::plan::{self, Action, Fault, Limit, Nic, Scope};
 
 /// Failures with less time between them are one outage. With one dead next hop of three, 30 connections in a row work once in 200 000 times.
 pub(crate) const QUIET: Duration = Duration::from_secs(3);
@@ -138,7 +138,7 @@ fn allowances(faults: &[Fault], service: usize, is_graceful: bool) -> Vec<Allowa
                 other.kind.action.changes_objects() && (cut.contains(&other.from) || cut.contains(&other.to))
             };
             // A node that sees its lost carrier gives way, whatever its objects are.
-            if faults.iter().any(is_missed) && fault.kind.action != Action::Unplug(Card::Cluster) {
+            if faults.iter().any(is_missed) && fault.kind.action != Action::Unplug(Nic::Cluster) {
                 limit = limit.max(plan::OLD_OBJECTS[service]);
             }
             if any(&|action| action.changes_objects() || action == Action::Power) {
@@ -155,7 +155,7 @@ fn allowances(faults: &[Fault], service: usize, is_graceful: bool) -> Vec<Allowa
             Limit::NoNode => allow(fault.from, after_end, Some("no node can serve"), false),
             Limit::Unseen => allow(fault.from, after_end, Some("no speaker can see it"), true),
             Limit::Seconds(limit) => {
-                // Another fault can disturb the takeover, so the time begins again at each change.
+                // Another fault can disturb the failover, so the time begins again at each change.
                 let changes = faults.iter().flat_map(|other| [other.from, other.to]);
                 for change in changes.filter(|change| (fault.from..fault.to).contains(change)) {
                     allow(change, change + seconds(limit), None, false);
@@ -201,9 +201,9 @@ mod tests {
             (&["cordon"], 0..0, Some("False"), 1),
             (&["all-client-cables"], 10..115, Some("True"), 1),
             (&["all-client-cables"], 10..115, None, 0),
-            (&["cluster-card-mute"], 10..60, Some("True"), 0),
-            (&["cluster-card-mute"], 10..110, None, 1),
-            (&["cluster-card-mute", "api-down"], 10..110, Some("True"), 0),
+            (&["cluster-nic-mute"], 10..60, Some("True"), 0),
+            (&["cluster-nic-mute"], 10..110, None, 1),
+            (&["cluster-nic-mute", "api-down"], 10..110, Some("True"), 0),
         ];
         for (names, outage, condition, expected) in rows {
             assert_eq!(broken(names, outage.clone(), condition), expected, "{names:?} {outage:?} {condition:?}");

@@ -8,11 +8,11 @@ use fastrand::Rng;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Action {
     Power,
-    Unplug(Card),
-    /// The switch drops the frames from the card.
-    Mute(Card),
-    /// The switch drops the frames to the card.
-    Deafen(Card),
+    Unplug(Nic),
+    /// The switch drops the frames from the interface.
+    Mute(Nic),
+    /// The switch drops the frames to the interface.
+    Deafen(Nic),
     BlockApiServer,
     KillApiServer,
     /// SIGSTOP to this subcommand of ironlb.
@@ -30,8 +30,8 @@ pub(crate) enum Action {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Card {
-    /// The card with the node's InternalIP.
+pub(crate) enum Nic {
+    /// The interface with the node's InternalIP.
     Cluster,
     Clients,
 }
@@ -95,7 +95,7 @@ pub(crate) struct Kind {
 /// The faults and their limits. `docs/high-availability.md` has the times without the margin for a busy machine.
 #[rustfmt::skip]
 pub(crate) const KINDS: [Kind; 28] = {
-    use {Action::*, Card::*, Limit::*, Scope::*};
+    use {Action::*, Nic::*, Limit::*, Scope::*};
     const fn row(name: &'static str, action: Action, scope: Scope, limits: [Limit; 4]) -> Kind {
         Kind { name, action, scope, limits }
     }
@@ -104,11 +104,11 @@ pub(crate) const KINDS: [Kind; 28] = {
         //                                                         Cluster  Local    Cluster    Local
         row("power-cut",          Power,               One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
         row("client-cable",       Unplug(Clients),     One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
-        row("client-card-mute",   Mute(Clients),       One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
-        row("client-card-deaf",   Deafen(Clients),     One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
+        row("client-nic-mute",   Mute(Clients),       One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
+        row("client-nic-deaf",   Deafen(Clients),     One,    [SOON,    SOON,    HOLD_TIME, HOLD_TIME]),
         row("cluster-cable",      Unplug(Cluster),     One,    [SOON,    NOTHING, SOON,      NOTHING]),
-        row("cluster-card-mute",  Mute(Cluster),       One,    [NO_API,  NOTHING, Unseen,    NOTHING]),
-        row("cluster-card-deaf",  Deafen(Cluster),     One,    [NO_API,  NOTHING, Unseen,    NOTHING]),
+        row("cluster-nic-mute",  Mute(Cluster),       One,    [NO_API,  NOTHING, Unseen,    NOTHING]),
+        row("cluster-nic-deaf",  Deafen(Cluster),     One,    [NO_API,  NOTHING, Unseen,    NOTHING]),
         row("all-client-cables",  Unplug(Clients),     All,    [NoNode; 4]),
         row("all-cluster-cables", Unplug(Cluster),     All,    [NoNode,  NOTHING, NoNode,    NOTHING]),
         row("api-blocked",        BlockApiServer,      One,    [NOTHING; 4]),
@@ -136,14 +136,14 @@ pub(crate) const KINDS: [Kind; 28] = {
 impl Action {
     /// True if the node loses the API server and goes on running.
     pub(crate) fn cuts_api(self) -> bool {
-        use Card::Cluster;
+        use Nic::Cluster;
         let is_cut = matches!(self, Self::Unplug(Cluster) | Self::Mute(Cluster) | Self::Deafen(Cluster));
         is_cut || matches!(self, Self::BlockApiServer | Self::KillApiServer)
     }
 
     /// True if other nodes cannot reach the pods of the node, and kube-proxy still chooses these pods.
     pub(crate) fn cuts_pods(self) -> bool {
-        use Card::Cluster;
+        use Nic::Cluster;
         matches!(self, Self::Power | Self::Unplug(Cluster) | Self::Mute(Cluster) | Self::Deafen(Cluster))
     }
 
@@ -181,7 +181,7 @@ pub(crate) fn round(random: &mut Rng, kinds: &[&'static Kind]) -> Vec<Fault> {
     let mut from = 0;
     for _ in 0..[1, 2, 2, 3, 3, 3][random.usize(..6)] {
         let free = kinds.iter().filter(|kind| faults.iter().all(|fault| fault.kind.action != kind.action));
-        // Faults of one node count twice, because they need a takeover.
+        // Faults of one node count twice, because they need a failover.
         let weighted: Vec<_> = free.flat_map(|kind| vec![*kind; 1 + usize::from(kind.scope == Scope::One)]).collect();
         let Some(kind) = random.choice(weighted) else { break };
         let mut node = if kind.action == Action::Cordon { random.usize(..3) } else { usize::from(random.u8(..3) == 0) };

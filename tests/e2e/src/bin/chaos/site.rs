@@ -22,7 +22,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, ListParams};
 use serde_json::json;
 
-use crate::plan::{Action, Card, SERVICES};
+use crate::plan::{Action, Nic, SERVICES};
 
 /// The time between two connections of a client. Chosen: several sites can run on two cores.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
@@ -38,7 +38,7 @@ pub(crate) async fn up(sandbox: &Sandbox, records: &Path) -> Result<TestCluster>
     let spec = SiteSpec::new(4).router_with_client(Software::Bird);
     let cluster = TestCluster::without_ironlb(sandbox, spec, &[], records).await?;
     for host in [CLIENT, cluster.site.router(1).name()] {
-        cluster.site.add_card(host)?;
+        cluster.site.add_interface(host)?;
     }
     for node in nodes(&cluster) {
         prepare(&cluster.site, node).await?;
@@ -54,9 +54,9 @@ pub(crate) fn nodes(cluster: &TestCluster) -> &[Node] {
     &cluster.site.nodes()[..3]
 }
 
-/// Gives a node its second card, and the route to the client behind the router.
+/// Gives a node its second interface, and the route to the client behind the router.
 async fn prepare(site: &Site, node: &Node) -> Result<()> {
-    site.add_card(node.name())?;
+    site.add_interface(node.name())?;
     // By default a node remembers a failed connection for 2 min. A later one from the same port would fail too, in another round.
     // A time below `TIMEOUT` would do the work of the speaker's rules for repeated SYNs.
     node.netns().run(|| std::fs::write("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent", "10"))??;
@@ -179,20 +179,20 @@ pub(crate) async fn is_whole(ns: &TestNamespace<'_>) -> Result<()> {
 pub(crate) async fn set(ns: &TestNamespace<'_>, action: Action, nodes: &[&Node], id: &str, is_on: bool) -> Result<()> {
     let (cluster, site) = (ns.cluster(), &ns.cluster().site);
     let names: Vec<&str> = nodes.iter().map(|node| node.name()).collect();
-    let ports = |card| {
-        let port = move |name: &&str| if card == Card::Cluster { (*name).to_owned() } else { Site::second_port(name) };
+    let ports = |nic| {
+        let port = move |name: &&str| if nic == Nic::Cluster { (*name).to_owned() } else { Site::second_port(name) };
         names.iter().map(port).collect::<Vec<_>>()
     };
     let kubectl = async |before: &[&str], after: &[&str]| ns.kubectl(&[before, &names, after].concat()).await.map(drop);
     // Each fault has its own table, so that it can end alone.
-    let drop_frames = async |card, rules: &[&str]| {
+    let drop_frames = async |nic, rules: &[&str]| {
         let table = format!("bridge {id}");
         let mut script = format!("add table {table}; delete table {table}");
         if is_on {
             script +=
                 &format!("; add table {table}; add chain {table} forward {{ type filter hook forward priority 0; }}");
             for rule in rules {
-                let rule = rule.replace("PORTS", &format!("{{ {} }}", ports(card).join(", ")));
+                let rule = rule.replace("PORTS", &format!("{{ {} }}", ports(nic).join(", ")));
                 script += &format!("; add rule {table} forward {rule} drop");
             }
         }
@@ -206,7 +206,7 @@ pub(crate) async fn set(ns: &TestNamespace<'_>, action: Action, nodes: &[&Node],
                 if is_on {
                     site.cable(&Site::second_port(node.name()), false)?;
                     node.cut_power().await?;
-                    site.remove_card(node.name())?;
+                    site.remove_interface(node.name())?;
                 } else {
                     node.power_on().await?;
                     prepare(site, node).await?;
@@ -214,14 +214,14 @@ pub(crate) async fn set(ns: &TestNamespace<'_>, action: Action, nodes: &[&Node],
             }
             Ok(())
         }
-        Action::Unplug(card) => {
-            let mut powered = nodes.iter().zip(ports(card)).filter(|(node, _)| node.has_power());
+        Action::Unplug(nic) => {
+            let mut powered = nodes.iter().zip(ports(nic)).filter(|(node, _)| node.has_power());
             powered.try_for_each(|(_, port)| site.cable(&port, !is_on))
         }
-        Action::Mute(card) => drop_frames(card, &["iifname PORTS"]).await,
-        Action::Deafen(card) => drop_frames(card, &["oifname PORTS"]).await,
+        Action::Mute(nic) => drop_frames(nic, &["iifname PORTS"]).await,
+        Action::Deafen(nic) => drop_frames(nic, &["oifname PORTS"]).await,
         Action::BlockApiServer => {
-            drop_frames(Card::Cluster, &["iifname PORTS tcp dport 6443", "oifname PORTS tcp sport 6443"]).await
+            drop_frames(Nic::Cluster, &["iifname PORTS tcp dport 6443", "oifname PORTS tcp sport 6443"]).await
         }
         Action::KillApiServer if is_on => site.api_server().kill(),
         Action::KillApiServer => {

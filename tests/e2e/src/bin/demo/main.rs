@@ -102,8 +102,8 @@ async fn site(console: &mut Console, sandbox: &Sandbox) -> Result<TestCluster> {
     console.step("A site on this machine");
     console.print("Three nodes, two clients and two routers on one LAN, in network namespaces.");
     console.print("Kubernetes is real. Each node runs a kubelet, containerd and kube-proxy.");
-    // In the site's folder, which is removed with the site.
-    let records = Path::new(sandbox::SITE_FOLDER).join("demo");
+    // In the site's directory, which is removed with the site.
+    let records = Path::new(sandbox::SITE_DIRECTORY).join("demo");
     let routers = |spec: SiteSpec| spec.router_with_client(Software::Frr).router_with_client(Software::Frr);
     let spec = routers(SiteSpec::new(3).clients(2));
     let begin = Instant::now();

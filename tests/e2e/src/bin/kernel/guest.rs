@@ -1,7 +1,7 @@
 //! A guest of QEMU that takes the place of a node.
 //!
 //! The node loses its power, and the guest starts with its addresses. The guest has no kubelet, because emulation is slow. kube-proxy and
-//! the speaker run there as plain processes. The speaker has the binary, the arguments and the rights of its pod.
+//! the speaker run there as plain processes. The speaker has the binary, the arguments and the permissions of its pod.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -21,11 +21,11 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use serde_json::json;
 
-/// The MAC addresses of the guest's cards `eth0`, `eth1` and `eth2`. The first is that of node 2.
-pub(crate) const CARDS: [&str; 3] = ["02:00:00:00:00:02", "02:00:00:00:01:02", "02:00:00:00:02:02"];
+/// The MAC addresses of the guest's interfaces `eth0`, `eth1` and `eth2`. The first is that of node 2.
+pub(crate) const NICS: [&str; 3] = ["02:00:00:00:00:02", "02:00:00:00:01:02", "02:00:00:00:02:02"];
 
 /// The files for the guest. Both sides use this path.
-const FOLDER: &str = "/run/lab/guest";
+const DIRECTORY: &str = "/run/lab/guest";
 
 /// Runs each line of its input, and then prints its exit code. The first answer says that the guest has started.
 const SHELL: &str =
@@ -37,21 +37,21 @@ pub(crate) struct Guest {
 }
 
 impl Guest {
-    /// Cuts the power of the node and boots the guest. Its cards are on the LAN and have no addresses.
+    /// Cuts the power of the node and boots the guest. Its interfaces are on the LAN and have no addresses.
     pub(crate) async fn replace(ns: &TestNamespace<'_>, node: &Node) -> Result<Self> {
-        fs::create_dir_all(FOLDER)?;
+        fs::create_dir_all(DIRECTORY)?;
         write_speaker(ns, node).await?;
         node.cut_power().await?;
 
         let switch = ns.cluster().site.netns(SWITCH);
         let mut command = Command::new(release::checkout("scripts/guest.sh"));
-        command.args([SHELL, "-monitor", &format!("unix:{FOLDER}/monitor,server,nowait")]);
-        for (number, mac) in CARDS.iter().enumerate() {
+        command.args([SHELL, "-monitor", &format!("unix:{DIRECTORY}/monitor,server,nowait")]);
+        for (number, mac) in NICS.iter().enumerate() {
             let port = format!("guest{number}");
             switch.exec(&["ip", "tuntap", "add", &port, "mode", "tap"]).await?;
             switch.exec(&["ip", "link", "set", &port, "master", "br0", "up"]).await?;
             command.args(["-netdev", &format!("tap,id=eth{number},ifname={port},script=no,downscript=no")]);
-            // A bond takes only cards that know their speed.
+            // A bond takes only interfaces that know their speed.
             command.args(["-device", &format!("virtio-net-pci,netdev=eth{number},mac={mac},speed=1000,duplex=full")]);
         }
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -101,14 +101,14 @@ impl Guest {
 
     pub(crate) async fn start_speaker(&self) -> Result<()> {
         // A real-time thread that waits for a page from the host would miss its hellos.
-        self.run(&format!("cp {FOLDER}/ironlb /usr/local/bin/\nmkdir -p /run/ironlb/state")).await?;
-        self.restart("speaker", &format!("sh {FOLDER}/speaker.sh")).await
+        self.run(&format!("cp {DIRECTORY}/ironlb /usr/local/bin/\nmkdir -p /run/ironlb/state")).await?;
+        self.restart("speaker", &format!("sh {DIRECTORY}/speaker.sh")).await
     }
 
-    /// Plugs in or pulls out the cable of a card. The guest sees its carrier change.
-    pub(crate) fn cable(&self, card: &str, plugged: bool) -> Result<()> {
-        let mut monitor = UnixStream::connect(format!("{FOLDER}/monitor")).context("the monitor of QEMU")?;
-        writeln!(monitor, "set_link {card} {}", if plugged { "on" } else { "off" })?;
+    /// Plugs in or pulls out the cable of an interface. The guest sees its carrier change.
+    pub(crate) fn cable(&self, nic: &str, plugged: bool) -> Result<()> {
+        let mut monitor = UnixStream::connect(format!("{DIRECTORY}/monitor")).context("the monitor of QEMU")?;
+        writeln!(monitor, "set_link {nic} {}", if plugged { "on" } else { "off" })?;
         // QEMU closes the connection after it has run the command.
         monitor.shutdown(std::net::Shutdown::Write)?;
         Ok(monitor.read_to_end(&mut Vec::new()).map(drop)?)
@@ -118,20 +118,20 @@ impl Guest {
 /// Copies from the speaker's pod what a kubelet would give to the speaker.
 async fn write_speaker(ns: &TestNamespace<'_>, node: &Node) -> Result<()> {
     let container = release::speaker_on(node).await?;
-    fs::copy(format!("/proc/{}/exe", container.lab_pid), format!("{FOLDER}/ironlb"))?;
+    fs::copy(format!("/proc/{}/exe", container.lab_pid), format!("{DIRECTORY}/ironlb"))?;
     let pod = release::pods(ns.cluster(), "speaker").await?.remove(&container.pod).context("the speaker's pod")?;
     let (name, uid) = (pod.name_any(), pod.uid().unwrap_or_default());
     let arguments = pod.spec.and_then(|spec| spec.containers.into_iter().next()?.args).unwrap_or_default().join(" ");
     let bound = ["--bound-object-kind=Pod", "--bound-object-name", &name, "--duration=24h"];
     let create = [["create", "token", "ironlb-speaker", "--namespace", NAMESPACE].as_slice(), &bound].concat();
     let token = ns.cluster().site.kubectl(&create).await?;
-    fs::write(format!("{FOLDER}/speaker.conf"), ns.kubeconfig_of(&token).await?)?;
+    fs::write(format!("{DIRECTORY}/speaker.conf"), ns.kubeconfig_of(&token).await?)?;
     let script = format!(
-        "export KUBECONFIG={FOLDER}/speaker.conf NODE_NAME={} POD_NAME={name} POD_UID={uid}
+        "export KUBECONFIG={DIRECTORY}/speaker.conf NODE_NAME={} POD_NAME={name} POD_UID={uid}
          exec /usr/local/bin/ironlb {arguments}",
         node.name()
     );
-    Ok(fs::write(format!("{FOLDER}/speaker.sh"), script)?)
+    Ok(fs::write(format!("{DIRECTORY}/speaker.sh"), script)?)
 }
 
 /// Renews the Lease of a node, as its kubelet would. Returns only with an error.

@@ -19,7 +19,7 @@ use ironlb_lab::arp::ArpQuery;
 use ironlb_lab::{Lifetime, PATIENCE, Sandbox, SiteSpec, sandbox, stray, wait_for};
 use serde_json::json;
 
-use crate::guest::{CARDS, Guest};
+use crate::guest::{Guest, NICS};
 
 const VALUES: &[&str] = &[
     "speaker.helloInterval=500",
@@ -61,7 +61,7 @@ async fn run(sandbox: &Sandbox) -> Result<()> {
         bond(&ns, &guest, "none").await?;
         vlans(&ns, &guest, "bond0").await?;
         bond(&ns, &guest, "active").await?;
-        // The kernel gives the frames of a VLAN also to the sockets on its card, but not to those on its bond.
+        // The kernel gives the frames of a VLAN also to the sockets on its interface, but not to those on its bond.
         connect(&guest, None).await?;
         vlans(&ns, &guest, "eth0").await?;
         // With IPVS, the speaker does not load the table `retry`.
@@ -94,16 +94,16 @@ async fn ipvs(ns: &TestNamespace<'_>, guest: &Guest) -> Result<()> {
     guest.start_speaker().await?;
     release::wait_until_ready(cluster).await?;
 
-    owner::wait_for_condition(cluster, "KernelAnswers", &["n2"]).await?;
+    owner::wait_for_condition(cluster, "StrictArpDisabled", &["n2"]).await?;
     wait_for(PATIENCE, "answers of both nodes", || async {
         Ok((owner::ask(cluster, VIP, ArpQuery::default()).await?.by_mac().len() == 2).then_some(()))
     })
     .await?;
-    ns.print("IPVS without strictARP: both nodes answer, and the Speaker of n2 has the condition KernelAnswers");
+    ns.print("IPVS without strictARP: both nodes answer, and the Speaker of n2 has the condition StrictArpDisabled");
 
     start_proxy(guest, "ipvs", true).await?;
     ensure!(owner::of(cluster, VIP).await?.name() == "n1", "the vip has moved");
-    owner::wait_for_condition(cluster, "KernelAnswers", &[]).await?;
+    owner::wait_for_condition(cluster, "StrictArpDisabled", &[]).await?;
     move_to_guest(ns).await?;
     owner::stays_with(cluster, VIP, cluster.site.node(2)).await?;
     clients_are_served(ns).await?;
@@ -152,7 +152,7 @@ async fn connections(ns: &TestNamespace<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Pulls the cable of the active card. With `fail_over_mac=active`, the bond takes the MAC address of its other card.
+/// Pulls the cable of the active interface. With `fail_over_mac=active`, the bond takes the MAC address of its other interface.
 async fn bond(ns: &TestNamespace<'_>, guest: &Guest, fail_over_mac: &str) -> Result<()> {
     connect(guest, Some(fail_over_mac)).await?;
     move_to_guest(ns).await?;
@@ -160,13 +160,13 @@ async fn bond(ns: &TestNamespace<'_>, guest: &Guest, fail_over_mac: &str) -> Res
     clients_are_served(ns).await?;
     let mut owned = None;
     for (active, pulled) in [(0, None), (1, Some("eth0")), (0, Some("eth1"))] {
-        pulled.map_or(Ok(()), |card| guest.cable(card, false))?;
+        pulled.map_or(Ok(()), |nic| guest.cable(nic, false))?;
         wait_for(PATIENCE, &format!("eth{active} to be active"), || async {
-            let card = guest.run("cat /sys/class/net/bond0/bonding/active_slave").await?;
-            Ok((card == format!("eth{active}")).then_some(()))
+            let nic = guest.run("cat /sys/class/net/bond0/bonding/active_slave").await?;
+            Ok((nic == format!("eth{active}")).then_some(()))
         })
         .await?;
-        let mac = if fail_over_mac == "active" { CARDS[active] } else { CARDS[0] };
+        let mac = if fail_over_mac == "active" { NICS[active] } else { NICS[0] };
         // The client sends nothing meanwhile. So only an announcement can change its neighbour entries.
         client_sends_to(ns, mac).await?;
         clients_are_served(ns).await?;
@@ -178,14 +178,16 @@ async fn bond(ns: &TestNamespace<'_>, guest: &Guest, fail_over_mac: &str) -> Res
         nothing_is_reported(ns).await?;
         let now = owner::wait_until_reported(ns.cluster(), VIP, ns.cluster().site.node(2)).await?;
         ensure!(owned.get_or_insert_with(|| now.clone()).since == now.since, "the vip has moved: {owned:?}, {now:?}");
-        pulled.map_or(Ok(()), |card| guest.cable(card, true))?;
+        pulled.map_or(Ok(()), |nic| guest.cable(nic, true))?;
     }
-    ns.print(&format!("bond with fail_over_mac={fail_over_mac}: the vips stay and work after two changes of its card"));
+    ns.print(&format!(
+        "bond with fail_over_mac={fail_over_mac}: the vips stay and work after two changes of its interface"
+    ));
     Ok(())
 }
 
 /// The node has the VLANs 100 and 200 on `parent`, and not VLAN 300. The machine's kernel may have no VLANs, so their client is in the
-/// guest too. It has its own network namespace and card, and its frames pass the switch.
+/// guest too. It has its own network namespace and interface, and its frames pass the switch.
 async fn vlans(ns: &TestNamespace<'_>, guest: &Guest, parent: &str) -> Result<()> {
     let vlan = |ip: &str, parent: &str, id: u16, host: u8| {
         format!(
@@ -196,11 +198,11 @@ async fn vlans(ns: &TestNamespace<'_>, guest: &Guest, parent: &str) -> Result<()
         )
     };
     if guest.run("ip link show eth2").await.is_ok() {
-        let card = "ip netns add client
+        let nic = "ip netns add client
                     ip netns exec client sysctl -w net.ipv6.conf.default.accept_dad=0
                     ip link set eth2 netns client
                     ip -n client link set eth2 up";
-        guest.run(card).await?;
+        guest.run(nic).await?;
         for id in [100, 200, 300] {
             guest.run(&vlan("ip -n client", "eth2", id, 9)).await?;
         }
@@ -218,7 +220,7 @@ async fn vlans(ns: &TestNamespace<'_>, guest: &Guest, parent: &str) -> Result<()
 
     // Otherwise the client's kernel would ask for the vips again by itself.
     guest.run("ip -n client neighbour flush all").await?;
-    // An answer to a request from another VLAN would leave in the vip's VLAN. So the client listens on its card, for all VLANs.
+    // An answer to a request from another VLAN would leave in the vip's VLAN. So the client listens on its interface, for all VLANs.
     for (vips, own) in [(VIPS, "eth2"), (TAGGED, "eth2.100")] {
         for vip in vips {
             for other in ["eth2", "eth2.100", "eth2.200", "eth2.300"].into_iter().filter(|other| *other != own) {
@@ -243,7 +245,7 @@ async fn is_answered(guest: &Guest, interface: &str, vip: IpAddr) -> Result<bool
         IpAddr::V6(_) => format!("ndisc6 -1 -r 2 -w 1000 {vip} {interface}"),
     };
     // Announcements and hellos are not unicast. The kernel has removed the tag before the filter runs.
-    let answers = format!("ether dst {} and (arp[6:2] = 2 or icmp6[icmp6type] = icmp6-neighboradvert)", CARDS[2]);
+    let answers = format!("ether dst {} and (arp[6:2] = 2 or icmp6[icmp6type] = icmp6-neighboradvert)", NICS[2]);
     let script = format!(
         "coproc tcpdump -Z root -l -n -p --immediate-mode -i eth2 \"{answers}\" 2>&1; \
          grep -q -m 1 ^listening <&${{COPROC[0]}}; exec 3<&${{COPROC[0]}}; {ask} >&2; kill $COPROC_PID; cat <&3"
@@ -308,7 +310,7 @@ async fn move_to_guest(ns: &TestNamespace<'_>) -> Result<()> {
     // After a change of its network, the Speaker of the guest can still list vips that node 1 has taken.
     wait_for(PATIENCE, "only the guest to answer", || async {
         let answers = owner::ask(ns.cluster(), VIP, ArpQuery::default()).await?;
-        Ok(CARDS.contains(&owner::single_mac(&answers)?.to_string().as_str()).then_some(()))
+        Ok(NICS.contains(&owner::single_mac(&answers)?.to_string().as_str()).then_some(()))
     })
     .await?;
     wait_until_owned(ns, "n2", VIPS).await?;

@@ -98,7 +98,7 @@ async fn operator_sees_forwarding(ns: &TestNamespace<'_>) -> Result<()> {
             let metrics = release::speaker_metrics(site.node(node)).await?;
             ensure!(metrics.sum("ironlb_speaker_forwarded_packets_total", &[direction]) > 0.0, "none was {direction}");
         }
-        contains(&site.shell(&ns.folder()?, &doctor).await?, &["ADVICE ConnectionsDraining"]).map(Some)
+        contains(&site.shell(&ns.directory()?, &doctor).await?, &["WARNING RebootNotSafe"]).map(Some)
     })
     .await
 }

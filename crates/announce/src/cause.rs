@@ -1,0 +1,279 @@
+//! Why this node does not announce a vip, and remarks about a vip that it announces.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::net::IpAddr;
+
+use ironlb_model::{DrainCause, EipName, InterfaceName, IpFamily, MacAddr, NodeName, Port, Reason, ServiceId};
+
+/// Why this node does not announce a vip.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// OpenELB still runs here, so ironlb only observes. A workload is named like "Deployment openelb-system/openelb-controller".
+    OpenElbRunning { workload: String },
+    /// No Eip holds or lists the address, and this speaker has never seen one that did.
+    NoPool,
+    /// A Node object has this address: that node uses the address itself.
+    NodeAddress { node: NodeName },
+    /// A host outside the cluster answered when the address was probed before its first use.
+    InConflict { host: MacAddr },
+    /// There is no BgpConf named `default` with an AS number for this node.
+    BgpNotConfigured,
+    /// The BgpConf names a policy file that this speaker cannot read.
+    PolicyUnreadable { config_map: String },
+    /// No BgpPeer that may have the Eip's routes selects this node.
+    NoBgpPeer { eip: EipName },
+    /// No session in which the vip would be advertised is established.
+    NoSession { peers: Vec<String> },
+    /// Sessions are established, and none carries routes of the vip's family.
+    FamilyNotCarried { family: IpFamily, peers: Vec<String> },
+    /// The policy of the BgpConf rejects the route to every router.
+    RejectedByPolicy { peers: Vec<String> },
+    /// This node is cordoned, NotReady, without network or excluded, and other nodes with a session are not.
+    OthersPreferred,
+    /// This node may not forward connections yet, and other nodes advertise the vip to its routers.
+    NodeBooting,
+    /// No endpoint in the vip's family can take a connection. Here and below, `service` is the Service that got the vip first.
+    NoEndpoints { service: ServiceId, family: IpFamily },
+    /// This speaker has no snapshot or no open sockets yet.
+    SpeakerNotReady,
+    /// There is no Node object for this node.
+    NodeMissing,
+    /// This node has the label that excludes nodes from load balancing, and `--exclude-label=strict` is set.
+    ExcludedByLabel,
+    /// The Eip's `nodeSelector` does not match this node.
+    NodeNotSelected { eip: EipName },
+    /// This node has no interface that the Eip names.
+    InterfaceMissing { wanted: Vec<InterfaceName> },
+    /// The interface is down or has no carrier.
+    InterfaceDown { interface: InterfaceName },
+    /// No ARP request arrives on the interface: it is the loopback, a tunnel, or a port of a bridge or bond.
+    InterfaceUnsuitable { interface: InterfaceName },
+    /// No network interface of this node leads to the address of the Eip's `can_reach`.
+    CannotReach { target: IpAddr },
+    /// The Eip names no interface, and no interface of this node has a subnet with the vip or the node's own address.
+    NoSubnet,
+    /// The policy is `Local` and no endpoint on this node can take a connection.
+    NoLocalEndpoint { service: ServiceId },
+    /// The policy is `Local`, and kube-proxy on this node has not said yet that it serves the Service.
+    KubeProxyNotReady { service: ServiceId },
+    /// The network of this node does not work, and another node can announce the vip.
+    NetworkUnavailable,
+    /// This node, or each node with an endpoint, has lost the carrier of its cluster interface, and another node can serve the vip.
+    NoCarrier,
+    /// Another node is on the subnet of the vip, and this node is not.
+    NotOnSubnet,
+    /// This node is drained, and another node can announce the vip.
+    Draining { cause: DrainCause },
+    /// Another node owns the vip.
+    OwnedElsewhere { node: NodeName },
+    /// Another node owns the vip by its hellos, and has no API server.
+    OwnerCutOff { node: NodeName },
+    /// No node owns the vip yet, and another node is elected.
+    ElectedElsewhere { node: NodeName },
+    /// Another node owns the vip, and no host answers for it.
+    NotAnswered,
+    /// Another node owns the vip, and these hosts answer for it.
+    SeveralAnswer { hosts: Vec<MacAddr> },
+    /// An older Service has the address, and a port in common with `service`.
+    PortClash { service: ServiceId, older: ServiceId, port: Port },
+}
+
+impl Cause {
+    /// The reason for a vip of another node for which not exactly one host answers.
+    pub(crate) fn of_wrong_answers(hosts: &BTreeSet<MacAddr>) -> Self {
+        if hosts.is_empty() {
+            Self::NotAnswered
+        } else {
+            Self::SeveralAnswer { hosts: hosts.iter().copied().collect() }
+        }
+    }
+
+    /// True if all nodes have this reason.
+    pub(crate) fn is_of_all_nodes(&self) -> bool {
+        matches!(
+            self,
+            Self::OpenElbRunning { .. }
+                | Self::NoPool
+                | Self::NodeAddress { .. }
+                | Self::BgpNotConfigured
+                | Self::PolicyUnreadable { .. }
+                | Self::NoEndpoints { .. }
+        )
+    }
+
+    /// The row of this case in the table of reasons.
+    #[must_use]
+    pub fn reason(&self) -> Reason {
+        match self {
+            Self::OpenElbRunning { .. } => Reason::OpenElbRunning,
+            Self::NoPool => Reason::NoMatchingEip,
+            Self::NodeAddress { .. } => Reason::AddressInUse,
+            Self::InConflict { .. } => Reason::AddressConflict,
+            Self::BgpNotConfigured | Self::PolicyUnreadable { .. } => Reason::BgpNotConfigured,
+            Self::NoBgpPeer { .. } => Reason::NoBgpPeer,
+            Self::NoSession { .. } => Reason::BgpSessionDown,
+            Self::FamilyNotCarried { .. } => Reason::AddressFamilyNotEnabled,
+            Self::RejectedByPolicy { .. } => Reason::RejectedByPolicy,
+            Self::OthersPreferred | Self::NodeBooting | Self::OwnedElsewhere { .. } | Self::ElectedElsewhere { .. } => {
+                Reason::OtherNodePreferred
+            }
+            Self::NoEndpoints { .. } => Reason::NoEndpoints,
+            Self::SpeakerNotReady | Self::NodeMissing => Reason::SpeakerNotReady,
+            Self::ExcludedByLabel | Self::NodeNotSelected { .. } => Reason::NodeNotSelected,
+            Self::InterfaceMissing { .. }
+            | Self::InterfaceUnsuitable { .. }
+            | Self::CannotReach { .. }
+            | Self::NoSubnet => Reason::InterfaceNotFound,
+            Self::InterfaceDown { .. } | Self::NoCarrier => Reason::InterfaceDown,
+            Self::NoLocalEndpoint { .. } => Reason::NoLocalEndpoint,
+            Self::KubeProxyNotReady { .. } => Reason::NotYetAnnounced,
+            Self::NetworkUnavailable => Reason::NodeNotReady,
+            Self::NotOnSubnet => Reason::NodeNotOnSubnet,
+            Self::Draining { .. } => Reason::NodeDrained,
+            Self::OwnerCutOff { .. } => Reason::ApiServerUnreachable,
+            Self::NotAnswered => Reason::NoArpReply,
+            Self::SeveralAnswer { .. } => Reason::MultipleResponders,
+            Self::PortClash { .. } => Reason::PortConflict,
+        }
+    }
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OpenElbRunning { workload } => write!(
+                f,
+                "OpenELB still runs ({workload}), so ironlb only observes; remove OpenELB to hand its addresses over"
+            ),
+            Self::NoPool => f.write_str("no Eip holds this address; create one that does"),
+            Self::NodeAddress { node } => {
+                write!(f, "this is the address of node {node}, and traffic for it must reach that node; request another address, or set spec.allowNodeAddresses of the Eip")
+            }
+            Self::InConflict { host } => write!(
+                f,
+                "host {host} outside the cluster uses this address; give the host another one, or request another address for the Service"
+            ),
+            Self::BgpNotConfigured => f.write_str(
+                "there is no BgpConf named default with an AS number for this node; create one with spec.as",
+            ),
+            Self::PolicyUnreadable { config_map } => write!(
+                f,
+                "the BgpConf names ConfigMap {config_map} as its policy, and nothing goes out before it can be read; see kubectl describe bgpconf default"
+            ),
+            Self::NoBgpPeer { eip } => write!(
+                f,
+                "no BgpPeer to which Eip {eip} may be advertised selects this node; see spec.nodeSelector of the BgpPeers and spec.bgp.peers of the Eip"
+            ),
+            Self::NoSession { peers } => {
+                write!(f, "no session is established with {}; see kubectl describe bgppeer", peers.join(", "))
+            }
+            Self::FamilyNotCarried { family, peers } => write!(
+                f,
+                "no session carries the {family} address (established: {}); list {family} in spec.afiSafis of the BgpPeer, enable {family} on \
+                 the router, and give the node an {family} address",
+                peers.join(", ")
+            ),
+            Self::RejectedByPolicy { peers } => write!(
+                f,
+                "the policy that spec.policy of the BgpConf names rejects the route to {}; change the policy",
+                peers.join(", ")
+            ),
+            Self::OthersPreferred => f.write_str(
+                "this node is cordoned, NotReady, without network or excluded from load balancing, and other nodes advertise this address",
+            ),
+            Self::NodeBooting => f.write_str(
+                "this node has just booted, and other nodes advertise this address; it waits for the health check of kube-proxy and for speaker.bootDelay",
+            ),
+            // A condition of each Service with this address shows the message. One owner may not know the Services of another: name none.
+            Self::NoEndpoints { family, .. } => write!(
+                f,
+                "no {family} endpoint behind this address can take a connection; see that the pods are ready and have an {family} address"
+            ),
+            Self::SpeakerNotReady => f.write_str("the speaker of this node is not ready yet"),
+            Self::NodeMissing => f.write_str("there is no Node object for this node"),
+            Self::ExcludedByLabel => f.write_str(
+                "the node has label node.kubernetes.io/exclude-from-external-load-balancers and --exclude-label is strict",
+            ),
+            Self::NodeNotSelected { eip } => write!(f, "the nodeSelector of Eip {eip} does not match this node"),
+            Self::InterfaceMissing { wanted } => {
+                let names: Vec<&str> = wanted.iter().map(InterfaceName::as_str).collect();
+                write!(f, "this node has no interface {}", names.join(" or "))
+            }
+            Self::InterfaceDown { interface } => write!(f, "interface {interface} is down or has no carrier"),
+            Self::InterfaceUnsuitable { interface } => write!(
+                f,
+                "interface {interface} is the loopback, a tunnel, or a port of a bridge or bond; name the bridge or bond instead"
+            ),
+            Self::CannotReach { target } => write!(
+                f,
+                "no network interface of this node leads to {target}; correct the address in spec.interface, or remove spec.interface"
+            ),
+            Self::NoSubnet => f.write_str(
+                "no interface of this node has a subnet with this address or the node's own address; name one in spec.interface",
+            ),
+            Self::NoLocalEndpoint { .. } => f.write_str(
+                "externalTrafficPolicy is Local, and no endpoint on this node can take a connection",
+            ),
+            Self::KubeProxyNotReady { .. } => f.write_str(
+                "kube-proxy on this node does not serve the Service yet; this node announces the address as soon as it does, or after 2 s",
+            ),
+            Self::NetworkUnavailable => f.write_str(
+                "the node has condition or taint NetworkUnavailable and another node can announce this address; see the network plugin's pod on the node",
+            ),
+            Self::NoCarrier => f.write_str(
+                "the interface with the InternalIP of this node, or of each node with an endpoint, has lost its carrier; check the cable",
+            ),
+            Self::NotOnSubnet => f.write_str(
+                "only other nodes are on the subnet of this address; one of them must run and have a carrier there, and with \
+                 externalTrafficPolicy Local an endpoint",
+            ),
+            Self::Draining { cause } => {
+                let cause = match cause {
+                    DrainCause::Annotation => "annotation ironlb.io/drain",
+                    DrainCause::OutOfService => "taint node.kubernetes.io/out-of-service",
+                    DrainCause::ToBeDeleted => "taint ToBeDeletedByClusterAutoscaler",
+                    DrainCause::Shutdown => "it is being shut down",
+                };
+                write!(f, "this node is drained ({cause}), and another node can announce this address")
+            }
+            Self::OwnedElsewhere { node } => write!(f, "node {node} owns this address"),
+            Self::OwnerCutOff { node } => write!(
+                f,
+                "node {node} still answers for this address, but has no API server and may pass connections to old pods; restore its connection"
+            ),
+            Self::ElectedElsewhere { node } => write!(f, "node {node} is elected to announce this address"),
+            Self::NotAnswered => f.write_str(
+                "no host answered three probes of this node for the address; see that the switches pass ARP and Neighbour Discovery",
+            ),
+            Self::SeveralAnswer { hosts } => {
+                let hosts: Vec<String> = hosts.iter().map(MacAddr::to_string).collect();
+                write!(
+                    f,
+                    "several hosts answer for the address ({}), so clients may reach the wrong one; find the others by their MAC addresses",
+                    hosts.join(", ")
+                )
+            }
+            Self::PortClash { service, older, port } => write!(
+                f,
+                "not announced for Service {service}: Service {older} got the address first, and both have port {}",
+                port.number
+            ),
+        }
+    }
+}
+
+/// A remark about a vip that this node announces.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Remark {
+    /// No node has a subnet with the vip. Routers need a route to the vip.
+    OffSubnet,
+    /// The Eip of the vip was deleted. Its last settings stay in use.
+    PoolMissing,
+    /// The node is drained, and no other node can announce the vip.
+    DrainRefusedLast,
+    /// The Eip has protocol `vip`, which is served as Layer 2.
+    VipAsLayer2,
+    /// Several Services share the vip, and their endpoints are on different nodes. Each node with an endpoint of one of them may announce it.
+    Union,
+}

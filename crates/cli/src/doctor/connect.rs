@@ -1,0 +1,63 @@
+//! Opens the connections of the connection test. It sends no data.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures::StreamExt;
+use ironlb_diagnose::{Attempt, Finding, Target, connection_findings, connection_targets};
+use ironlb_model::{Prefix, Snapshot};
+use tokio::net::TcpStream;
+
+use super::findings::Test;
+use crate::facts::Facts;
+
+/// Chosen: Linux sends a SYN again after 1 s and after 3 s, so two lost packets do not fail the test.
+const TIMEOUT: Duration = Duration::from_secs(4);
+/// Chosen with [`AT_ONCE`]: if all connections time out, the test takes 32 s.
+const MAX_TARGETS: usize = 200;
+const AT_ONCE: usize = 50;
+
+pub(super) async fn test(facts: &Facts) -> (Vec<Finding>, Test) {
+    let (mut targets, without_tcp) = connection_targets(&facts.snapshot, &facts.installation);
+    let own = own_addresses().await;
+    if let Some(place) = place_in_cluster(&facts.snapshot, &own) {
+        return (Vec::new(), Test::Inside { place, example: targets.first().map(|target| target.address) });
+    }
+    let over_limit = targets.len().saturating_sub(MAX_TARGETS);
+    targets.truncate(MAX_TARGETS);
+    let attempts: Vec<Attempt> = futures::stream::iter(targets).map(attempt).buffered(AT_ONCE).collect().await;
+    let connected = attempts.iter().filter(|attempt| attempt.error.is_none()).count();
+    let test = Test::Done { tried: attempts.len(), connected, without_tcp, over_limit };
+    (connection_findings(&facts.snapshot, &attempts, &own), test)
+}
+
+/// Empty if the interfaces cannot be read. A failure then counts as unknown.
+async fn own_addresses() -> Vec<Prefix> {
+    let Ok((interfaces, _task)) = ironlb_host::interfaces::follow().await else { return Vec::new() };
+    let interfaces = interfaces.borrow();
+    interfaces.by_name.values().filter(|one| one.up).flat_map(|one| &one.prefixes).copied().collect()
+}
+
+/// Inside the cluster, kube-proxy handles a connection before it reaches the network. So it proves nothing there.
+fn place_in_cluster(snapshot: &Snapshot, own: &[Prefix]) -> Option<String> {
+    let is_own = |address| own.iter().any(|prefix| prefix.addr() == address);
+    let node = snapshot.nodes.values().find(|node| node.all_addresses().any(is_own));
+    let is_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
+    is_pod.then(|| "in a pod".to_owned()).or(node.map(|node| format!("on node {}", node.name)))
+}
+
+async fn attempt(target: Target) -> Attempt {
+    let error = connect(target.address).await.err();
+    let node_port_failed = match target.node_port.filter(|_| error.is_some()) {
+        Some(node_port) => connect(node_port).await.is_err(),
+        None => false,
+    };
+    Attempt { target, error, node_port_failed }
+}
+
+async fn connect(to: SocketAddr) -> Result<(), String> {
+    match tokio::time::timeout(TIMEOUT, TcpStream::connect(to)).await {
+        Ok(connected) => connected.map(drop).map_err(|error| error.kind().to_string()),
+        Err(_) => Err(format!("no answer within {} s", TIMEOUT.as_secs())),
+    }
+}

@@ -1,0 +1,446 @@
+//! Which nodes announce a vip, or why none does, as the speakers report.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_ipam::{Verdict, Vip};
+use ironlb_model::well_known::condition::ANNOUNCED;
+use ironlb_model::{
+    Condition, ConditionStatus, Eip, EipName, InterfaceName, IpFamily, NodeName, Reason, Record, Severity, ShortVec,
+    Snapshot, SpeakerReport, WithheldVip,
+};
+
+use crate::causes::Causes;
+use crate::condition::condition;
+use crate::obstacle::Protocol;
+use crate::text::{MAX_NAMED, counted, joined};
+
+/// Up to this number of vips in BGP, the condition of each names the nodes and routers. Chosen: when one node comes or goes, the controller
+/// writes all these conditions again. With more vips, `explain` and the Speakers name the nodes.
+const NAMED_UP_TO: usize = 500;
+
+/// The established sessions of a node, by BgpPeer, with the families that they carry.
+type Sessions = BTreeMap<String, BTreeSet<IpFamily>>;
+
+/// A node that answers for a vip on an interface.
+type Answering<'a> = (IpAddr, &'a NodeName, &'a InterfaceName);
+
+/// The reports of all speakers, by vip.
+#[derive(Debug)]
+pub struct Announcers<'a> {
+    answering: Vec<Answering<'a>>,
+    /// The nodes that answer for a vip on an interface without a subnet that contains the vip.
+    off_subnet: BTreeSet<(IpAddr, &'a NodeName)>,
+    /// The nodes that advertise a vip in BGP, with their established sessions. Sorted by vip, then node.
+    advertising: Vec<(IpAddr, &'a NodeName, &'a Sessions)>,
+    advertised: usize,
+    /// The Eips that are advertised only to certain BgpPeers, with these BgpPeers.
+    limited: BTreeMap<&'a EipName, &'a BTreeSet<String>>,
+    /// True if a policy may stop a route to some BgpPeers. Reports only say that at least one BgpPeer has the route.
+    has_policy: bool,
+    /// Sorted by vip, then node.
+    withheld: Vec<(IpAddr, &'a NodeName, &'a WithheldVip)>,
+    /// A speaker whose report does not list all its vips.
+    cut: Option<&'a NodeName>,
+    any: bool,
+    /// The vips that an expired report of a Ready node lists, with this node.
+    expired: BTreeMap<IpAddr, &'a NodeName>,
+    pub(crate) causes: Causes<'a>,
+}
+
+pub(crate) struct Finding<'a> {
+    pub(crate) status: ConditionStatus,
+    pub(crate) reason: &'a str,
+    message: String,
+}
+
+impl Finding<'_> {
+    /// The worst finding has the lowest rank. A problem says more than a wait.
+    fn rank(&self) -> u8 {
+        match self.status {
+            ConditionStatus::False => u8::from(self.reason == Reason::NotYetAnnounced),
+            ConditionStatus::Unknown => 2,
+            ConditionStatus::True => 3,
+        }
+    }
+}
+
+fn found(status: ConditionStatus, reason: Reason, message: String) -> Finding<'static> {
+    Finding { status, reason: reason.name(), message }
+}
+
+impl<'a> Announcers<'a> {
+    #[must_use]
+    pub fn new(snapshot: &'a Snapshot) -> Self {
+        let mut all = Self {
+            answering: Vec::new(),
+            off_subnet: BTreeSet::new(),
+            advertising: Vec::new(),
+            advertised: 0,
+            limited: snapshot.eips.values().filter_map(|eip| Some((&eip.name, eip.routes.peers.as_ref()?))).collect(),
+            has_policy: snapshot
+                .bgp_confs
+                .values()
+                .filter_map(|conf| conf.local_config.as_ref())
+                .any(|own| own.policy.is_some()),
+            withheld: Vec::new(),
+            cut: None,
+            any: false,
+            expired: BTreeMap::new(),
+            causes: Causes::new(snapshot),
+        };
+        for (node, report) in &snapshot.speakers {
+            let Some(known) = snapshot.nodes.get(node) else { continue };
+            if !report.ready {
+                let vips = report.owned.keys().chain(&report.bgp.advertised).filter(|_| snapshot.is_alive(known));
+                all.expired.extend(vips.map(|vip| (*vip, node)));
+                continue;
+            }
+            all.any = true;
+            all.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
+            all.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
+            all.advertising.extend(report.bgp.advertised.iter().map(|vip| (*vip, node, &report.bgp.established)));
+            all.withheld.extend(report.withheld.iter().map(|withheld| (withheld.vip, node, withheld)));
+            let advertised = u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
+            if report.unlisted() > 0 || report.bgp.advertised_count > advertised {
+                all.cut = all.cut.or(Some(node));
+            }
+        }
+        // A stable sort keeps the nodes in order.
+        all.answering.sort_by_key(|(vip, ..)| *vip);
+        all.answering = without_replaced(&all.answering, snapshot);
+        all.advertising.sort_by_key(|(vip, ..)| *vip);
+        all.advertised = all.advertising.chunk_by(|one, other| one.0 == other.0).count();
+        all.withheld.sort_by_key(|(vip, ..)| *vip);
+        all
+    }
+
+    /// The condition of a Service with these vips. `None` if it has no vip.
+    pub(crate) fn condition(&self, verdict: &Verdict) -> Option<Condition> {
+        if let [vip] = verdict.vips.as_slice() {
+            let Finding { status, reason, message } = self.finding(vip);
+            return Some(condition(ANNOUNCED, status, reason, message));
+        }
+        let findings: Vec<(IpAddr, Finding<'_>)> =
+            verdict.vips.iter().map(|vip| (vip.address, self.finding(vip))).collect();
+        let (_, worst) = findings.iter().min_by_key(|(_, finding)| finding.rank())?;
+        let text = joined(findings.iter().map(|(vip, finding)| format!("{vip}: {}", finding.message)), "; ");
+        Some(condition(ANNOUNCED, worst.status, worst.reason, text))
+    }
+
+    /// The record without the vips that a node announces. After all vips were announced, the earlier addresses do not matter either.
+    #[must_use]
+    pub fn without_announced(&self, mut record: Record, verdict: &Verdict) -> Record {
+        // `Unknown`: the list of a speaker is cut, so the node may answer for the vip.
+        let is_announced = |vip: &Vip| {
+            self.is_answered(vip) || self.is_advertised(vip) || self.finding(vip).status != ConditionStatus::False
+        };
+        if !record.unannounced.is_empty() {
+            let open: BTreeSet<IpAddr> =
+                verdict.vips.iter().filter(|vip| !is_announced(vip)).map(|vip| vip.address).collect();
+            let held: BTreeSet<IpAddr> = verdict.addresses().collect();
+            record
+                .unannounced
+                .retain(|address| !open.is_empty() && (open.contains(address) || !held.contains(address)));
+        }
+        record
+    }
+
+    pub(crate) fn is_answered(&self, vip: &Vip) -> bool {
+        !of_vip(&self.answering, vip.address, |(vip, ..)| *vip).is_empty()
+    }
+
+    fn is_advertised(&self, vip: &Vip) -> bool {
+        !of_vip(&self.advertising, vip.address, |(vip, ..)| *vip).is_empty()
+    }
+
+    pub(crate) fn answering(&self, vip: IpAddr) -> Vec<(NodeName, InterfaceName)> {
+        let answering = of_vip(&self.answering, vip, |(vip, ..)| *vip);
+        answering.iter().map(|(_, node, interface)| ((*node).clone(), (*interface).clone())).collect()
+    }
+
+    /// The nodes that advertise this vip in BGP, with the BgpPeers that may have the route.
+    pub(crate) fn advertising(&self, vip: &Vip) -> Vec<(NodeName, BTreeSet<String>)> {
+        let advertising = of_vip(&self.advertising, vip.address, |(vip, ..)| *vip);
+        let names = |peers| self.may_have(vip, peers).map(str::to_owned).collect();
+        advertising.iter().map(|(_, node, peers)| ((*node).clone(), names(peers))).collect()
+    }
+
+    /// The BgpPeers of these sessions that carry the family of this vip, and to which its Eip is advertised.
+    fn may_have<'t>(&self, vip: &Vip, sessions: &'t Sessions) -> impl Iterator<Item = &'t str> {
+        let limit = vip.eip.as_ref().and_then(|eip| self.limited.get(eip)).copied();
+        let family = IpFamily::of(vip.address);
+        let carrying = sessions.iter().filter(move |(_, families)| families.contains(&family));
+        carrying.map(|(peer, _)| peer.as_str()).filter(move |peer| limit.is_none_or(|limit| limit.contains(*peer)))
+    }
+
+    pub(crate) fn withheld(&self, vip: IpAddr) -> Vec<(NodeName, WithheldVip)> {
+        let withheld = of_vip(&self.withheld, vip, |(vip, ..)| *vip);
+        withheld.iter().map(|(_, node, withheld)| ((*node).clone(), (*withheld).clone())).collect()
+    }
+
+    /// The reasons that nodes report for the vip in this protocol.
+    pub(crate) fn reasons(
+        &self,
+        vip: &Vip,
+        protocol: Protocol,
+    ) -> impl Iterator<Item = (IpAddr, &'a NodeName, &'a WithheldVip)> {
+        let is_both = self.causes.eip(vip).is_some_and(Eip::in_both);
+        let all = of_vip(&self.withheld, vip.address, |(vip, ..)| *vip).iter().copied();
+        all.filter(move |(_, _, why)| !is_both || WithheldVip::is_of_bgp(&why.reason) == (protocol == Protocol::Bgp))
+    }
+
+    /// What the condition says about this vip. With both protocols it is `True` only if both work, because each has its own clients.
+    pub(crate) fn finding(&self, of: &Vip) -> Finding<'a> {
+        if let Some((node, is_alive)) = self.causes.node_with(of) {
+            return if is_alive {
+                found(
+                    ConditionStatus::True,
+                    Reason::OnNode,
+                    format!("node {node} has this address itself, so there is no failover"),
+                )
+            } else {
+                found(
+                    ConditionStatus::False,
+                    Reason::NodeNotReady,
+                    format!("node {node} has this address itself, and is not Ready"),
+                )
+            };
+        }
+        let eip = self.causes.eip(of);
+        // After the Eip was deleted, only the reports show its protocols.
+        let is_both = eip.map_or_else(|| self.is_answered(of) && self.is_advertised(of), Eip::in_both);
+        if !is_both {
+            let protocol = if eip.is_some_and(Eip::in_bgp) { Protocol::Bgp } else { Protocol::Layer2 };
+            return self.answered(of).or_else(|| self.advertised(of)).unwrap_or_else(|| self.missing(of, protocol));
+        }
+        let layer2 = self.answered(of).unwrap_or_else(|| self.missing(of, Protocol::Layer2));
+        if !self.is_answered(of) && !self.is_advertised(of) && self.reasons(of, Protocol::Bgp).next().is_none() {
+            // Both protocols have this reason, or BGP waits for the probe of a new vip.
+            return layer2;
+        }
+        let bgp = self.advertised(of).unwrap_or_else(|| self.missing(of, Protocol::Bgp));
+        let message = format!("Layer 2: {}; {BGP_PART}{}", layer2.message, bgp.message);
+        if bgp.reason == Reason::AddressFamilyNotEnabled {
+            // An Eip with both families is often routed only in IPv4.
+            return Finding { message, ..layer2 };
+        }
+        let worst = std::cmp::min_by_key(layer2, bgp, Finding::rank);
+        if worst.status == ConditionStatus::True {
+            found(worst.status, Reason::Layer2AndBgp, message)
+        } else {
+            Finding { message, ..worst }
+        }
+    }
+
+    /// `None` if no node answers for the vip in Layer 2.
+    fn answered(&self, of: &Vip) -> Option<Finding<'a>> {
+        let vip = of.address;
+        let answering = Some(of_vip(&self.answering, vip, |(vip, ..)| *vip)).filter(|all| !all.is_empty())?;
+        let is_off = |(_, node, _): &&Answering<'a>| self.off_subnet.contains(&(vip, node));
+        let astray = |one: &&Answering<'a>| is_off(one).then(|| self.causes.on_other_lan(of, one.1, one.2)).flatten();
+        let reached: ShortVec<&Answering<'a>> = answering.iter().filter(|one| astray(one).is_none()).collect();
+        if reached.is_empty()
+            && let Some((reason, cause)) = answering.iter().find_map(|one| astray(&one))
+        {
+            let message = format!("{}, but clients do not ask there: {cause}", answers(answering.iter()));
+            return Some(found(ConditionStatus::False, self.of_placement(of, reason), message));
+        }
+        let answers = answers(reached.iter().copied());
+        let tests = of_vip(&self.withheld, vip, |(vip, ..)| *vip).iter();
+        let mut problems = tests.filter(|(_, _, withheld)| withheld.is_failed_probe());
+        // The probes of a node whose hellos do not reach the owner do not reach it either.
+        let is_heard = |tester: &NodeName| reached.iter().any(|(_, owner, on)| self.causes.may_hear(owner, on, tester));
+        if let Some((_, node, problem)) = problems.find(|(_, tester, _)| is_heard(tester)) {
+            let message = format!("{answers}, but node {node} reports: {}", problem.message);
+            return Some(Finding { status: ConditionStatus::False, reason: &problem.reason, message });
+        }
+        if reached.iter().all(is_off) {
+            // No node can see whether clients reach the address.
+            let said = "the interface has no subnet with this address, which is fine if clients or their router look for the \
+                        address on this LAN";
+            return Some(found(ConditionStatus::True, Reason::AddressOutsideSubnet, format!("{answers}; {said}")));
+        }
+        Some(found(ConditionStatus::True, Reason::Layer2, answers))
+    }
+
+    /// `None` if no node advertises the vip by BGP.
+    fn advertised(&self, of: &Vip) -> Option<Finding<'a>> {
+        let advertising =
+            Some(of_vip(&self.advertising, of.address, |(vip, ..)| *vip)).filter(|all| !all.is_empty())?;
+        let message = if self.advertised > NAMED_UP_TO {
+            "advertised to routers; kubectl get speakers shows by which nodes".to_owned()
+        } else {
+            let nodes: BTreeSet<&str> = advertising.iter().map(|(_, node, _)| node.as_str()).collect();
+            let peers: BTreeSet<&str> = advertising.iter().flat_map(|(_, _, peers)| self.may_have(of, peers)).collect();
+            let some = if self.has_policy && peers.len() > 1 { "some or all of " } else { "" };
+            format!("advertised by {} to {some}{}", named("node", &nodes), named("BgpPeer", &peers))
+        };
+        Some(found(ConditionStatus::True, Reason::Bgp, message))
+    }
+
+    /// The reason for the condition. If a working node is on the subnet of a vip, a `Local` Service only lacks an endpoint there.
+    /// The reason of the nodes would fire a critical alert, although a tenant chooses where its pods run.
+    fn of_placement(&self, of: &Vip, reason: Reason) -> Reason {
+        if reason == Reason::NodeNotOnSubnet && self.causes.is_local(of) { Reason::NoLocalEndpoint } else { reason }
+    }
+
+    /// Why no node announces the vip in this protocol.
+    fn missing(&self, of: &Vip, protocol: Protocol) -> Finding<'a> {
+        let vip = of.address;
+        // `PortConflict` names other Services that hold the vip. The owner of this Service must not read their names.
+        let mut reports: Vec<_> =
+            self.reasons(of, protocol).filter(|(_, _, why)| why.reason != Reason::PortConflict).collect();
+        if let Some((_, node, heard)) =
+            reports.iter().find(|(_, _, withheld)| withheld.reason == Reason::ApiServerUnreachable)
+        {
+            return found(
+                ConditionStatus::Unknown,
+                Reason::ApiServerUnreachable,
+                format!("node {node} reports: {}", heard.message),
+            );
+        }
+        // That one node lacks a session is not the cause while another node has one.
+        let lacking: BTreeSet<&NodeName> =
+            reports.iter().filter(|one| lacks_session(one)).map(|(_, node, _)| *node).collect();
+        let has_session = |report: &SpeakerReport| {
+            !lacking.contains(&report.node) && self.may_have(of, &report.bgp.established).next().is_some()
+        };
+        if !lacking.is_empty() && self.causes.speakers_of(of).any(has_session) {
+            if reports.iter().all(lacks_session) && self.cut.is_none() && self.causes.is_local(of) {
+                let listed = reports.iter().take(MAX_NAMED).map(|(_, node, why)| format!("{node}: {}", why.message));
+                let message = format!(
+                    "no node announces it: externalTrafficPolicy is Local, and no node with a BGP session has an endpoint ({})",
+                    joined(listed, "; ")
+                );
+                return found(ConditionStatus::False, Reason::NoLocalEndpoint, message);
+            }
+            reports.retain(|one| !lacks_session(one));
+        }
+        let reported = (!reports.is_empty()).then(|| most_frequent(&reports));
+        // A node with a cut list may announce the vip.
+        let is_known = self.any && (reported.is_some() || self.cut.is_none());
+        if is_known && let Some((reason, cause)) = self.causes.of(of, protocol, reported) {
+            return found(ConditionStatus::False, reason, format!("no node announces it ({cause})"));
+        }
+        if let Some(reason) = reported {
+            let listed: Vec<String> = reports
+                .iter()
+                .filter(|(_, _, withheld)| withheld.reason == reason)
+                .take(MAX_NAMED)
+                .map(|(_, node, withheld)| format!("{node}: {}", withheld.message))
+                .collect();
+            let more = reports.len() - listed.len();
+            let rest = if more > 0 { format!("; and {}", counted(more, "more node")) } else { String::new() };
+            let (name, reason) = (reason, self.of_placement(of, Reason::named(reason)));
+            // Only a node with an endpoint could announce the vip, and the controller does not know the endpoints.
+            let hint =
+                if reason == Reason::NoLocalEndpoint { "; ironlb explain shows the nodes with endpoints" } else { "" };
+            let message = format!("no node announces it ({}{rest}){hint}", listed.join("; "));
+            return match reason {
+                Reason::Unrecognized if is_condition_reason(name) => {
+                    Finding { status: ConditionStatus::False, reason: name, message }
+                }
+                // A reason that is harmless on one node does not explain why no node announces.
+                _ if reason == Reason::Unrecognized || reason.severity() != Severity::Error => {
+                    found(ConditionStatus::False, Reason::NotAnnounced, message)
+                }
+                _ => found(ConditionStatus::False, reason, message),
+            };
+        }
+        if let Some(node) = self.cut {
+            let message =
+                format!("not among the vips listed in Speaker {node}, whose list is cut; see that node's metrics");
+            return found(ConditionStatus::Unknown, Reason::StatusTruncated, message);
+        }
+        if let Some(node) = self.expired.get(&vip) {
+            let message = format!(
+                "no current report has this address, and Speaker {node} has expired: its speaker has exited or cannot reach the API \
+                 server; see the pods of the DaemonSet ironlb-speaker"
+            );
+            return found(ConditionStatus::Unknown, Reason::SpeakerNotReady, message);
+        }
+        if self.any {
+            found(
+                ConditionStatus::False,
+                Reason::NotYetAnnounced,
+                "no node has reported yet that it announces it".to_owned(),
+            )
+        } else {
+            let message = "no speaker reports: see that the pods of the DaemonSet ironlb-speaker run";
+            found(ConditionStatus::False, Reason::SpeakerNotReady, message.to_owned())
+        }
+    }
+}
+
+fn answers<'t>(answering: impl Iterator<Item = &'t Answering<'t>>) -> String {
+    joined(answering.map(|(_, node, nic)| format!("node {node} answers on {nic}")), ", ")
+}
+
+/// The owners without those that another owner has replaced. Kubernetes needs about 40 s to notice that a node is dead. Until then, the last
+/// report of the node says that it hears the next owner, and the next owner does not hear the node.
+fn without_replaced<'a>(answering: &[Answering<'a>], snapshot: &Snapshot) -> Vec<Answering<'a>> {
+    let hears = |one: &NodeName, other: &NodeName| {
+        snapshot.speakers.get(one).is_some_and(|report| report.hears.values().any(|heard| heard.contains(other)))
+    };
+    let of_each_vip = answering.chunk_by(|one, other| one.0 == other.0);
+    let current = of_each_vip.flat_map(|owners| {
+        let replaces = |node, next| hears(node, next) && !hears(next, node);
+        owners
+            .iter()
+            .filter(move |(_, node, _)| owners.len() == 1 || !owners.iter().any(|(_, next, _)| replaces(node, next)))
+    });
+    current.copied().collect()
+}
+
+/// The vips for which this node answers on an interface without a subnet that contains the vip.
+fn off_subnet(report: &SpeakerReport) -> impl Iterator<Item = IpAddr> {
+    let is_off = |vip: &IpAddr, name: &InterfaceName| {
+        let interface = report.interfaces.iter().find(|interface| interface.name == *name);
+        interface.is_some_and(|interface| !interface.prefixes.iter().any(|prefix| prefix.contains(vip)))
+    };
+    report.owned.iter().filter(move |(vip, name)| is_off(vip, name)).map(|(vip, _)| *vip)
+}
+
+/// The number of names, and some of them.
+fn named(what: &str, names: &BTreeSet<&str>) -> String {
+    let some: Vec<&str> = names.iter().take(MAX_NAMED).copied().collect();
+    let more = if names.len() > some.len() { ", ..." } else { "" };
+    format!("{} ({}{more})", counted(names.len(), what), some.join(", "))
+}
+
+/// True if the node has no session for the vip.
+fn lacks_session((_, _, why): &(IpAddr, &NodeName, &WithheldVip)) -> bool {
+    WithheldVip::is_of_bgp(&why.reason) && why.reason != Reason::RejectedByPolicy
+}
+
+/// The beginning of the part about BGP, in the message of a vip with both protocols.
+pub const BGP_PART: &str = "BGP: ";
+
+/// The entries of one vip, in a list that is sorted by vip.
+fn of_vip<T>(sorted: &[T], vip: IpAddr, key: impl Fn(&T) -> IpAddr) -> &[T] {
+    let begin = sorted.partition_point(|entry| key(entry) < vip);
+    let rest = sorted.get(begin..).unwrap_or_default();
+    rest.get(..rest.iter().take_while(|entry| key(entry) == vip).count()).unwrap_or_default()
+}
+
+/// The reason that most nodes report. If two are equally frequent, the first by name.
+fn most_frequent<'a>(reports: &[(IpAddr, &NodeName, &'a WithheldVip)]) -> &'a str {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for (_, _, withheld) in reports {
+        *counts.entry(&withheld.reason).or_default() += 1;
+    }
+    counts.into_iter().rev().max_by_key(|(_, count)| *count).map_or("", |(reason, _)| reason)
+}
+
+/// True if the API accepts this text as the reason of a condition. A speaker of another version may report any text.
+pub(crate) fn is_condition_reason(text: &str) -> bool {
+    let inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | ',' | ':');
+    text.starts_with(|c: char| c.is_ascii_alphabetic())
+        && text.ends_with(|c: char| c.is_ascii_alphanumeric() || c == '_')
+        && text.len() <= 1024
+        && text.chars().all(inner)
+}
+
+#[cfg(test)]
+mod tests;

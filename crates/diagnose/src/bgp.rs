@@ -1,0 +1,158 @@
+//! What a BgpConf and a BgpPeer show.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+use ironlb_model::well_known::condition::{ACCEPTED, ESTABLISHED, READY};
+use ironlb_model::{
+    BgpConf, BgpPeer, Condition, ConditionStatus, Issue, IssueReason, NodeName, ObjectRef, Reason, Snapshot,
+};
+
+use crate::announcers::is_condition_reason;
+use crate::condition::{condition, issue_conditions};
+use crate::text::{MAX_NAMED, counted};
+
+/// Why the session of a node with an expired report does not count.
+const EXPIRED: &str =
+    "its speaker has exited or cannot reach the API server; if the node is to have no speaker, delete its Speaker";
+
+/// The sessions with one BgpPeer, by node. The error says why a session is down.
+#[must_use]
+pub fn sessions<'a>(snapshot: &'a Snapshot, peer: &str) -> BTreeMap<&'a NodeName, Result<(), &'a str>> {
+    let mut sessions = BTreeMap::new();
+    for (node, report) in &snapshot.speakers {
+        let Some(known) = snapshot.nodes.get(node) else { continue };
+        let down = report.bgp.down.get(peer).map(|why| why.as_deref().unwrap_or("not established yet"));
+        let has_session = down.is_some() || report.bgp.established.contains_key(peer);
+        if !snapshot.is_alive(known) && has_session {
+            // The last report of a node that is not ready may be old.
+            sessions.insert(node, Err("the node is not Ready"));
+        } else if !report.ready && has_session {
+            sessions.insert(node, Err(EXPIRED));
+        } else if let Some(why) = down {
+            sessions.insert(node, Err(why));
+        } else if report.bgp.established.contains_key(peer) {
+            sessions.insert(node, Ok(()));
+        }
+    }
+    sessions
+}
+
+/// The conditions that a BgpPeer should have.
+#[must_use]
+pub fn peer_conditions(snapshot: &Snapshot, peer: &BgpPeer) -> Vec<Condition> {
+    let object = ObjectRef::BgpPeer(peer.name.clone());
+    let established = peer.peering.as_ref().map(|_| established(snapshot, &peer.name));
+    let accepted = accepted(snapshot, &object, established.is_some());
+    [accepted].into_iter().chain(established).chain(issues(snapshot, &object)).collect()
+}
+
+fn issues(snapshot: &Snapshot, object: &ObjectRef) -> Vec<Condition> {
+    issue_conditions(&snapshot.issues).remove(object).unwrap_or_default()
+}
+
+/// Whether the fields are valid. ironlb may use an object although some of its fields are not valid.
+fn accepted(snapshot: &Snapshot, object: &ObjectRef, is_used: bool) -> Condition {
+    let is_problem = |issue: &&Issue| issue.object == *object && issue.reason != IssueReason::ClearTextPassword;
+    let problems = || snapshot.issues.iter().filter(is_problem);
+    let texts: Vec<String> = problems().map(|issue| format!("{}: {}", issue.field, issue.message)).collect();
+    let is_ignored = |issue: &Issue| issue.reason.reason() == Reason::FieldIgnored;
+    let is_harmless = if is_used { problems().all(is_ignored) } else { problems().any(is_ignored) };
+    let reason = if is_harmless { Reason::FieldIgnored.name() } else { Reason::InvalidField.name() };
+    if !is_used {
+        return condition(ACCEPTED, ConditionStatus::False, reason, texts.join("; "));
+    }
+    if texts.is_empty() {
+        return condition(ACCEPTED, ConditionStatus::True, Reason::Ready.name(), "every field is valid".to_owned());
+    }
+    condition(ACCEPTED, ConditionStatus::True, reason, texts.join("; "))
+}
+
+fn established(snapshot: &Snapshot, peer: &str) -> Condition {
+    let sessions = sessions(snapshot, peer);
+    let up = sessions.values().filter(|session| session.is_ok()).count();
+    let of = format!("established on {up} of {}", counted(sessions.len(), "node"));
+    let down: Vec<(&NodeName, &str)> =
+        sessions.iter().filter_map(|(node, session)| Some((*node, (*session).err()?))).collect();
+    let texts: Vec<String> = down.iter().take(MAX_NAMED).map(|(node, why)| format!("{node}: {why}")).collect();
+    let more = down.len() - texts.len();
+    let rest = if more > 0 { format!("; and {}", counted(more, "more node")) } else { String::new() };
+    let (status, reason, message) = match (up, sessions.len()) {
+        (_, 0) => {
+            let is_on = snapshot.bgp_confs.values().any(|conf| {
+                conf.local_config.as_ref().is_some_and(|own| own.asn.is_some() || own.as_per_rack.is_some())
+            });
+            let (reason, why) = if is_on {
+                (Reason::NoBgpPeer.name(), "no node that it selects has reported a session yet")
+            } else {
+                (Reason::BgpNotConfigured.name(), "there is no BgpConf named default with an AS number")
+            };
+            (ConditionStatus::False, reason, why.to_owned())
+        }
+        (up, all) if up == all => (ConditionStatus::True, Reason::Established.name(), of),
+        (0, _) => {
+            // If no node can have a session, the speakers' reason is the reason.
+            let refused = refusal(snapshot, peer, &sessions).filter(|reason| is_condition_reason(reason));
+            let message = format!("{of} ({}{rest})", texts.join("; "));
+            (ConditionStatus::False, refused.unwrap_or(Reason::BgpSessionDown.name()), message)
+        }
+        _ => (ConditionStatus::False, Reason::BgpSessionDown.name(), format!("{of} ({}{rest})", texts.join("; "))),
+    };
+    condition(ESTABLISHED, status, reason, message)
+}
+
+/// The reason why none of these nodes can have a session. `None` if the nodes have different reasons.
+fn refusal<'a>(
+    snapshot: &'a Snapshot,
+    peer: &str,
+    sessions: &BTreeMap<&NodeName, Result<(), &str>>,
+) -> Option<&'a str> {
+    let reason = |node: &NodeName| {
+        snapshot.speakers.get(node).filter(|report| report.ready)?.bgp.refused.get(peer).map(String::as_str)
+    };
+    let mut reasons = sessions.keys().map(|node| reason(node));
+    let first = reasons.next()??;
+    reasons.all(|other| other == Some(first)).then_some(first)
+}
+
+/// The conditions that a BgpConf should have.
+#[must_use]
+pub fn conf_conditions(snapshot: &Snapshot, conf: &BgpConf) -> Vec<Condition> {
+    let object = ObjectRef::BgpConf(conf.name.clone());
+    let Some(own) = &conf.local_config else { return issues(snapshot, &object) };
+    let (status, reason, message) = if own.asn.is_none() && own.as_per_rack.as_ref().is_none_or(BTreeMap::is_empty) {
+        (
+            ConditionStatus::False,
+            Reason::BgpNotConfigured.name(),
+            "BGP is off: there is no AS number in spec.as".to_owned(),
+        )
+    } else if let Some((id, nodes)) = clash(snapshot, conf) {
+        let named: Vec<&str> = nodes.iter().take(MAX_NAMED).map(|node| node.as_str()).collect();
+        let more = if nodes.len() > named.len() { ", ..." } else { "" };
+        let remedy = if own.router_id.is_some() {
+            "leave out spec.routerId, and each node uses its own address"
+        } else {
+            "give each node its own InternalIP"
+        };
+        let nodes = counted(nodes.len(), "node");
+        let message = format!("{nodes} have the BGP identifier {id} ({}{more}): {remedy}", named.join(", "));
+        (ConditionStatus::False, Reason::DuplicateRouterId.name(), message)
+    } else {
+        (ConditionStatus::True, Reason::Ready.name(), "the nodes use this BgpConf".to_owned())
+    };
+    [accepted(snapshot, &object, true), condition(READY, status, reason, message)]
+        .into_iter()
+        .chain(issues(snapshot, &object))
+        .collect()
+}
+
+/// The first BGP identifier that several nodes have.
+pub(crate) fn clash<'a>(snapshot: &Snapshot, conf: &'a BgpConf) -> Option<(Ipv4Addr, Vec<&'a NodeName>)> {
+    let mut by_id: BTreeMap<Ipv4Addr, Vec<&NodeName>> = BTreeMap::new();
+    let counts =
+        |node| snapshot.nodes.contains_key(node) && snapshot.speakers.get(node).is_none_or(|report| report.ready);
+    for (node, id) in conf.nodes.iter().filter(|(node, _)| counts(*node)) {
+        by_id.entry((*id)?).or_default().push(node);
+    }
+    by_id.into_iter().find(|(_, nodes)| nodes.len() > 1)
+}

@@ -1,0 +1,198 @@
+//! Why clients do not reach a vip, as far as the Nodes, the Eip and the reports of all speakers together show it.
+//!
+//! One speaker reports for all, and knows only its own reason. The cause may be on another node, or no speaker may be there to report it.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_ipam::Vip;
+use ironlb_model::{
+    Eip, EipName, InterfaceChoice, InterfaceName, Node, NodeName, Prefix, Reason, ReportedInterface, Snapshot,
+    SpeakerReport, TrafficPolicy, is_same_lan, subnets,
+};
+
+use crate::obstacle::{Obstacle, Protocol, is_selected, obstacle};
+use crate::text::{MAX_NAMED, joined};
+
+/// A reason of the condition `ironlb.io/Announced`, and its message.
+pub(crate) type Found = (Reason, String);
+
+type LazyFound = OnceCell<Option<Found>>;
+
+type Nic<'a> = (&'a Node, &'a ReportedInterface);
+
+/// The nodes' interfaces by subnet, and the prefix lengths of the subnets.
+type Subnets<'a> = (BTreeMap<Prefix, Vec<Nic<'a>>>, BTreeSet<u8>);
+
+/// Each part is computed when it is first needed, because thousands of vips may have one cause, and mostly no vip has any.
+#[derive(Debug)]
+pub(crate) struct Causes<'a> {
+    snapshot: &'a Snapshot,
+    /// Each Eip with the cause for all its vips, by [`Protocol`].
+    eips: BTreeMap<&'a EipName, (&'a Eip, [LazyFound; 2])>,
+    subnets: OnceCell<Subnets<'a>>,
+    /// The reports that may know more than they count for: of nodes that are not Ready, or with a full list of reasons.
+    incomplete: OnceCell<Vec<(&'a Node, &'a SpeakerReport)>>,
+    /// The addresses of the Services with `externalTrafficPolicy: Local`.
+    local: OnceCell<BTreeSet<IpAddr>>,
+}
+
+impl<'a> Causes<'a> {
+    pub(crate) fn new(snapshot: &'a Snapshot) -> Self {
+        let eips = snapshot.eips.iter().map(|(name, eip)| (name, (eip.as_ref(), Default::default()))).collect();
+        Self { snapshot, eips, subnets: OnceCell::new(), incomplete: OnceCell::new(), local: OnceCell::new() }
+    }
+
+    pub(crate) fn eip(&self, vip: &Vip) -> Option<&'a Eip> {
+        self.eips.get(vip.eip.as_ref()?).map(|(eip, _)| *eip)
+    }
+
+    /// The node that has the vip as its own address on purpose, and true if the node is alive.
+    pub(crate) fn node_with(&self, vip: &Vip) -> Option<(&'a NodeName, bool)> {
+        let node = self.snapshot.node_with(vip.address, self.eip(vip)?)?;
+        Some((&node.name, self.snapshot.is_alive(node)))
+    }
+
+    /// Why no node announces the vip. `None` if the objects do not say it better than the reason that a speaker has `reported`.
+    pub(crate) fn of(&self, vip: &Vip, protocol: Protocol, reported: Option<&str>) -> Option<Found> {
+        let (eip, [in_layer2, in_bgp]) = self.eips.get(vip.eip.as_ref()?)?;
+        let of_eip = if protocol == Protocol::Bgp { in_bgp } else { in_layer2 };
+        let of_eip = || of_eip.get_or_init(|| self.of_all_nodes(eip, protocol)).clone();
+        let of_subnet = || {
+            let nics = if protocol == Protocol::Bgp { Vec::new() } else { self.on_subnet(vip) };
+            (!nics.is_empty() && !nics.iter().any(|nic| is_usable(self.snapshot, nic)))
+                .then(|| only_on(self.snapshot, &nics))
+        };
+        match reported.map(Reason::named) {
+            None => of_eip().or_else(of_subnet).or_else(|| self.in_incomplete_report(vip.address)),
+            Some(Reason::NodeNotSelected) => of_eip(),
+            Some(Reason::NodeNotOnSubnet | Reason::InterfaceNotFound) => of_subnet(),
+            Some(_) => None,
+        }
+    }
+
+    /// True if only nodes with an endpoint may announce the vip. Then the owner of the Service chooses these nodes.
+    pub(crate) fn is_local(&self, vip: &Vip) -> bool {
+        let local = self.local.get_or_init(|| {
+            let services = self.snapshot.services.values().filter(|one| one.traffic_policy == TrafficPolicy::Local);
+            services.flat_map(|service| service.addresses()).collect()
+        });
+        local.contains(&vip.address)
+    }
+
+    /// The running speakers on the nodes that the Eip of this vip selects.
+    pub(crate) fn speakers_of(&self, vip: &Vip) -> impl Iterator<Item = &'a SpeakerReport> {
+        let eip = self.eip(vip);
+        let is_able = move |node| self.snapshot.is_alive(node) && eip.is_some_and(|eip| is_selected(node, eip));
+        self.reports().filter(move |(node, report)| report.ready && is_able(*node)).map(|(_, report)| report)
+    }
+
+    /// False if the report of `node` shows that no hello of `other` arrives on this interface.
+    pub(crate) fn may_hear(&self, node: &NodeName, interface: &InterfaceName, other: &NodeName) -> bool {
+        let heard = self.snapshot.speakers.get(node).and_then(|report| report.hears.get(interface));
+        heard.is_none_or(|heard| heard.contains(other))
+    }
+
+    /// The cause if each node that the Eip selects has an obstacle. It names the nodes that are nearest to announcing.
+    fn of_all_nodes(&self, eip: &Eip, protocol: Protocol) -> Option<Found> {
+        let selected = self.snapshot.nodes.values().filter(|node| is_selected(node, eip));
+        let obstacles: Vec<(&NodeName, Obstacle)> = selected
+            .map(|node| Some((&node.name, obstacle(self.snapshot, node, eip, protocol)?)))
+            .collect::<Option<_>>()?;
+        let Some((_, nearest)) = obstacles.iter().max_by_key(|(_, obstacle)| obstacle) else {
+            let message = format!("spec.nodeSelector of Eip {} matches no node; correct it, or label a node", eip.name);
+            return Some((Obstacle::NodeNotSelected(eip.name.clone()).reason(), message));
+        };
+        let alike = obstacles.iter().filter(|(_, obstacle)| obstacle.reason() == nearest.reason());
+        Some((nearest.reason(), joined(alike.take(MAX_NAMED).map(|(node, why)| format!("{node}: {why}")), "; ")))
+    }
+
+    fn in_incomplete_report(&self, vip: IpAddr) -> Option<Found> {
+        let is_full =
+            |report: &SpeakerReport| report.withheld_count > u64::try_from(report.withheld.len()).unwrap_or(u64::MAX);
+        let incomplete = self.incomplete.get_or_init(|| {
+            self.reports().filter(|(node, report)| !self.snapshot.is_alive(node) || is_full(report)).collect()
+        });
+        let lists = |report: &SpeakerReport| report.owned.contains_key(&vip) || report.bgp.advertised.contains(&vip);
+        if let Some((node, _)) = incomplete.iter().find(|(node, report)| !self.snapshot.is_alive(node) && lists(report))
+        {
+            return Some((Obstacle::NodeNotReady.reason(), format!("{}: {}", node.name, Obstacle::NodeNotReady)));
+        }
+        let (node, _) = incomplete.iter().find(|(node, _)| self.snapshot.is_alive(node))?;
+        let message = format!("Speaker {} has no room for more reasons; run ironlb explain", node.name);
+        Some((Reason::NotAnnounced, message))
+    }
+
+    /// The cause if this node answers on an interface that is on another LAN than the vip's subnet. In doubt it is on the same LAN: if the
+    /// interface has no subnet, if the user chose it on the Node, or if it shares a subnet or hellos with an interface on the vip's subnet.
+    pub(crate) fn on_other_lan(&self, vip: &Vip, node: &NodeName, interface: &InterfaceName) -> Option<Found> {
+        let own = self.snapshot.speakers.get(node)?.interfaces.iter().find(|own| own.name == *interface)?;
+        let is_chosen = self.snapshot.nodes.get(node)?.layer2_interface.is_some();
+        let is_beside = |(other, nic): &Nic<'_>| {
+            let heard = self.snapshot.speakers.get(&other.name).and_then(|report| report.hears.get(&nic.name));
+            heard.is_some_and(|heard| heard.contains(node)) || is_same_lan(&own.prefixes, &nic.prefixes)
+        };
+        let nics = self.on_subnet(vip);
+        let is_in_doubt =
+            is_chosen || subnets(&own.prefixes).next().is_none() || nics.is_empty() || nics.iter().any(is_beside);
+        (!is_in_doubt).then(|| only_on(self.snapshot, &nics))
+    }
+
+    /// The interfaces that have a subnet with this vip, and on which its Eip lets the nodes answer. Empty without Layer 2 and for `can_reach`.
+    pub(crate) fn on_subnet(&self, vip: &Vip) -> Vec<Nic<'a>> {
+        let Some(eip) = self.eip(vip).filter(|eip| eip.in_layer2()) else { return Vec::new() };
+        let (by_subnet, lengths) = self.subnets.get_or_init(|| {
+            let mut all = Subnets::default();
+            for (node, nic) in self.reports().flat_map(|(node, report)| {
+                report.interfaces.iter().filter(|nic| report.is_wired(&nic.name, nic.up)).map(move |nic| (node, nic))
+            }) {
+                for subnet in subnets(&nic.prefixes) {
+                    all.0.entry(subnet).or_default().push((node, nic));
+                    all.1.insert(subnet.prefix_len());
+                }
+            }
+            all
+        });
+        let is_allowed = |nic: &ReportedInterface| {
+            let is_called = |name: &InterfaceName| nic.name == *name || nic.alternative_names.contains(name);
+            match &eip.interface {
+                _ if !eip.interfaces.is_empty() => eip.interfaces.iter().any(is_called),
+                InterfaceChoice::BySubnet => true,
+                InterfaceChoice::Named(name) => is_called(name),
+                InterfaceChoice::CanReach(_) => false,
+            }
+        };
+        let nics = lengths.iter().filter_map(|length| by_subnet.get(&Prefix::new(vip.address, *length).ok()?.trunc()));
+        nics.flatten().filter(|(node, nic)| is_selected(node, eip) && is_allowed(nic)).copied().collect()
+    }
+
+    fn reports(&self) -> impl Iterator<Item = (&'a Node, &'a SpeakerReport)> + use<'a> {
+        let Snapshot { nodes, speakers, .. } = self.snapshot;
+        speakers.iter().filter_map(|(name, report)| Some((nodes.get(name)?.as_ref(), report.as_ref())))
+    }
+}
+
+fn is_usable(snapshot: &Snapshot, (node, nic): &Nic<'_>) -> bool {
+    snapshot.is_alive(node) && nic.up
+}
+
+/// Names the interfaces that have the subnet of a vip, and what is wrong with them.
+fn only_on(snapshot: &Snapshot, nics: &[Nic<'_>]) -> Found {
+    let named = nics.iter().take(MAX_NAMED).map(|(node, nic)| {
+        let state = match (snapshot.is_alive(node), nic.up) {
+            (false, _) => ", which is not Ready",
+            (true, false) => ", where it is down or has no carrier",
+            (true, true) => "",
+        };
+        format!("{} of node {}{state}", nic.name, node.name)
+    });
+    let reason = if nics.iter().any(|nic| is_usable(snapshot, nic)) {
+        Obstacle::NotOnSubnet
+    } else {
+        let down = nics.iter().find(|(node, _)| snapshot.is_alive(node));
+        down.map_or(Obstacle::NodeNotReady, |(_, nic)| Obstacle::InterfaceDown(nic.name.clone()))
+    };
+    let more = if nics.len() > MAX_NAMED { ", and on more nodes" } else { "" };
+    (reason.reason(), format!("the subnet of the address is on {}{more}", joined(named, ", and on ")))
+}

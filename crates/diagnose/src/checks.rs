@@ -1,0 +1,23 @@
+//! The findings of `doctor`: the problems among the conditions, and mistakes that only the whole installation shows.
+//!
+//! A check stays silent if its objects could not be read, because the missing part is a finding of its own.
+
+mod bgp;
+mod eips;
+mod installation;
+mod nodes;
+mod services;
+
+use ironlb_model::Snapshot;
+
+use crate::finding::{Finding, Findings, Installation};
+
+/// Runs all checks that need no connection to an address.
+#[must_use]
+pub fn findings(snapshot: &Snapshot, installation: &Installation) -> Vec<Finding> {
+    let mut found = Findings::default();
+    for check in [installation::check, nodes::check, bgp::check, eips::check, services::check] {
+        check(snapshot, installation, &mut found);
+    }
+    found.0
+}

@@ -1,0 +1,117 @@
+//! Checks of the BgpConf, the BgpPeers and the sessions.
+
+use ironlb_model::well_known::condition::{ESTABLISHED, READY};
+use ironlb_model::{Distance, Neighbor, ObjectRef, Part, Peering, Reason, Snapshot, SpeakerReport};
+
+use crate::bgp::{conf_conditions, peer_conditions};
+use crate::finding::{Findings, Installation, SessionDetails};
+
+/// Words in the error of a session, in lower case, and the likely fix. The first match counts.
+const HINTS: [(&str, &str); 6] = [
+    ("speaker has exited", "wait for the next speaker pod on this node"),
+    (
+        "secret",
+        "create the Secret of spec.passwordSecretRef in ironlb's namespace, and list it in the chart value speaker.passwordSecrets",
+    ),
+    ("peer as", "set spec.conf.peerAs to the AS number of the router, and let the router expect that of the BgpConf"),
+    ("identifier", "give each node and the router its own router ID: remove spec.routerId from the BgpConf"),
+    ("refuse", "start BGP on the router, and check the address and the port in the BgpPeer"),
+    ("hold timer", "check the network between node and router, and the load of the router"),
+];
+
+pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
+    for conf in snapshot.bgp_confs.values() {
+        let object = ObjectRef::BgpConf(conf.name.clone());
+        if conf.local_config.is_some() && conf.conditions.is_empty() {
+            found.add(Reason::StatusNotWritten, &object, "");
+        }
+        // Only the controller reads the policy, so only the object shows its errors.
+        let is_known =
+            snapshot.issues.iter().any(|issue| issue.object == object && issue.reason.reason() == Reason::InvalidField);
+        let shown = conf.conditions.iter().filter(|shown| shown.kind == Reason::InvalidField && !is_known);
+        for condition in conf_conditions(snapshot, conf).iter().filter(|one| one.kind == READY).chain(shown) {
+            found.add_condition(&object, condition);
+        }
+    }
+    for peer in snapshot.bgp_peers.values() {
+        let (Some(peering), object) = (&peer.peering, ObjectRef::BgpPeer(peer.name.clone())) else { continue };
+        if peering.admin_down {
+            found.add(Reason::BgpPeerDisabled, object, "");
+        } else if peer.conditions.is_empty() {
+            found.add(Reason::StatusNotWritten, object, "");
+        } else if ironlb.has(&[Part::Speakers, Part::Nodes, Part::BgpConfs]) {
+            // Each session that is down has a finding of its own.
+            let conditions = peer_conditions(snapshot, peer);
+            let untried = |reason: &str| [Reason::NoBgpPeer, Reason::BgpNotConfigured].contains(&Reason::named(reason));
+            for condition in conditions.iter().filter(|one| one.kind == ESTABLISHED && untried(&one.reason)) {
+                found.add_condition(&object, condition);
+            }
+        }
+    }
+    for report in snapshot.speakers.values().filter(|report| report.ready) {
+        let Some(details) = ironlb.speakers.get(&report.node) else { continue };
+        if let Some(error) = &details.listen_error {
+            found.add(Reason::BgpListenFailed, ObjectRef::Node(report.node.clone()), error);
+        }
+        for one in &details.sessions {
+            let peering = snapshot.bgp_peers.get(&one.peer).and_then(|peer| peer.peering.as_ref());
+            if !peering.is_some_and(|peering| peering.admin_down) {
+                session(snapshot, report, one, peering, found);
+            }
+        }
+    }
+}
+
+fn session(
+    snapshot: &Snapshot,
+    report: &SpeakerReport,
+    session: &SessionDetails,
+    peering: Option<&Peering>,
+    found: &mut Findings,
+) {
+    let object = format!("{} to BgpPeer {}", report.node, session.peer);
+    if let Some(why) = &session.why_bfd_is_down {
+        found.add(Reason::BfdDown, &object, why);
+    }
+    if let Some(why) = &session.why_down {
+        if let Some(reason) = report.bgp.refused.get(&session.peer) {
+            return found.add_named(reason, object, why);
+        }
+        // The error may go on with an older one.
+        let newest = why.split("; before that").next().unwrap_or_default().to_lowercase();
+        let hint = HINTS.iter().find(|(words, _)| newest.contains(words)).map(|(_, hint)| *hint);
+        let multihop = "the router is in no subnet of this node, so set spec.ebgpMultihop in the BgpPeer, and multihop on the router";
+        let hint = hint.or(peering.filter(|peering| needs_multihop(snapshot, report, peering)).map(|_| multihop));
+        return found.add(
+            Reason::BgpSessionDown,
+            object,
+            hint.map_or_else(|| why.clone(), |hint| format!("{why}; {hint}")),
+        );
+    }
+    if let Some(why) = &session.recent_end {
+        found.add(Reason::BgpSessionFlapping, &object, why);
+    }
+    if !session.has_graceful_restart {
+        found.add(Reason::GracefulRestartDisabled, &object, "");
+    }
+    if !session.has_bfd {
+        let cost = peering.map(|peering| match peering.timers.hold_time.as_secs() {
+            0 => "the hold time is 0, so it never ends".to_owned(),
+            seconds => format!("up to {seconds} s, and with BFD less than a second"),
+        });
+        found.add(Reason::BfdDisabled, object, cost.unwrap_or_default());
+    }
+}
+
+/// True if the node sends with TTL 1 to an external router that is not on one of its links.
+fn needs_multihop(snapshot: &Snapshot, report: &SpeakerReport, peering: &Peering) -> bool {
+    let Neighbor::Address(router) = peering.neighbor else { return false };
+    let is_internal = snapshot
+        .bgp_confs
+        .values()
+        .any(|conf| conf.local_config.as_ref().is_some_and(|own| own.asn == Some(peering.asn)));
+    let mut subnets = report.interfaces.iter().flat_map(|interface| &interface.prefixes);
+    let is_on_link =
+        router.is_loopback() || report.gateways.contains(&router) || subnets.any(|subnet| subnet.contains(&router));
+    peering.distance == Distance::Default && !is_internal && !is_on_link
+}

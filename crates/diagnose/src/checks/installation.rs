@@ -1,0 +1,111 @@
+//! Checks of the controller, the pods, other load balancers, and the fields of all objects.
+
+use ironlb_model::{NamespaceName, ObjectRef, Part, Reason, Snapshot};
+
+use crate::finding::{Findings, Installation};
+
+/// The label with which a namespace chooses its Pod Security Standard.
+const ENFORCE: &str = "pod-security.kubernetes.io/enforce";
+
+pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
+    unread(ironlb, found);
+    controller(ironlb, found);
+    speaker_set(snapshot, ironlb, found);
+    for (name, pod) in &ironlb.pods {
+        let on = pod.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+        let object = format!("Pod {}/{name}{on}", ironlb.namespace);
+        if let Some(trouble) = &pod.trouble {
+            found.add(Reason::PodNotReady, &object, trouble);
+        }
+        if pod.was_out_of_memory {
+            found.add(Reason::OOMKilled, object, "");
+        }
+    }
+    other_load_balancers(snapshot, found);
+    for issue in &snapshot.issues {
+        let is_served = |id| snapshot.services.get(id).is_none_or(|service| snapshot.settings.serves(service));
+        if !matches!(&issue.object, ObjectRef::Service(id) if !is_served(id)) {
+            found.add(issue.reason.reason(), &issue.object, issue.text());
+        }
+    }
+}
+
+fn unread(ironlb: &Installation, found: &mut Findings) {
+    // Services and Nodes need no CRD. If both fail, the cause is the same for all parts.
+    let failure = |part| ironlb.missing.iter().find(|missing| missing.part == part && !missing.is_forbidden);
+    if let Some(missing) = failure(Part::Services).and(failure(Part::Nodes)) {
+        return found.add(Reason::RequestFailed, format!("API server {}", ironlb.server), &missing.error);
+    }
+    for missing in &ironlb.missing {
+        if missing.is_forbidden {
+            found.add(Reason::Forbidden, missing.part.permission(), "");
+        } else {
+            found.add(Reason::RequestFailed, missing.part.permission(), &missing.error);
+        }
+    }
+}
+
+fn controller(ironlb: &Installation, found: &mut Findings) {
+    let Some(controller) = &ironlb.controller else {
+        if ironlb.has(&[Part::Controller]) {
+            found.add(Reason::ControllerNotReady, "Deployment ironlb-controller", "it does not exist");
+        }
+        return;
+    };
+    if controller.ready < controller.wanted.max(1) {
+        let message = format!("{} of {} replicas are ready", controller.ready, controller.wanted);
+        found.add(Reason::ControllerNotReady, format!("Deployment {}", controller.deployment), message);
+    }
+    let message = match &ironlb.leader {
+        None => ironlb.has(&[Part::Leader]).then(|| "no controller holds it".to_owned()),
+        Some(leader) => leader.renewed_ago.filter(|_| leader.is_late()).map(|ago| {
+            let doubt = if leader.is_expired() { "" } else { ", or the clocks are skewed" };
+            format!("{} has not renewed it for {} s{doubt}", leader.holder, ago.as_secs())
+        }),
+    };
+    if let Some(message) = message {
+        found.add(Reason::ControllerNotReady, format!("Lease {}/ironlb-controller", ironlb.namespace), message);
+    }
+}
+
+fn speaker_set(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
+    let namespace = ironlb.namespace.as_str();
+    let object = format!("DaemonSet {namespace}/ironlb-speaker");
+    let Some(set) = &ironlb.daemon_set else {
+        if ironlb.has(&[Part::SpeakerSet, Part::Controller]) {
+            found.add(Reason::PodNotReady, object, "it does not exist; install the chart");
+        }
+        return;
+    };
+    let level = snapshot.namespaces.get(&NamespaceName::from(namespace)).and_then(|own| own.labels.get(ENFORCE));
+    if let Some(level) = level.filter(|level| *level != "privileged") {
+        found.add(Reason::PodSecurityViolation, format!("Namespace {namespace}"), format!("{ENFORCE} is {level}"));
+    }
+    let message = if set.wanted == 0 {
+        "it selects no node; correct the chart values speaker.nodeSelector, speaker.tolerations and speaker.affinity"
+            .to_owned()
+    } else if set.scheduled < set.wanted {
+        // The cluster may have a default level.
+        let hint = level
+            .is_none()
+            .then(|| format!("; if its Events name PodSecurity, label the namespace with {ENFORCE}=privileged"));
+        format!("nodes with a pod: {} of {}{}", set.scheduled, set.wanted, hint.unwrap_or_default())
+    } else if set.updated < set.wanted {
+        format!("an upgrade is not finished; nodes with the new pod: {} of {}", set.updated, set.wanted)
+    } else {
+        return;
+    };
+    found.add(Reason::PodNotReady, object, message);
+}
+
+fn other_load_balancers(snapshot: &Snapshot, found: &mut Findings) {
+    for object in snapshot.openelb.iter().chain(&snapshot.late_openelb) {
+        found.add(Reason::OpenElbRunning, object, "");
+    }
+    let mut ours = snapshot.services.values().filter(|service| snapshot.settings.serves(service));
+    let is_shared = ours.any(|service| snapshot.also_served_by(service).is_some());
+    let reason = if is_shared { Reason::OtherLoadBalancer } else { Reason::OtherLoadBalancerFound };
+    for other in snapshot.other_load_balancers.iter().filter(|other| other.serves_classless) {
+        found.add(reason, other, format!("to limit it: {}", other.product.limit()));
+    }
+}

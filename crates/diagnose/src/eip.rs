@@ -1,0 +1,188 @@
+//! The state of an Eip: the addresses in use, and its conditions.
+//!
+//! The counters come from the statuses of Services. So an address counts only after the write on its Service has succeeded.
+
+mod capacity;
+mod conditions;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+pub use capacity::Capacity;
+use conditions::{Facts, conditions, looping_aggregates, looping_message};
+use ironlb_ipam::{AllocatablePools, Overlay, Reserved, by_priority, is_held};
+use ironlb_model::{
+    Condition, ConflictDetection, Eip, EipIndex, EipName, IpFamily, ObjectRef, PoolSize, Reason, ServiceId, Snapshot,
+    TrafficPolicy,
+};
+
+use crate::condition::{add_problem, issue_conditions};
+use crate::text::counted;
+
+/// `status.used` has at most this many entries. Chosen with [`MAX_USED_BYTES`]: etcd takes 1.5 MiB for an object by default.
+pub const MAX_USED_ENTRIES: usize = 20_000;
+
+/// `status.used` has at most this size: half of what etcd takes for an object by default. `managedFields` repeats each key and needs the
+/// other half.
+pub const MAX_USED_BYTES: usize = 768 * 1024;
+
+/// Addresses in use, sorted. An address that several Services share has an entry for each.
+type Used<'a> = Vec<(IpAddr, &'a ServiceId)>;
+
+/// What an Eip should show.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EipProjection<'a> {
+    pub eip: &'a Arc<Eip>,
+    /// The number of addresses in use. It is exact even if `used` is cut.
+    pub usage: u64,
+    /// The number of addresses that Services can get from this Eip.
+    pub pool_size: PoolSize,
+    /// True if no address is free.
+    pub occupied: bool,
+    /// One for each family that the Eip has.
+    pub capacities: Vec<Capacity>,
+    /// The number of addresses that condition `AddressConflict` is about.
+    pub conflicts: usize,
+    pub used: Used<'a>,
+    pub conditions: Vec<Condition>,
+}
+
+/// What each Eip should show, in the order of their names.
+#[must_use]
+pub fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipProjection<'a>> {
+    let pools = AllocatablePools::new(snapshot);
+    let reserved = Reserved::new(&pools);
+    let mut used = vec![Used::new(); snapshot.eips.len()];
+    let mut facts: BTreeMap<EipIndex, Facts<'_, '_>> = BTreeMap::new();
+    for service in snapshot.services.values() {
+        for address in service.addresses() {
+            if let Some(eip) =
+                pools.eip_of(address, &service.id).filter(|_| is_held(service, address, snapshot, &pools))
+            {
+                used[eip.number()].push((address, &service.id));
+                if service.traffic_policy == TrafficPolicy::Cluster && is_weighted(pools.eip(eip)) {
+                    facts.entry(eip).or_default().unweighted.insert(&service.id);
+                }
+            }
+            if let Some(entry) = reserved.against(address, service) {
+                facts.entry(entry.eip).or_default().held_against_reservation.insert((address, &service.id));
+            }
+        }
+    }
+    for (address, conflict) in &overlay.conflicts {
+        let detects = |eip: &EipIndex| pools.eip(*eip).conflict_detection != ConflictDetection::Off;
+        if let Some(eip) = pools.spanning(*address).filter(detects) {
+            facts.entry(eip).or_default().conflicts.push((*address, conflict));
+        }
+    }
+    let looping = looping_aggregates(snapshot);
+    let mut issues = issue_conditions(&snapshot.issues);
+    let mut defaults: Vec<&Eip> = snapshot.eips.values().map(AsRef::as_ref).filter(|eip| eip.is_default).collect();
+    defaults.sort_by(|a, b| by_priority(a, b));
+    let first_defaults: Vec<(IpFamily, &Eip)> = [IpFamily::V4, IpFamily::V6]
+        .into_iter()
+        .filter_map(|family| Some((family, *defaults.iter().find(|eip| eip.span.size_of(family) > 0)?)))
+        .collect();
+    let mut all: Vec<EipProjection<'_>> = pools
+        .all()
+        .zip(used)
+        .map(|((index, eip), used)| {
+            let issues = issues.remove(&ObjectRef::Eip(eip.name.clone())).unwrap_or_default();
+            let looping = looping_message(eip, &looping);
+            let facts = Facts { looping, issues, ..facts.remove(&index).unwrap_or_default() };
+            project(&pools, &reserved, index, used, &first_defaults, facts)
+        })
+        .collect();
+    all.sort_by(|a, b| a.eip.name.cmp(&b.eip.name));
+    all
+}
+
+fn project<'a>(
+    pools: &AllocatablePools<'a>,
+    reserved: &Reserved<'a>,
+    index: EipIndex,
+    mut used: Used<'a>,
+    first_defaults: &[(IpFamily, &Eip)],
+    facts: Facts<'_, '_>,
+) -> EipProjection<'a> {
+    let eip = pools.eip(index);
+    used.sort_unstable();
+    let addresses: Vec<IpAddr> = holdings(&used).map(|(address, _)| address).collect();
+    let in_use = pools.in_use(index);
+    let pool_size = eip.pool.size().saturating_sub(in_use.size());
+    let inside = addresses.iter().filter(|address| eip.pool.contains(**address) && !in_use.contains(**address)).count();
+    let capacities = Capacity::all(eip, pools.pool(index), reserved.open(pools, index), &addresses);
+    let mut conditions = conditions(pools, &capacities, index, &addresses, first_defaults, &facts);
+    let conflicts = facts.conflicts.len();
+    if cut(&mut used) {
+        let message = format!(
+            "status.used lists the first {} of {} in use; the counters are exact",
+            used.len(),
+            counted(addresses.len(), "address")
+        );
+        add_problem(&mut conditions, Reason::StatusTruncated, message);
+    }
+    for issue in facts.issues {
+        add_problem(&mut conditions, Reason::named(&issue.reason), issue.message);
+    }
+    let occupied = PoolSize::try_from(inside).is_ok_and(|inside| inside >= pool_size);
+    let usage = u64::try_from(addresses.len()).unwrap_or(u64::MAX);
+    EipProjection { eip, usage, pool_size, occupied, capacities, conflicts, used, conditions }
+}
+
+fn is_weighted(eip: &Eip) -> bool {
+    eip.in_bgp() && eip.routes.weighted
+}
+
+/// Each address in use with its holders.
+fn holdings<'u, 'a>(
+    used: &'u [(IpAddr, &'a ServiceId)],
+) -> impl Iterator<Item = (IpAddr, &'u [(IpAddr, &'a ServiceId)])> {
+    used.chunk_by(|(a, _), (b, _)| a == b).filter_map(|group| Some((group.first()?.0, group)))
+}
+
+/// Removes the highest addresses if an object cannot hold all. True if any was removed.
+fn cut(used: &mut Used<'_>) -> bool {
+    let (mut bytes, mut entries, mut fits) = (0, 0, 0);
+    for (address, holders) in holdings(used) {
+        bytes += entry_bytes(address, holders);
+        entries += 1;
+        if entries > MAX_USED_ENTRIES || bytes > MAX_USED_BYTES {
+            break;
+        }
+        fits += holders.len();
+    }
+    let is_cut = fits < used.len();
+    used.truncate(fits);
+    is_cut
+}
+
+/// The size of an entry in JSON: both texts, four quotes, a colon and a comma.
+fn entry_bytes(address: IpAddr, holders: &[(IpAddr, &ServiceId)]) -> usize {
+    // The longest text of an address: 15 characters (IPv4), 39 (IPv6). An upper bound is enough, and is fast to compute.
+    let key = if address.is_ipv4() { 15 } else { 39 };
+    let names: usize = holders.iter().map(|(_, id)| id.namespace.as_str().len() + id.name.len() + 2).sum();
+    key + names + 6
+}
+
+impl EipProjection<'_> {
+    /// `status.used`.
+    #[must_use]
+    pub fn used_text(&self) -> BTreeMap<String, String> {
+        let names =
+            |ids: &[(IpAddr, &ServiceId)]| ids.iter().map(|(_, id)| id.to_string()).collect::<Vec<_>>().join(";");
+        holdings(&self.used).map(|(address, holders)| (address.to_string(), names(holders))).collect()
+    }
+
+    /// The size of `used` in bytes. The cost of a write grows with it.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        holdings(&self.used).map(|(address, holders)| entry_bytes(address, holders)).sum()
+    }
+
+    #[must_use]
+    pub fn name(&self) -> &EipName {
+        &self.eip.name
+    }
+}

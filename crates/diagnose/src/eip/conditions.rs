@@ -1,0 +1,220 @@
+//! The conditions of an Eip.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_ipam::{AddressConflict, AllocatablePools};
+use ironlb_model::well_known::condition::READY;
+use ironlb_model::{
+    Announcement, Condition, ConditionStatus, ConflictDetection, Eip, EipIndex, IpFamily, NodeName, Pool, Prefix,
+    Reason, ServiceId, Snapshot,
+};
+
+use super::capacity::Capacity;
+use crate::condition::{add_problem, condition};
+use crate::text::{MAX_NAMED, counted, named};
+
+/// Facts for the conditions of an Eip, except its usage.
+#[derive(Default)]
+pub(super) struct Facts<'a, 'c> {
+    /// Reserved addresses, with the other Services that hold them.
+    pub(super) held_against_reservation: BTreeSet<(IpAddr, &'a ServiceId)>,
+    /// Sorted by address.
+    pub(super) conflicts: Vec<(IpAddr, &'c AddressConflict)>,
+    /// The message about nodes without a discard route.
+    pub(super) looping: Option<String>,
+    /// Services for which weighted routes have no effect: each node forwards to the endpoints of all nodes.
+    pub(super) unweighted: BTreeSet<&'a ServiceId>,
+    /// Conditions that report mistakes in the Eip.
+    pub(super) issues: Vec<Condition>,
+}
+
+/// The conditions without `facts.issues`. `used` has the addresses that Services hold.
+pub(super) fn conditions(
+    pools: &AllocatablePools<'_>,
+    capacities: &[Capacity],
+    index: EipIndex,
+    used: &[IpAddr],
+    first_defaults: &[(IpFamily, &Eip)],
+    facts: &Facts<'_, '_>,
+) -> Vec<Condition> {
+    let eip = pools.eip(index);
+    let ready = ready(eip, &facts.issues, unavailable(pools, &pools.in_use(index)));
+    let mut conditions = vec![ready, exhausted(pools.pool(index), capacities)];
+    let mut add = |reason, message| add_problem(&mut conditions, reason, message);
+    if let [first, more @ ..] = pools.overlaps(index) {
+        let more =
+            if more.is_empty() { String::new() } else { format!(" (and {})", counted(more.len(), "more range")) };
+        let message = format!(
+            "{}{more} is also in Eip {}, which comes first and gives it out; remove it from one of the two",
+            first.range,
+            pools.eip(first.owner).name
+        );
+        add(Reason::EipOverlap, message);
+    }
+    let is_second = |(family, first): &&(IpFamily, &Eip)| eip.span.size_of(*family) > 0 && first.name != eip.name;
+    if let Some((family, first)) = first_defaults.iter().find(is_second).filter(|_| eip.is_default) {
+        let message = format!(
+            "Eip {} is also the default for {family} and comes first; remove the annotation from one of the two",
+            first.name
+        );
+        add(Reason::FieldIgnored, message);
+    }
+    let outside = || used.iter().filter(|address| !eip.spans(**address));
+    if let Some(address) = outside().next() {
+        let message = format!(
+            "Services hold {} outside spec.address (the first is {address}); a Service keeps its address",
+            counted(outside().count(), "address")
+        );
+        add(Reason::AddressNotInEip, message);
+    }
+    if let Some((address, holder)) = facts.held_against_reservation.first() {
+        let addresses: BTreeSet<IpAddr> = facts.held_against_reservation.iter().map(|(address, _)| *address).collect();
+        let message = format!(
+            "Services hold {} reserved for other Services (the first is {address}, held by Service {holder}); a Service keeps its \
+             address",
+            counted(addresses.len(), "address")
+        );
+        add(Reason::ReservationHeld, message);
+    }
+    if !facts.conflicts.is_empty() {
+        add(Reason::AddressConflict, conflict_message(eip.conflict_detection, &facts.conflicts));
+    }
+    if let Some(message) = &facts.looping {
+        add(Reason::DiscardRouteMissing, message.clone());
+    }
+    if let Some(message) = wide_aggregates(eip) {
+        add(Reason::FieldIgnored, message);
+    }
+    if let Some(first) = facts.unweighted.first() {
+        let message = format!(
+            "spec.bgp.weighted has no effect for {} with externalTrafficPolicy Cluster (the first is {first}): every node forwards \
+             connections to the endpoints of all nodes",
+            counted(facts.unweighted.len(), "Service")
+        );
+        add(Reason::FieldIgnored, message);
+    }
+    if eip.announcement == Announcement::Vip {
+        add(Reason::ServedAsLayer2, "protocol vip is served like layer2: one node answers for each address".to_owned());
+    }
+    conditions
+}
+
+fn wide_aggregates(eip: &Eip) -> Option<String> {
+    let fields =
+        [(IpFamily::V4, "spec.bgp.aggregationLength"), (IpFamily::V6, "spec.bgp.aggregationLengthV6")].into_iter();
+    let wide = fields.filter_map(|(family, field)| {
+        let aggregate = eip.aggregate_beyond(family).filter(|_| eip.in_bgp())?;
+        Some(format!(
+            "{field}: {aggregate} is not advertised, because it has addresses that are not in spec.address. The addresses in it have \
+             routes of their own. Set a greater length, or put the whole of {aggregate} into spec.address"
+        ))
+    });
+    let wide: Vec<String> = wide.collect();
+    (!wide.is_empty()).then(|| wide.join("; "))
+}
+
+/// A text with the first address of the Eip that no Service can get.
+fn unavailable(pools: &AllocatablePools<'_>, in_use: &Pool) -> Option<String> {
+    let first = in_use.first()?;
+    let by = pools.user(first)?;
+    let more = if in_use.size() > 1 { format!(" and {} more", in_use.size() - 1) } else { String::new() };
+    Some(format!("; no Service gets {first} ({by}){more}"))
+}
+
+fn ready(eip: &Eip, issues: &[Condition], unavailable: Option<String>) -> Condition {
+    let ready = |status, reason: &str, message: String| condition(READY, status, reason, message);
+    if eip.span.ranges().is_empty() {
+        let why =
+            issues.first().map_or_else(|| "spec.address has no address".to_owned(), |issue| issue.message.clone());
+        return ready(ConditionStatus::False, Reason::InvalidField.name(), why);
+    }
+    if eip.deleting {
+        let message = "it is being deleted and gives out no new addresses; Services keep the addresses that they have";
+        return ready(ConditionStatus::True, Reason::EipUnavailable.name(), message.to_owned());
+    }
+    if eip.disabled {
+        let message = "spec.disable is set: it gives out no new addresses; Services keep the addresses that they have";
+        return ready(ConditionStatus::True, Reason::EipUnavailable.name(), message.to_owned());
+    }
+    if eip.withholds {
+        let message = "it gives out no address until spec.exclude and spec.reservations are valid; Services keep the addresses that they have";
+        return ready(ConditionStatus::True, Reason::EipUnavailable.name(), message.to_owned());
+    }
+    let message = format!("spec.address {} is valid{}", eip.address_text, unavailable.unwrap_or_default());
+    ready(ConditionStatus::True, Reason::Ready.name(), message)
+}
+
+/// Whether the Eip has a free address of each family. `pool` has the addresses that the Eip can allocate.
+fn exhausted(pool: &Pool, capacities: &[Capacity]) -> Condition {
+    let full = capacities.iter().filter(|one| one.free == 0 && pool.size_of(one.family) > 0);
+    let text = |Capacity { family, size, open, .. }: &Capacity| {
+        let more = if size > open { format!(", {} more reserved", size - open) } else { String::new() };
+        format!("{open} of {} in use{more}", counted(*open, &format!("{family} address")))
+    };
+    let full: Vec<String> = full.map(text).collect();
+    if !full.is_empty() || pool.is_empty() {
+        let text = if full.is_empty() { "it has no address to give out".to_owned() } else { full.join("; ") };
+        let message = format!("{text}; enlarge spec.address, or add an Eip for the Services that wait");
+        condition(Reason::Exhausted.name(), ConditionStatus::True, Reason::Exhausted.name(), message)
+    } else {
+        condition(
+            Reason::Exhausted.name(),
+            ConditionStatus::False,
+            Reason::Ready.name(),
+            "there are free addresses".to_owned(),
+        )
+    }
+}
+
+/// Does not name the nodes that heard the hosts: an Event follows each change of the message, and another node may hear the same host later.
+fn conflict_message(detection: ConflictDetection, conflicts: &[(IpAddr, &AddressConflict)]) -> String {
+    let one = |(address, conflict): &(IpAddr, &AddressConflict)| format!("{address} is claimed by {}", conflict.mac);
+    let mut text = conflicts.iter().take(MAX_NAMED).map(one).collect::<Vec<_>>().join("; ");
+    if conflicts.len() > MAX_NAMED {
+        text.push_str(&format!("; and {}", counted(conflicts.len() - MAX_NAMED, "more address")));
+    }
+    text.push_str(match detection {
+        ConflictDetection::Enforce => {
+            ": find that host by its MAC address, or put the address into spec.exclude; a Service that has the address \
+             keeps it, and no other Service gets it until no node has heard the host for a while"
+        }
+        ConflictDetection::Warn | ConflictDetection::Off => {
+            ": find that host by its MAC address, or put the address into spec.exclude; ironlb gives out the address anyway \
+             (spec.layer2.conflictDetection)"
+        }
+    });
+    text
+}
+
+/// The aggregates for which nodes lack a discard route, with those nodes.
+pub(super) fn looping_aggregates(snapshot: &Snapshot) -> BTreeMap<Prefix, BTreeSet<&NodeName>> {
+    let mut all: BTreeMap<Prefix, BTreeSet<&NodeName>> = BTreeMap::new();
+    for (node, report) in
+        snapshot.speakers.iter().filter(|(node, report)| report.ready && snapshot.nodes.contains_key(*node))
+    {
+        for aggregate in &report.bgp.looping {
+            all.entry(*aggregate).or_default().insert(node);
+        }
+    }
+    all
+}
+
+/// The message about nodes without a discard route for an aggregate of this Eip.
+pub(super) fn looping_message(eip: &Eip, looping: &BTreeMap<Prefix, BTreeSet<&NodeName>>) -> Option<String> {
+    if looping.is_empty() || !eip.in_bgp() {
+        return None;
+    }
+    let found = || looping.iter().filter(|(of, _)| eip.aggregate(of.network()) == Some(**of));
+    let nodes: BTreeSet<&NodeName> = found().flat_map(|(_, nodes)| nodes.iter().copied()).collect();
+    if nodes.is_empty() {
+        return None;
+    }
+    let aggregates = named(found().map(|(aggregate, _)| aggregate));
+    let (nodes, count) = (named(nodes.iter()), nodes.len());
+    let nodes = if count == 1 { format!("node {nodes}") } else { format!("{} ({nodes})", counted(count, "node")) };
+    Some(format!(
+        "{nodes} would send packets for unused addresses of {aggregates} back to a router, and these packets loop: give each node a \
+         discard route for it, see docs/bgp.md"
+    ))
+}

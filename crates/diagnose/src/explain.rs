@@ -1,0 +1,118 @@
+//! The answer of `ironlb explain`: the decision on one Service, and what led to it.
+//!
+//! This file has no rules. The functions that decide also make the explanation, so it always agrees with the controller.
+
+mod silent;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ironlb_ipam::{AddressConflict, AddressSearch, Overlay, Verdict, Vip, trace};
+use ironlb_model::{
+    Condition, Endpoints, InterfaceName, Issue, NodeName, ObjectRef, SelectionRule, Service, ServiceId, Snapshot,
+    Taken, WithheldVip,
+};
+
+use crate::announcers::Announcers;
+use crate::obstacle::Obstacle;
+use crate::service::{current_conditions, visible_overlay};
+
+/// The decision on one Service, and the facts behind it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Explanation {
+    pub service: Arc<Service>,
+    /// The rule that decides whether the Service is ours. It has no effect on a Service that is being deleted.
+    pub rule: SelectionRule,
+    pub verdict: Verdict,
+    /// The search for an address, for each family that the Service needs. Empty if the Service is not ours.
+    pub families: Vec<AddressSearch>,
+    /// The vips of the verdict.
+    pub vips: Vec<VipReport>,
+    /// The state of the Service, in the form of its conditions. Empty if the Service is not ours, or while OpenELB runs.
+    pub conditions: Vec<Condition>,
+    pub endpoints: Option<Arc<Endpoints>>,
+    /// Mistakes in this Service and in the Eips.
+    pub issues: Vec<Issue>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VipReport {
+    pub vip: Vip,
+    /// The other Services whose status shows the address.
+    pub others: Vec<ServiceId>,
+    pub answering: Vec<(NodeName, InterfaceName)>,
+    /// When and why these nodes took the vip.
+    pub taken: Vec<(NodeName, Taken)>,
+    /// The nodes that advertise the vip in BGP, with the BgpPeers that may have the route.
+    pub advertising: Vec<(NodeName, BTreeSet<String>)>,
+    /// The nodes that report why they do not announce the vip.
+    pub withheld: Vec<(NodeName, WithheldVip)>,
+    /// The nodes that do not announce the vip and do not report why. The reason comes from the objects.
+    pub silent: Vec<(NodeName, Obstacle)>,
+    pub conflict: Option<AddressConflict>,
+}
+
+/// Explains the decision on one Service. `None` if the Service does not exist.
+///
+/// This function does not know the memory of the controller. It uses only the part that the conditions show.
+#[must_use]
+pub fn explain(snapshot: &Snapshot, id: &ServiceId) -> Option<Explanation> {
+    let service = Arc::clone(snapshot.services.get(id)?);
+    let overlay = visible_overlay(snapshot);
+    let (plan, families) = trace(snapshot, &overlay, id);
+    let verdict = plan.verdict(id)?.clone();
+    let is_ours = verdict.ours.is_ok();
+    let announcers = Announcers::new(snapshot);
+    let vips = verdict.vips.iter().map(|vip| vip_report(vip, snapshot, &service, &announcers, &overlay)).collect();
+    // While OpenELB runs, ironlb only observes.
+    let is_served = is_ours && snapshot.openelb.is_empty();
+    let conditions = is_served.then(|| current_conditions(&service, &verdict, snapshot, &announcers));
+    let is_of_interest = |issue: &&Issue| match &issue.object {
+        ObjectRef::Service(of) => of == id,
+        ObjectRef::Eip(_) => is_ours,
+        _ => false,
+    };
+    Some(Explanation {
+        rule: snapshot.settings.judge(&service).0,
+        families,
+        vips,
+        conditions: conditions
+            .into_iter()
+            .flat_map(|(assigned, announced)| [Some(assigned), announced])
+            .flatten()
+            .collect(),
+        endpoints: snapshot.endpoints.get(id).cloned(),
+        issues: snapshot.issues.iter().filter(is_of_interest).cloned().collect(),
+        verdict,
+        service,
+    })
+}
+
+fn vip_report(
+    vip: &Vip,
+    snapshot: &Snapshot,
+    service: &Service,
+    announcers: &Announcers<'_>,
+    overlay: &Overlay,
+) -> VipReport {
+    let shows = |other: &&Arc<Service>| other.id != service.id && other.addresses().any(|a| a == vip.address);
+    let advertising = announcers.advertising(vip);
+    let withheld = announcers.withheld(vip.address);
+    let answering = announcers.answering(vip.address);
+    let taken = |node: &NodeName| snapshot.speakers.get(node)?.taken.get(&vip.address).cloned();
+    VipReport {
+        others: snapshot.services.values().filter(shows).map(|other| other.id.clone()).collect(),
+        taken: answering.iter().filter_map(|(node, _)| Some((node.clone(), taken(node)?))).collect(),
+        silent: silent::nodes(snapshot, vip, service, announcers),
+        answering,
+        advertising,
+        withheld,
+        conflict: overlay.conflicts.get(&vip.address).cloned(),
+        vip: vip.clone(),
+    }
+}
+
+#[cfg(test)]
+mod properties;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,106 @@
+//! A finding of `doctor`, and what `doctor` reads besides the snapshot.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+
+use ironlb_model::{
+    Condition, Controller, Leader, Missing, NodeName, Part, PodState, Reason, ServiceDetails, ServiceId, Severity,
+    SpeakerSet,
+};
+
+/// A problem of one object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Finding {
+    pub reason: Reason,
+    /// The name of the reason. It differs from that of `reason` if a later version has reported it.
+    pub name: String,
+    /// The kind and the name.
+    pub object: String,
+    /// The details of this case. Empty if the summary of the reason says all.
+    pub message: String,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Findings(pub(crate) Vec<Finding>);
+
+impl Findings {
+    pub(crate) fn add(&mut self, reason: Reason, object: impl Display, message: impl Display) {
+        self.add_named(reason.name(), object, message);
+    }
+
+    /// Adds nothing if the reason is no problem.
+    pub(crate) fn add_named(&mut self, name: &str, object: impl Display, message: impl Display) {
+        let reason = Reason::named(name);
+        if reason.severity() != Severity::Info {
+            self.0.push(Finding {
+                reason,
+                name: name.to_owned(),
+                object: object.to_string(),
+                message: message.to_string(),
+            });
+        }
+    }
+
+    pub(crate) fn add_condition(&mut self, object: impl Display, condition: &Condition) {
+        self.add_named(&condition.reason, object, &condition.message);
+    }
+}
+
+/// The state of ironlb's own parts. A part that is in `missing` is empty, here and in the snapshot.
+#[derive(Debug, Clone, Default)]
+pub struct Installation {
+    /// The URL of the API server.
+    pub server: String,
+    /// The namespace of ironlb.
+    pub namespace: String,
+    pub controller: Option<Controller>,
+    pub leader: Option<Leader>,
+    pub daemon_set: Option<SpeakerSet>,
+    /// The pods of the controller and of the speakers, by name.
+    pub pods: BTreeMap<String, Arc<PodState>>,
+    pub speakers: BTreeMap<NodeName, SpeakerDetails>,
+    /// The Services of type `LoadBalancer`.
+    pub services: BTreeMap<ServiceId, Arc<ServiceDetails>>,
+    /// The last Event about a refused write, by Service.
+    pub refusals: BTreeMap<ServiceId, String>,
+    pub missing: Vec<Missing>,
+}
+
+impl Installation {
+    /// True if all these parts could be read.
+    #[must_use]
+    pub fn has(&self, parts: &[Part]) -> bool {
+        self.missing.iter().all(|missing| !parts.contains(&missing.part))
+    }
+}
+
+/// The parts of a Speaker's status that no decision reads.
+#[derive(Debug, Clone, Default)]
+pub struct SpeakerDetails {
+    /// The type and the message of each condition that is true.
+    pub problems: Vec<(String, String)>,
+    /// Why the node is drained.
+    pub drain: Option<String>,
+    /// True if the speaker no longer renews its Lease.
+    pub has_expired: bool,
+    /// True if other nodes forward packets of open connections to this one.
+    pub is_receiving: bool,
+    /// Why routers cannot connect to the node.
+    pub listen_error: Option<String>,
+    pub sessions: Vec<SessionDetails>,
+}
+
+/// The session of a node with one BgpPeer.
+#[derive(Debug, Clone, Default)]
+pub struct SessionDetails {
+    pub peer: String,
+    /// `None` if the session is established.
+    pub why_down: Option<String>,
+    /// `None` if BFD is up or disabled.
+    pub why_bfd_is_down: Option<String>,
+    /// Why the session went down in the last ten minutes.
+    pub recent_end: Option<String>,
+    pub has_bfd: bool,
+    pub has_graceful_restart: bool,
+}

@@ -1,0 +1,47 @@
+//! Turns a snapshot into findings: the state of each Service, address, Eip and BGP object, and the reason for it.
+//!
+//! This crate is the only answer to "why?". Everything that a user sees is a view of it:
+//!
+//! | view | calls |
+//! |---|---|
+//! | conditions and Events (crate `publish`) | [`service_conditions`], [`project_eips`], [`peer_conditions`], [`conf_conditions`] |
+//! | metrics | [`overview()`] |
+//! | `ironlb explain` | [`explain()`] |
+//! | `ironlb status` | [`service_states`] |
+//! | `ironlb doctor` | [`findings()`] |
+//!
+//! All of them take the address from the plan of crate `ipam`, and its announcement from [`Announcers`]. The names, severities and fixes are
+//! in [`Reason`](ironlb_model::Reason). This crate writes nothing and remembers nothing.
+//!
+//! Start reading at [`service_conditions`].
+
+#![forbid(unsafe_code)]
+
+mod announcers;
+mod bgp;
+mod causes;
+mod checks;
+mod condition;
+mod connections;
+mod eip;
+mod explain;
+mod finding;
+mod obstacle;
+mod overview;
+mod service;
+mod text;
+
+pub use announcers::{Announcers, BGP_PART};
+pub use bgp::{conf_conditions, peer_conditions, sessions};
+pub use checks::findings;
+pub use condition::{condition, is_own_condition};
+pub use connections::{Attempt, Target, connection_findings, connection_targets};
+pub use eip::{Capacity, EipProjection, MAX_USED_BYTES, MAX_USED_ENTRIES, project_eips};
+pub use explain::{Explanation, VipReport, explain};
+pub use finding::{Finding, Installation, SessionDetails, SpeakerDetails};
+pub use overview::{AddressState, EipState, Overview, SpeakerState, overview};
+pub use service::{ServiceState, service_conditions, service_states};
+pub use text::{MAX_NAMED, counted, escaped, named, needs_escape};
+
+#[cfg(test)]
+mod testing;

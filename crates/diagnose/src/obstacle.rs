@@ -1,0 +1,133 @@
+//! What keeps a node from announcing, as far as its objects show it.
+
+use std::fmt;
+
+use ironlb_model::{DrainCause, Eip, EipName, InterfaceName, Node, Reason, Snapshot, SpeakerReport};
+
+/// One of the two ways to announce a vip. An Eip may have both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    Layer2,
+    Bgp,
+}
+
+/// Why a node does not announce a vip. The reason comes from the objects. A node with a later reason is nearer to announcing.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Obstacle {
+    NodeNotReady,
+    /// The speaker has never reported.
+    NoSpeaker,
+    SpeakerNotReady,
+    /// The `nodeSelector` of the Eip does not match the node.
+    NodeNotSelected(EipName),
+    /// No endpoint can take a connection.
+    NoEndpoints,
+    /// The interface with the subnet of the vip is down.
+    InterfaceDown(InterfaceName),
+    /// Only other nodes have the subnet of the vip.
+    NotOnSubnet,
+    /// The policy is `Local`, and the node has no endpoint that takes connections.
+    NoLocalEndpoint,
+    /// The node has no session with a BgpPeer that may have the route.
+    NoBgpPeer,
+    /// No session with such a BgpPeer is established. Each BgpPeer has its last error.
+    NoSession(Vec<(String, Option<String>)>),
+    Draining(DrainCause),
+    /// The node is cordoned or excluded, and other nodes are not.
+    OthersPreferred,
+    /// The node has just booted, and other nodes advertise the vip.
+    NodeBooting,
+    /// The report of the speaker does not list all its vips.
+    NotListed,
+    /// The objects show no reason.
+    NotYetAnnounced,
+}
+
+impl Obstacle {
+    #[must_use]
+    pub fn reason(&self) -> Reason {
+        match self {
+            Self::NodeNotReady => Reason::NodeNotReady,
+            Self::NoSpeaker => Reason::SpeakerNotReady,
+            Self::SpeakerNotReady => Reason::SpeakerNotReady,
+            Self::NodeNotSelected(_) => Reason::NodeNotSelected,
+            Self::NoEndpoints => Reason::NoEndpoints,
+            Self::InterfaceDown(_) => Reason::InterfaceDown,
+            Self::NotOnSubnet => Reason::NodeNotOnSubnet,
+            Self::NoLocalEndpoint => Reason::NoLocalEndpoint,
+            Self::NoBgpPeer => Reason::NoBgpPeer,
+            Self::NoSession(_) => Reason::BgpSessionDown,
+            Self::Draining(_) => Reason::NodeDrained,
+            Self::OthersPreferred => Reason::OtherNodePreferred,
+            Self::NodeBooting => Reason::OtherNodePreferred,
+            Self::NotListed => Reason::StatusTruncated,
+            Self::NotYetAnnounced => Reason::NotYetAnnounced,
+        }
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NodeNotReady => f.write_str("the node is not Ready, so its last report does not count"),
+            Self::NoSpeaker => f.write_str("no speaker of this node has reported: see the pods of the DaemonSet ironlb-speaker"),
+            Self::SpeakerNotReady => f.write_str("the report of this node does not count: its speaker starts, has exited, or cannot reach the API server"),
+            Self::NodeNotSelected(eip) => write!(f, "the nodeSelector of Eip {eip} does not match this node"),
+            Self::NoEndpoints => f.write_str("no endpoint can take a connection; see that the pods are ready"),
+            Self::InterfaceDown(interface) => write!(f, "interface {interface} is down or has no carrier"),
+            Self::NotOnSubnet => f.write_str("another node is on the subnet of this address and this one is not"),
+            Self::NoLocalEndpoint => {
+                f.write_str("the Service has externalTrafficPolicy Local and no endpoint on this node can take a connection")
+            }
+            Self::NoBgpPeer => f.write_str(
+                "it has no session with a BgpPeer that may have this address; see spec.nodeSelector of the BgpPeers and spec.bgp.peers of \
+                 the Eip",
+            ),
+            Self::NoSession(peers) => {
+                let sessions: Vec<String> = peers
+                    .iter()
+                    .map(|(peer, why)| format!("{peer}: {}", why.as_deref().unwrap_or("not established yet")))
+                    .collect();
+                write!(f, "no session is established ({})", sessions.join("; "))
+            }
+            Self::Draining(cause) => write!(f, "this node is drained ({})", cause.category()),
+            Self::OthersPreferred => {
+                f.write_str("this node is cordoned, without network or excluded from load balancing, and other nodes advertise this address")
+            }
+            Self::NodeBooting => f.write_str(
+                "this node has just booted, and other nodes advertise this address; it waits for the health check of kube-proxy and for speaker.bootDelay",
+            ),
+            Self::NotListed => f.write_str("the Speaker of this node lists only a part of its vips, and this address is not in the list"),
+            Self::NotYetAnnounced => f.write_str("this node has not reported yet whether it announces the address"),
+        }
+    }
+}
+
+pub(crate) fn is_selected(node: &Node, eip: &Eip) -> bool {
+    eip.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
+}
+
+/// What keeps this node from announcing any address of the Eip in this protocol.
+pub(crate) fn obstacle(snapshot: &Snapshot, node: &Node, eip: &Eip, protocol: Protocol) -> Option<Obstacle> {
+    let in_bgp = || snapshot.speakers.get(&node.name).filter(|_| protocol == Protocol::Bgp);
+    unable(snapshot, node, eip).or_else(|| without_session(in_bgp()?, eip))
+}
+
+pub(crate) fn unable(snapshot: &Snapshot, node: &Node, eip: &Eip) -> Option<Obstacle> {
+    match snapshot.speakers.get(&node.name) {
+        None => Some(Obstacle::NoSpeaker),
+        Some(_) if !snapshot.is_alive(node) => Some(Obstacle::NodeNotReady),
+        Some(report) if !report.ready => Some(Obstacle::SpeakerNotReady),
+        Some(_) => (!is_selected(node, eip)).then(|| Obstacle::NodeNotSelected(eip.name.clone())),
+    }
+}
+
+pub(crate) fn without_session(report: &SpeakerReport, eip: &Eip) -> Option<Obstacle> {
+    let may_have = |peer: &String| eip.routes.allows(peer);
+    if report.bgp.established.keys().any(may_have) {
+        return None;
+    }
+    let down = report.bgp.down.iter().filter(|(peer, _)| may_have(peer));
+    let down: Vec<(String, Option<String>)> = down.map(|(peer, why)| (peer.clone(), why.clone())).collect();
+    Some(if down.is_empty() { Obstacle::NoBgpPeer } else { Obstacle::NoSession(down) })
+}

@@ -1,0 +1,258 @@
+//! The state of the cluster in numbers, for the metrics of the leader.
+//!
+//! The numbers come from the functions that make the conditions, not from the conditions on the objects. So they are also true while the
+//! API server refuses a write.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_ipam::{Overlay, Plan, ServiceVerdict};
+use ironlb_model::{
+    ConditionStatus, EipName, Issue, NamespaceName, NodeName, ObjectRef, Reason, ServiceId, Snapshot, WallTime,
+};
+
+use crate::announcers::Announcers;
+use crate::bgp::clash;
+use crate::eip::{Capacity, project_eips};
+use crate::service::current_conditions;
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Overview {
+    pub eips: Vec<EipState>,
+    /// The number of Services that have an address, by namespace and by the reason of their condition `AddressAssigned`.
+    pub assigned: BTreeMap<(NamespaceName, Reason), usize>,
+    /// The number of Services that wait for an address, by namespace and reason.
+    pub waiting: BTreeMap<(NamespaceName, Reason), usize>,
+    /// The addresses in the statuses of Services, in order. An address has an entry for each Service that shares it.
+    pub addresses: Vec<AddressState>,
+    /// The number of objects with an issue, or that contradict another object, by kind and reason.
+    pub problems: BTreeMap<(&'static str, Reason), usize>,
+    /// An entry for each Node.
+    pub speakers: Vec<(NodeName, SpeakerState)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EipState {
+    pub name: EipName,
+    pub capacities: Vec<Capacity>,
+    /// The number of Services with an address of the Eip.
+    pub services: usize,
+    /// The number of addresses that a host outside the cluster uses.
+    pub conflicts: usize,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AddressState {
+    pub address: IpAddr,
+    pub service: ServiceId,
+    /// `None` if no Eip has the address.
+    pub eip: Option<EipName>,
+    /// The status and the reason of the condition `Announced`, for this address alone.
+    pub announced: (ConditionStatus, String),
+    /// The node that answers in Layer 2, and since when if the node knows it.
+    pub owner: Option<(NodeName, Option<WallTime>)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SpeakerState {
+    Ready,
+    /// The speaker starts, or its report has expired.
+    NotReady,
+    /// No speaker has reported. The DaemonSet may not select the node.
+    Absent,
+}
+
+impl SpeakerState {
+    /// The name in metric labels.
+    #[must_use]
+    pub fn category(self) -> &'static str {
+        match self {
+            Self::Ready => Reason::Ready.name(),
+            Self::NotReady => "NotReady",
+            Self::Absent => "Absent",
+        }
+    }
+}
+
+impl Overview {
+    /// Each address once.
+    pub fn distinct_addresses(&self) -> impl Iterator<Item = &AddressState> {
+        self.addresses.chunk_by(|one, other| one.address == other.address).filter_map(<[_]>::first)
+    }
+}
+
+/// Counts the states of all objects for this plan. `unreadable` are the issues of objects that the snapshot does not have.
+#[must_use]
+pub fn overview(snapshot: &Snapshot, plan: &Plan, overlay: &Overlay, unreadable: &[Issue]) -> Overview {
+    let mut all = Overview::default();
+    let announcers = Announcers::new(snapshot);
+    for ServiceVerdict { service, verdict } in plan.services.iter().filter(|entry| entry.verdict.ours.is_ok()) {
+        let held = || verdict.vips.iter().filter(|vip| service.addresses().any(|held| held == vip.address));
+        // The messages take time, and only a Service with an unwritten address needs more than its verdict.
+        let (is_assigned, reason) = if held().count() == verdict.vips.len() {
+            (verdict.is_assigned(service), verdict.reason())
+        } else {
+            (false, Reason::named(&current_conditions(service, verdict, snapshot, &announcers).0.reason))
+        };
+        let counts = if is_assigned { &mut all.assigned } else { &mut all.waiting };
+        *counts.entry((service.id.namespace.clone(), reason)).or_default() += 1;
+        all.addresses.extend(held().map(|vip| {
+            let finding = announcers.finding(vip);
+            let owner = announcers.answering(vip.address).into_iter().next().map(|(node, _)| {
+                let taken = snapshot.speakers.get(&node).and_then(|report| report.taken.get(&vip.address));
+                (node, taken.map(|taken| taken.since))
+            });
+            let announced = (finding.status, finding.reason.to_owned());
+            AddressState { address: vip.address, service: service.id.clone(), eip: vip.eip.clone(), announced, owner }
+        }));
+    }
+    let mut holders: BTreeMap<&EipName, BTreeSet<&ServiceId>> = BTreeMap::new();
+    for (eip, service) in all.addresses.iter().filter_map(|state| Some((state.eip.as_ref()?, &state.service))) {
+        holders.entry(eip).or_default().insert(service);
+    }
+    let eips = project_eips(snapshot, overlay);
+    let overlaps = eips.iter().flat_map(|eip| &eip.conditions).filter(|one| one.kind == Reason::EipOverlap);
+    let clashes = snapshot.bgp_confs.values().filter_map(|conf| clash(snapshot, conf));
+    for problem in
+        overlaps.map(|_| ("Eip", Reason::EipOverlap)).chain(clashes.map(|_| ("BgpConf", Reason::DuplicateRouterId)))
+    {
+        *all.problems.entry(problem).or_default() += 1;
+    }
+    all.eips.extend(eips.into_iter().map(|eip| EipState {
+        name: eip.eip.name.clone(),
+        services: holders.get(eip.name()).map_or(0, BTreeSet::len),
+        capacities: eip.capacities,
+        conflicts: eip.conflicts,
+    }));
+    all.addresses.sort_by_key(|state| state.address);
+    let issues: BTreeSet<_> =
+        snapshot.issues.iter().chain(unreadable).map(|one| (&one.object, one.reason.reason())).collect();
+    for (object, reason) in issues {
+        *all.problems.entry((kind(object), reason)).or_default() += 1;
+    }
+    all.speakers.extend(snapshot.nodes.values().map(|node| {
+        let state = match snapshot.speakers.get(&node.name) {
+            Some(report) if report.ready => SpeakerState::Ready,
+            Some(_) => SpeakerState::NotReady,
+            None => SpeakerState::Absent,
+        };
+        (node.name.clone(), state)
+    }));
+    all
+}
+
+fn kind(object: &ObjectRef) -> &'static str {
+    match object {
+        ObjectRef::Service(_) => "Service",
+        ObjectRef::Eip(_) => "Eip",
+        ObjectRef::BgpConf(_) => "BgpConf",
+        ObjectRef::BgpPeer(_) => "BgpPeer",
+        ObjectRef::Node(_) => "Node",
+        ObjectRef::Speaker(_) => "Speaker",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use ironlb_model::{BgpConf, Eip, IpFamily, IssueReason};
+
+    use super::*;
+    use crate::testing::*;
+
+    fn of(snapshot: &Snapshot) -> Overview {
+        let overlay = Overlay { conflicts: ironlb_ipam::reported_conflicts(snapshot), ..Overlay::default() };
+        overview(snapshot, &ironlb_ipam::plan(snapshot, &overlay), &overlay, &[])
+    }
+
+    #[test]
+    fn service_waits_until_its_status_has_the_address() {
+        let mut site = snapshot(&[eip("a", "10.0.0.1")], &[service("n/one"), service("n/two")]);
+        let waiting = |reasons: &[Reason]| reasons.iter().map(|reason| (("n".into(), *reason), 1)).collect();
+        let before = of(&site);
+        assert_eq!(before.waiting, waiting(&[Reason::NoFreeAddress, Reason::StatusNotWritten]));
+        assert!(before.assigned.is_empty() && before.addresses.is_empty());
+        site.services.extend(snapshot(&[], &[service("n/one").holds(&["10.0.0.1"])]).services);
+        let after = of(&site);
+        assert_eq!((after.waiting, after.assigned), (waiting(&[Reason::NoFreeAddress]), waiting(&[Reason::Assigned])));
+    }
+
+    #[test]
+    fn address_has_its_services_its_owner_and_the_reason_of_its_condition() {
+        let services = [("n/a", "10.0.0.2"), ("n/b", "10.0.0.1"), ("n/c", "10.0.0.2")];
+        let mut site = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &services.map(|(id, vip)| service(id).holds(&[vip])));
+        add_speaker(&mut site, "n1", &[("10.0.0.2", "eth0")], &[("10.0.0.1", "NoEndpoints", "m")]);
+        add_speaker(&mut site, "n2", &[], &[]);
+        add_speaker(&mut site, "n3", &[], &[]);
+        Arc::make_mut(site.speakers.get_mut(&NodeName::from("n2")).unwrap()).ready = false;
+        site.speakers.remove(&NodeName::from("n3"));
+        report_conflicts(&mut site, "n1", &[("10.0.0.7", 9, 1)]);
+        let all = of(&site);
+        let line = |state: &AddressState| {
+            let owner = state.owner.as_ref().map_or("-", |(node, _)| node.as_str());
+            format!("{} {} {owner} {}", state.address, state.service, state.announced.1)
+        };
+        assert_eq!(
+            all.addresses.iter().map(line).collect::<Vec<_>>(),
+            ["10.0.0.1 n/b - NoEndpoints", "10.0.0.2 n/a n1 Layer2", "10.0.0.2 n/c n1 Layer2"]
+        );
+        assert_eq!(all.distinct_addresses().count(), 2);
+        assert_eq!((all.eips[0].services, all.eips[0].capacities[0].used, all.eips[0].conflicts), (3, 2, 1));
+        let states: Vec<&str> = all.speakers.iter().map(|(_, state)| state.category()).collect();
+        assert_eq!(states, ["Ready", "NotReady", "Absent"]);
+    }
+
+    #[test]
+    fn capacity_counts_only_addresses_that_a_service_can_get() {
+        let singles = (1..=12).map(|last| format!("10.0.0.{last}{}", ["", "/32"][last % 2])).collect::<Vec<_>>();
+        let reserving = |addresses| eip("a", "10.0.0.1-10.0.0.20").reserve(addresses, for_service("n/other"));
+        // Size, open, free, and whether it is full by design. A Service holds 10.0.0.1.
+        let rows: [(Eip, (u128, u128, u128, bool)); 7] = [
+            (eip("a", "10.0.0.1-10.0.0.10"), (10, 10, 9, false)),
+            (eip("a", "10.0.0.1-10.0.0.9"), (9, 9, 8, true)),
+            (eip("a", &singles.join(",")), (12, 12, 11, true)),
+            (eip("a", "10.0.0.0/24").with(|eip| eip.avoid_buggy_ips = true), (254, 254, 253, false)),
+            (eip("a", "10.0.0.0/24").with(|eip| eip.disabled = true), (256, 256, 255, true)),
+            (reserving("10.0.0.1-10.0.0.5"), (20, 15, 15, false)),
+            (reserving("10.0.0.6-10.0.0.20"), (20, 5, 4, true)),
+        ];
+        for (eip, wanted) in rows {
+            let all = of(&snapshot(std::slice::from_ref(&eip), &[service("n/s").holds(&["10.0.0.1"])]));
+            let [one] = all.eips[0].capacities[..] else { panic!("{all:?}") };
+            assert_eq!(((one.size, one.open, one.free, one.is_full_by_design), one.used), (wanted, 1), "{eip:?}");
+        }
+        let both = of(&snapshot(&[eip("a", "10.0.0.1,fd00::/64")], &[]));
+        let sizes: Vec<_> = both.eips[0].capacities.iter().map(|one| (one.family, one.is_full_by_design)).collect();
+        assert_eq!(sizes, [(IpFamily::V4, true), (IpFamily::V6, false)]);
+    }
+
+    #[test]
+    fn object_with_several_issues_counts_once() {
+        let issue = |name: &str, field: &str, reason| Issue {
+            object: ObjectRef::Eip(name.into()),
+            field: field.to_owned(),
+            reason,
+            message: String::new(),
+        };
+        let issues =
+            [("a", "x"), ("a", "y"), ("b", "x")].map(|(eip, field)| issue(eip, field, IssueReason::InvalidField));
+        let site = Snapshot { issues: issues.into(), ..Snapshot::default() };
+        let all = overview(&site, &planned(&site), &Overlay::default(), &[issue("c", "", IssueReason::Unreadable)]);
+        assert_eq!(all.problems, [(("Eip", Reason::InvalidField), 3)].into());
+    }
+
+    #[test]
+    fn overlap_and_equal_router_ids_are_problems() {
+        let mut site = snapshot(&[eip("a", "10.0.0.1-10.0.0.9"), eip("b", "10.0.0.9")], &[]);
+        let nodes = ["n1", "n2"].map(|node| {
+            add_speaker(&mut site, node, &[], &[]);
+            (node.into(), Some([192, 0, 2, 1].into()))
+        });
+        site.bgp_confs.insert("default".into(), Arc::new(BgpConf { nodes: nodes.into(), ..BgpConf::default() }));
+        assert_eq!(
+            of(&site).problems,
+            [(("BgpConf", Reason::DuplicateRouterId), 1), (("Eip", Reason::EipOverlap), 1)].into()
+        );
+    }
+}

@@ -1,0 +1,109 @@
+//! The state of a Service: whether it has its address, and whether the address is announced.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ironlb_ipam::{OtherService, Overlay, Verdict, Vip, plan, reported_conflicts};
+use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
+use ironlb_model::{Condition, ConditionStatus, Missing, Part, Reason, Service, Snapshot};
+
+use crate::announcers::Announcers;
+use crate::condition::condition;
+use crate::text::joined;
+
+/// The conditions `AddressAssigned` and `Announced` that a Service of ours should have. Without an address it has only the first.
+#[must_use]
+pub fn service_conditions(
+    service: &Service,
+    verdict: &Verdict,
+    announcers: &Announcers<'_>,
+) -> (Condition, Option<Condition>) {
+    let remarks = verdict.unmet.iter().chain(&verdict.notes).map(|cause| cause.message(service));
+    let vips = joined(verdict.vips.iter().map(|vip| held(vip, service)), ", ");
+    let message = joined(std::iter::once(vips).filter(|text| !text.is_empty()).chain(remarks), "; ");
+    let status = if verdict.is_assigned(service) { ConditionStatus::True } else { ConditionStatus::False };
+    (condition(ADDRESS_ASSIGNED, status, verdict.reason().name(), message), announcers.condition(verdict))
+}
+
+fn held(vip: &Vip, service: &Service) -> String {
+    let mut text = vip.address.to_string();
+    text.extend(vip.eip.iter().flat_map(|eip| [" from Eip ", eip.as_str()]));
+    if let Some(first) = &vip.shared_with {
+        text.push_str(", shared with ");
+        text.push_str(&OtherService::new(first.clone(), service).to_string());
+    }
+    text
+}
+
+/// The state of a Service now. Unlike its conditions, it is also true while the controller does not write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServiceState {
+    pub service: Arc<Service>,
+    pub assigned: Condition,
+    pub announced: Option<Condition>,
+}
+
+/// The state of each Service that ironlb serves. If objects are `missing` that decide it, the conditions on the Services count.
+#[must_use]
+pub fn service_states(snapshot: &Snapshot, missing: &[Missing]) -> Vec<ServiceState> {
+    let deciding =
+        [Part::Services, Part::Eips, Part::Namespaces, Part::Nodes, Part::Speakers, Part::OtherLoadBalancers];
+    let is_complete = missing.iter().all(|missing| !deciding.contains(&missing.part));
+    let (plan, announcers) = (plan(snapshot, &visible_overlay(snapshot)), Announcers::new(snapshot));
+    let ours = plan.services.into_iter().filter(|entry| entry.verdict.ours.is_ok());
+    ours.map(|entry| {
+        let (service, verdict) = (entry.service, entry.verdict);
+        let shown = |kind| service.condition(kind).cloned();
+        let (assigned, announced) = if is_complete {
+            current_conditions(&service, &verdict, snapshot, &announcers)
+        } else {
+            (shown(ADDRESS_ASSIGNED).unwrap_or_else(not_written), shown(ANNOUNCED))
+        };
+        ServiceState { service, assigned, announced }
+    })
+    .collect()
+}
+
+/// As [`service_conditions`], but an address counts only if the status of the Service has it.
+pub(crate) fn current_conditions(
+    service: &Service,
+    verdict: &Verdict,
+    snapshot: &Snapshot,
+    announcers: &Announcers<'_>,
+) -> (Condition, Option<Condition>) {
+    if verdict.vips.iter().all(|vip| !vip.is_new) {
+        return service_conditions(service, verdict, announcers);
+    }
+    // Only the leader knows which addresses wait for the end of a `reuseDelay`.
+    let mut eips = verdict.vips.iter().filter_map(|vip| snapshot.eips.get(vip.eip.as_ref()?));
+    let may_wait = eips.any(|eip| !eip.reuse_delay.is_zero());
+    let waits = [Reason::AddressReserved, Reason::NoFreeAddress, Reason::QuotaExceeded];
+    let shown =
+        service.condition(ADDRESS_ASSIGNED).filter(|shown| may_wait && waits.contains(&Reason::named(&shown.reason)));
+    (shown.cloned().unwrap_or_else(not_written), None)
+}
+
+fn not_written() -> Condition {
+    let message = "the controller has not written its address yet".to_owned();
+    condition(ADDRESS_ASSIGNED, ConditionStatus::False, Reason::StatusNotWritten.name(), message)
+}
+
+/// The part of the controller's memory that the objects show.
+pub(crate) fn visible_overlay(snapshot: &Snapshot) -> Overlay {
+    let shows =
+        |service: &Service, reason: Reason| service.condition(ADDRESS_ASSIGNED).map(|shown| shown.reason == reason);
+    let shows_conflict = |address: &IpAddr| {
+        let mut eips = snapshot.eips.values().filter(|eip| eip.spans(*address));
+        eips.any(|eip| eip.status.conditions.iter().any(|shown| shown.kind == Reason::AddressConflict))
+    };
+    let mut conflicts = reported_conflicts(snapshot);
+    conflicts.retain(|address, _| shows_conflict(address));
+    let contended = snapshot.services.values().filter(|service| shows(service, Reason::WritesReverted) == Some(true));
+    let waited = snapshot.services.values().filter(|service| shows(service, Reason::WaitingForEip) == Some(false));
+    Overlay {
+        contended: contended.map(|service| (service.id.clone(), service.status_writer.clone())).collect(),
+        waited: waited.map(|service| service.id.clone()).collect(),
+        conflicts,
+        ..Overlay::default()
+    }
+}

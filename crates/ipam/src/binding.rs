@@ -1,0 +1,37 @@
+//! The namespaces and Services to which an Eip is bound, and the order of Eips.
+
+use std::cmp::Ordering;
+
+use ironlb_model::{Eip, NamespaceName, Service, Snapshot};
+
+/// Orders Eips by priority, then by name.
+#[must_use]
+pub fn by_priority(a: &Eip, b: &Eip) -> Ordering {
+    (a.priority, &a.name).cmp(&(b.priority, &b.name))
+}
+
+/// True if the Eip is only for certain namespaces or Services.
+pub(crate) fn is_bound(eip: &Eip) -> bool {
+    has_namespaces(eip) || eip.service_selector.is_some()
+}
+
+fn has_namespaces(eip: &Eip) -> bool {
+    !eip.namespaces.is_empty() || !eip.namespace_selector.is_empty()
+}
+
+/// True if the Eip serves this namespace: the Eip lists it, selects its labels, or has no limit.
+pub(crate) fn matches_namespace(eip: &Eip, namespace: &NamespaceName, snapshot: &Snapshot) -> bool {
+    let has_labels = || {
+        let labels = snapshot.namespaces.get(namespace).map(|n| &n.labels);
+        !eip.namespace_selector.is_empty()
+            && eip
+                .namespace_selector
+                .iter()
+                .all(|(key, value)| labels.is_some_and(|l| l.get(key) == Some(value.as_str())))
+    };
+    !has_namespaces(eip) || eip.namespaces.contains(namespace) || has_labels()
+}
+
+pub(crate) fn matches_service(eip: &Eip, service: &Service) -> bool {
+    eip.service_selector.as_ref().is_none_or(|selector| selector.matches(&service.labels))
+}

@@ -1,0 +1,577 @@
+//! Why a Service has no address, or another one than it requests, or an address with a problem.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ironlb_model::{
+    Announcement, EipName, IpFamily, MacAddr, NamespaceName, NodeName, OtherLoadBalancer, Port, Reason, RequestSource,
+    Service, ServiceId, Sharing, Transport,
+};
+
+use crate::in_use::User;
+
+/// Another Service, in a message to the owner of one. The message names it only if both are in one namespace: a tenant must not learn
+/// about the Services of others.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct OtherService {
+    id: ServiceId,
+    is_named: bool,
+}
+
+impl OtherService {
+    /// The Service with this id, for the owner of `reader`.
+    #[must_use]
+    pub fn new(id: ServiceId, reader: &Service) -> Self {
+        Self { is_named: id.namespace == reader.id.namespace, id }
+    }
+}
+
+impl fmt::Display for OtherService {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_named { write!(f, "Service {}", self.id) } else { f.write_str("a Service of another namespace") }
+    }
+}
+
+/// Why a Service has no address, or another one than it requests, or an address with a problem.
+///
+/// `Display` is the message for users: what is
+/// wrong, and what to do.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// No Eip serves the Service, and the Service names none.
+    NoEip { family: IpFamily },
+    /// No Eip has the protocol that the Service requests.
+    NoEipForProtocol { protocol: Announcement, family: IpFamily },
+    /// The Eip that the Service names does not exist.
+    EipNotFound { eip: EipName },
+    /// The Service had this address before it was restored, and no Eip has the address yet.
+    WaitingForEip { address: IpAddr },
+    /// The Eip that the Service names is being deleted.
+    EipDeleting { eip: EipName },
+    /// The Eip has `spec.disable: true`.
+    EipDisabled { eip: EipName },
+    /// A field of the Eip about its addresses has an error.
+    EipUnreadable { eip: EipName },
+    /// The Eip enforces its namespaces and selectors, and they do not match the Service.
+    EipNotForService { eip: EipName },
+    /// Every address of the Eip is also in the older Eip `first`.
+    EipInOverlap { eip: EipName, first: EipName },
+    /// Every address of the Eips that were tried, in this order, is in use.
+    ///
+    /// `used` and `total` count the addresses without a reservation. An address that must wait for the end of `reuseDelay` counts as used.
+    /// `reserved` counts the reserved addresses, held or not. The numbers change only with the Eips: thousands of Services may wait, and
+    /// each Service gets an Event when the message changes. `reporters` are nodes whose Speakers report addresses of the Eips as used.
+    EipFull {
+        eips: Vec<EipName>,
+        used: u128,
+        total: u128,
+        reserved: u128,
+        reuse_delayed: bool,
+        in_conflict: bool,
+        reporters: Vec<NodeName>,
+    },
+    /// The namespace has as many addresses of the Eip as `spec.quota` allows. With `reuse_delayed`, released addresses count too.
+    QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64, reuse_delayed: bool },
+    /// The Eip has no address of this family.
+    WrongFamily { eip: EipName, family: IpFamily },
+    /// The Service requests this text, which is not an address.
+    RequestUnreadable { text: String },
+    /// The requested address is of a family that the Service does not have.
+    RequestWrongFamily { address: IpAddr },
+    /// The requested address is not in the Eip that the Service names.
+    RequestOutsideEip { address: IpAddr, eip: EipName },
+    /// The requested address is in no Eip.
+    RequestOutsideEveryEip { address: IpAddr },
+    /// The Eip never gives out the requested address.
+    RequestExcluded { address: IpAddr, eip: EipName },
+    /// The cluster or its network uses the address.
+    AddressInUse { address: IpAddr, by: User },
+    /// The requested address is also in the older Eip `first`.
+    RequestInOverlap { address: IpAddr, eip: EipName, first: EipName },
+    /// The requested address is reserved for other Services by the entry `index` of the Eip's `spec.reservations`.
+    Reserved { address: IpAddr, eip: EipName, index: usize },
+    /// Another Service released the requested address, and `spec.reuseDelay` is not over.
+    ReuseDelayed { address: IpAddr, eip: EipName, by: OtherService, delay: Duration },
+    /// A host outside the cluster uses the requested address.
+    InConflict { address: IpAddr, eip: EipName, mac: MacAddr, node: NodeName },
+    /// Another Service holds the requested address and uses the same port. `port` is none where ironlb does not serve the other Service.
+    RequestTaken { address: IpAddr, by: OtherService, port: Option<Port> },
+    /// Another Service holds the requested address, and the Eip does not let them share.
+    SharingForbidden { address: IpAddr, by: OtherService, sharing: Sharing },
+    /// Another Service holds the requested address and does not consent to share it.
+    SharingNotRequested { address: IpAddr, by: OtherService },
+    /// Sharing the requested address would change where the first Service is announced.
+    SharingWouldMoveOwner { address: IpAddr, by: OtherService },
+    /// The status has an address that ironlb did not allocate.
+    HeldByOther { address: IpAddr, by: Option<OtherLoadBalancer> },
+    /// Another load balancer serves the Service as well, because the Service has no class. `class` is ironlb's.
+    OtherLoadBalancer { other: OtherLoadBalancer, class: String },
+    /// These workloads of OpenELB still run in the cluster.
+    OpenElbRunning { what: Vec<String> },
+    /// These objects of OpenELB were found after ironlb had taken over. OpenELB serves the Services with its annotation, too.
+    OpenElbAfterTakeOver { what: Vec<String> },
+    /// Another controller changes the status back every time. `by` is that controller's name in `managedFields`.
+    StatusContended { by: Option<String> },
+    /// The settings no longer select the Service, which has this `spec.loadBalancerClass`.
+    NotSelected { class: Option<String> },
+    /// The held address is no longer in any Eip.
+    PoolMissing { address: IpAddr },
+    /// The held address is no longer in the spec of its Eip.
+    HeldOutsideEip { address: IpAddr, eip: EipName },
+    /// The cluster or its network uses the held address.
+    HeldInUse { address: IpAddr, by: User },
+    /// The held address is in `eip`, and the Service names another Eip.
+    HeldInOtherEip { address: IpAddr, eip: Option<EipName>, named: EipName },
+    /// The held address is reserved for other Services.
+    HeldAgainstReservation { address: IpAddr, eip: EipName, index: usize },
+    /// OpenELB 0.5 gave the address that `spec.loadBalancerIP` requests. There that field counted before the annotation, which requests
+    /// `requested`.
+    HeldByOlderRule { address: IpAddr, requested: IpAddr },
+    /// An annotation of another load balancer requests `requested`. The Service had it, and another address, before ironlb read both.
+    RequestIgnored { by: RequestSource, requested: Vec<IpAddr> },
+    /// Two fields request different things.
+    RequestsDisagree { counts: RequestSource, ignored: RequestSource },
+    /// Another Service has the same address, and the two cannot share it.
+    SharedClash { address: IpAddr, with: OtherService, port: Option<Port> },
+    /// The Service shares its address with another one. Today's rules would not allow this.
+    SharedByOlderRule { address: IpAddr, with: OtherService },
+    /// Another Service lists the held address in `spec.externalIPs`.
+    VipInExternalIps { address: IpAddr, by: OtherService },
+    /// The Service lists the vip of another Service in `spec.externalIPs`.
+    ExternalIpTaken { address: IpAddr, by: OtherService },
+    /// The Service lists an address of an Eip in `spec.externalIPs`, and requests no address.
+    ExternalIpNotAnnounced { address: IpAddr, eip: EipName },
+    /// The Service wants addresses of two families and got none of this family.
+    SecondFamilyMissing { family: IpFamily, because: Box<Self> },
+}
+
+impl Cause {
+    /// The row of this case in the table of reasons.
+    #[must_use]
+    pub fn reason(&self) -> Reason {
+        match self {
+            Self::NoEip { .. }
+            | Self::NoEipForProtocol { .. }
+            | Self::EipNotForService { .. }
+            | Self::WrongFamily { .. } => Reason::NoMatchingEip,
+            Self::EipNotFound { .. } => Reason::EipNotFound,
+            Self::WaitingForEip { .. } => Reason::WaitingForEip,
+            Self::EipDeleting { .. } | Self::EipDisabled { .. } | Self::EipUnreadable { .. } => Reason::EipUnavailable,
+            Self::EipInOverlap { .. } | Self::RequestInOverlap { .. } => Reason::EipOverlap,
+            Self::EipFull { .. } => Reason::NoFreeAddress,
+            Self::QuotaExceeded { .. } => Reason::QuotaExceeded,
+            Self::RequestUnreadable { .. } | Self::RequestWrongFamily { .. } => Reason::InvalidField,
+            Self::RequestOutsideEip { .. } | Self::RequestOutsideEveryEip { .. } | Self::RequestExcluded { .. } => {
+                Reason::RequestedAddressNotInEip
+            }
+            Self::AddressInUse { .. } | Self::HeldInUse { .. } => Reason::AddressInUse,
+            Self::Reserved { .. } | Self::ReuseDelayed { .. } => Reason::AddressReserved,
+            Self::InConflict { .. } => Reason::AddressConflict,
+            Self::RequestTaken { .. }
+            | Self::SharingForbidden { .. }
+            | Self::SharingNotRequested { .. }
+            | Self::SharingWouldMoveOwner { .. } => Reason::AddressTaken,
+            Self::HeldByOther { .. } | Self::OtherLoadBalancer { .. } => Reason::OtherLoadBalancer,
+            Self::OpenElbRunning { .. } | Self::OpenElbAfterTakeOver { .. } => Reason::OpenElbRunning,
+            Self::StatusContended { .. } => Reason::WritesReverted,
+            Self::NotSelected { .. } => Reason::NotSelected,
+            Self::PoolMissing { .. } | Self::HeldOutsideEip { .. } => Reason::AddressNotInEip,
+            Self::HeldInOtherEip { .. }
+            | Self::RequestIgnored { .. }
+            | Self::RequestsDisagree { .. }
+            | Self::ExternalIpNotAnnounced { .. } => Reason::RequestIgnored,
+            Self::HeldAgainstReservation { .. } => Reason::ReservationHeld,
+            Self::HeldByOlderRule { .. } => Reason::ConflictingRequests,
+            Self::SharedClash { .. } => Reason::PortConflict,
+            Self::SharedByOlderRule { .. } => Reason::SharingNotAllowed,
+            Self::VipInExternalIps { .. } | Self::ExternalIpTaken { .. } => Reason::ExternalIpConflict,
+            Self::SecondFamilyMissing { because, .. } => because.reason(),
+        }
+    }
+
+    /// The message for the owner of this Service. It names the annotation for the Eip that the Service uses.
+    #[must_use]
+    pub fn message(&self, service: &Service) -> String {
+        let text = self.to_string();
+        let own = service.foreign_eip_source().and_then(RequestSource::annotation);
+        own.filter(|_| !matches!(self, Self::RequestsDisagree { .. }))
+            .map(|own| text.replace(WANTED_EIP, own))
+            .unwrap_or(text)
+    }
+
+    /// True if the reason is about one of these held addresses.
+    pub(crate) fn is_about(&self, addresses: &[IpAddr]) -> bool {
+        match self {
+            Self::PoolMissing { address }
+            | Self::HeldOutsideEip { address, .. }
+            | Self::HeldInUse { address, .. }
+            | Self::HeldInOtherEip { address, .. }
+            | Self::HeldAgainstReservation { address, .. }
+            | Self::HeldByOlderRule { address, .. }
+            | Self::SharedClash { address, .. }
+            | Self::SharedByOlderRule { address, .. } => addresses.contains(address),
+            _ => false,
+        }
+    }
+
+    /// The Service that the message does not name. Show it only to users who may read all namespaces.
+    #[must_use]
+    pub fn unnamed(&self) -> Option<&ServiceId> {
+        match self {
+            Self::ReuseDelayed { by: other, .. }
+            | Self::RequestTaken { by: other, .. }
+            | Self::SharingForbidden { by: other, .. }
+            | Self::SharingNotRequested { by: other, .. }
+            | Self::SharingWouldMoveOwner { by: other, .. }
+            | Self::VipInExternalIps { by: other, .. }
+            | Self::ExternalIpTaken { by: other, .. }
+            | Self::SharedClash { with: other, .. }
+            | Self::SharedByOlderRule { with: other, .. } => Some(&other.id).filter(|_| !other.is_named),
+            _ => None,
+        }
+    }
+
+    /// True if the reason can disappear when a `reuseDelay` ends.
+    pub(crate) fn may_end_with_reuse_delay(&self) -> bool {
+        match self {
+            Self::ReuseDelayed { .. } => true,
+            Self::EipFull { reuse_delayed, .. } | Self::QuotaExceeded { reuse_delayed, .. } => *reuse_delayed,
+            Self::SecondFamilyMissing { because, .. } => because.may_end_with_reuse_delay(),
+            _ => false,
+        }
+    }
+
+    pub(crate) fn is_wait_for_eip(&self) -> bool {
+        match self {
+            Self::SecondFamilyMissing { because, .. } => because.is_wait_for_eip(),
+            _ => matches!(self, Self::WaitingForEip { .. }),
+        }
+    }
+
+    /// True if the allocation failed before an Eip was chosen. OpenELB has another Event for these cases.
+    #[must_use]
+    pub fn is_choice_of_eip(&self) -> bool {
+        matches!(
+            self,
+            Self::NoEip { .. }
+                | Self::NoEipForProtocol { .. }
+                | Self::EipNotFound { .. }
+                | Self::WaitingForEip { .. }
+                | Self::RequestUnreadable { .. }
+                | Self::RequestOutsideEveryEip { .. }
+        )
+    }
+}
+
+/// The annotation that names an Eip, for messages.
+const WANTED_EIP: &str = "eip.openelb.kubesphere.io/v1alpha2";
+
+const ALLOW_NODE_ADDRESS: &str = "to use it on purpose, list it singly in spec.address of the Eip and set spec.allowNodeAddresses: true (docs/eip.md has the risks)";
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoEip { family } => write!(
+                f,
+                "no Eip serves this Service: there is no Eip, or each one is bound to other Services or has spec.autoAssign: \
+                 false; create an Eip with {family} addresses, or name an Eip in annotation {WANTED_EIP}"
+            ),
+            Self::NoEipForProtocol { protocol, family } => write!(
+                f,
+                "no Eip with protocol {protocol} has {family} addresses; create one, or name an Eip in annotation {WANTED_EIP}"
+            ),
+            Self::EipNotFound { eip } => {
+                write!(f, "Eip {eip} does not exist; create it, or correct annotation {WANTED_EIP}")
+            }
+            Self::WaitingForEip { address } => write!(
+                f,
+                "this Service had {address} before its status was lost, and waits for up to {} minutes for an Eip with this address; create \
+                 the Eip, or remove annotation ironlb.io/allocation to get another address now",
+                crate::overlay::RESTORE_WAIT.as_secs() / 60
+            ),
+            Self::EipDeleting { eip } => write!(
+                f,
+                "Eip {eip} is being deleted; name another Eip in annotation {WANTED_EIP}"
+            ),
+            Self::EipDisabled { eip } => write!(
+                f,
+                "Eip {eip} has spec.disable: true; set it to false, or use another Eip"
+            ),
+            Self::EipUnreadable { eip } => write!(
+                f,
+                "spec.address, spec.exclude or spec.reservations of Eip {eip} has an error, so the Eip gives out no address; the \
+                 conditions of the Eip say what to correct"
+            ),
+            Self::EipNotForService { eip } => write!(
+                f,
+                "Eip {eip} has spec.enforceSelectors: true, and its namespaces or selectors do not match this Service; change \
+                 spec.namespaces, spec.namespaceSelector or spec.serviceSelector of the Eip, or use another Eip"
+            ),
+            Self::EipInOverlap { eip, first } => write!(
+                f,
+                "every address of Eip {eip} is also in the older Eip {first}; remove the addresses from one of the two"
+            ),
+            Self::EipFull { eips, used, total, reserved, reuse_delayed, in_conflict, reporters } => {
+                let names: Vec<&str> = eips.iter().map(EipName::as_str).collect();
+                write!(f, "no free address: {used} of {total} in use in Eip {}", names.join(", "))?;
+                if *reuse_delayed {
+                    f.write_str(" or released a short time ago (spec.reuseDelay)")?;
+                }
+                if *in_conflict {
+                    f.write_str(" or used by a host outside the cluster (condition AddressConflict)")?;
+                }
+                if *reserved > 0 {
+                    write!(f, ", {reserved} more reserved (spec.reservations)")?;
+                }
+                if !reporters.is_empty() {
+                    let nodes: Vec<String> = reporters.iter().map(|node| format!("node {node}")).collect();
+                    write!(f, "; some addresses are not given out because of the report of {} (kubectl get speakers)", nodes.join(", "))?;
+                }
+                f.write_str("; enlarge spec.address, or delete a Service that has one of the addresses")
+            }
+            Self::QuotaExceeded { eip, namespace, used, limit, reuse_delayed } => write!(
+                f,
+                "namespace {namespace} has {used} {} of Eip {eip}{}, and the Eip allows {limit}; delete a Service, share an \
+                 address, or raise spec.quota.addressesPerNamespace of the Eip",
+                if *used == 1 { "address" } else { "addresses" },
+                if *reuse_delayed { ", counting those that it released a short time ago (spec.reuseDelay)" } else { "" }
+            ),
+            Self::WrongFamily { eip, family } => write!(
+                f,
+                "Eip {eip} has no {family} address; add some to its spec.address, or name another Eip in annotation {WANTED_EIP}"
+            ),
+            Self::RequestUnreadable { text } => write!(
+                f,
+                "the requested address {text:?} is not an IP address; write one address, or one of each family with a comma \
+                 between them"
+            ),
+            Self::RequestWrongFamily { address } => write!(
+                f,
+                "the requested address {address} is {}, which this Service does not have; change spec.ipFamilies and \
+                 spec.ipFamilyPolicy, or request another address",
+                IpFamily::of(*address)
+            ),
+            Self::RequestOutsideEip { address, eip } => write!(
+                f,
+                "the requested address {address} is not in Eip {eip}; request an address of this Eip, or name another Eip in \
+                 annotation {WANTED_EIP}"
+            ),
+            Self::RequestOutsideEveryEip { address } => write!(
+                f,
+                "the requested address {address} is in no Eip; request another address, or add this one to spec.address of an Eip"
+            ),
+            Self::RequestExcluded { address, eip } => write!(
+                f,
+                "Eip {eip} excludes the requested address {address} (spec.exclude or spec.avoidBuggyIPs); request another address"
+            ),
+            Self::AddressInUse { address, by } => write!(
+                f,
+                "no Service can have {address}, because it is {by}; request another address, or {}",
+                if by.is_node() { ALLOW_NODE_ADDRESS } else { "add addresses to the Eip" }
+            ),
+            Self::RequestInOverlap { address, eip, first } => write!(
+                f,
+                "the requested address {address} is in Eip {eip} and in the older Eip {first}; name Eip {first}, or remove the \
+                 address from one of the two"
+            ),
+            Self::Reserved { address, eip, index } => write!(
+                f,
+                "the requested address {address} is reserved for other Services in Eip {eip} (spec.reservations[{index}]); request \
+                 another address"
+            ),
+            Self::ReuseDelayed { address, eip, by, delay } if *delay == Duration::MAX => write!(
+                f,
+                "{by} released the requested address {address}, and spec.reuseDelay of Eip {eip} has an error; correct it, or \
+                 request another address"
+            ),
+            Self::ReuseDelayed { address, eip, by, delay } => write!(
+                f,
+                "{by} released the requested address {address}, and Eip {eip} blocks it for {} s (spec.reuseDelay); this Service \
+                 gets the address afterwards",
+                delay.as_secs()
+            ),
+            Self::InConflict { address, eip, mac, node } => write!(
+                f,
+                "a host outside the cluster with MAC address {mac} uses the requested address {address} of Eip {eip}, as node \
+                 {node} reports; give that host another address, and this Service gets the address five minutes later, or request \
+                 another address"
+            ),
+            Self::RequestTaken { address, by, port: Some(port) } => write!(
+                f,
+                "{by} has the requested address {address} and uses {} as well; request another address, or change a port",
+                PortText(*port, by)
+            ),
+            Self::RequestTaken { address, by, port: None } => write!(
+                f,
+                "{by}, which ironlb does not serve, has the requested address {address}; request another address"
+            ),
+            Self::SharingForbidden { address, by, sharing: Sharing::Namespace } => write!(
+                f,
+                "{by} has the requested address {address}, and the Eip lets only Services of one namespace share; request another \
+                 address, or set spec.sharing of the Eip to Cluster"
+            ),
+            Self::SharingForbidden { address, by, .. } => write!(
+                f,
+                "{by} has the requested address {address}, and the Eip does not allow sharing; request another address"
+            ),
+            Self::SharingNotRequested { address, by } => write!(
+                f,
+                "{by} has the requested address {address} and does not offer to share it; request it on both Services or give both the \
+                 same sharing key, or request another address"
+            ),
+            Self::SharingWouldMoveOwner { address, by } => write!(
+                f,
+                "{by} has the requested address {address}, and sharing could change which node announces it; give both Services \
+                 the same externalTrafficPolicy (and for Local the same selector), or request another address"
+            ),
+            Self::HeldByOther { address, by: Some(other) } => write!(
+                f,
+                "the status has {address}, and {other} serves this Service, so ironlb does not change or announce the address; to hand it \
+                 over, create an Eip with the address and remove {}",
+                other.product.name()
+            ),
+            Self::HeldByOther { address, by: None } => write!(
+                f,
+                "the status has {address}, which ironlb did not allocate and no Eip gives out, so ironlb does not change the \
+                 status; remove the address once no other load balancer serves this Service, or add it to an Eip (the address of a node \
+                 also needs spec.allowNodeAddresses)"
+            ),
+            Self::OtherLoadBalancer { other, class } => write!(
+                f,
+                "{other} serves this Service as well, because the Service has no class or a class of that load balancer, so ironlb gives it no new \
+                 address; delete the Service and create it again with spec.loadBalancerClass: {class}, or remove {name}, or limit {name} to \
+                 a class: {limit}",
+                name = other.product.name(),
+                limit = other.product.limit()
+            ),
+            Self::OpenElbRunning { what } => write!(
+                f,
+                "OpenELB is still in this cluster, so ironlb only observes; remove {} (docs/migration-from-openelb.md says how), and ironlb \
+                 takes the addresses over as they are",
+                what.join(", ")
+            ),
+            Self::OpenElbAfterTakeOver { what } => write!(
+                f,
+                "ironlb found OpenELB after it had taken over, so ironlb still announces all addresses, but gives no new one to a Service \
+                 with annotation lb.kubesphere.io/v1alpha1; remove {}, or uninstall ironlb to go back (docs/migration-from-openelb.md says \
+                 how)",
+                what.join(", ")
+            ),
+            Self::StatusContended { by: Some(by) } => write!(
+                f,
+                "{by} keeps changing the status back, so ironlb waits for up to ten minutes before it writes the address again; let only \
+                 one of the two serve this Service"
+            ),
+            Self::StatusContended { by: None } => f.write_str(
+                "another controller keeps clearing the status, so ironlb waits for up to ten minutes before it writes the address again; \
+                 stop that controller (often that of a former load balancer; the audit log of the API server has its name), and restart \
+                 ironlb's controller to end the wait",
+            ),
+            Self::NotSelected { class } => write!(
+                f,
+                "ironlb's settings no longer select this Service, and it keeps its address; {}, or hand the Service to another load \
+                 balancer (docs/other-load-balancers.md says how)",
+                class.as_ref().map_or_else(
+                    || "set the chart value serviceSelection to all".to_owned(),
+                    |class| format!("add {class} to the chart value loadBalancerClass")
+                )
+            ),
+            Self::PoolMissing { address } => write!(
+                f,
+                "{address} is no longer in any Eip, and this Service keeps it; create an Eip with the address, so that you decide \
+                 how it is announced"
+            ),
+            Self::HeldOutsideEip { address, eip } => write!(
+                f,
+                "{address} is no longer in spec.address of Eip {eip}, and this Service keeps it; add it again, or request another \
+                 address"
+            ),
+            Self::HeldInUse { address, by } if by.is_node() => write!(
+                f,
+                "{address} is {by}, and the Service keeps the address; request another address, or {ALLOW_NODE_ADDRESS}"
+            ),
+            Self::HeldInUse { address, by } => write!(
+                f,
+                "{address} is {by}, so clients may not reach this Service, and the Service keeps the address; request another \
+                 address"
+            ),
+            Self::HeldInOtherEip { address, eip, named } => write!(
+                f,
+                "{address} is in {}, but this Service names Eip {named}, and the Service keeps the address; to move it, remove \
+                 annotation {WANTED_EIP} and then set it again; to keep it, name the Eip that has it",
+                eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"))
+            ),
+            Self::HeldAgainstReservation { address, eip, index } => write!(
+                f,
+                "{address} is reserved for other Services in Eip {eip} (spec.reservations[{index}]), and this Service keeps it; \
+                 request another address to release it"
+            ),
+            Self::HeldByOlderRule { address, requested } => write!(
+                f,
+                "OpenELB 0.5 gave {address}, because spec.loadBalancerIP requests it, and this Service keeps it; the annotation \
+                 requests {requested}: remove one of the two requests"
+            ),
+            Self::RequestIgnored { by, requested } => write!(
+                f,
+                "{by} requests {}, but the Service had another address before ironlb read this annotation, and keeps it; correct the \
+                 annotation, or to move the Service, remove the annotation and then set it again",
+                requested.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
+            ),
+            Self::RequestsDisagree { counts, ignored } => {
+                write!(f, "{counts} counts, and {ignored} requests something else; remove one of the two")
+            }
+            Self::SharedClash { address, with, port: Some(port) } => write!(
+                f,
+                "{with} also has {address} and uses {} as well, so clients reach only one of the two; change a port, or request \
+                 another address",
+                PortText(*port, with)
+            ),
+            Self::SharedClash { address, with, port: None } => write!(
+                f,
+                "{with} also has {address}, and the two cannot share it; give both Services the same externalTrafficPolicy (and \
+                 for Local the same selector), or request another address"
+            ),
+            Self::SharedByOlderRule { address, with } => write!(
+                f,
+                "{with} also has {address}, and today's rules would not allow this; both keep the address: request it on both \
+                 Services and let spec.sharing of the Eip allow them to share, or request another address"
+            ),
+            Self::VipInExternalIps { address, by } => write!(
+                f,
+                "{by} lists {address} in spec.externalIPs, so it may get the traffic of this Service; remove the entry, or ask an \
+                 administrator, for whom ironlb explain names that Service"
+            ),
+            Self::ExternalIpTaken { address, by } => write!(
+                f,
+                "spec.externalIPs lists {address}, which is the address of {by}, so its clients may reach this Service; remove the entry"
+            ),
+            Self::ExternalIpNotAnnounced { address, eip } => write!(
+                f,
+                "spec.externalIPs lists {address} of Eip {eip}, but that is no request, so ironlb does not announce {address}; to get it, \
+                 set annotation eip.openelb.kubesphere.io/v1alpha1: {address} and remove the entry"
+            ),
+            Self::SecondFamilyMissing { family, because } => write!(f, "no {family} address: {because}"),
+        }
+    }
+}
+
+/// A port that two Services use, like `port 80/TCP`. The ports of Services in other namespaces are not shown.
+struct PortText<'a>(Port, &'a OtherService);
+
+impl fmt::Display for PortText<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.1.is_named {
+            return f.write_str("one of the ports of this Service");
+        }
+        let transport = match self.0.transport {
+            Transport::Tcp => "TCP",
+            Transport::Udp => "UDP",
+            Transport::Sctp => "SCTP",
+        };
+        write!(f, "port {}/{transport}", self.0.number)
+    }
+}
+
+#[cfg(test)]
+mod tests;

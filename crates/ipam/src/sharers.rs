@@ -1,0 +1,105 @@
+//! The holders of a shared address, kept so that a new Service is compared with only a few of them. `sharing.rs` has the rules.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_model::well_known::annotation::WANTED_ADDRESS;
+use ironlb_model::{
+    ADDRESS_ASSIGNED, OptIn, Port, Reason, RequestSource, Service, ServiceId, Settings, TrafficPolicy, WallTime,
+};
+
+use crate::selection::check_ours;
+
+/// True if the same nodes can announce an address for both Services.
+pub(crate) fn have_same_nodes(a: &Service, b: &Service) -> bool {
+    a.traffic_policy == b.traffic_policy
+        && (a.traffic_policy == TrafficPolicy::Cluster || a.selector == b.selector && a.id.namespace == b.id.namespace)
+}
+
+/// A Service is compared with each of this many holders of its address. Chosen: few addresses have more.
+pub(crate) const COMPARED: usize = 16;
+
+/// The holders of a shared address with which a Service is compared. A tenant can put thousands of Services on one address, so a plan
+/// cannot compare all pairs.
+///
+/// Of the holders after the first [`COMPARED`], some stand for all: if a Service cannot share with a holder, it cannot share with one of
+/// [`Sharers::compared_with`].
+#[derive(Debug, Default)]
+pub(crate) struct Sharers<'a> {
+    ids: BTreeSet<&'a ServiceId>,
+    first: Vec<&'a Service>,
+    /// For each rule of sharing except that of ports: a later holder that breaks the rule, or differs from the first holder.
+    unlike: [Option<&'a Service>; 6],
+    /// The later holders that use each port. Two are enough, because one may be the Service that asks.
+    ports: BTreeMap<Port, [Option<&'a Service>; 2]>,
+}
+
+impl<'a> Sharers<'a> {
+    pub(crate) fn new(address: IpAddr, mut holders: Vec<&'a Service>, settings: &Settings) -> Self {
+        // Each holder must be compared with the one that came first.
+        if holders.len() > COMPARED {
+            holders.sort_by_cached_key(|holder| order(holder));
+        }
+        let mut sharers = Self::default();
+        for holder in holders {
+            sharers.add(address, holder, settings);
+        }
+        sharers
+    }
+
+    /// Adds a holder. Returns false if the Service is a holder already.
+    pub(crate) fn add(&mut self, address: IpAddr, service: &'a Service, settings: &Settings) -> bool {
+        if !self.ids.insert(&service.id) {
+            return false;
+        }
+        let Some(first) = self.first.first().filter(|_| self.first.len() == COMPARED) else {
+            self.first.push(service);
+            return true;
+        };
+        let differences = [
+            check_ours(service, settings).is_err(),
+            !service.requested.contains(&address),
+            !offers_without_key(service),
+            service.sharing_key() != first.sharing_key(),
+            service.id.namespace != first.id.namespace,
+            !have_same_nodes(service, first),
+        ];
+        for (unlike, differs) in self.unlike.iter_mut().zip(differences) {
+            *unlike = unlike.or(differs.then_some(service));
+        }
+        for port in &service.ports {
+            if let Some(free) = self.ports.entry(*port).or_default().iter_mut().find(|user| user.is_none()) {
+                *free = Some(service);
+            }
+        }
+        true
+    }
+
+    /// The other holders with which this Service is compared. Their number has a limit.
+    pub(crate) fn compared_with(&self, service: &Service) -> impl Iterator<Item = &'a Service> {
+        let is_other = |holder: &&'a Service| holder.id != service.id;
+        let same_port =
+            service.ports.iter().filter_map(|port| self.ports.get(port)).flatten().flatten().copied().find(is_other);
+        self.first.iter().chain(self.unlike.iter().flatten()).copied().filter(is_other).chain(same_port)
+    }
+}
+
+/// True if the Service has one of OpenELB's annotations. In OpenELB a request of an address was also an offer to share it. In MetalLB and
+/// Cilium only a key is.
+pub(crate) fn offers_without_key(service: &Service) -> bool {
+    let source = service.request_source.and_then(RequestSource::annotation);
+    service.sharing_key().is_none() && (service.opt_in == OptIn::Ours || source == Some(WANTED_ADDRESS))
+}
+
+/// True if the condition says that no other Service shares the address.
+pub(crate) fn has_reason_assigned(service: &Service) -> bool {
+    has_reason(service, Reason::Assigned)
+}
+
+pub(crate) fn has_reason(service: &Service, reason: Reason) -> bool {
+    service.condition(ADDRESS_ASSIGNED).is_some_and(|c| c.reason == reason)
+}
+
+pub(crate) fn order(service: &Service) -> (bool, WallTime, &ServiceId) {
+    (!has_reason_assigned(service), service.created, &service.id)
+}

@@ -1,0 +1,88 @@
+//! The inputs and outputs of a [`Lan`](crate::Lan).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::time::Duration;
+
+use ironlb_model::{Candidacy, Carrier, MacAddr, NodeName, Timestamp};
+
+use crate::hello::Hello;
+use crate::notice::Notice;
+use crate::timing::Timing;
+
+/// The fixed facts about this speaker.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Config {
+    /// This node.
+    pub node: NodeName,
+    /// A random number for each start of a speaker.
+    pub incarnation: u64,
+    /// The time from 1970 to the start of the node's clock. With it, sequence numbers also grow over a reboot.
+    pub boot_time: Duration,
+    /// How often hellos are sent.
+    pub timing: Timing,
+}
+
+/// The state of the interface, and of the node's link to the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Link {
+    /// True if the interface can send.
+    pub is_up: bool,
+    /// The kernel's index of the interface.
+    pub index: u32,
+    /// The IPv4 address.
+    pub ipv4: Option<Ipv4Addr>,
+    /// The link-local IPv6 address.
+    pub ipv6: Option<Ipv6Addr>,
+    /// Other hosts that should always answer.
+    pub gateways: BTreeSet<IpAddr>,
+    /// See [`Health::carrier`](ironlb_model::Health::carrier).
+    pub cluster_carrier: Carrier,
+    /// When the speaker's objects were last known to be current. `None` while they are.
+    pub stale_since: Option<Timestamp>,
+}
+
+/// Another node with an interface on the LAN, by its Speaker object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Expected {
+    /// The node.
+    pub node: NodeName,
+    /// Its address on the LAN.
+    pub address: Option<IpAddr>,
+    /// True if Kubernetes shows that its speaker runs.
+    pub is_alive: bool,
+    /// True if this node has its key.
+    pub has_key: bool,
+    /// True if it reports hellos on the LAN. The report can come later than the first claim.
+    pub sends_hellos: bool,
+}
+
+/// The result of the election for one LAN.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Election {
+    /// The vips that this node may own. It stops answering for all others.
+    pub candidacies: BTreeMap<IpAddr, Candidacy>,
+    /// The vips to probe before the first answer: by the snapshot, no node has announced them yet. The snapshot can be late.
+    pub new: BTreeSet<IpAddr>,
+    /// True if an Eip needs this LAN. Otherwise the speaker leaves the LAN when it has no claim.
+    pub is_needed: bool,
+    /// The number of LANs of this node. They share one limit for periodic probes.
+    pub lans: usize,
+}
+
+/// What to do on the interface.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Output {
+    /// Send this hello to all speakers.
+    Hello(Hello),
+    /// Probe these addresses (ARP, Neighbour Discovery). Pass each answer to [`Lan::hear_host`](crate::Lan::hear_host).
+    Probe(BTreeSet<IpAddr>),
+    /// Send gratuitous ARP or an unsolicited Neighbour Advertisement for these vips, although this node answered for them before.
+    Announce(BTreeSet<IpAddr>),
+    /// A host outside the cluster uses this new vip, so this node does not claim it.
+    Used(IpAddr, MacAddr),
+    /// The claims, the owners or the other speakers have changed.
+    Changed,
+    /// A change for the log.
+    Notice(Notice),
+}

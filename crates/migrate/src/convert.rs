@@ -1,0 +1,316 @@
+//! Converts MetalLB's objects into the values of the chart and ironlb's objects. A pure function.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ironlb_model::well_known::{BGP_CONF_NAME, LOAD_BALANCER_CLASS, USUAL_NAMESPACES};
+use ironlb_model::{Eip, IpFamily, Issue, IssueReason, Service, TrafficPolicy};
+use serde_json::{Value, json};
+
+use crate::field::{Field, Level, Note, Notes, OLD_CONFIG, Object, VALUES};
+use crate::installation::{self, Installation, Mode};
+use crate::peers::{self, Password, Peer};
+use crate::pools::{self, Aliases, Bgp, Cluster, Layer2, Pool, name, unless_empty};
+
+pub const USUAL_NAMESPACE: &str = "metallb-system";
+
+/// The kinds that describe the installation, or that only report.
+const OTHER_KINDS: [&str; 6] =
+    [VALUES, "MetalLB", "DaemonSet", "ServiceL2Status", "ServiceBGPStatus", "ConfigurationState"];
+
+#[derive(Debug)]
+pub struct Converted {
+    /// MetalLB's namespace.
+    pub namespace: String,
+    /// MetalLB serves the Services of this class, or else those without a class.
+    pub class: Option<String>,
+    pub values: Value,
+    pub objects: Vec<Value>,
+    /// The Secrets that ironlb needs, by name.
+    pub passwords: BTreeMap<String, Password>,
+    /// Errors come first. With an error, the other fields are not to be used.
+    pub notes: Vec<Note>,
+}
+
+/// Converts the objects of one installation of MetalLB.
+pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> Converted {
+    one_namespace(objects, notes);
+    let roots = distinct(objects, notes);
+    let (mut installation, Configuration { pools, peers, profiles }) = (installation::read(&roots), read(&roots));
+    let lose = |text: &str| notes.add(Level::Loss, None, text.to_owned());
+    if !installation.is_seen && !pools.is_empty() {
+        lose(
+            "MetalLB's speakers were not found, so values.yaml lacks their class and their nodes: pass their DaemonSet with -f, or the chart's values with --values",
+        );
+    }
+    if !peers.is_empty() && installation.mode != Some(Mode::Native) && installation.version.is_none() {
+        lose(
+            "MetalLB's BGP defaults depend on its mode and version, which only the speakers' DaemonSet with an image tag shows: check holdTime, ebgpMultihop, sourceAddress, localAs and localPref",
+        );
+    }
+    if installation.mode.is_none() && peers.iter().any(Peer::needs_frr) {
+        installation.mode = Some(Mode::Frr);
+    }
+    let mut written = eips(&pools, &peers, &installation, cluster);
+    written.extend(bgp(&pools, &peers, &profiles, &installation, cluster));
+    let passwords: BTreeMap<String, Password> = peers.iter().filter_map(Peer::password).collect();
+    roots.iter().for_each(lose_the_rest);
+
+    let remark = |text: &str| notes.add(Level::Remark, None, text.to_owned());
+    if pools.is_empty() && notes.sorted().iter().all(|note| note.level != Level::Error) {
+        notes.add(Level::Error, None, "found no address pool of MetalLB".to_owned());
+    }
+    if cluster.is_none_or(|cluster| cluster.services.is_none()) {
+        remark(
+            "The Services were not read, so each Eip has `sharing: Cluster`. Remove it if no two namespaces share an address",
+        );
+    }
+    let mut namespaces = roots.iter().filter_map(|root| root.object.namespace.as_deref());
+    let of_pool = pools.iter().find_map(|pool| pool.spec.object.namespace.as_deref());
+    let namespace = of_pool.or(namespaces.next()).unwrap_or_else(|| {
+        remark("No object names MetalLB's namespace. If it is not metallb-system, correct otherLoadBalancerNamespaces");
+        USUAL_NAMESPACE
+    });
+    let values = values(&installation, namespace, &passwords);
+    let namespace = namespace.to_owned();
+    Converted { namespace, class: installation.class, values, objects: written, passwords, notes: notes.sorted() }
+}
+
+/// MetalLB ignores the objects of other namespaces, where tenants may write. Files do not show which one is its own.
+fn one_namespace(objects: &[Object], notes: &Notes) {
+    let mut placed = objects.iter().filter_map(|object| Some((object.home()?, Field::root(object, notes))));
+    let Some((own, first)) = placed.next() else { return };
+    let place = first.place().map_or_else(|| "another object".to_owned(), |(file, line)| format!("{file}:{line}"));
+    for (other, root) in placed.filter(|(other, _)| *other != own) {
+        root.note(
+            Level::Error,
+            &format!("is in namespace {other}, and {place} in {own}: choose MetalLB's with --namespace"),
+        );
+    }
+}
+
+/// Each object once. The older configuration counts only if there is no newer one, as in MetalLB.
+fn distinct<'a>(objects: &'a [Object], notes: &'a Notes) -> Vec<Field<'a>> {
+    let has_new = objects.iter().any(|object| object.kind == "IPAddressPool");
+    let mut roots: Vec<Field<'a>> = Vec::new();
+    for object in objects {
+        let root = Field::root(object, notes);
+        // The conversion copies or compares these texts without a `Field`.
+        root.is_rendered(&json!([object.namespace, object.value["metadata"]["labels"]]).to_string());
+        let content = |object: &'a Object| object.value.get("spec").unwrap_or(&object.value);
+        match roots.iter().find(|other| other.object.kind == object.kind && other.object.name() == object.name()) {
+            _ if object.kind == OLD_CONFIG && has_new => root.remark("skipped, because there are IPAddressPools"),
+            Some(other) if !OTHER_KINDS.contains(&object.kind.as_str()) => {
+                if content(other.object) != content(object) {
+                    let place = other.place().map_or_else(String::new, |(file, line)| format!(" in {file}:{line}"));
+                    root.error(&format!(
+                        "differs from another one{place}: give the files of one cluster, or the result of `kubectl kustomize`"
+                    ));
+                }
+            }
+            _ => roots.push(root),
+        }
+    }
+    roots
+}
+
+#[derive(Debug, Default)]
+struct Configuration<'a> {
+    pools: Vec<Pool<'a>>,
+    peers: Vec<Peer<'a>>,
+    profiles: BTreeMap<String, Value>,
+}
+
+fn read<'a>(roots: &[Field<'a>]) -> Configuration<'a> {
+    let of_kind = |kind: &'static str| roots.iter().filter(move |root| root.object.kind == kind);
+    let named = |kind| of_kind(kind).map(|root| (root.get("metadata").get("name"), root.get("spec")));
+    let old = |key: &'static str| of_kind(OLD_CONFIG).flat_map(move |root| root.get(key).items());
+    let mut all = Configuration::default();
+
+    let listed = named("Community").flat_map(|(_, spec)| spec.get("communities").items());
+    let listed = listed.map(|item| (item.get("name").text().unwrap_or_default(), item.get("value")));
+    let aliases = listed.chain(of_kind(OLD_CONFIG).flat_map(|root| root.get("bgpCommunities").entries()));
+    let aliases: Aliases = aliases.filter_map(|(name, value)| Some((name, value.text()?))).collect();
+
+    all.pools.extend(named("IPAddressPool").map(|(name, spec)| Pool::read(&name, spec)));
+    let older = named("AddressPool").chain(old("addressPools").map(|item| (item.get("name"), item)));
+    all.pools.extend(older.map(|(name, spec)| Pool::read_old(&name, &spec, &aliases)));
+    for (_, spec) in named("L2Advertisement") {
+        let one = Layer2::read(&spec);
+        pools::advertised(&spec, &mut all.pools).into_iter().for_each(|pool| pool.layer2.push(one.clone()));
+    }
+    all.peers.extend(named("BGPPeer").map(|(named, spec)| Peer { name: name(&named), spec }));
+    all.peers.extend((1..).zip(old("peers")).map(|(number, spec)| Peer { name: format!("peer{number}"), spec }));
+    for (_, spec) in named("BGPAdvertisement") {
+        for item in spec.get("peers").items() {
+            if let Some(name) = item.text().filter(|name| all.peers.iter().all(|peer| peer.name != *name)) {
+                item.lacks(&format!("there is no peer {name}"));
+            }
+        }
+        let one = Bgp::read(&spec, &aliases);
+        pools::advertised(&spec, &mut all.pools).into_iter().for_each(|pool| pool.bgp.push(one.clone()));
+    }
+    let profiles = named("BFDProfile").chain(old("bfdProfiles").map(|item| (item.get("name"), item)));
+    all.profiles.extend(profiles.map(|(name, spec)| (name.text().unwrap_or_default(), peers::bfd(&spec))));
+    all
+}
+
+/// Notes a loss for each object and each field that the conversion has not used.
+fn lose_the_rest(root: &Field<'_>) {
+    match root.object.kind.as_str() {
+        kind if OTHER_KINDS.contains(&kind) => {}
+        // MetalLB writes one for each node.
+        "FRRConfiguration" if root.place().is_none() && root.object.name().starts_with("metallb-") => {}
+        "FRRConfiguration" | "FRR configuration" => {
+            root.lose("ironlb does not run FRR: it receives no routes, and has only the sessions of its BgpPeers");
+        }
+        OLD_CONFIG => root.lose_unknown(),
+        "IPAddressPool" | "AddressPool" | "L2Advertisement" | "BGPAdvertisement" | "BGPPeer" | "BFDProfile"
+        | "Community" => {
+            let version = root.get("apiVersion");
+            if !["v1alpha1", "v1beta1", "v1beta2"].iter().any(|known| *version.value == format!("metallb.io/{known}")) {
+                version.lose("this version of ironlb does not know it, and reads the fields as those of v1beta1");
+            }
+            ["kind", "metadata", "status"].iter().for_each(|key| _ = root.get(key).is_set());
+            root.lose_unknown();
+        }
+        _ => root.lose("this version of ironlb does not know the kind, so its effect is lost"),
+    }
+}
+
+fn eips(pools: &[Pool<'_>], peers: &[Peer<'_>], installation: &Installation, cluster: Option<&Cluster>) -> Vec<Value> {
+    let sends_zero_preference = installation.mode == Some(Mode::Native) && peers.iter().any(Peer::is_internal);
+    let around = pools::Surroundings { pools, cluster, has_peers: !peers.is_empty(), sends_zero_preference };
+    let services = cluster.and_then(|cluster| cluster.services.as_deref());
+    let shared = services.map(shared_across_namespaces);
+    let (mut written, mut earlier) = (Vec::new(), Vec::<Eip>::new());
+    // A pool without addresses has an error already.
+    for pool in pools.iter().filter(|pool| !pool.addresses.is_empty()) {
+        let mut object = object("Eip", &pool.name, pools::eip(pool, &around));
+        let eip = checked(&object, &pool.spec, ironlb_translate::eip).unwrap_or_default();
+        if shared.as_ref().is_none_or(|shared| shared.iter().any(|address| eip.spans(*address))) {
+            object["spec"]["sharing"] = "Cluster".into();
+        }
+        if let Some(other) = earlier.iter().find(|other| !other.span.intersection(&eip.span).is_empty()) {
+            let text = format!("overlaps pool {}, which MetalLB refuses: give the files of one cluster", other.name);
+            pool.spec.get("addresses").error(&text);
+        } else if written.iter().any(|other: &Value| other["metadata"] == object["metadata"]) {
+            pool.spec.error("another pool has the same name");
+        }
+        if let Some(prefix) = [IpFamily::V4, IpFamily::V6].into_iter().find_map(|family| eip.aggregate_beyond(family)) {
+            let text = format!(
+                "the aggregate {prefix} has addresses outside the pool: ironlb advertises single addresses there"
+            );
+            pool.spec.get("addresses").lose(&text);
+        }
+        note_local_services(pool, &eip, services);
+        earlier.push(eip);
+        written.push(object);
+    }
+    written
+}
+
+/// MetalLB also advertises the aggregate for a Service with the policy `Local`. Providers drop the host route that ironlb sends.
+fn note_local_services(pool: &Pool<'_>, eip: &Eip, services: Option<&[Arc<Service>]>) {
+    const TEXT: &str =
+        "for a Service with externalTrafficPolicy: Local, ironlb advertises a host route instead of the aggregate";
+    let is_affected = |service: &&Arc<Service>| {
+        service.traffic_policy == TrafficPolicy::Local && service.addresses().any(|vip| eip.aggregate(vip).is_some())
+    };
+    match services.map(|all| all.iter().find(is_affected)) {
+        _ if eip.routes.aggregation_v4.is_none() && eip.routes.aggregation_v6.is_none() => {}
+        Some(None) => pool.spec.remark(TEXT),
+        Some(Some(one)) => pool.spec.lose(&format!("{TEXT}, as for {}: check that the routers accept it", one.id)),
+        None => pool.spec.lose(&format!("{TEXT}: check that the routers accept it")),
+    }
+}
+
+/// The addresses that Services of several namespaces hold.
+fn shared_across_namespaces(services: &[Arc<Service>]) -> BTreeSet<IpAddr> {
+    let mut holders: BTreeMap<IpAddr, BTreeSet<_>> = BTreeMap::new();
+    for service in services {
+        service.addresses().for_each(|address| _ = holders.entry(address).or_default().insert(&service.id.namespace));
+    }
+    holders.into_iter().filter(|(_, namespaces)| namespaces.len() > 1).map(|(address, _)| address).collect()
+}
+
+fn bgp(
+    pools: &[Pool<'_>],
+    peers: &[Peer<'_>],
+    profiles: &BTreeMap<String, Value>,
+    installation: &Installation,
+    cluster: Option<&Cluster>,
+) -> Vec<Value> {
+    let Some(first) = peers.first() else { return Vec::new() };
+    let advertised = pools.iter().filter(|pool| !pool.bgp.is_empty()).flat_map(|pool| &pool.addresses);
+    let ranges = advertised.map(|range| range.contains(':')).collect();
+    let no_nodes = BTreeMap::new();
+    let nodes = cluster.map_or(&no_nodes, |cluster| &cluster.nodes);
+    let around = peers::Surroundings { installation, peers, profiles, nodes, asn: first.my_asn(), ranges };
+    // MetalLB does not listen, so port 179 may belong to the network plugin.
+    let mut written = vec![object("BgpConf", BGP_CONF_NAME, json!({"as": around.asn, "listenPort": -1}))];
+    for peer in peers {
+        let object = object("BgpPeer", &peer.name, peers::bgp_peer(peer, &around));
+        // Without these fields the peer has an error or a loss already.
+        if !object["spec"]["conf"]["peerAs"].is_null() && peers::neighbour(&object["spec"]).is_some() {
+            checked(&object, &peer.spec, ironlb_translate::bgp_peer);
+        }
+        if let Some(other) = written.iter().find(|other| peers::need_one_session(&other["spec"], &object["spec"])) {
+            let other = other["metadata"]["name"].as_str().unwrap_or_default();
+            peer.spec.lose(&format!(
+                "{other} has the same neighbour, and a node has one session with it: only the name that sorts first counts"
+            ));
+        }
+        written.push(object);
+    }
+    written
+}
+
+/// Reads a new object as ironlb will, and notes its mistakes as errors of its source.
+fn checked<O: serde::de::DeserializeOwned, T>(
+    object: &Value,
+    source: &Field<'_>,
+    translate: fn(&O) -> (T, Vec<Issue>),
+) -> Option<T> {
+    let (read, issues) = translate(&serde_json::from_value(object.clone()).ok()?);
+    for issue in issues.iter().filter(|issue| issue.reason == IssueReason::InvalidField) {
+        source.note(Level::Error, &format!("gives {} an invalid {}: {}", issue.object, issue.field, issue.message));
+    }
+    Some(read)
+}
+
+fn values(installation: &Installation, namespace: &str, passwords: &BTreeMap<String, Password>) -> Value {
+    let others = USUAL_NAMESPACES.into_iter().filter(|usual| *usual != namespace);
+    let mut values = json!({
+        "otherLoadBalancerNamespaces": unless_empty([namespace].into_iter().chain(others)),
+        "speaker": installation.speaker,
+    });
+    match &installation.class {
+        Some(class) => values["loadBalancerClass"] = json!([LOAD_BALANCER_CLASS, class]),
+        None => values["serviceSelection"] = "all".into(),
+    }
+    if !passwords.is_empty() {
+        // The list replaces the chart's default.
+        let names: BTreeSet<&str> = passwords.keys().map(String::as_str).chain(["ironlb-bgp"]).collect();
+        values["speaker"]["passwordSecrets"] = json!(names);
+    }
+    pruned(values)
+}
+
+fn object(kind: &str, name: &str, spec: Value) -> Value {
+    json!({"apiVersion": "network.kubesphere.io/v1alpha2", "kind": kind, "metadata": {"name": name}, "spec": pruned(spec)})
+}
+
+/// The value without nulls, and without the maps that had only nulls.
+fn pruned(value: Value) -> Value {
+    match value {
+        Value::Object(map) if !map.is_empty() => {
+            let rest = map.into_iter().map(|(key, inner)| (key, pruned(inner))).filter(|(_, inner)| !inner.is_null());
+            Some(rest.collect::<serde_json::Map<_, _>>())
+                .filter(|rest| !rest.is_empty())
+                .map_or(Value::Null, Value::Object)
+        }
+        other => other,
+    }
+}

@@ -1,0 +1,353 @@
+//! A pool and its advertisements become one Eip.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ironlb_model::{Labels, Operator, Selector, Service};
+use serde_json::{Value, json};
+
+use crate::field::Field;
+use crate::selectors;
+
+#[derive(Debug)]
+pub(crate) struct Pool<'a> {
+    pub(crate) name: String,
+    pub(crate) spec: Field<'a>,
+    pub(crate) addresses: Vec<String>,
+    pub(crate) layer2: Vec<Layer2<'a>>,
+    pub(crate) bgp: Vec<Bgp<'a>>,
+}
+
+/// An `L2Advertisement`.
+#[derive(Debug, Clone)]
+pub(crate) struct Layer2<'a> {
+    spec: Field<'a>,
+    nodes: Vec<Selector>,
+    interfaces: Vec<String>,
+}
+
+/// A `BGPAdvertisement`.
+#[derive(Debug, Clone)]
+pub(crate) struct Bgp<'a> {
+    spec: Field<'a>,
+    nodes: Vec<Selector>,
+    peers: BTreeSet<String>,
+    /// The prefix lengths for IPv4 and IPv6, if they are not those of one address.
+    lengths: [Option<u32>; 2],
+    local_pref: Option<u32>,
+    communities: BTreeSet<String>,
+}
+
+/// The values of communities, by their names.
+pub(crate) type Aliases = BTreeMap<String, String>;
+
+impl<'a> Pool<'a> {
+    pub(crate) fn read(named: &Field<'a>, spec: Field<'a>) -> Self {
+        let address = |item: &Field<'_>| {
+            let text: String = item.text()?.split_whitespace().collect();
+            let eip = ironlb_api::Eip::new("", ironlb_api::EipSpec { address: text.clone(), ..Default::default() });
+            match ironlb_translate::eip(&eip).1.first() {
+                Some(issue) => item.error(&issue.message),
+                None => return Some(text),
+            }
+            None
+        };
+        let addresses = spec.get("addresses").required().items().iter().filter_map(address).collect();
+        Self { name: name(named), spec, addresses, layer2: Vec::new(), bgp: Vec::new() }
+    }
+
+    /// Reads a pool of the ConfigMap or an `AddressPool`. They contain their advertisements.
+    pub(crate) fn read_old(named: &Field<'a>, spec: &Field<'a>, aliases: &Aliases) -> Self {
+        let mut pool = Self::read(named, spec.clone());
+        let (protocol, advertisements) = (spec.get("protocol").required(), spec.get("bgpAdvertisements").items());
+        pool.bgp = advertisements.iter().map(|one| Bgp::read(one, aliases)).collect();
+        match protocol.text().as_deref() {
+            Some("layer2") => (pool.layer2, pool.bgp) = (vec![Layer2::read(spec)], Vec::new()),
+            Some("bgp") if pool.bgp.is_empty() => pool.bgp.push(Bgp::read(spec, aliases)),
+            Some("bgp") | None => {}
+            Some(_) => protocol.expected("layer2 or bgp"),
+        }
+        pool
+    }
+
+    /// The priority of a pool with `serviceAllocation`, where 0 means "last".
+    fn priority(&self) -> Option<u64> {
+        let allocation = self.spec.get("serviceAllocation");
+        let priority = allocation.get("priority").number().map_or(0, u64::from);
+        (!allocation.value.is_null() && self.is_automatic()).then_some(priority)
+    }
+
+    fn is_automatic(&self) -> bool {
+        self.spec.get("autoAssign").flag() != Some(false)
+    }
+}
+
+/// The pools for which this advertisement holds.
+pub(crate) fn advertised<'p, 'a>(spec: &Field<'a>, pools: &'p mut [Pool<'a>]) -> Vec<&'p mut Pool<'a>> {
+    let (names, selectors) = (spec.get("ipAddressPools"), selectors::read(&spec.get("ipAddressPoolSelectors")));
+    for item in names.items() {
+        if let Some(name) = item.text().filter(|name| pools.iter().all(|pool| pool.name != *name)) {
+            item.lacks(&format!("there is no pool {name}"));
+        }
+    }
+    let names = names.texts();
+    let is_meant = |pool: &&mut Pool<'a>| {
+        let labels = pool.spec.object.value["metadata"]["labels"].as_object().into_iter().flatten();
+        let labels: Labels = labels.filter_map(|(key, value)| Some((key.as_str(), value.as_str()?))).collect();
+        let is_selected = names.contains(&pool.name) || selectors.iter().any(|selector| selector.matches(&labels));
+        pool.spec.object.kind == "IPAddressPool" && (is_selected || names.is_empty() && selectors.is_empty())
+    };
+    pools.iter_mut().filter(is_meant).collect()
+}
+
+/// The nodes of an advertisement, with at least one selector.
+fn nodes(spec: &Field<'_>) -> Vec<Selector> {
+    let services = spec.get("serviceSelectors");
+    if services.is_set() {
+        services.lose("ironlb announces all Services of an Eip, also those that these selectors leave out");
+    }
+    let nodes = selectors::read(&spec.get("nodeSelectors"));
+    if nodes.is_empty() { vec![Selector::default()] } else { nodes }
+}
+
+impl<'a> Layer2<'a> {
+    pub(crate) fn read(spec: &Field<'a>) -> Self {
+        let preferred = spec.get("preferredNodeSelectors");
+        if preferred.is_set() {
+            preferred.lose("ironlb prefers no node: each node of the Eip's nodeSelector may answer");
+        }
+        Self { spec: spec.clone(), nodes: nodes(spec), interfaces: spec.get("interfaces").texts() }
+    }
+}
+
+impl<'a> Bgp<'a> {
+    pub(crate) fn read(spec: &Field<'a>, aliases: &Aliases) -> Self {
+        let length = |name: &str, host: u32| spec.get(name).number().filter(|length| *length != host);
+        let community = |item: &Field<'_>| {
+            let text = item.text()?;
+            let value = aliases.get(&text).cloned().or(Some(text).filter(|t| t.contains(':')));
+            if value.is_none() {
+                item.error("is neither a community nor the name of one; add the file with the Community object");
+            }
+            value
+        };
+        Self {
+            spec: spec.clone(),
+            nodes: nodes(spec),
+            peers: spec.get("peers").texts().into_iter().collect(),
+            lengths: [length("aggregationLength", 32), length("aggregationLengthV6", 128)],
+            local_pref: spec.get("localPref").number(),
+            communities: spec.get("communities").items().iter().filter_map(community).collect(),
+        }
+    }
+}
+
+/// What an Eip depends on besides its pool.
+#[derive(Debug)]
+pub(crate) struct Surroundings<'a> {
+    pub(crate) pools: &'a [Pool<'a>],
+    pub(crate) cluster: Option<&'a Cluster>,
+    pub(crate) has_peers: bool,
+    /// True if MetalLB sends `LOCAL_PREF` 0 where none is set. Its native mode does so to internal peers.
+    pub(crate) sends_zero_preference: bool,
+}
+
+/// The spec of the Eip, without `sharing`.
+pub(crate) fn eip(pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
+    let mut eip = json!({
+        "address": pool.addresses.join(","),
+        "autoAssign": (!pool.is_automatic()).then_some(false),
+        "avoidBuggyIPs": pool.spec.get("avoidBuggyIPs").is_true().then_some(true),
+    });
+    restrict(&mut eip, &pool.spec.get("serviceAllocation"), around.cluster);
+    // If its own pools are full, MetalLB gives a Service an address of a pool for all. ironlb does so only among Eips with selectors.
+    let priority = pool.priority();
+    if let Some(last) = around.pools.iter().filter_map(Pool::priority).max().filter(|_| pool.is_automatic()) {
+        eip["priority"] = priority.map_or(last + 2, |own| if own == 0 { last + 1 } else { own }).into();
+        if eip["enforceSelectors"].is_null() {
+            eip["serviceSelector"] = json!({});
+        }
+    }
+    announce(&mut eip, pool, around);
+    eip
+}
+
+/// Sets the fields that say which Services get addresses. In MetalLB they also hold for a Service that requests an address.
+fn restrict(eip: &mut Value, allocation: &Field<'_>, cluster: Option<&Cluster>) {
+    let field = allocation.get("namespaceSelectors");
+    let (mut names, mut labels): (BTreeSet<String>, _) =
+        (allocation.get("namespaces").texts().into_iter().collect(), None);
+    let (selectors, mut others) = (selectors::read(&field), Vec::new());
+    for selector in &selectors {
+        let as_labels: Option<BTreeMap<_, _>> = selector.expressions.iter().map(selectors::label).collect();
+        match (selector.expressions.as_slice(), as_labels) {
+            ([one], _) if one.key == "kubernetes.io/metadata.name" && one.operator == Operator::In => {
+                names.extend(one.values.iter().cloned());
+            }
+            (_, Some(as_labels)) if labels.is_none() => labels = Some(json!(as_labels)),
+            _ => others.push(selector.clone()),
+        }
+    }
+    if !selectors.contains(&Selector::default()) {
+        if !others.is_empty() {
+            names.extend(cluster.into_iter().flat_map(|cluster| selectors::names(&others, &cluster.namespaces)));
+            let fix = match cluster {
+                // Without namespaces, the Eip would serve all.
+                _ if names.is_empty() && labels.is_none() => {
+                    eip["disable"] = true.into();
+                    "the Eip gives no new address until you list the namespaces in it and remove `disable`"
+                }
+                Some(_) => "the Eip lists today's namespaces, and you must add new ones to it",
+                None => "namespaces that only the other selectors select get no address until you list them in the Eip",
+            };
+            field.lose(&format!("ironlb selects namespaces by one set of labels: {fix}"));
+        }
+        (eip["namespaces"], eip["namespaceSelector"]) = (unless_empty(names), json!(labels));
+    }
+    let field = allocation.get("serviceSelectors");
+    let selectors = selectors::read(&field);
+    let services = selectors::union(&selectors).or_else(|| {
+        field.lose(
+            "ironlb has one serviceSelector: only Services of the first one get new addresses; give all one label",
+        );
+        selectors.first().cloned()
+    });
+    eip["serviceSelector"] = json!(services.filter(|one| *one != Selector::default()).as_ref().map(selectors::written));
+    if ["namespaces", "namespaceSelector", "serviceSelector"].iter().any(|key| !eip[key].is_null()) {
+        eip["enforceSelectors"] = true.into();
+    }
+}
+
+fn announce(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
+    let no_nodes = BTreeMap::new();
+    let nodes = around.cluster.map_or(&no_nodes, |cluster| &cluster.nodes);
+    let node_selector =
+        |all: Vec<Selector>, spec: &Field<'_>| selectors::for_nodes(&all, nodes, &spec.get("nodeSelectors"));
+    eip["protocol"] = if pool.layer2.is_empty() { "bgp" } else { "layer2" }.into();
+    if let Some(first) = pool.layer2.first() {
+        eip["nodeSelector"] =
+            node_selector(pool.layer2.iter().flat_map(|one| one.nodes.clone()).collect(), &first.spec);
+        eip["layer2"]["interfaces"] = unless_empty(interfaces(pool));
+    }
+    // The shortest prefix is the one that other networks get. Routes to single addresses beside it often have `no-advertise`.
+    let length = |one: &&Bgp<'_>| one.lengths.map(|length| length.unwrap_or(u32::MAX));
+    let Some(main) = pool.bgp.iter().min_by_key(length) else {
+        if pool.layer2.is_empty() {
+            pool.spec.lacks("no advertisement names this pool, so ironlb announces nothing (bgp.peers is empty)");
+            eip["bgp"]["peers"] = json!([]);
+        }
+        return;
+    };
+    if !around.has_peers {
+        main.spec.lacks("there is no BGP peer, so no router gets these routes");
+        if !pool.layer2.is_empty() {
+            return;
+        }
+    }
+    let bgp_nodes = node_selector(pool.bgp.iter().flat_map(|one| one.nodes.clone()).collect(), &main.spec);
+    if pool.layer2.is_empty() {
+        eip["nodeSelector"] = bgp_nodes;
+    } else {
+        eip["alsoBgp"] = true.into();
+        if eip["nodeSelector"] != bgp_nodes {
+            let text = format!("Eip {} has one nodeSelector: the nodes for Layer 2 also advertise by BGP", pool.name);
+            main.spec.get("nodeSelectors").lose(&text);
+        }
+    }
+    eip["bgp"] = routes(main, pool, around);
+}
+
+/// The interfaces of all advertisements. Empty if one of them allows all interfaces.
+fn interfaces(pool: &Pool<'_>) -> Vec<String> {
+    let (open, limited): (Vec<_>, Vec<_>) = pool.layer2.iter().partition(|one| one.interfaces.is_empty());
+    let mut names = Vec::new();
+    for one in limited {
+        let lose = |text: &str| one.spec.get("interfaces").lose(&format!("for Eip {}, {text}", pool.name));
+        if open.is_empty() {
+            names.extend(one.interfaces.iter().filter(|name| !names.contains(*name)).cloned().collect::<Vec<_>>());
+            if names.len() > 1 {
+                let names = names.join(", ");
+                lose(&format!(
+                    "a node answers on only one of {names}: the first in the address's subnet, or else the first that is up"
+                ));
+            }
+        } else if !open.iter().any(|other| includes(&other.nodes, &one.nodes)) {
+            lose("these nodes may answer on any interface, because another advertisement names none");
+        }
+    }
+    names
+}
+
+/// True if the first selectors certainly select each node that the second ones select.
+fn includes(first: &[Selector], second: &[Selector]) -> bool {
+    first.contains(&Selector::default()) || second.iter().all(|selector| first.contains(selector))
+}
+
+fn routes(main: &Bgp<'_>, pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
+    let is_same_route =
+        |one: &Bgp<'_>| (&one.lengths, &one.nodes, &one.peers) == (&main.lengths, &main.nodes, &main.peers);
+    let same = || pool.bgp.iter().filter(|one| is_same_route(one));
+    let communities: BTreeSet<String> = same().flat_map(|one| one.communities.clone()).collect();
+    let local_pref = same().find_map(|one| one.local_pref);
+    for one in pool.bgp.iter().filter(|one| !is_same_route(one)) {
+        let lose = |field: &str, effect: &str| {
+            one.spec.get(field).lose(&format!("Eip {} has one kind of route for all its peers: {effect}", pool.name));
+        };
+        if one.lengths != main.lengths {
+            lose("aggregationLength", "routers get only the routes with the shortest prefix, and not these");
+            continue;
+        }
+        for (field, differs) in
+            [("localPref", one.local_pref != local_pref), ("communities", one.communities != communities)]
+        {
+            if differs {
+                lose(field, "the peers of this advertisement get the value of another one");
+            }
+        }
+    }
+    let peers_of = |all: Vec<&Bgp<'_>>| -> BTreeSet<String> {
+        let is_for_all = all.iter().any(|one| one.peers.is_empty());
+        all.iter().flat_map(|one| one.peers.clone()).filter(|_| !is_for_all).collect()
+    };
+    let peers = peers_of(pool.bgp.iter().collect());
+    for one in &pool.bgp {
+        if peers_of(pool.bgp.iter().filter(|other| includes(&other.nodes, &one.nodes)).collect()) != peers {
+            let text = format!("Eip {} has one list of peers: these nodes also advertise to the others", pool.name);
+            one.spec.get("peers").lose(&text);
+        }
+    }
+    json!({
+        "aggregationLength": main.lengths[0],
+        "aggregationLengthV6": main.lengths[1],
+        "localPref": local_pref.or(around.sends_zero_preference.then_some(0)),
+        "communities": unless_empty(communities.iter().filter(|one| !one.starts_with("large:")).cloned()),
+        "largeCommunities": unless_empty(communities.iter().filter_map(|one| one.strip_prefix("large:"))),
+        "peers": unless_empty(peers),
+    })
+}
+
+/// What only a live cluster shows.
+#[derive(Debug, Default)]
+pub struct Cluster {
+    pub nodes: BTreeMap<String, Labels>,
+    pub namespaces: BTreeMap<String, Labels>,
+    /// `None` if the user may not list the Services.
+    pub services: Option<Vec<Arc<Service>>>,
+}
+
+pub(crate) fn unless_empty<T: Into<Value>>(items: impl IntoIterator<Item = T>) -> Value {
+    let items: Vec<Value> = items.into_iter().map(Into::into).collect();
+    if items.is_empty() { Value::Null } else { items.into() }
+}
+
+/// The name for an object. The ConfigMap allows names that Kubernetes refuses.
+pub(crate) fn name(field: &Field<'_>) -> String {
+    let name = field.clone().required().text().unwrap_or_default();
+    let letter = |letter: char| if letter.is_ascii_alphanumeric() || letter == '.' { letter } else { '-' };
+    let valid = name.to_ascii_lowercase().chars().map(letter).collect::<String>().trim_matches(['-', '.']).to_owned();
+    if valid == name {
+        return name;
+    }
+    field.lose(&format!("Kubernetes refuses this name, so it is now {valid}: change the Services that name it"));
+    valid
+}

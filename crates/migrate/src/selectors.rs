@@ -1,0 +1,105 @@
+//! MetalLB has lists of label selectors, of which one must match. ironlb has one selector.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ironlb_model::{Labels, Operator, Requirement, Selector};
+use serde_json::{Value, json};
+
+use crate::field::Field;
+
+/// Reads a list of selectors. Each label becomes a requirement, so that two selectors can be compared.
+pub(crate) fn read(list: &Field<'_>) -> Vec<Selector> {
+    let selector = |item: &Field<'_>| {
+        let label = |(key, value): (String, Field<'_>)| Requirement {
+            key,
+            operator: Operator::In,
+            values: [value.text().unwrap_or_default()].into(),
+        };
+        let mut expressions: Vec<Requirement> = item.get("matchLabels").entries().into_iter().map(label).collect();
+        expressions.extend(item.get("matchExpressions").items().iter().filter_map(requirement));
+        expressions.sort();
+        Selector { labels: BTreeMap::new(), expressions }
+    };
+    list.items().iter().map(selector).collect()
+}
+
+fn requirement(item: &Field<'_>) -> Option<Requirement> {
+    let (key, operator) = (item.get("key").required().text(), item.get("operator").required());
+    let values = item.get("values").items().iter().map(|value| value.text().unwrap_or_default()).collect();
+    let operator = match operator.text()?.to_lowercase().as_str() {
+        "in" => Operator::In,
+        "notin" => Operator::NotIn,
+        "exists" => Operator::Exists,
+        "doesnotexist" => Operator::DoesNotExist,
+        _ => {
+            operator.expected("In, NotIn, Exists or DoesNotExist");
+            return None;
+        }
+    };
+    Some(Requirement { key: key?, operator, values })
+}
+
+/// One selector for all that these select. `None` if there is none. An empty list selects everything.
+pub(crate) fn union(selectors: &[Selector]) -> Option<Selector> {
+    if selectors.is_empty() || selectors.contains(&Selector::default()) {
+        return Some(Selector::default());
+    }
+    selectors.iter().try_fold(selectors.first()?.clone(), |mut all, next| {
+        if all.expressions.len() != next.expressions.len() {
+            return None;
+        }
+        let mut differences = all.expressions.iter_mut().zip(&next.expressions).filter(|(a, b)| a != b);
+        match (differences.next(), differences.next()) {
+            (None, _) => {}
+            (Some((a, b)), None) if a.key == b.key && a.operator == Operator::In && b.operator == Operator::In => {
+                a.values.extend(b.values.iter().cloned());
+            }
+            _ => return None,
+        }
+        Some(all)
+    })
+}
+
+/// The names of the objects that one of the selectors selects.
+pub(crate) fn names(selectors: &[Selector], objects: &BTreeMap<String, Labels>) -> BTreeSet<String> {
+    let selected = objects.iter().filter(|(_, labels)| selectors.iter().any(|selector| selector.matches(labels)));
+    selected.map(|(name, _)| name.clone()).collect()
+}
+
+/// The `nodeSelector` for these selectors, or null for all nodes. `nodes` is empty if the cluster was not read.
+pub(crate) fn for_nodes(selectors: &[Selector], nodes: &BTreeMap<String, Labels>, field: &Field<'_>) -> Value {
+    const HOSTNAME: &str = "kubernetes.io/hostname";
+    let selector = union(selectors).unwrap_or_else(|| {
+        let hosts = names(selectors, nodes).into_iter().map(|name| Some(nodes.get(&name)?.get(HOSTNAME)?.to_owned()));
+        if let Some(values) = hosts.collect::<Option<BTreeSet<String>>>().filter(|hosts| !hosts.is_empty()) {
+            field.lose("ironlb has one nodeSelector: it now lists today's nodes, and you must add new nodes to it");
+            let expressions = vec![Requirement { key: HOSTNAME.to_owned(), operator: Operator::In, values }];
+            return Selector { labels: BTreeMap::new(), expressions };
+        }
+        field.lose("ironlb has one nodeSelector: only the nodes of the first one announce; give all nodes one label");
+        selectors.first().cloned().unwrap_or_default()
+    });
+    if selector == Selector::default() { Value::Null } else { written(&selector) }
+}
+
+/// The label that a requirement asks for, if it asks for exactly one.
+pub(crate) fn label(requirement: &Requirement) -> Option<(&String, &String)> {
+    let is_one = requirement.operator == Operator::In && requirement.values.len() == 1;
+    Some((&requirement.key, requirement.values.first().filter(|_| is_one)?))
+}
+
+pub(crate) fn written(selector: &Selector) -> Value {
+    let (mut all, mut expressions) = (json!({}), Vec::new());
+    for requirement in &selector.expressions {
+        let Requirement { key, operator, values } = requirement;
+        match label(requirement) {
+            Some((key, value)) if all["matchLabels"][key].is_null() => all["matchLabels"][key] = json!(value),
+            _ if values.is_empty() => expressions.push(json!({"key": key, "operator": operator})),
+            _ => expressions.push(json!({"key": key, "operator": operator, "values": values})),
+        }
+    }
+    if !expressions.is_empty() {
+        all["matchExpressions"] = expressions.into();
+    }
+    all
+}

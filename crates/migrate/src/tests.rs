@@ -1,0 +1,484 @@
+//! Tables for the conversion. Each input is written here, in YAML's short form.
+
+mod check;
+mod files;
+
+use serde_json::{Value, json};
+
+use crate::convert::{Converted, convert};
+use crate::documents::{self, File};
+use crate::field::{Level, Notes, Object};
+use crate::pools::Cluster;
+use crate::render;
+
+const POOL: &str = "IPAddressPool p {addresses: [192.0.2.0/24]}";
+const PEER: &str = "BGPPeer r {myASN: 1, peerASN: 2, peerAddress: 10.0.0.1}";
+
+/// Makes an object of each line `KIND NAME SPEC`. Other lines stay.
+fn yaml(lines: &[&str]) -> String {
+    let object = |line: &&str| match line.splitn(3, ' ').collect::<Vec<_>>()[..] {
+        [kind, name, spec] if !line.starts_with('{') => {
+            format!(
+                "{{apiVersion: metallb.io/v1beta1, kind: {kind}, metadata: {{name: {name}, labels: {{is: {name}}}}}, spec: {spec}}}"
+            )
+        }
+        _ => (*line).to_owned(),
+    };
+    lines.iter().map(object).collect::<Vec<_>>().join("\n---\n")
+}
+
+fn speaker(mode: &str, version: &str, arguments: &[&str]) -> String {
+    let container = json!({"name": "speaker", "image": format!("speaker:v{version}"), "args": arguments,
+                           "env": [{"name": "METALLB_BGP_TYPE", "value": mode}]});
+    let spec = json!({"selector": {}, "template": {"spec": {"containers": [container]}}});
+    json!({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "speaker", "labels": {"app": "metallb"}}, "spec": spec})
+        .to_string()
+}
+
+/// The file `named.yaml` is passed with `--values`.
+fn objects(files: &[(&str, &str)], notes: &Notes) -> Vec<Object> {
+    let files: Vec<_> = files.iter().map(|(path, text)| File { path: path.into(), text: (*text).to_owned() }).collect();
+    documents::objects(&files, files.iter().find(|file| file.path.ends_with("named.yaml")), notes)
+}
+
+fn of_files(files: &[(&str, &str)], cluster: Option<&Cluster>) -> Converted {
+    let notes = Notes::default();
+    convert(&objects(files, &notes), cluster, &notes)
+}
+
+/// Converts in a cluster without Services, where node and namespace `a` have the label `a=1`, and so on.
+fn of_lines(lines: &[&str]) -> Converted {
+    let labelled =
+        |name: &str| (name.to_owned(), [(name, "1"), ("kubernetes.io/hostname", name)].into_iter().collect());
+    let all = || ["a", "b", "c"].map(labelled).into();
+    let (notes, text) = (Notes::default(), yaml(lines));
+    let native = if text.contains("DaemonSet") { String::new() } else { speaker("", "0.15.2", &[]) };
+    let mut objects = objects(&[("f.yaml", &text), ("speaker.yaml", &native)], &notes);
+    objects.iter_mut().for_each(|object| object.place = None);
+    convert(&objects, Some(&Cluster { nodes: all(), namespaces: all(), services: Some(Vec::new()) }), &notes)
+}
+
+fn parsed(text: &str) -> Value {
+    serde_saphyr::from_str(text).unwrap_or_else(|error| panic!("{error}: {text}"))
+}
+
+/// The spec of an object, as it is read from the written file.
+fn spec(converted: &Converted, kind: &str, name: &str) -> Value {
+    let objects: Vec<Value> = serde_saphyr::from_multiple(&render::files(converted).unwrap()[1].1).unwrap();
+    let found = objects.into_iter().find(|object| object["kind"] == kind && object["metadata"]["name"] == name);
+    found.unwrap_or_else(|| panic!("no {kind} {name}: {converted:?}"))["spec"].clone()
+}
+
+/// Asserts that each error and loss contains its text, and that there is no other.
+fn assert_notes(converted: &Converted, level: Level, wanted: &[&str]) {
+    let notes: Vec<_> = converted.notes.iter().filter(|note| note.level != Level::Remark).collect();
+    let fit = notes.iter().zip(wanted).all(|(note, text)| note.level == level && note.to_string().contains(text));
+    assert!(fit && notes.len() == wanted.len(), "wanted {level:?} {wanted:?}, got {notes:#?}");
+}
+
+#[test]
+fn advertisements_become_fields_of_the_eip() {
+    let table: &[(&[&str], &str, &[&str])] = &[
+        (&["L2Advertisement l null"], "protocol: layer2", &[]),
+        (&[], "protocol: bgp, bgp: {peers: []}", &[]),
+        (&["L2Advertisement l {ipAddressPools: [other]}"], "protocol: bgp, bgp: {peers: []}", &[]),
+        (
+            &["L2Advertisement l {ipAddressPoolSelectors: [{matchLabels: {is: q}}]}"],
+            "protocol: bgp, bgp: {peers: []}",
+            &[],
+        ),
+        (&["L2Advertisement l {ipAddressPoolSelectors: [{matchLabels: {is: p}}]}"], "protocol: layer2", &[]),
+        (&["L2Advertisement l {}", "BGPAdvertisement b {}"], "protocol: layer2", &[]),
+        (&["L2Advertisement l {}", "BGPAdvertisement b {}", PEER], "protocol: layer2, alsoBgp: true", &[]),
+        (&["L2Advertisement l {interfaces: [e0]}", "L2Advertisement m {}"], "protocol: layer2", &[]),
+        (
+            &["L2Advertisement l {interfaces: [e0], nodeSelectors: [{matchLabels: {r: x}}, {matchLabels: {r: z}}]}"],
+            "protocol: layer2, layer2: {interfaces: [e0]}, nodeSelector: {matchExpressions: [{key: r, operator: In, values: [x, z]}]}",
+            &[],
+        ),
+        (
+            &["L2Advertisement l {nodeSelectors: [{matchLabels: {a: '1'}}, {matchLabels: {b: '1'}}]}"],
+            "protocol: layer2, nodeSelector: {matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [a, b]}]}",
+            &["spec.nodeSelectors: ironlb has one"],
+        ),
+        (
+            &[
+                "L2Advertisement l {interfaces: [e0], nodeSelectors: [{matchLabels: {a: x}}]}",
+                "L2Advertisement m {interfaces: [e1]}",
+            ],
+            "protocol: layer2, layer2: {interfaces: [e0, e1]}",
+            &["m spec.interfaces"],
+        ),
+        (
+            &["L2Advertisement l {}", "BGPAdvertisement b {nodeSelectors: [{matchLabels: {a: x}}]}", PEER],
+            "protocol: layer2, alsoBgp: true",
+            &["b spec.nodeSelectors"],
+        ),
+        (
+            &["L2Advertisement l {serviceSelectors: [{matchLabels: {a: x}}], preferredNodeSelectors: [{weight: 1}]}"],
+            "protocol: layer2",
+            &["spec.preferredNodeSelectors", "spec.serviceSelectors"],
+        ),
+        (
+            &[
+                "BGPAdvertisement b {aggregationLength: 25, aggregationLengthV6: 128, localPref: 7, communities: [big, '1:2'], peers: [r]}",
+                "Community c {communities: [{name: big, value: 'large:1:2:3'}]}",
+            ],
+            "protocol: bgp, bgp: {aggregationLength: 25, localPref: 7, communities: ['1:2'], largeCommunities: ['1:2:3'], peers: [r]}",
+            &[],
+        ),
+        (
+            &["BGPAdvertisement b {peers: [r]}", "BGPAdvertisement c {peers: [s]}"],
+            "protocol: bgp, bgp: {peers: [r, s]}",
+            &[],
+        ),
+        (
+            &["BGPAdvertisement b {communities: ['1:1']}", "BGPAdvertisement c {communities: ['2:2']}"],
+            "protocol: bgp, bgp: {communities: ['1:1', '2:2']}",
+            &[],
+        ),
+        (
+            &["BGPAdvertisement b {peers: [r], localPref: 1}", "BGPAdvertisement c {peers: [s], localPref: 2}"],
+            "protocol: bgp, bgp: {peers: [r, s], localPref: 1}",
+            &["c spec.localPref"],
+        ),
+        (
+            &["BGPAdvertisement b {communities: ['65535:65282']}", "BGPAdvertisement c {aggregationLength: 24}"],
+            "protocol: bgp, bgp: {aggregationLength: 24}",
+            &["b spec.aggregationLength"],
+        ),
+        (
+            &["BGPAdvertisement b {aggregationLength: 23}"],
+            "protocol: bgp, bgp: {aggregationLength: 23}",
+            &["outside the pool"],
+        ),
+    ];
+    for (lines, fields, losses) in table {
+        let converted = of_lines(&[&[POOL], *lines].concat());
+        assert_eq!(spec(&converted, "Eip", "p"), parsed(&format!("{{address: 192.0.2.0/24, {fields}}}")), "{lines:?}");
+        assert_notes(&converted, Level::Loss, losses);
+    }
+}
+
+#[test]
+fn a_merge_of_advertisements_names_each_change() {
+    let table: &[(&str, &[&str], &[&str])] = &[
+        ("L2", &["interfaces: [e0, e1]"], &["only one of e0, e1"]),
+        ("L2", &["interfaces: [e0]", "interfaces: [e1]"], &["only one of e0, e1"]),
+        ("L2", &["interfaces: [e0], X", "interfaces: [e0], Z"], &[]),
+        ("L2", &["interfaces: [e0], X", "Z"], &["any interface"]),
+        ("BGP", &["peers: [r], X", "peers: [s], X", "peers: [r], Z"], &["a2 spec.peers"]),
+        ("BGP", &["peers: [r], X", "peers: [s], X", "peers: [r, s], Z"], &[]),
+        ("BGP", &["peers: [r]", "X"], &["a0 spec.peers"]),
+        ("BGP", &["peers: [r], X", ""], &[]),
+    ];
+    for (kind, specs, losses) in table {
+        let line = |(number, spec): (usize, &&str)| {
+            let spec = spec.replace('X', "nodeSelectors: [matchLabels: {a: x}]");
+            format!("{kind}Advertisement a{number} {{{}}}", spec.replace('Z', "nodeSelectors: [matchLabels: {a: z}]"))
+        };
+        let lines: Vec<String> = specs.iter().enumerate().map(line).collect();
+        let lines: Vec<&str> = lines.iter().map(String::as_str).chain([POOL]).collect();
+        assert_notes(&of_lines(&lines), Level::Loss, losses);
+    }
+}
+
+#[test]
+fn bfd_to_an_internal_peer_that_may_be_distant_is_named() {
+    for (given, loss) in [
+        ("peerASN: 1, peerAddress: 10.0.0.1, bfdProfile: f", Some("bfd.multihop")),
+        ("dynamicASN: internal, peerAddress: 10.0.0.1, bfdProfile: f", Some("bfd.multihop")),
+        ("peerASN: 1, interface: e0, bfdProfile: f", None),
+        ("peerASN: 2, peerAddress: 10.0.0.1, bfdProfile: f", None),
+        ("peerASN: 1, peerAddress: 10.0.0.1", None),
+    ] {
+        let (peer, frr) = (format!("BGPPeer r {{myASN: 1, {given}}}"), speaker("frr", "0.15.2", &[]));
+        assert_notes(&of_lines(&[POOL, "BFDProfile f {}", &peer, &frr]), Level::Loss, loss.as_slice());
+    }
+}
+
+#[test]
+fn without_the_version_no_peer_gets_a_second_family_by_a_guess() {
+    let table: &[(&str, &[&str])] = &[
+        ("", &["r spec: this peer gets only", "mode and version"]),
+        (
+            "BGPPeer s {myASN: 1, peerASN: 2, peerAddress: 10.0.0.2, dualStackAddressFamily: true}",
+            &["mode and version"],
+        ),
+    ];
+    for (other, losses) in table {
+        let pool = "IPAddressPool p {addresses: [192.0.2.0/24, 'fd00::/120']}";
+        let converted = of_lines(&[pool, "BGPAdvertisement b {}", PEER, other, &speaker("frr", "main", &[])]);
+        assert_eq!(spec(&converted, "BgpPeer", "r")["afiSafis"], Value::Null);
+        assert_notes(&converted, Level::Loss, losses);
+    }
+}
+
+#[test]
+fn restrictions_of_a_pool_also_hold_for_requests() {
+    const BOUND: &str = "enforceSelectors: true, priority: 1";
+    let table: &[(&str, String, &[&str])] = &[
+        ("autoAssign: true, avoidBuggyIPs: false", String::new(), &[]),
+        ("autoAssign: false, avoidBuggyIPs: true", "autoAssign: false, avoidBuggyIPs: true".into(), &[]),
+        ("serviceAllocation: {priority: 5}", "priority: 5, serviceSelector: {}".into(), &[]),
+        (
+            "serviceAllocation: {namespaces: [a], namespaceSelectors: [{}]}",
+            "priority: 1, serviceSelector: {}".into(),
+            &[],
+        ),
+        (
+            "serviceAllocation: {namespaces: [a], namespaceSelectors: [{matchLabels: {t: x}}], serviceSelectors: [{matchLabels: {s: z}}]}",
+            format!(
+                "{BOUND}, namespaces: [a], namespaceSelector: {{t: x}}, serviceSelector: {{matchLabels: {{s: z}}}}"
+            ),
+            &[],
+        ),
+        (
+            "serviceAllocation: {namespaceSelectors: [{matchLabels: {kubernetes.io/metadata.name: b}}]}",
+            format!("{BOUND}, namespaces: [b]"),
+            &[],
+        ),
+        (
+            "serviceAllocation: {namespaceSelectors: [{matchExpressions: [{key: a, operator: DoesNotExist}]}]}",
+            format!("{BOUND}, namespaces: [b, c]"),
+            &["today's namespaces"],
+        ),
+        (
+            "serviceAllocation: {namespaceSelectors: [{matchExpressions: [{key: z, operator: Exists}]}]}",
+            "disable: true, priority: 1, serviceSelector: {}".into(),
+            &["gives no new address"],
+        ),
+        (
+            "serviceAllocation: {serviceSelectors: [{matchLabels: {a: x}}, {matchLabels: {b: x}}]}",
+            format!("{BOUND}, serviceSelector: {{matchLabels: {{a: x}}}}"),
+            &["spec.serviceAllocation.serviceSelectors"],
+        ),
+    ];
+    for (given, fields, losses) in table {
+        let pool = format!("IPAddressPool p {{addresses: [10.0.0.1 - 10.0.0.9, 'fd00::/120'], {given}}}");
+        let converted = of_lines(&[&pool, "L2Advertisement l {}"]);
+        let wanted = format!("{{address: '10.0.0.1-10.0.0.9,fd00::/120', protocol: layer2, {fields}}}");
+        assert_eq!(spec(&converted, "Eip", "p"), parsed(&wanted), "{given}");
+        assert_notes(&converted, Level::Loss, losses);
+    }
+}
+
+#[test]
+fn peers_keep_the_defaults_of_their_mode() {
+    const BOTH: &str = "afiSafis: [{config: {family: {afi: AFI_IP, safi: SAFI_UNICAST}}}, {config: {family: {afi: AFI_IP6, safi: SAFI_UNICAST}}}]";
+    const HOLD: &str = "timers: {config: {holdTime: '180'}}";
+    type Texts = &'static [&'static str];
+    let table: &[(&str, &str, &str, Texts, Texts)] = &[
+        ("native", "0.15.2", "peerPort: 179, holdTime: 0s", &["ebgpMultihop: {enabled: true}"], &[]),
+        ("frr", "0.15.2", "", &[HOLD], &[]),
+        ("frr", "0.14.8", "", &[BOTH], &[]),
+        ("frr", "0.14.9", "disableMP: true", &[HOLD], &[]),
+        ("frr", "0.15.2", "dualStackAddressFamily: true", &[HOLD, BOTH], &[]),
+        ("frr", "0.15.2", "keepaliveTime: 10s", &["timers: {config: {holdTime: '30', keepaliveInterval: '10'}}"], &[]),
+        (
+            "frr",
+            "0.15.2",
+            "holdTime: 1m30s, connectTime: 2s",
+            &["timers: {config: {holdTime: '90', connectRetry: '2'}}"],
+            &[],
+        ),
+        (
+            "frr",
+            "0.15.2",
+            "enableGracefulRestart: true",
+            &[HOLD, "gracefulRestart: {enabled: true, restartTime: 120}"],
+            &[],
+        ),
+        (
+            "frr",
+            "0.15.2",
+            "peerPort: 1179, sourceAddress: 10.0.0.2",
+            &[HOLD, "transport: {remotePort: 1179}, sourceAddress: 10.0.0.2"],
+            &[],
+        ),
+        ("frr-k8s", "0.16.0", "sourceAddress: 10.0.0.2, localASN: 9", &[HOLD], &[]),
+        (
+            "frr",
+            "0.15.2",
+            "nodeSelectors: [{matchLabels: {a: x}}]",
+            &[HOLD, "nodeSelector: {matchLabels: {a: x}}, nextHopSelf: true"],
+            &[],
+        ),
+        (
+            "frr",
+            "0.15.2",
+            "bfdProfile: f, ebgpMultiHop: true",
+            &[
+                HOLD,
+                "ebgpMultihop: {enabled: true}, bfd: {enabled: true, multihop: true, receiveInterval: 50, minimumTtl: 250}",
+            ],
+            &[],
+        ),
+        ("frr", "0.15.2", "bfdProfile: gone", &[HOLD, "bfd: {enabled: true}"], &["no such BFDProfile"]),
+        ("frr", "0.15.2", "routerID: 1.1.1.1", &[HOLD], &["spec.routerID"]),
+    ];
+    for (mode, version, given, fields, losses) in table {
+        let converted = of_lines(&[
+            "IPAddressPool p {addresses: [192.0.2.0/24, 'fd00::/120']}",
+            "BGPAdvertisement b {}",
+            "BFDProfile f {receiveInterval: 50, minimumTtl: 250, echoMode: false, echoInterval: 50}",
+            &format!("BGPPeer r {{myASN: 1, peerASN: 2, peerAddress: 10.0.0.1, {given}}}"),
+            &speaker(mode, version, &[]),
+        ]);
+        let wanted = format!("{{conf: {{neighborAddress: 10.0.0.1, peerAs: 2}}, {}}}", fields.join(", "));
+        assert_eq!(spec(&converted, "BgpPeer", "r"), parsed(&wanted), "{mode} {version} {given}");
+        assert_eq!(spec(&converted, "BgpConf", "default"), json!({"as": 1, "listenPort": -1}));
+        assert_notes(&converted, Level::Loss, losses);
+    }
+}
+
+#[test]
+fn a_peer_gets_no_session_that_metallb_did_not_have() {
+    let table: &[(&str, &str, &[&str])] = &[
+        ("myASN: 4200000000, peerASN: 2, interface: e1", "neighborInterface: e1, peerAs: 2, localAs: 4200000000", &[]),
+        ("myASN: 1, dynamicASN: internal, interface: e1", "neighborInterface: e1, peerAs: 1", &[]),
+        ("myASN: 1, dynamicASN: external, interface: e1", "neighborInterface: e1", &["spec.dynamicASN"]),
+        (
+            "myASN: 1, peerASN: 2, interface: e1, vrf: red",
+            "neighborInterface: e1, peerAs: 2, adminDown: true",
+            &["spec.vrf"],
+        ),
+    ];
+    for (given, conf, losses) in table {
+        let converted = of_lines(&[POOL, PEER, &format!("BGPPeer s {{{given}}}")]);
+        assert_eq!(spec(&converted, "BgpPeer", "s")["conf"], parsed(&format!("{{{conf}}}")), "{given}");
+        assert_notes(&converted, Level::Loss, losses);
+    }
+}
+
+#[test]
+fn two_peers_with_one_neighbour_need_different_nodes() {
+    let on = |node: &str| format!(", nodeSelectors: [{{matchLabels: {{{node}: '1'}}}}]}}");
+    let table: &[(&str, &str, &[&str])] = &[
+        ("}", ", peerPort: 1790}", &["BGPPeer s spec: r has the same neighbour"]),
+        (&on("a"), "}", &["same neighbour"]),
+        (&on("a"), &on("a"), &["same neighbour"]),
+        (&on("a"), &on("b"), &[]),
+    ];
+    for (first, second, losses) in table {
+        let second = PEER.replace(" r ", " s ").replace('}', second);
+        assert_notes(&of_lines(&[POOL, &PEER.replace('}', first), &second]), Level::Loss, losses);
+    }
+}
+
+#[test]
+fn an_unknown_peer_of_an_advertisement_gets_a_remark() {
+    let converted = of_lines(&[POOL, PEER, "BGPAdvertisement b {peers: [r, typo]}"]);
+    let notes = converted.notes.iter().map(ToString::to_string).filter(|note| note.contains("there is no peer"));
+    assert!(matches!(&notes.collect::<Vec<_>>()[..], [note] if note.ends_with("typo")), "{:#?}", converted.notes);
+}
+
+#[test]
+fn nothing_is_dropped_silently() {
+    for (line, loss) in [
+        ("L2Advertisement l {new: 1}", "L2Advertisement l spec.new: this version"),
+        ("L2Advertisement l {nodeSelectors: [{app: x}]}", "spec.nodeSelectors[0].app"),
+        ("IPAddressPool q {addresses: [10.0.0.0/24], serviceAllocation: {new: {}}}", "spec.serviceAllocation.new"),
+        ("BFDProfile f {echoMode: true}", "spec.echoMode"),
+        ("BFDProfile f {passiveMode: true}", "spec.passiveMode"),
+        (&PEER.replace('}', ", holdTime: 500ms}"), "spec.holdTime: ironlb counts whole seconds"),
+        ("Novelty n {}", "does not know the kind"),
+        ("FRRConfiguration own {}", "does not run FRR"),
+        ("{kind: ConfigMap, metadata: {name: bgpextras}, data: {extras: metallb}}", "does not run FRR"),
+        ("{apiVersion: metallb.io/v2, kind: Community, metadata: {name: c}}", "apiVersion"),
+        (
+            "{apiVersion: metallb.io/v1beta1, kind: L2Advertisement, metadata: {name: l}, interfaces: [e0]}",
+            "l interfaces",
+        ),
+    ] {
+        assert_notes(&of_lines(&[POOL, line]), Level::Loss, &[loss]);
+    }
+}
+
+#[test]
+fn the_older_forms_give_the_same_objects() {
+    let new = of_lines(&[
+        "IPAddressPool lan {addresses: [10.0.1.0/24], autoAssign: false, avoidBuggyIPs: true}",
+        "IPAddressPool routed {addresses: [10.0.2.0/24]}",
+        "L2Advertisement l {ipAddressPools: [lan]}",
+        "BGPAdvertisement b {ipAddressPools: [routed], aggregationLength: 24, localPref: 7, communities: ['1:2']}",
+        "BGPPeer peer1 {myASN: 1, peerASN: 2, peerAddress: 10.0.0.1, holdTime: 9s, nodeSelectors: [{matchLabels: {a-B: x}}]}",
+    ]);
+    let config = "peers:
+- {my-asn: 1, peer-asn: 2, peer-address: 10.0.0.1, hold-time: 9s, node-selectors: [match-labels: {a-B: x}]}
+bgp-communities: {mine: '1:2'}
+address-pools:
+- {name: lan, protocol: layer2, addresses: [10.0.1.0/24], auto-assign: false, avoid-buggy-ips: true}
+- {name: routed, protocol: bgp, addresses: [10.0.2.0/24], bgp-advertisements: [{aggregation-length: 24, localpref: 7, communities: [mine]}]}";
+    for (file, holder) in [
+        ("a.yaml", json!({"kind": "ConfigMap", "data": {"config": config}})),
+        ("named.yaml", json!({"configInline": parsed(config)})),
+    ] {
+        let cluster = Cluster { services: Some(Vec::new()), ..Cluster::default() };
+        let old = of_files(&[(file, &holder.to_string()), ("b.yaml", &speaker("", "0.12.1", &[]))], Some(&cluster));
+        assert_eq!(old.objects, new.objects);
+        assert_notes(&old, Level::Loss, &[]);
+    }
+    let old = of_lines(&[
+        "AddressPool lan {protocol: layer2, addresses: [10.0.1.0/24], autoAssign: false, avoidBuggyIPs: true}",
+    ]);
+    assert_eq!(old.objects, new.objects[..1]);
+    let renamed = of_lines(&["{address-pools: [{name: My_Pool, protocol: bgp, addresses: [10.0.1.0/24]}]}"]);
+    assert_eq!(spec(&renamed, "Eip", "my-pool"), json!({"address": "10.0.1.0/24", "protocol": "bgp"}));
+    assert_notes(&renamed, Level::Loss, &["it is now my-pool"]);
+}
+
+#[test]
+fn values_select_the_services_and_nodes_of_metallb() {
+    for (line, wanted) in [
+        (speaker("", "0.15.2", &["--lb-class="]).as_str(), "{serviceSelection: all}"),
+        (
+            &speaker("", "0.15.2", &["--lb-class", "c", "--ignore-exclude-lb"]),
+            "{loadBalancerClass: [ironlb.io/ironlb, c], speaker: {excludeLabel: ignore}}",
+        ),
+    ] {
+        let mut values = of_lines(&[POOL, line]).values;
+        assert_eq!(values.as_object_mut().unwrap().remove("otherLoadBalancerNamespaces").unwrap()[0], "metallb-system");
+        assert_eq!(values, parsed(wanted));
+    }
+}
+
+#[test]
+fn no_password_is_written_or_shown() {
+    const START: &str = "BGPPeer r {myASN: 1, peerASN: 2, peerAddress: 10.0.0.1";
+    let old = "{address-pools: [{name: p, protocol: bgp, addresses: [10.0.1.0/24]}],
+                peers: [{my-asn: 1, peer-asn: 2, peer-address: 10.0.0.1, password: 7357}]}";
+    for (lines, secret) in [
+        ([POOL, &format!("{START}, password: s7357}}")], Some("ironlb-bgp-r")),
+        ([POOL, &format!("{START}, password: [7357]}}")], Some("ironlb-bgp-r")),
+        ([POOL, &format!("{START}, passwordSecret: {{name: mine, namespace: x}}}}")], Some("mine")),
+        (["", old], Some("ironlb-bgp-peer1")),
+        ([POOL, &format!("{START}, password:s7357}}")], None),
+        ([POOL, &format!("{START}, password: *s7357}}")], None),
+        ([POOL, &format!("{START}, passwordSecret: s7357}}")], None),
+        ([POOL, &format!("{START}, password: a,s7357}}")], None),
+    ] {
+        let converted = of_lines(&lines);
+        let files = render::files(&converted).unwrap();
+        assert!(!format!("{files:?} {:?}", converted.notes).contains("7357"), "{converted:?}");
+        let Some(secret) = secret else {
+            assert!(converted.notes.iter().any(|note| note.level != Level::Remark), "{lines:?}");
+            continue;
+        };
+        assert_eq!(converted.objects[2]["spec"]["passwordSecretRef"], json!({"name": secret}));
+        assert_eq!(converted.values["speaker"]["passwordSecrets"], json!(["ironlb-bgp", secret]));
+        assert!(files[2].1.ends_with(&format!("| store '{secret}'\n")), "{}", files[2].1);
+    }
+}
+
+#[test]
+fn a_field_with_foreign_text_is_refused_and_not_quoted() {
+    for (given, error) in [
+        ("interface: e1\n password s7357", "spec.interface: continues"),
+        ("interface: e1, passwordSecret: {name: 'a\", \"b'}", "spec.passwordSecret.name: must be"),
+    ] {
+        let converted = of_lines(&[POOL, &format!("BGPPeer r {{myASN: 1, peerASN: 2, {given}}}")]);
+        assert!(converted.notes.iter().any(|note| note.level == Level::Error && note.text.contains(error)), "{given}");
+        assert!(!format!("{:?}", converted.notes).contains("7357"), "{given}");
+    }
+}

@@ -1,0 +1,197 @@
+//! The converted objects under ironlb's allocator, and `--check`.
+
+use std::sync::Arc;
+
+use ironlb_ipam::{Overlay, plan};
+use ironlb_model::{OtherLoadBalancer, Product, ReportedInterface, Service, Severity, Snapshot};
+use ironlb_translate as translate;
+
+use super::*;
+use crate::check::{Record, Row, after, before, interfaces, suppose};
+
+/// Reads `NAMESPACE/NAME PORT HELD REQUESTED`. A dash is no address, and `key` is a sharing key in place of the request.
+fn service(line: &&str) -> Arc<Service> {
+    let [namespace, name, port, held, requested] = line.split(['/', ' ']).collect::<Vec<_>>()[..] else {
+        panic!("{line}")
+    };
+    let given = |address: &str| Some(address.to_owned()).filter(|address| address != "-" && address != "key");
+    let key = (requested == "key").then(|| json!({"metallb.universe.tf/allow-shared-ip": "k"}));
+    let object = json!({
+        "metadata": {"namespace": namespace, "name": name, "annotations": key},
+        "spec": {"type": "LoadBalancer", "ipFamilies": ["IPv4"], "ports": [{"port": parsed(port)}], "loadBalancerIP": given(requested)},
+        "status": {"loadBalancer": {"ingress": given(held).map(|ip| [json!({"ip": ip})])}},
+    });
+    Arc::new(translate::service(&serde_json::from_value(object).unwrap()).0)
+}
+
+/// A cluster with these Services, and the Eips that the conversion makes. It has seen the Services `seen`.
+fn snapshot(lines: &[&str], seen: &[&str], services: &[&str]) -> Snapshot {
+    let cluster = Cluster { services: Some(seen.iter().map(service).collect()), ..Cluster::default() };
+    let services = services.iter().map(service).map(|service| (service.id.clone(), service)).collect();
+    let mut snapshot = Snapshot { services, ..Snapshot::default() };
+    suppose(&mut snapshot, &of_files(&[("f.yaml", &yaml(lines))], Some(&cluster)), false);
+    snapshot
+}
+
+fn assert_rows(rows: &[Row], wanted: &[&str]) {
+    let fits = |(row, wanted): (&Row, &&str)| {
+        row.result.starts_with(wanted) && (row.severity == Severity::Error) == wanted.starts_with(char::is_uppercase)
+    };
+    assert!(rows.len() == wanted.len() && rows.iter().zip(wanted).all(fits), "wanted {wanted:?}, got {rows:#?}");
+}
+
+#[test]
+fn new_services_get_addresses_in_the_order_of_metallb() {
+    let pools = [
+        "IPAddressPool a-for-all {addresses: [10.0.3.1-10.0.3.2]}",
+        "IPAddressPool b-without-priority {addresses: [10.0.2.1/32], serviceAllocation: {namespaces: [t]}}",
+        "IPAddressPool c-first {addresses: [10.0.1.1/32], serviceAllocation: {namespaces: [t], priority: 50}}",
+        "IPAddressPool d-on-request {addresses: [10.0.4.1/32], autoAssign: false, serviceAllocation: {namespaces: [t]}}",
+    ];
+    let services = ["t/a 1 - -", "t/b 1 - -", "t/c 1 - -", "u/a 1 - -", "u/b 1 - -", "u/c 1 - 10.0.4.1"];
+    let plan = plan(&snapshot(&pools, &[], &services), &Overlay::default());
+    let got: Vec<String> =
+        plan.services.iter().map(|one| one.verdict.addresses().map(|a| a.to_string()).collect()).collect();
+    assert_eq!(got, ["10.0.1.1", "10.0.2.1", "10.0.3.1", "10.0.3.2", "", ""]);
+}
+
+#[test]
+fn before_the_migration_each_change_is_named() {
+    const SHARED: [&str; 2] = ["a/x 1 192.0.2.1 192.0.2.1", "b/x 2 192.0.2.1 192.0.2.1"];
+    const KEYED: [&str; 2] = ["a/x 1 192.0.2.1 key", "b/x 2 192.0.2.1 key"];
+    let table: &[(&[&str], &[&str], &[&str])] = &[
+        (&KEYED, &KEYED, &["same, shared by 2", "same, shared by 2"]),
+        (&[], &["a/x 1 192.0.2.7 -", "a/y 1 - -", "a/z 1 - 10.9.9.9"], &["same", "gets a new", "still has no"]),
+        (&[], &["a/x 1 10.9.9.9 -"], &["ADDRESS CHANGES"]),
+        (&[], &["a/x 1 192.0.2.7 10.9.9.9"], &["AT RISK"]),
+        (&SHARED, &SHARED, &["SHARING CHANGES", "SHARING CHANGES"]),
+        (&[], &[SHARED[0], "a/y 2 - 192.0.2.1"], &["SHARING CHANGES: a/y joins 192.0.2.1", "gets a new"]),
+        (&[], &KEYED, &["SHARING CHANGES", "SHARING CHANGES"]),
+    ];
+    for (seen, services, wanted) in table {
+        let mut snapshot = snapshot(&[POOL], seen, services);
+        let metallb = OtherLoadBalancer { product: Product::MetalLb, object: String::new(), serves_classless: true };
+        snapshot.other_load_balancers.push(metallb);
+        let record = Record::default().renewed(&snapshot, None);
+        assert_rows(&before(&record, snapshot.clone()), wanted);
+        snapshot.settings = ironlb_model::Settings::default();
+        assert_rows(&before(&record, snapshot), &vec!["NOT SERVED"; wanted.len()]);
+    }
+}
+
+#[test]
+fn an_aggregate_is_lost_for_a_service_with_the_policy_local() {
+    use ironlb_model::TrafficPolicy as Policy;
+    for (length, seen, loss) in [
+        (24, None, Some("Local")),
+        (24, Some(("a/x 1 192.0.2.7 -", Policy::Local)), Some("as for a/x")),
+        (24, Some(("a/x 1 192.0.2.7 -", Policy::Cluster)), None),
+        (24, Some(("a/x 1 10.9.9.9 -", Policy::Local)), None),
+        (32, None, None),
+    ] {
+        let services = seen.map(|(line, traffic_policy)| {
+            vec![Arc::new(Service { traffic_policy, ..Arc::unwrap_or_clone(service(&line)) })]
+        });
+        let routed = format!("BGPAdvertisement b {{aggregationLength: {length}}}");
+        let text = yaml(&[POOL, PEER, &routed, &speaker("", "0.15.2", &[])]);
+        let converted = of_files(&[("a.yaml", &text)], Some(&Cluster { services, ..Cluster::default() }));
+        assert_notes(&converted, Level::Loss, loss.as_slice());
+    }
+}
+
+#[test]
+fn the_record_survives_a_cleared_status() {
+    let record = Record::default().renewed(&snapshot(&[POOL], &[], &["a/x 1 192.0.2.7 -"]), None);
+    let cleared = snapshot(&[POOL], &[], &["a/x 1 - -"]);
+    assert_eq!(Record::parse(&record.renewed(&cleared, None).text()), Ok(record.clone()));
+    assert_rows(&before(&record, cleared), &["ADDRESS CHANGES"]);
+    assert_eq!(Record::parse("# x\na/x nothing"), Err(2));
+}
+
+#[test]
+fn after_the_migration_each_address_must_be_the_same_and_announced() {
+    let record = Record::parse("a/x 192.0.2.7").unwrap();
+    let answers = json!({"owned": [{"vip": "192.0.2.7", "interface": "e0"}]});
+    let withholds = |reason| json!({"withheld": [{"vip": "192.0.2.7", "reason": reason, "message": "m"}]});
+    for (service, status, wanted) in [
+        ("a/x 1 192.0.2.7 -", json!({"layer2": answers}), "same, announced"),
+        ("a/x 1 192.0.2.7 -", json!({}), "NOT ANNOUNCED"),
+        ("a/x 1 192.0.2.7 -", withholds("NoEndpoints"), "same, no announcement"),
+        ("a/x 1 192.0.2.8 -", json!({"layer2": answers}), "ADDRESS CHANGED"),
+        ("a/x 1 - -", json!({}), "ADDRESS CHANGED"),
+        ("a/y 1 192.0.2.7 -", json!({"layer2": answers}), "GONE"),
+    ] {
+        let snapshot = with_speaker(snapshot(&[POOL, "L2Advertisement l {}"], &[], &[service]), status);
+        assert_rows(&after(&record, &snapshot), &[wanted]);
+    }
+    let joined = ["a/x 1 192.0.2.7 192.0.2.7", "a/new 2 192.0.2.7 192.0.2.7"];
+    let snapshot =
+        with_speaker(snapshot(&[POOL, "L2Advertisement l {}"], &joined, &joined), json!({"layer2": answers}));
+    assert_rows(&after(&record, &snapshot), &["SHARING CHANGED: a/new joins"]);
+}
+
+#[test]
+fn after_the_migration_each_router_must_have_a_session() {
+    let record = Record::parse("a/x 192.0.2.7").unwrap();
+    for (peers, is_off, wanted) in [
+        ("r, s", false, "NOT ANNOUNCED: no node has a session with BgpPeer s"),
+        ("r, s", true, "same, announced"),
+        ("r", false, "same, announced"),
+    ] {
+        let routed = format!("BGPAdvertisement b {{peers: [{peers}]}}");
+        let mut snapshot = snapshot(&[POOL, "L2Advertisement l {}", &routed, PEER], &[], &["a/x 1 192.0.2.7 -"]);
+        for (name, is_off) in [("r", false), ("s", is_off)] {
+            let conf = json!({"peerAs": 2, "neighborAddress": "10.0.0.1", "adminDown": is_off});
+            let peer = serde_json::from_value(json!({"metadata": {"name": name}, "spec": {"conf": conf}})).unwrap();
+            snapshot.bgp_peers.insert(name.into(), Arc::new(translate::bgp_peer(&peer).0));
+        }
+        let status = json!({
+            "layer2": {"owned": [{"vip": "192.0.2.7", "interface": "e0"}]},
+            "bgp": {"advertised": ["192.0.2.7"], "sessions": [{"peer": "r", "state": "ESTABLISHED"}, {"peer": "s"}]},
+        });
+        assert_rows(&after(&record, &with_speaker(snapshot, status)), &[wanted]);
+    }
+}
+
+#[test]
+fn a_pool_outside_the_subnets_needs_an_interface_if_a_node_has_several() {
+    const ANY: &str = "L2Advertisement l {}";
+    let nic = |name: &str, prefix: &str| ReportedInterface {
+        name: name.into(),
+        alternative_names: Vec::new(),
+        up: name != "down",
+        prefixes: vec![prefix.parse().unwrap()],
+    };
+    let severity = |snapshot: &Snapshot, is_installed| interfaces(snapshot, is_installed).first().map(|line| line.0);
+    for (advertisement, name, prefix, wanted) in [
+        (ANY, "e1", "10.1.0.1/24", Some(Severity::Error)),
+        (ANY, "e1", "192.0.2.9/25", Some(Severity::Error)),
+        (ANY, "e1", "192.0.2.9/24", None),
+        (ANY, "cni0", "10.1.0.1/24", Some(Severity::Warning)),
+        (ANY, "down", "10.1.0.1/24", Some(Severity::Warning)),
+        ("L2Advertisement l {interfaces: [e1]}", "e1", "10.1.0.1/24", None),
+        ("L2Advertisement l {nodeSelectors: [matchLabels: {a: x}]}", "e1", "10.1.0.1/24", None),
+        ("BGPAdvertisement b {}", "e1", "10.1.0.1/24", None),
+    ] {
+        let mut snapshot = with_speaker(snapshot(&[POOL, advertisement], &[], &[]), json!({}));
+        Arc::make_mut(snapshot.speakers.values_mut().next().unwrap()).interfaces =
+            vec![nic("e0", "10.0.0.1/24"), nic(name, prefix)];
+        assert_eq!(severity(&snapshot, true), wanted, "{advertisement} {name} {prefix}");
+        Arc::make_mut(snapshot.nodes.values_mut().next().unwrap()).layer2_interface = prefix.parse().ok();
+        assert_eq!(severity(&snapshot, true), None, "the node's annotation chooses");
+    }
+    let unreported = snapshot(&[POOL, ANY], &[], &[]);
+    assert_eq!(
+        [severity(&unreported, false), severity(&unreported, true)],
+        [Some(Severity::Warning), Some(Severity::Error)]
+    );
+}
+
+fn with_speaker(mut snapshot: Snapshot, mut status: Value) -> Snapshot {
+    let node = json!({"metadata": {"name": "n"}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}});
+    snapshot.nodes.insert("n".into(), Arc::new(translate::node(&serde_json::from_value(node).unwrap()).0));
+    status["ready"] = true.into();
+    let speaker = json!({"metadata": {"name": "n"}, "spec": {}, "status": status});
+    snapshot.speakers.insert("n".into(), Arc::new(translate::speaker(&serde_json::from_value(speaker).unwrap()).0));
+    snapshot
+}

@@ -1,0 +1,173 @@
+//! Input from files.
+
+use super::*;
+
+const LONG: &str = "# A pool.
+---
+apiVersion: metallb.io/v1beta1
+kind: IPAddressPool
+metadata:
+  name: p
+spec:
+  autoAssign: true
+  addresses:
+    - 10.0.0.0/24
+    - 10.0.1.0/24
+";
+
+const OLD: &str = "kind: ConfigMap
+data:
+  config: |
+    address-pools:
+    - name: p
+      protocol: layer3
+      addresses: [10.0.0.0/24]
+";
+
+/// Converts a complete installation and one more file.
+fn beside_complete(file: (&str, &str)) -> Converted {
+    let rest = yaml(&["L2Advertisement l {}", &speaker("", "0.15.2", &[])]);
+    of_files(&[("a.yaml", LONG), ("rest.yaml", &rest), file], None)
+}
+
+/// Asserts the level and the text of the most severe note.
+fn assert_first(converted: &Converted, level: Level, text: &str) {
+    let note = &converted.notes[0];
+    assert!(note.level == level && note.to_string().contains(text), "wanted {text}, got {:#?}", converted.notes);
+}
+
+#[test]
+fn an_error_has_file_and_line() {
+    for (text, error) in [
+        (LONG.replace("10.0.1.0/24", "10.0.1.0/33"), "a.yaml:3: IPAddressPool p spec.addresses[1]: "),
+        (LONG.replace("true", "maybe"), "a.yaml:3: IPAddressPool p spec.autoAssign: must be true or false"),
+        (LONG.replace("  addresses", "   addresses"), "a.yaml:9: this is not valid YAML"),
+        (
+            format!("{LONG}{}", LONG.replace("1.0", "2.0")),
+            "a.yaml:14: IPAddressPool p: differs from another one in a.yaml:3",
+        ),
+        (
+            format!("{LONG}{}", LONG.replace("name: p", "name: q")),
+            "a.yaml:14: IPAddressPool q spec.addresses: overlaps pool p",
+        ),
+        (OLD.to_owned(), "a.yaml:1: ConfigMap address-pools[0].protocol: must be layer2 or bgp"),
+        (yaml(&[POOL, "BGPPeer r {myASN: 1, peerASN: 2}"]), "a.yaml:3: BGPPeer r spec.peerAddress: is missing"),
+        (yaml(&[POOL, &PEER.replace("10.0.0.1", "router")]), "a.yaml:3: BGPPeer r spec: gives BgpPeer r an invalid"),
+        (yaml(&[POOL, "BGPAdvertisement b {communities: [mine]}"]), "a.yaml:3: BGPAdvertisement b spec.communities[0]"),
+        (format!("{LONG}...\nkind: Service"), "a.yaml:12: write --- between two documents"),
+        ("kind: Service".to_owned(), "found no address pool"),
+    ] {
+        assert_first(&of_files(&[("a.yaml", &text)], None), Level::Error, error);
+    }
+}
+
+#[test]
+fn other_objects_do_no_harm() {
+    let alone = beside_complete(("b.yaml", ""));
+    assert_eq!(spec(&alone, "Eip", "p")["sharing"], "Cluster", "files do not show all Services");
+    for other in [
+        "kind: Secret\ndata:\n  password: ENC[AES256_GCM,data:x]\nsops: {version: 3}",
+        "{apiVersion: projectcalico.org/v3, kind: BGPPeer, metadata: {name: metallb}}",
+        "{kind: HelmRelease, metadata: {name: shop}}",
+        "{kind: PrometheusRule, metadata: {name: metallb}, spec: {summary: '{{ $labels.pod }}'}}",
+        OLD,
+        &LONG.replace('\n', "\r\n"),
+        &json!({"kind": "List", "items": [parsed(LONG)]}).to_string(),
+        &format!("{}speaker: {{nodeSelector: {{a: x}}}}", render::HEADER),
+    ] {
+        let converted = beside_complete(("b.yaml", other));
+        assert_eq!((&converted.objects, &converted.values), (&alone.objects, &alone.values), "{other}");
+        assert_notes(&converted, Level::Loss, &[]);
+    }
+}
+
+#[test]
+fn an_unrendered_file_is_refused_with_the_command_that_renders_it() {
+    let pool = |range| LONG.replace("name: p", "name: q").replace("10.0.0.", "10.0.9.").replace("10.0.1.0/24", range);
+    for (path, text, command) in [
+        ("my k/kustomization.yaml", "resources: [a.yaml]", "`kubectl kustomize 'my k'`"),
+        ("Kustomization", "helmCharts: []", "`kubectl kustomize --enable-helm '.'`"),
+        ("c/Chart.yaml", "name: c", "`helm template 'c'`"),
+        ("c/templates/b.yaml", &pool("{{ .Values.range }}"), "`helm template 'c'`"),
+        ("c/templates/b.yaml", &pool("'{{ .Values.range }}'"), "`helm template 'c'`"),
+        ("c/templates/b.yaml.j2", &pool("{{ range }}"), "b.yaml.j2:11: is a template"),
+        ("b.yaml", "{kind: x, sops: {version: 3}}", "`sops -d 'b.yaml'`"),
+        ("b.yaml", &pool("${RANGE}"), "`envsubst < 'b.yaml'`"),
+        ("b.yaml", &in_namespace("$NS", PEER), "`envsubst < 'b.yaml'`"),
+        ("-", &yaml(&["BFDProfile f {minimumTtl: $TTL}"]), "`envsubst`"),
+        ("named.yaml", "loadBalancerClass: $CLASS", "`envsubst < 'named.yaml'`"),
+        ("named.yaml", "alias: {loadBalancerClass: c}", "`helm template`"),
+    ] {
+        assert_first(&beside_complete((path, text)), Level::Error, command);
+    }
+}
+
+#[test]
+fn a_document_that_may_change_metallb_counts_as_lost() {
+    let object = |kind, spec| format!("{{kind: {kind}, metadata: {{name: metallb, namespace: cd}}, spec: {{{spec}}}}}");
+    for (text, loss) in [
+        (object("HelmRelease", "values: {loadBalancerClass: c}"), "`helm get manifest 'metallb' -n 'cd'`"),
+        (object("HelmRelease", "targetNamespace: lb"), "`helm get manifest 'lb-metallb' -n 'cd'`"),
+        (object("HelmRelease", "releaseName: r, storageNamespace: s"), "`helm get manifest 'r' -n 's'`"),
+        (object("HelmChart", "targetNamespace: lb"), "`helm get manifest 'metallb' -n 'lb'`"),
+        (object("Application", ""), "`argocd app manifests 'metallb'`"),
+        (object("Kustomization", "path: ./lb"), "`flux build kustomization 'metallb' -n 'cd' --path './lb'`"),
+        (object("Policy", "objects: [apiVersion: metallb.io/v1beta1]"), "may contain objects"),
+        ("loadBalancerClass: c".to_owned(), "add --values 'metallb/b.yaml'"),
+        ("{kind: BFDProfile, metadata: {name: f}}".to_owned(), "BFDProfile f apiVersion"),
+        (speaker("", "0.15.2", &["--ignore-exclude-lb"]), "overrides other settings"),
+    ] {
+        let converted = beside_complete(("metallb/b.yaml", &text));
+        assert_notes(&converted, Level::Loss, &[loss]);
+        assert_eq!(converted.class, None, "{text}");
+    }
+}
+
+#[test]
+fn a_named_values_file_gives_class_and_nodes() {
+    const OWN: &str = "{loadBalancerClass: c, speaker: {nodeSelector: {a: x}}}";
+    for values in [OWN, &format!("metallb: {OWN}")] {
+        let converted = of_files(&[("a.yaml", &yaml(&[POOL, "L2Advertisement l {}"])), ("named.yaml", values)], None);
+        assert_notes(&converted, Level::Loss, &[]);
+        assert_eq!((converted.class.as_deref(), &converted.values["speaker"]), (Some("c"), &parsed(OWN)["speaker"]));
+    }
+}
+
+#[test]
+fn nothing_is_lost_only_if_the_files_show_speakers_and_announcements() {
+    const ROUTED: &str = "BGPAdvertisement b {}";
+    let frr = speaker("frr", "0.15.2", &[]);
+    let table: &[(&[&str], &str, &[&str])] = &[
+        (&[&frr, ROUTED, PEER], "", &[]),
+        (&["L2Advertisement l {}"], "null", &[]),
+        (&["L2Advertisement l {}"], "", &["speakers were not found"]),
+        (&[ROUTED, PEER], "{}", &["mode and version"]),
+        (&[&frr], "", &["no advertisement names this pool"]),
+        (&[&frr, ROUTED], "", &["there is no BGP peer"]),
+        (&[&frr, "BGPAdvertisement b {peers: [s]}", PEER], "", &["there is no peer s"]),
+        (&[&frr, "L2Advertisement l {ipAddressPools: [p, q]}"], "", &["there is no pool q"]),
+    ];
+    for (lines, values, losses) in table {
+        let text = yaml(&[&[POOL], *lines].concat());
+        assert_notes(&of_files(&[("a.yaml", &text), ("named.yaml", values)], None), Level::Loss, losses);
+    }
+}
+
+fn in_namespace(namespace: &str, line: &str) -> String {
+    let mut object = parsed(&yaml(&[line]));
+    object["metadata"]["namespace"] = namespace.into();
+    object.to_string()
+}
+
+#[test]
+fn objects_of_two_namespaces_are_not_mixed() {
+    let own = in_namespace("lb", POOL);
+    for other in [PEER, &speaker("", "0.15.2", &["--lb-class=c"])] {
+        let converted = of_files(&[("a.yaml", &own), ("b.yaml", &in_namespace("shop", other))], None);
+        assert_first(&converted, Level::Error, "is in namespace shop, and a.yaml:1 in lb");
+    }
+    let text = yaml(&[&in_namespace("a", PEER), POOL]);
+    let notes = Notes::default();
+    let chosen = convert(&documents::of_namespace(objects(&[("a.yaml", &text)], &notes), "lb", &notes), None, &notes);
+    assert_eq!((chosen.objects.len(), chosen.namespace.as_str()), (1, "lb"));
+}

@@ -1,0 +1,149 @@
+//! What the commands read about ironlb's own workloads, and which parts of the cluster they could not read.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::NodeName;
+
+/// The largest expected clock skew between the leader and the API server. Chosen: a larger skew causes other errors first.
+const MAX_CLOCK_SKEW: Duration = Duration::from_mins(1);
+
+/// The Deployment of the controller.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Controller {
+    /// `namespace/name`.
+    pub deployment: String,
+    /// The arguments of its container.
+    pub arguments: Vec<String>,
+    /// `spec.replicas`.
+    pub wanted: i32,
+    /// `status.readyReplicas`.
+    pub ready: i32,
+}
+
+/// The Lease of the leading controller.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Leader {
+    /// The identity of the holder. It begins with the name of its pod.
+    pub holder: String,
+    /// The duration of the Lease after a renewal.
+    pub lasts: Duration,
+    /// The time since the last renewal, by the clock of the API server. `None` if the response or the Lease has no time.
+    pub renewed_ago: Option<Duration>,
+}
+
+impl Leader {
+    /// True if the Lease has expired, unless the clocks are skewed.
+    #[must_use]
+    pub fn is_late(&self) -> bool {
+        self.renewed_ago.is_some_and(|ago| ago > self.lasts)
+    }
+
+    /// True if the Lease has expired, even if the clocks are skewed by 1 min.
+    #[must_use]
+    pub fn is_expired(&self) -> bool {
+        self.renewed_ago.is_some_and(|ago| ago > self.lasts + MAX_CLOCK_SKEW)
+    }
+}
+
+/// The DaemonSet of the speakers.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SpeakerSet {
+    /// The arguments of its container.
+    pub arguments: Vec<String>,
+    /// The number of nodes that should have a pod.
+    pub wanted: i32,
+    /// The number of these nodes that have a pod.
+    pub scheduled: i32,
+    /// The number of these nodes that have a pod of the newest template.
+    pub updated: i32,
+}
+
+/// A pod of ironlb.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PodState {
+    /// False for a controller.
+    pub is_speaker: bool,
+    /// `None` until the pod is scheduled.
+    pub node: Option<NodeName>,
+    /// Why the pod is not ready, in the words of Kubernetes. `None` if it is ready.
+    pub trouble: Option<String>,
+    /// True if its container was last killed for lack of memory.
+    pub was_out_of_memory: bool,
+}
+
+/// The fields of a Service that only `doctor` reads.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ServiceDetails {
+    /// True with `sessionAffinity: ClientIP`.
+    pub has_affinity: bool,
+    /// The first TCP port, and its node port.
+    pub tcp_port: Option<(u16, Option<u16>)>,
+}
+
+/// A part of the cluster that could not be read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Missing {
+    /// The part.
+    pub part: Part,
+    /// The error of the request.
+    pub error: String,
+    /// True if the user has no permission to read this part.
+    pub is_forbidden: bool,
+}
+
+impl fmt::Display for Missing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let begins = if self.is_forbidden { "you lack the permission to" } else { "cannot" };
+        write!(f, "{begins} {} ({})", self.part.permission(), self.error)
+    }
+}
+
+/// The objects that one request or a few related requests read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(missing_docs, reason = "`permission` describes each part")]
+pub enum Part {
+    Services,
+    Eips,
+    Namespaces,
+    Nodes,
+    Speakers,
+    Endpoints,
+    OpenElb,
+    OtherLoadBalancers,
+    Controller,
+    Leader,
+    BgpConfs,
+    BgpPeers,
+    SpeakerSet,
+    Pods,
+}
+
+impl Part {
+    /// The permission that the user needs.
+    #[must_use]
+    pub fn permission(self) -> &'static str {
+        match self {
+            Self::Services => "list services in all namespaces",
+            Self::Eips => "list eips.network.kubesphere.io",
+            Self::Namespaces => "list namespaces",
+            Self::Nodes => "list nodes",
+            Self::Speakers => "list speakers.ironlb.io",
+            Self::Endpoints => "list endpointslices.discovery.k8s.io in the Service's namespace",
+            Self::OpenElb => {
+                "list deployments.apps, daemonsets.apps, validatingwebhookconfigurations.admissionregistration.k8s.io and \
+                 mutatingwebhookconfigurations.admissionregistration.k8s.io in all namespaces, and get configmaps \
+                 ironlb-take-over in the namespace ironlb runs in"
+            }
+            Self::OtherLoadBalancers => {
+                "list daemonsets.apps and leases.coordination.k8s.io in all namespaces, and read Cilium's configuration"
+            }
+            Self::BgpConfs => "list bgpconfs.network.kubesphere.io",
+            Self::BgpPeers => "list bgppeers.network.kubesphere.io",
+            Self::SpeakerSet => "get daemonsets.apps ironlb-speaker in the namespace ironlb runs in",
+            Self::Pods => "list pods in the namespace ironlb runs in",
+            Self::Leader => "get leases.coordination.k8s.io ironlb-controller in the namespace ironlb runs in",
+            Self::Controller => "get deployments.apps ironlb-controller in the namespace ironlb runs in",
+        }
+    }
+}

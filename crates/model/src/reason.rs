@@ -1,0 +1,55 @@
+//! Every reason that ironlb reports, with its severity, summary and fix.
+//!
+//! Conditions, Events, metrics and the commands all use these names, and users' alerts depend on them. Cases with the same fix have one
+//! reason, and the message says which case it is. `make reasons-page` writes `docs/reasons.md` from the table.
+
+mod table;
+
+use std::fmt;
+
+pub use table::{Reason, Severity};
+
+impl Reason {
+    /// The reason with this name. A later version may write names that this one does not know.
+    #[must_use]
+    pub fn named(name: &str) -> Self {
+        Self::CHAPTERS
+            .iter()
+            .flat_map(|(_, all)| *all)
+            .copied()
+            .find(|one| one.name() == name)
+            .unwrap_or(Self::Unrecognized)
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+/// Objects have the name of a reason as text.
+macro_rules! compare_with_name {
+    ($($text:ty),*) => {$(
+        impl PartialEq<Reason> for $text {
+            fn eq(&self, reason: &Reason) -> bool {
+                self[..] == *reason.name()
+            }
+        }
+    )*};
+}
+
+compare_with_name!(&str, String, smol_str::SmolStr);
+
+impl Severity {
+    /// The name in the output of `ironlb doctor`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Error => "error",
+            Self::Unknown => "unknown",
+            Self::Warning => "warning",
+            Self::Info => "info",
+        }
+    }
+}

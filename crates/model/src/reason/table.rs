@@ -1,0 +1,249 @@
+//! The table of reasons.
+
+/// How much a reason matters. The worst comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// Something does not work.
+    Error,
+    /// Something could not be checked.
+    Unknown,
+    /// It may be intended, and it has a cost.
+    Warning,
+    /// Nothing is wrong.
+    Info,
+}
+
+macro_rules! reasons {
+    ($($chapter:literal { $($name:ident: $severity:ident, $summary:literal, $fix:literal $(, $page:literal)?;)* })*) => {
+        /// Why an object is in its state.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Reason {
+            $($(#[doc = $summary] $name,)*)*
+        }
+
+        impl Reason {
+            /// All reasons, by the title of their chapter in the docs.
+            pub const CHAPTERS: &[(&str, &[Self])] = &[$(($chapter, &[$(Self::$name),*])),*];
+
+            /// The name in conditions, Events, metric labels and the output of the commands.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self { $($(Self::$name => stringify!($name),)*)* }
+            }
+
+            /// How much the reason matters.
+            #[must_use]
+            pub const fn severity(self) -> Severity {
+                match self { $($(Self::$name => Severity::$severity,)*)* }
+            }
+
+            /// What the reason means, in one sentence.
+            #[must_use]
+            pub const fn summary(self) -> &'static str {
+                match self { $($(Self::$name => $summary,)*)* }
+            }
+
+            /// What the user can do. Empty if nothing is wrong.
+            #[must_use]
+            pub const fn fix(self) -> &'static str {
+                match self { $($(Self::$name => $fix,)*)* }
+            }
+
+            /// The page in `docs/` with the details, and its anchor. Empty if there is none.
+            #[must_use]
+            pub const fn page(self) -> &'static str {
+                match self { $($(Self::$name => concat!($($page)?),)*)* }
+            }
+        }
+    };
+}
+
+// Causes come before their effects, because `doctor` lists its findings in this order.
+reasons! {
+    "The installation" {
+        Forbidden: Unknown, "You lack permissions, so some checks did not run.",
+            "Ask for these permissions, or run the command in the controller with `kubectl exec`.", "command-line.md";
+        RequestFailed: Unknown, "Requests to the API server failed, so some checks did not run.",
+            "Check that the API server works and that ironlb's CRDs are installed. If `kubectl` works and the command fails in a pod, pods cannot reach the API server: check the network plugin, the firewall of the nodes, and NetworkPolicies.",
+            "troubleshooting.md#pods-cannot-reach-the-api-server";
+        PodSecurityViolation: Error, "Pod Security refuses each new speaker pod, because it needs the host network.",
+            "Label ironlb's namespace with `pod-security.kubernetes.io/enforce=privileged`.";
+        ControllerNotReady: Error, "Controllers are missing. Without a leader, no Service gets an address and conditions are out of date.",
+            "Install the chart, or check the pods of the Deployment `ironlb-controller` and their logs.", "troubleshooting.md#the-pods-do-not-start";
+        PodNotReady: Error, "Pods of ironlb are missing, not ready, or not upgraded yet.",
+            "Read the Events of the pod and of its DaemonSet or Deployment with `kubectl describe`, and the log of the pod.", "troubleshooting.md#the-pods-do-not-start";
+        OOMKilled: Warning, "Pods of ironlb ran out of memory.",
+            "Raise or remove the memory limit in the chart values `controller.resources` and `speaker.resources`.";
+        OpenElbRunning: Error, "OpenELB is in the cluster. Before the migration ironlb only observes. After it, Services with OpenELB's annotation get no new address.",
+            "Remove the objects that the message names.", "migration-from-openelb.md";
+        OtherLoadBalancer: Error, "Another load balancer also serves the Service, or has written its address.",
+            "Remove the other load balancer or limit it to a class, or give the Service ironlb's class. To keep an address, put it into an Eip.", "other-load-balancers.md";
+        OtherLoadBalancerFound: Warning, "Another load balancer serves Services without a class, so ironlb would give these no address.",
+            "Remove it or limit it to a class, or give ironlb's Services ironlb's class.", "other-load-balancers.md";
+        StatusNotWritten: Error, "The controller has not written the status of the object.",
+            "Wait a few seconds. If the message names an admission policy or a webhook, let it accept the write. Otherwise read the Events of the object and the log of the leader.";
+        WritesReverted: Error, "Another controller keeps reverting what ironlb writes, so ironlb writes less and less often.",
+            "Stop that controller, or let it ignore the status and ironlb's label and annotation. A restart of ironlb's controller ends the wait.", "troubleshooting.md#another-controller-reverts-writes";
+        Unrecognized: Error, "A later version of ironlb reports a reason that this version does not know.",
+            "Do what the message says, or use the command of that version.";
+    }
+    "Fields of objects" {
+        Ready: Info, "The object is valid and in use.", "";
+        InvalidField: Error, "A field has an invalid value, or ironlb cannot read the object.", "Correct the field as the message says.";
+        FieldIgnored: Warning, "A field, an annotation or the whole object has no effect.", "Correct or remove it as the message says.";
+        StatusTruncated: Warning, "A status is too small to list all addresses. Its counters are exact.",
+            "Nothing, if clients reach the addresses. This is normal in a large cluster.", "limits.md";
+    }
+    "Nodes" {
+        NodeNotReady: Error, "The node that could announce the address is not Ready, or has the condition `NetworkUnavailable`.",
+            "Start the node, or check the pod of its network plugin. Delete a Node that is gone.";
+        SpeakerNotReady: Error, "No speaker reports for the node. It is starting, has exited, or cannot reach the API server.",
+            "Check the pod of the DaemonSet `ironlb-speaker` on this node and its log. If the node should have no speaker, run `kubectl delete speaker NODE`.", "troubleshooting.md#speakers";
+        ApiServerUnreachable: Error, "A speaker runs without the API server, so it serves its addresses with old objects.",
+            "Restore the connection from the node to the API server. Check its firewall, its routes and the switch.";
+        DuplicateNodeAddress: Error, "Several nodes have the same InternalIP, so they cannot reach each other and have the same BGP router ID.",
+            "Give each kubelet the address of its own node with `--node-ip`. Virtual machines behind NAT often share the address of their first interface.", "troubleshooting.md#nodes-share-one-internalip";
+        NodeNotSelected: Error, "The `nodeSelector` of the Eip, or the exclude label with `speaker.excludeLabel: strict`, rules out the node.",
+            "Correct `spec.nodeSelector` of the Eip, or the labels of a node.";
+        NodeExcluded: Warning, "The node announces nothing, or only what no other node can. This includes Services with `externalTrafficPolicy: Local`.",
+            "If the node should announce, change its labels or the chart values that the message names.";
+        NodeDrained: Warning, "The node is drained, so it hands over each address that another node can announce.",
+            "After the maintenance, remove the annotation `ironlb.io/drain` or the taint from the Node.";
+        RebootNotSafe: Warning, "A cordoned or drained node still owns addresses or serves open connections.",
+            "Before you reboot the node, do what the message says.", "connections.md#before-you-reboot-a-node";
+        OtherNodePreferred: Info, "This node does not announce the address, because another node does.", "";
+        InterfaceNotFound: Error, "The node has no interface on which it can answer for the address.",
+            "Set `spec.interface` of the Eip to an interface that `kubectl get speakers -o yaml` lists. Or remove the field, so that the subnets decide.", "eip.md#the-network-interface";
+        InterfaceDown: Error, "The interface for the address, or the one with the InternalIP, is down or had no carrier in the last 30 seconds.",
+            "Check the cable and the switch port.";
+        NodeNotOnSubnet: Error, "Only other nodes are on the subnet of the address.", "Start a node on that subnet, or connect this node to it.";
+        KubeProxyDown: Error, "kube-proxy does not answer on the node, so its rules for Services may be old.",
+            "Restart the pod of kube-proxy. To move the addresses away first, run `kubectl annotate node NODE ironlb.io/drain=true`.";
+        StrictArpDisabled: Error, "kube-proxy runs in IPVS mode without strict ARP, so every node answers for every address.",
+            "Set `ipvs.strictARP: true` in the configuration of kube-proxy, and restart its pods.", "layer2.md#kube-proxy-in-ipvs-mode";
+        NodeAddressWithIpvs: Error, "kube-proxy in IPVS mode binds the address of one node on all nodes, so they lose their connection to it.",
+            "Run kube-proxy in nftables or iptables mode. Or remove the address from the Eip, and give the Service another one.", "eip.md#use-an-address-of-a-node";
+        AsymmetricRouting: Warning, "The node drops packets of clients in some networks, or sends the replies on another interface.",
+            "If you have such clients, change `rp_filter` or the routes of the node as the message says.", "layer2.md#addresses-on-a-second-network";
+        NftablesRulesMissing: Warning, "The node announces its addresses, but lacks rules for connection draining, SYN retry or ping.",
+            "Do what the message says. This is normal without kube-proxy.", "connections.md";
+        MissingHellos: Error, "The hellos (heartbeats) of other speakers do not arrive, so a failover is slow.",
+            "Let the switch pass broadcasts to UDP port 1021 between the nodes.", "high-availability.md";
+        SpeakerNotHeard: Warning, "A speaker does not hear all speakers that have its subnet.",
+            "If these nodes are on one LAN, check their links, and let the switch pass broadcasts to UDP port 1021.";
+        UnstableHellos: Error, "Speakers keep losing each other, so a link probably drops frames.",
+            "Suspect the node that all reports have in common. Annotate it with `ironlb.io/drain=true`, and check its cable, interface and switch port.";
+        MissingHelloKey: Error, "The speaker has no key for its hellos, so a failover in Layer 2 is slow.",
+            "Read the log of the controller, which creates the Secret `ironlb-hello-key`. Delete this Secret if it is invalid.", "security.md#the-key-for-hellos";
+    }
+    "BGP" {
+        Established: Info, "Each node that the BgpPeer selects has its session.", "";
+        BgpNotConfigured: Error, "There is no BgpConf named `default` with an AS number, or its policy is missing or invalid.",
+            "Create or correct the BgpConf. `kubectl describe bgpconf default` shows its errors.", "bgp.md";
+        NoBgpPeer: Error, "No node has a BgpPeer for these routes.",
+            "For addresses on the LAN of the nodes, set `spec.protocol: layer2` in the Eip, because the default is `bgp`. For BGP, create a BgpPeer, and check its `spec.nodeSelector` and `spec.bgp.peers` of the Eip.", "bgp.md";
+        DuplicateNeighbor: Error, "Two BgpPeers have the same neighbor on one node.", "Delete one of them, or let their `spec.nodeSelector` select different nodes.";
+        DuplicateRouterId: Error, "Several nodes have one router ID, so routers may refuse their sessions or use only one of their routes.",
+            "Remove `spec.routerId` from the BgpConf, and give each node its own InternalIP.";
+        BgpSessionDown: Error, "A BGP session is not established.",
+            "Check that the router is up and lists each node as a neighbor, that both sides have the same password, and that no firewall drops TCP port 179. A router in another subnet needs `spec.ebgpMultihop` in the BgpPeer. A router with TTL security (GTSM) needs `spec.ttlSecurity`.",
+            "troubleshooting.md#bgp-has-no-session-or-no-route";
+        BgpSessionFlapping: Warning, "A BGP session went down in the last ten minutes, and is up again.",
+            "`ironlb bgp` shows how often. If it repeats, check the link, the log and load of the router, and the timers of BGP and BFD.";
+        BfdDown: Error, "A BFD session is down.",
+            "Enable BFD for each node on the router, and let UDP port 3784 pass in both directions (4784 for multihop).";
+        AddressFamilyNotEnabled: Error, "No session carries routes of this address family.",
+            "List the family in `spec.afiSafis` of the BgpPeer and in `spec.families` of the BgpConf, and enable it on the router. The node may also need an InternalIP of this family.";
+        RejectedByPolicy: Error, "The policy of the BgpConf rejects the route to every router.", "Change the policy, or request another address.", "bgp.md#a-policy";
+        DiscardRouteMissing: Error, "Packets for unused addresses of an aggregate loop between nodes and routers.",
+            "Add a discard route on each node.", "bgp.md#discard-routes";
+        BgpEipInNodeSubnet: Warning, "The Eip uses only BGP and is in the subnet of the nodes. Clients in this subnet send ARP or NDP requests, and no node answers.",
+            "Set `spec.protocol: layer2` and `spec.alsoBgp: true`, or use a range outside the subnet.", "troubleshooting.md#a-bgp-pool-in-the-subnet-of-the-nodes";
+        BfdDisabled: Warning, "Without BFD, a router sends connections to a dead node until the hold time ends.",
+            "Set `spec.bfd.enabled: true` in the BgpPeer, and enable BFD on the router. Or lower `spec.timers.config.holdTime`.";
+        GracefulRestartDisabled: Warning, "Without graceful restart, each restart of a speaker changes the routes, and open connections can break.",
+            "Set `spec.gracefulRestart.enabled: true` in the BgpConf or the BgpPeer, and enable graceful restart on the router.";
+        BgpPeerDisabled: Warning, "The BgpPeer is administratively down.", "After the maintenance, remove `spec.conf.adminDown`.";
+        BgpListenFailed: Warning, "Routers cannot connect to the node. Sessions that the node opens still work.",
+            "Set another `spec.listenPort` in the BgpConf and on the routers, or -1 for none.";
+        AffinityBehindEcmp: Warning, "`sessionAffinity: ClientIP` holds on each node alone, and routers spread the connections of a client over the nodes.",
+            "Let the routers hash only by addresses, not by ports. Or give the Service an address in Layer 2.", "bgp.md#session-affinity";
+        PlaintextPassword: Warning, "Each user who can read the BgpPeer can read its password.", "Put the password into a Secret.", "bgp.md#passwords";
+    }
+    "Eips" {
+        NoEip: Warning, "The cluster has no Eip, so no Service can get an address.", "Create an Eip with free addresses.", "eip.md";
+        EipOverlap: Error, "Two Eips have the same addresses, and only the older one gives them out.", "Remove the addresses from `spec.address` of one of them.";
+        Exhausted: Warning, "The Eip has no free address.", "Enlarge `spec.address`, or add an Eip.";
+        AddressConflict: Error, "A host outside the cluster uses the address.",
+            "Find the host by its MAC address and give it another address, or add the address to `spec.exclude`. The reason ends five minutes later.", "eip.md#an-address-that-another-host-uses";
+        AddressOutsideSubnet: Warning, "The Layer 2 address is in no subnet of a node, so clients need a route to it.",
+            "If clients do not reach it, correct `spec.address` or `spec.interface` of the Eip, or give the router a route to this LAN.", "layer2.md#addresses-on-a-second-network";
+        ServedAsLayer2: Info, "The Eip has the protocol `vip`, which ironlb serves as Layer 2.", "";
+    }
+    "The address of a Service" {
+        Assigned: Info, "The Service has its address.", "";
+        Shared: Info, "The Service shares its address with another Service.", "";
+        OptInAnnotation: Info, "The condition `ironlb.io/OptedIn` records the annotation `lb.kubesphere.io/v1alpha1`, so that ironlb notices its change.", "";
+        NotServed: Error, "The Service seems to be meant for ironlb, but its class or annotation does not select ironlb.",
+            "Correct the class or the annotation as the message says, or set the chart value `serviceSelection: all`.", "concepts.md#which-services-ironlb-serves";
+        NotSelected: Warning, "The chart values no longer select the Service. It keeps its address, but similar new Services get none.",
+            "Correct `serviceSelection` or `loadBalancerClass`, or hand the Service to another load balancer.", "other-load-balancers.md#hand-a-service-to-another-load-balancer";
+        NoMatchingEip: Error, "No Eip has the address, or fits the namespace, labels, protocol and IP family of the Service.",
+            "Create an Eip that fits, or name one in the annotation `eip.openelb.kubesphere.io/v1alpha2`.", "eip.md#which-pool-a-service-gets-its-address-from";
+        EipNotFound: Error, "The Eip that the Service names does not exist.", "Create the Eip, or correct the annotation.";
+        EipUnavailable: Error, "The Eip gives out no new address, because it is disabled, is being deleted, or has an invalid field.",
+            "Correct the Eip as its conditions say, or use another Eip.";
+        WaitingForEip: Error, "The Service was restored from a backup, and waits for five minutes for an Eip with its old address.",
+            "Create the Eip. To get another address now, remove the annotation `ironlb.io/allocation`.", "eip.md#restoring-a-backup";
+        NoFreeAddress: Error, "The Eips of the Service have no free address.", "Enlarge `spec.address` of the Eip, add an Eip, or delete a Service.";
+        QuotaExceeded: Error, "The namespace has as many addresses of the Eip as its quota allows.", "Delete a Service, share an address, or raise `spec.quota` of the Eip.";
+        RequestedAddressNotInEip: Error, "The requested address is in no Eip, is not in the Eip that the Service names, or is excluded.",
+            "Request another address, or add this one to the Eip.";
+        AddressInUse: Error, "The cluster or its network uses the address, for example for a node or a gateway.",
+            "Request another address. To use the address of a node on purpose, set `spec.allowNodeAddresses` in the Eip.", "eip.md#addresses-that-no-service-gets";
+        AddressReserved: Error, "The requested address is reserved for another Service, or waits for the end of `spec.reuseDelay`.",
+            "Request another address, or wait for the end of the delay.", "eip.md#reservations-an-address-outlives-its-service";
+        AddressTaken: Error, "Another Service has the requested address, and the two cannot share it.",
+            "Request another address, or change what the message names so that they can share.", "eip.md#sharing-an-address";
+        PortConflict: Error, "Two Services have the same address, and the same port or different traffic policies.",
+            "Change the port or `externalTrafficPolicy`, or request another address.", "eip.md#sharing-an-address";
+        ExternalIpConflict: Error, "One Service lists the address of another in `spec.externalIPs`, and may get its traffic.",
+            "Remove the entry. `ironlb explain` names both Services to an administrator.", "eip.md#addresses-in-externalips";
+        AddressNotInEip: Warning, "The Service keeps an address that is no longer in `spec.address` of an Eip.",
+            "Add the address to an Eip, so that you decide how it is announced. Or request another address.";
+        ReservationHeld: Warning, "A Service keeps an address that is now reserved for another Service.", "Request another address to release it.";
+        SharingNotAllowed: Warning, "Two Services keep sharing an address, although a new Service could not join them.",
+            "Request the address on both Services and allow it in `spec.sharing` of the Eip, or request another address.", "eip.md#sharing-an-address";
+        RequestIgnored: Warning, "The Service keeps its address, although one of its fields requests something else.",
+            "Correct or remove the field that the message names. To move the Service, remove the annotation and then set it again.", "eip.md#annotations-of-metallb-cilium-and-kube-vip";
+        ConflictingRequests: Warning, "OpenELB 0.5 gave the address in `spec.loadBalancerIP`, and the annotation requests another one.",
+            "Remove one of the two requests.", "migration-from-openelb.md#4-see-that-it-is-done";
+    }
+    "The announcement of an address" {
+        Layer2: Info, "A node answers ARP or NDP requests for the address.", "";
+        Bgp: Info, "Nodes advertise the address to routers.", "";
+        Layer2AndBgp: Info, "The address is announced in Layer 2 and by BGP.", "", "eip.md#layer-2-and-bgp-together";
+        OnNode: Info, "A node has the address itself, so ironlb does not announce it.", "", "eip.md#use-an-address-of-a-node";
+        NotYetAnnounced: Error, "No node has reported yet that it announces the address.", "Wait a few seconds. If it stays, run `ironlb explain service NAMESPACE/NAME`.";
+        NotAnnounced: Error, "No node announces the address, and the reports do not have the cause.", "Run `ironlb explain service NAMESPACE/NAME`.";
+        NoEndpoints: Error, "No pod of the Service can take a connection.",
+            "Check that the selector matches pods, that they are ready, and that they have an address of this IP family.";
+        NoLocalEndpoint: Error, "`externalTrafficPolicy` is `Local`, and no node that could announce the address has a ready pod.",
+            "Run a pod on such a node, or set the policy to `Cluster`. `ironlb explain` lists the nodes.", "concepts.md#traffic-policy";
+        NoArpReply: Error, "A node answers for the address, but other nodes get no ARP or NDP reply.",
+            "Check what lies between the nodes. On Wi-Fi, set the interface to promiscuous mode. Turn off the anti-spoofing of a hypervisor or cloud for these addresses. On a switch, exempt them from Dynamic ARP Inspection.",
+            "troubleshooting.md#the-address-gets-no-answer";
+        MultipleResponders: Error, "Several hosts answer for the address, so clients may reach the wrong one.",
+            "Find the other host by its MAC address, and give it another address. If it is a node, set `ipvs.strictARP: true` for kube-proxy.";
+    }
+    "The connection test of doctor" {
+        AddressUnreachable: Error, "The address is announced, but a connection to it failed. The problem is on the path to the node.",
+            "In Layer 2, check for Wi-Fi without promiscuous mode, the anti-spoofing of a hypervisor or cloud, and Dynamic ARP Inspection on a switch. In BGP, check that the router has the route. In both, check the firewalls on the path.",
+            "troubleshooting.md#the-address-gets-no-answer";
+        ServiceUnreachable: Error, "Connections to the address and to the node port both failed. The problem is probably behind the announcement.",
+            "Check the `targetPort`, NetworkPolicies, kube-proxy and the network plugin. The firewall of the nodes must allow forwarding: an open port is not enough.",
+            "troubleshooting.md#a-firewall-on-the-nodes";
+        ConnectionNotVerified: Unknown, "A connection failed, but this machine may have no route to the address, or may not be an allowed source.",
+            "Run `ironlb doctor` on a machine where the clients are, or turn the test off with `--no-connect`.";
+    }
+}

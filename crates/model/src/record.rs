@@ -1,0 +1,57 @@
+//! What ironlb records on a Service, in annotation `ironlb.io/allocation`.
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{EipName, ShortVec};
+
+/// The facts about a Service that must outlast its status, for example in a backup.
+///
+/// The owner of the Service can edit the annotation. So the record gives no permission that a request would not give.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Record {
+    /// The addresses that the Service holds, or held before its status was lost. At most one of each family.
+    pub addresses: ShortVec<Allocated>,
+    /// Requests in an annotation of another load balancer that must not replace `addresses`. The Service had the annotation and another
+    /// address before ironlb served it.
+    pub ignored_requests: Vec<IpAddr>,
+    /// The addresses that the Service got and that no node has announced yet, the oldest first. Also those that the Service has lost,
+    /// because another host uses them.
+    pub unannounced: Vec<IpAddr>,
+    /// The addresses that another load balancer gave the Service. Its controller may clear the status while it is removed.
+    pub inherited: Vec<IpAddr>,
+}
+
+/// An address that ironlb allocated.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Allocated {
+    /// The address.
+    pub ip: IpAddr,
+    /// The Eips that the Service named when it got the address, with commas. If it names others now, the user has changed the request.
+    pub requested_eip: Option<EipName>,
+}
+
+impl Record {
+    /// The record of a Service that got these addresses and named no Eip.
+    pub fn of(addresses: impl IntoIterator<Item = IpAddr>) -> Self {
+        let addresses = addresses.into_iter().map(|ip| Allocated { ip, requested_eip: None }).collect();
+        Self { addresses, ..Self::default() }
+    }
+
+    /// The addresses that ironlb allocated.
+    pub fn allocated(&self) -> impl Iterator<Item = IpAddr> + '_ {
+        self.addresses.iter().map(|allocated| allocated.ip)
+    }
+
+    /// The addresses that ironlb allocated, then those of another load balancer.
+    pub fn all(&self) -> impl Iterator<Item = IpAddr> + '_ {
+        self.allocated().chain(self.inherited.iter().copied())
+    }
+
+    /// True if the Service needs no annotation.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}

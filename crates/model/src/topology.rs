@@ -1,0 +1,63 @@
+//! Which nodes are alive, and which interfaces are on one LAN, as far as the objects show it.
+//!
+//! Speakers on one LAN also hear each other. Their hellos are faster and override these rules.
+
+use crate::{InterfaceName, Node, NodeName, Prefix, ReportedInterface, Snapshot, SpeakerReport, is_subnet};
+
+impl Snapshot {
+    /// True if the node is Ready, or if only its kubelet has failed: its speaker still renews its Lease.
+    #[must_use]
+    pub fn is_alive(&self, node: &Node) -> bool {
+        node.ready || self.has_speaker(&node.name)
+    }
+
+    /// True if the speaker of this node has started, and its report has not expired.
+    #[must_use]
+    pub fn has_speaker(&self, node: &NodeName) -> bool {
+        self.speakers.get(node).is_some_and(|report| report.ready)
+    }
+
+    /// True if the node can be elected for an address without its hellos. Kubelet and speaker must both work, because a report expires
+    /// only while a controller runs.
+    #[must_use]
+    pub fn is_electable(&self, node: &NodeName) -> bool {
+        self.has_speaker(node) && self.nodes.get(node).is_some_and(|node| node.ready)
+    }
+
+    /// The other speakers that send hellos on the LAN of this interface, and that this speaker does not hear there.
+    #[must_use]
+    pub fn unheard(&self, report: &SpeakerReport, interface: &InterfaceName) -> Vec<&NodeName> {
+        let Some(own) = report.interfaces.iter().find(|own| own.name == *interface) else { return Vec::new() };
+        let is_heard = |node| report.hears.get(interface).is_some_and(|heard| heard.contains(node));
+        let others =
+            self.speakers.values().filter(|other| other.ready && other.node != report.node && !is_heard(&other.node));
+        others.filter(|other| other.lans_with(&own.prefixes).next().is_some()).map(|other| &other.node).collect()
+    }
+}
+
+impl SpeakerReport {
+    /// The interfaces on which the speaker sends hellos, and that are on one LAN with an interface with these addresses.
+    pub fn lans_with<'a>(&'a self, prefixes: &'a [Prefix]) -> impl Iterator<Item = &'a ReportedInterface> {
+        self.interfaces.iter().filter(|own| self.hears.contains_key(&own.name) && is_same_lan(&own.prefixes, prefixes))
+    }
+}
+
+/// The subnets of an interface with these addresses. Single and link-local addresses do not show a LAN.
+pub fn subnets(prefixes: &[Prefix]) -> impl Iterator<Item = Prefix> {
+    prefixes.iter().filter(|prefix| is_subnet(prefix) && !is_link_local(prefix)).map(Prefix::trunc)
+}
+
+/// True if two interfaces with these addresses are on one LAN: they have a subnet in common.
+#[must_use]
+pub fn is_same_lan(one: &[Prefix], other: &[Prefix]) -> bool {
+    subnets(one).any(|subnet| subnets(other).any(|same| same == subnet))
+}
+
+/// True for 169.254.0.0/16 and fe80::/10, which every link has.
+#[must_use]
+pub fn is_link_local(prefix: &Prefix) -> bool {
+    match prefix {
+        Prefix::V4(prefix) => prefix.addr().is_link_local(),
+        Prefix::V6(prefix) => prefix.addr().is_unicast_link_local(),
+    }
+}

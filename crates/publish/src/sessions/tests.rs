@@ -1,0 +1,216 @@
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ironlb_model::{Asn, Event, Issue, LocalBgpConfig, Neighbor, Peering};
+
+use super::*;
+use crate::testing::*;
+use ironlb_diagnose::{conf_conditions, peer_conditions};
+use ironlb_model::well_known::condition::ESTABLISHED;
+use ironlb_model::{BgpConf, ConditionStatus, IssueReason};
+
+fn peer(name: &str, nodes: &[&str]) -> Arc<BgpPeer> {
+    let peering = Peering::new(Neighbor::Address(ip("192.0.2.254")), Asn::new(65001).unwrap());
+    Arc::new(BgpPeer {
+        name: name.to_owned(),
+        peering: Some(peering),
+        nodes: nodes.iter().map(|node| NodeName::from(*node)).collect(),
+        ..BgpPeer::default()
+    })
+}
+
+fn conf(local_config: LocalBgpConfig, nodes: &[(&str, &str)]) -> BgpConf {
+    let nodes = nodes.iter().map(|(node, id)| (NodeName::from(*node), id.parse().ok()));
+    BgpConf {
+        name: "default".to_owned(),
+        local_config: Some(local_config),
+        nodes: nodes.collect(),
+        ..BgpConf::default()
+    }
+}
+
+fn local_config() -> LocalBgpConfig {
+    LocalBgpConfig { asn: Asn::new(65000), ..LocalBgpConfig::default() }
+}
+
+/// One peer, a BgpConf, and nodes. Each node's session with the peer is up, or down with a reason.
+fn site(sessions: &[(&str, Result<(), &str>)]) -> Snapshot {
+    let mut site = snapshot(&[], &[]);
+    site.bgp_peers.insert("leaf".to_owned(), peer("leaf", &[]));
+    site.bgp_confs.insert("default".to_owned(), Arc::new(conf(local_config(), &[])));
+    for (node, session) in sessions {
+        set(&mut site, node, *session);
+    }
+    site
+}
+
+fn set(site: &mut Snapshot, node: &str, session: Result<(), &str>) {
+    add_speaker(site, node, &[], &[]);
+    let report = Arc::make_mut(site.speakers.get_mut(&NodeName::from(node)).unwrap());
+    match session {
+        Ok(()) => _ = report.bgp.established.insert("leaf".to_owned(), BTreeSet::new()),
+        Err(why) => _ = report.bgp.down.insert("leaf".to_owned(), Some(why.to_owned())),
+    }
+}
+
+fn shown(site: &Snapshot) -> (ConditionStatus, String, String) {
+    let all = peer_conditions(site, &site.bgp_peers["leaf"]);
+    let found = all.into_iter().find(|condition| condition.kind == ESTABLISHED).unwrap();
+    (found.status, found.reason.into(), found.message)
+}
+
+fn said(status: ConditionStatus, reason: &str, message: &str) -> (ConditionStatus, String, String) {
+    (status, reason.to_owned(), message.to_owned())
+}
+
+#[test]
+fn condition_counts_established_sessions_and_names_the_others() {
+    for (sessions, want) in [
+        (&[][..], said(ConditionStatus::False, "NoBgpPeer", "no node that it selects has reported a session yet")),
+        (&[("n1", Ok(())), ("n2", Ok(()))], said(ConditionStatus::True, "Established", "established on 2 of 2 nodes")),
+        (
+            &[("n1", Ok(())), ("n2", Err("refused"))],
+            said(ConditionStatus::False, "BgpSessionDown", "established on 1 of 2 nodes (n2: refused)"),
+        ),
+        (
+            &[("n1", Err("a")), ("n2", Err("b")), ("n3", Err("c")), ("n4", Err("d")), ("n5", Err("e"))],
+            said(
+                ConditionStatus::False,
+                "BgpSessionDown",
+                "established on 0 of 5 nodes (n1: a; n2: b; n3: c; and 2 more nodes)",
+            ),
+        ),
+    ] {
+        assert_eq!(shown(&site(sessions)), want);
+    }
+    let mut off = site(&[]);
+    off.bgp_confs.clear();
+    assert_eq!(shown(&off).2, "there is no BgpConf named default with an AS number");
+    let mut dead = site(&[("n1", Ok(()))]);
+    Arc::make_mut(dead.nodes.get_mut(&NodeName::from("n1")).unwrap()).ready = false;
+    assert_eq!(shown(&dead).1, "Established", "only the kubelet has failed");
+    Arc::make_mut(dead.speakers.get_mut(&NodeName::from("n1")).unwrap()).ready = false;
+    assert_eq!(shown(&dead).2, "established on 0 of 1 node (n1: the node is not Ready)");
+    let mut expired = site(&[("n1", Ok(())), ("n2", Ok(()))]);
+    Arc::make_mut(expired.speakers.get_mut(&NodeName::from("n1")).unwrap()).ready = false;
+    assert!(shown(&expired).2.starts_with("established on 1 of 2 nodes (n1: its speaker has exited or cannot reach"));
+}
+
+#[test]
+fn peer_without_possible_session_shows_the_reason() {
+    let refuse = |site: &mut Snapshot, node: &str, reason: &str| {
+        let report = Arc::make_mut(site.speakers.get_mut(&NodeName::from(node)).unwrap());
+        report.bgp.refused.insert("leaf".to_owned(), reason.to_owned());
+    };
+    let mut site = site(&[("n1", Err("other has it")), ("n2", Err("other has it"))]);
+    refuse(&mut site, "n1", "DuplicateNeighbor");
+    assert_eq!(shown(&site).1, "BgpSessionDown", "only one of two nodes reports the reason");
+    refuse(&mut site, "n2", "DuplicateNeighbor");
+    let message = "established on 0 of 2 nodes (n1: other has it; n2: other has it)";
+    assert_eq!(shown(&site), said(ConditionStatus::False, "DuplicateNeighbor", message));
+    refuse(&mut site, "n1", "no reason");
+    refuse(&mut site, "n2", "no reason");
+    assert_eq!(shown(&site).1, "BgpSessionDown", "another version may report a reason that the API does not accept");
+}
+
+#[test]
+fn object_with_invalid_fields_is_not_fully_accepted() {
+    let mut faulty = site(&[]);
+    let issue = |reason| Issue {
+        object: ObjectRef::BgpPeer("leaf".to_owned()),
+        field: "spec.conf.peerAs".to_owned(),
+        reason,
+        message: "missing".to_owned(),
+    };
+    faulty.issues = vec![issue(IssueReason::InvalidField)];
+    let first = |site: &Snapshot| peer_conditions(site, &site.bgp_peers["leaf"]).remove(0);
+    assert_eq!((first(&faulty).status, first(&faulty).reason.as_str()), (ConditionStatus::True, "InvalidField"));
+    faulty.issues[0].reason = IssueReason::ClearTextPassword;
+    assert_eq!(first(&faulty).reason, "Ready", "the field is valid; another condition recommends a Secret");
+    faulty.issues[0].reason = IssueReason::InvalidField;
+    Arc::make_mut(faulty.bgp_peers.get_mut("leaf").unwrap()).peering = None;
+    let all = peer_conditions(&faulty, &faulty.bgp_peers["leaf"]);
+    assert!(all.iter().all(|shown| shown.kind != "Established"), "there can be no session");
+    assert_eq!(
+        (first(&faulty).status, first(&faulty).message.as_str()),
+        (ConditionStatus::False, "spec.conf.peerAs: missing")
+    );
+    faulty.issues = vec![issue(IssueReason::Ignored)];
+    assert_eq!(first(&faulty).reason, "FieldIgnored");
+}
+
+#[test]
+fn bgp_conf_names_nodes_with_equal_identifiers() {
+    let site = site(&[("n1", Ok(())), ("n2", Ok(())), ("n3", Ok(()))]);
+    let ready = |own: LocalBgpConfig, nodes: &[(&str, &str)]| {
+        let last = conf_conditions(&site, &conf(own, nodes)).pop().unwrap();
+        (last.status, last.reason.to_string(), last.message)
+    };
+    let (status, reason, _) = ready(local_config(), &[("n1", "192.0.2.1"), ("n2", "192.0.2.2")]);
+    assert_eq!((status, reason.as_str()), (ConditionStatus::True, "Ready"));
+    let same = [("n1", "192.0.2.1"), ("n2", "192.0.2.2"), ("n3", "192.0.2.1")];
+    let message = "2 nodes have the BGP identifier 192.0.2.1 (n1, n3): give each node its own InternalIP";
+    assert_eq!(ready(local_config(), &same), said(ConditionStatus::False, "DuplicateRouterId", message));
+    let fixed = LocalBgpConfig { router_id: Some("192.0.2.1".parse().unwrap()), ..local_config() };
+    assert!(ready(fixed, &same).2.contains("leave out spec.routerId"));
+    let gone = [("n1", "192.0.2.1"), ("n9", "192.0.2.1")];
+    assert_eq!(ready(local_config(), &gone).1, "Ready", "node n9 was deleted");
+    assert_eq!(ready(LocalBgpConfig::default(), &[]).1, "BgpNotConfigured");
+}
+
+fn reported(events: &[Event]) -> Vec<(&str, &str)> {
+    events.iter().map(|event| (event.reason, event.message.as_str())).collect()
+}
+
+#[test]
+fn changes_of_sessions_are_reported_together_and_once() {
+    let mut known = KnownSessions::default();
+    let mut site = site(&[("n1", Ok(())), ("n2", Err("x"))]);
+    write_conditions(&mut site);
+    assert_eq!(known.observe(&site, seconds(0)).0, [], "a new leader sends no Event about old sessions");
+    set(&mut site, "n2", Ok(()));
+    let (events, wake) = known.observe(&site, seconds(1));
+    assert_eq!((reported(&events), wake), (vec![("Established", "session established on n2")], None));
+    set(&mut site, "n1", Err("hold timer expired"));
+    assert_eq!(known.observe(&site, seconds(2)), (vec![], Some(seconds(11))), "the last Event was sent a second ago");
+    set(&mut site, "n2", Err("the connection was closed"));
+    set(&mut site, "n3", Ok(()));
+    assert_eq!(known.observe(&site, seconds(3)), (vec![], Some(seconds(11))));
+    let (events, _) = known.observe(&site, seconds(11));
+    let down = "session down on n1 (hold timer expired), n2 (the connection was closed)";
+    assert_eq!(reported(&events), [("BgpSessionDown", down), ("Established", "session established on n3")]);
+    assert_eq!(known.observe(&site, seconds(30)), (vec![], None), "one Event for each change");
+}
+
+#[test]
+fn first_leader_reports_sessions_from_before_its_start() {
+    let mut site = site(&[("n1", Ok(()))]);
+    let events = KnownSessions::default().observe(&site, seconds(0)).0;
+    assert_eq!(reported(&events), [("Established", "session established on n1")]);
+    write_conditions(&mut site);
+    assert_eq!(KnownSessions::default().observe(&site, seconds(0)).0, [], "an earlier leader sent the Event");
+}
+
+/// Writes the conditions that a leader would write to the BgpPeer.
+fn write_conditions(site: &mut Snapshot) {
+    let conditions = peer_conditions(site, &site.bgp_peers["leaf"]);
+    Arc::make_mut(site.bgp_peers.get_mut("leaf").unwrap()).conditions = conditions;
+}
+
+#[test]
+fn data_of_a_deleted_node_is_removed_after_a_minute() {
+    let mut known = KnownSessions::default();
+    let mut site = site(&[("n1", Ok(()))]);
+    site.bgp_peers.insert("leaf".to_owned(), peer("leaf", &["n1", "n2"]));
+    assert_eq!(known.removed_nodes(&site, seconds(0)), ([].into(), Some(seconds(60))));
+    assert_eq!(known.removed_nodes(&site, seconds(59)), ([].into(), Some(seconds(60))));
+    assert_eq!(known.removed_nodes(&site, seconds(60)), ([NodeName::from("n2")].into(), None));
+    add_speaker(&mut site, "n2", &[], &[]);
+    assert_eq!(known.removed_nodes(&site, seconds(61)), ([].into(), None), "the node exists again");
+    site.nodes.remove(&NodeName::from("n2"));
+    assert_eq!(
+        known.removed_nodes(&site, seconds(62)),
+        ([].into(), Some(seconds(122))),
+        "its Speaker object still exists"
+    );
+}

@@ -1,0 +1,93 @@
+//! A change of ironlb's settings takes no address from a Service. A change by its owner does.
+
+use std::sync::Arc;
+
+use ironlb_model::{FamilyPolicy, OptIn, Service, ServiceId, ServiceSelection, Settings, Snapshot};
+
+use crate::Action;
+use crate::testing::*;
+use ironlb_model::ADDRESS_ASSIGNED;
+
+fn right() -> Settings {
+    Settings { load_balancer_class: "mine".to_owned(), service_selection: ServiceSelection::All }
+}
+
+fn plain(class: Option<&str>, opt_in: OptIn) -> Service {
+    service("n/s").with(|s| (s.load_balancer_class, s.opt_in) = (class.map(str::to_owned), opt_in))
+}
+
+fn the_service(now: &mut Snapshot) -> &mut Service {
+    Arc::make_mut(now.services.get_mut(&ServiceId::new("n", "s")).unwrap())
+}
+
+/// Starts a controller with these settings. Returns the reasons of its Events.
+fn install(now: &mut Snapshot, settings: Settings) -> Vec<&'static str> {
+    now.settings = settings;
+    let actions = settle(now, &mut memory(), seconds(0)).into_iter().flat_map(|step| step.actions);
+    actions
+        .filter_map(|planned| if let Action::Emit(event) = planned.action { Some(event.reason) } else { None })
+        .collect()
+}
+
+/// The Service has 10.0.0.5, which is not the lowest free address.
+fn served(service: Service) -> Snapshot {
+    let mut now = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &[service.with(|s| s.record = record(&["10.0.0.5"]))]);
+    install(&mut now, right());
+    now
+}
+
+#[test]
+fn service_keeps_its_address_and_says_that_it_is_not_selected() {
+    let half = plain(None, OptIn::Absent).dual(FamilyPolicy::RequireDualStack);
+    let of_class = [OptIn::Absent, OptIn::Ours, OptIn::Other].map(|opt_in| plain(Some("mine"), opt_in));
+    for one in [plain(None, OptIn::Absent), half].into_iter().chain(of_class) {
+        let mut now = served(one);
+        let before = the_service(&mut now).clone();
+        assert!(install(&mut now, Settings::default()).contains(&"NotSelected"), "{before:?}");
+        remove_marks(the_service(&mut now));
+        install(&mut now, Settings::default());
+        let kept = the_service(&mut now).clone();
+        assert_eq!((&kept.ingress, &kept.record.addresses), (&before.ingress, &before.record.addresses));
+        assert!(kept.condition(ADDRESS_ASSIGNED).unwrap().message.contains("no longer select"));
+        assert!(now.settings.serves(&kept.trimmed().unwrap()), "speakers announce it");
+        install(&mut now, right());
+        assert_eq!(the_service(&mut now).condition(ADDRESS_ASSIGNED), before.condition(ADDRESS_ASSIGNED));
+    }
+}
+
+#[test]
+fn owner_releases_the_address_of_a_service_that_is_not_selected() {
+    for (class, before, after) in [
+        (None, OptIn::Ours, OptIn::Absent),
+        (None, OptIn::Absent, OptIn::Other),
+        (Some("mine"), OptIn::Absent, OptIn::Other),
+    ] {
+        let mut now = served(plain(class, before));
+        install(&mut now, Settings::default());
+        // As `kubectl replace` does.
+        remove_marks(the_service(&mut now));
+        the_service(&mut now).opt_in = after;
+        install(&mut now, Settings::default());
+        let left = the_service(&mut now);
+        assert!(left.ingress.is_empty() && left.conditions.is_empty(), "{left:?}");
+    }
+}
+
+#[test]
+fn without_proof_in_the_status_ironlb_neither_serves_nor_releases() {
+    let recorded = || plain(None, OptIn::Absent).with(|s| s.record = record(&["10.0.0.5"]));
+    for (what, one) in [
+        ("a restored backup", recorded()),
+        ("a forged record", recorded().holds(&["10.0.0.5"])),
+        ("a cleared status", with_reason(recorded(), "Assigned", 1)),
+        ("of OpenELB 0.5", plain(None, OptIn::Absent).holds(&["10.0.0.5"]).with(|s| s.has_openelb_finalizer = true)),
+    ] {
+        let mut now = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], std::slice::from_ref(&one));
+        install(&mut now, Settings::default());
+        let after = the_service(&mut now).clone();
+        assert_eq!((&after.ingress, &after.record, after.conditions.len()), (&one.ingress, &one.record, 0), "{what}");
+        assert!(!now.settings.serves(&after), "{what}");
+        install(&mut now, right());
+        assert_eq!(the_service(&mut now).addresses().collect::<Vec<_>>(), ips(&["10.0.0.5"]), "{what}");
+    }
+}

@@ -1,0 +1,123 @@
+//! Collects the mistakes in one object while its fields are read.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use ironlb_model::{Issue, IssueReason, ObjectRef, Selector};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+
+use crate::quote::quoted;
+use crate::{address, selector};
+
+pub(crate) struct Problems {
+    object: ObjectRef,
+    pub(crate) issues: Vec<Issue>,
+}
+
+impl Problems {
+    pub(crate) fn of(object: ObjectRef) -> Self {
+        Self { object, issues: Vec::new() }
+    }
+
+    pub(crate) fn add(&mut self, field: &str, reason: IssueReason, message: String) {
+        self.issues.push(Issue { object: self.object.clone(), field: field.to_owned(), reason, message });
+    }
+
+    pub(crate) fn invalid(&mut self, field: &str, message: String) {
+        self.add(field, IssueReason::InvalidField, message);
+    }
+
+    /// Adds an issue if both spellings of a field are set with different values.
+    pub(crate) fn compare<T: PartialEq + fmt::Display>(
+        &mut self,
+        field: &str,
+        new: Option<&T>,
+        old_field: &str,
+        old: Option<&T>,
+    ) {
+        if let (Some(new), Some(old)) = (new, old)
+            && new != old
+        {
+            let message = format!(
+                "it is {} and {old_field} (its older spelling) is {}: ironlb uses the first one, remove the other",
+                quoted(&new.to_string()),
+                quoted(&old.to_string())
+            );
+            self.add(field, IssueReason::SpellingsDisagree, message);
+        }
+    }
+
+    /// Reads a number within bounds. `instead` says what ironlb uses if the number is not valid.
+    pub(crate) fn number<T>(
+        &mut self,
+        field: &str,
+        given: Option<i64>,
+        bounds: RangeInclusive<T>,
+        instead: &str,
+    ) -> Option<T>
+    where
+        T: TryFrom<i64> + PartialOrd + fmt::Display,
+    {
+        let given = given?;
+        let read = T::try_from(given).ok().filter(|number| bounds.contains(number));
+        if read.is_none() {
+            let (least, most) = (bounds.start(), bounds.end());
+            self.invalid(field, format!("{given} is not in {least} to {most}; until this is corrected, {instead}"));
+        }
+        read
+    }
+
+    /// Reads an address. An empty text counts as absent.
+    pub(crate) fn address(&mut self, field: &str, given: Option<&str>, instead: &str) -> Option<IpAddr> {
+        let text = given.map(str::trim).filter(|text| !text.is_empty())?;
+        address::parse_address(text)
+            .inspect_err(|problem| self.invalid(field, format!("{problem}; until this is corrected, {instead}")))
+            .ok()
+    }
+
+    /// Reads a selector. A selector that cannot be read selects nothing.
+    pub(crate) fn selector(&mut self, field: &str, given: Option<&LabelSelector>) -> Option<Selector> {
+        given.map(|given| {
+            selector::read(given).unwrap_or_else(|message| {
+                self.invalid(field, format!("{message}; until this is corrected the selector selects nothing"));
+                Selector::never()
+            })
+        })
+    }
+
+    /// Reads seconds as in OpenELB: a whole number as text.
+    pub(crate) fn seconds(
+        &mut self,
+        field: &str,
+        given: Option<&str>,
+        bounds: RangeInclusive<u64>,
+        default: Duration,
+    ) -> Duration {
+        let Some(text) = given.map(str::trim).filter(|text| !text.is_empty()) else { return default };
+        let read = text.parse().ok().filter(|seconds| bounds.contains(seconds));
+        read.map_or_else(
+            || {
+                let (least, most) = (bounds.start(), bounds.end());
+                let default = default.as_secs();
+                self.invalid(
+                    field,
+                    format!(
+                        "{} is not a whole number of seconds from {least} to {most}; until this is corrected, ironlb uses {default}",
+                        quoted(text)
+                    ),
+                );
+                Duration::from_secs(default)
+            },
+            Duration::from_secs,
+        )
+    }
+
+    /// Adds an issue if the user set a field that has no effect.
+    pub(crate) fn without_effect(&mut self, field: &str, is_set: bool, why: &str) {
+        if is_set {
+            self.add(field, IssueReason::Ignored, format!("it has no effect: {why}"));
+        }
+    }
+}
