@@ -17,15 +17,35 @@ repository=${GITHUB_REPOSITORY:-}
 registry=${REGISTRY:-ghcr.io}
 # Registries accept only lower case.
 image=$registry/${repository,,}
+docs=https://github.com/$repository/blob/v$version/docs
 files=(ironlb.tar ironlb.yaml "ironlb-$version.tgz" kubectl-ironlb-linux-{amd64,arm64}.tar.gz)
 
-notes() { awk -v version="$version" '/^## / { inside = ($2 == version); next } inside' CHANGELOG.md; }
+changes() { awk -v version="$version" '/^## / { inside = ($2 == version); next } inside' CHANGELOG.md; }
+
+notes() {
+    cat <<END
+## Install
+
+Replace the address range with free addresses of your nodes' network. Each Service of type \`LoadBalancer\` then gets one of them.
+
+\`\`\`sh
+helm install ironlb oci://$image/charts/ironlb --version $version \\
+    --namespace ironlb-system --create-namespace --wait --set serviceSelection=all \\
+    --set eips.pool.spec.protocol=layer2 --set eips.pool.spec.address=192.168.0.91-192.168.0.100
+\`\`\`
+
+Read [Install ironlb]($docs/install.md) first if your cluster enforces Pod Security Standards, as Talos does, or has another load balancer.
+
+## Changes
+END
+    changes
+}
 
 check() {
     [[ $(git rev-parse --quiet --verify "refs/tags/v$version^{commit}") == "$(git rev-parse HEAD)" ]] \
         || fail "Cargo.toml has version $version, but this commit does not have the tag v$version"
     [[ -z $(git status --porcelain) ]] || fail 'the checkout has changes that are not committed'
-    [[ -n $(notes) ]] || fail "CHANGELOG.md has no section \"## $version\""
+    [[ -n $(changes) ]] || fail "CHANGELOG.md has no section \"## $version\""
 }
 
 pack() {
@@ -40,7 +60,7 @@ pack() {
     rm -r "$work/chart/ci"
     sed -i -e '/^# You must set image.repository/s/You must set image.repository. The other/The/' \
         -e "/^  # Required: ironlb has no public image/,/^  repository:/c\\  repository: $image" \
-        -e "s|^    docsUrl: docs$|    docsUrl: https://github.com/$repository/blob/v$version/docs|" "$work/chart/values.yaml"
+        -e "s|^    docsUrl: docs$|    docsUrl: $docs|" "$work/chart/values.yaml"
     printf 'home: %s\nsources:\n  - %s\n' "https://github.com/$repository"{,} >>"$work/chart/Chart.yaml"
     helm package --destination "$dist" "$work/chart"
     [[ $(helm template "$dist/ironlb-$version.tgz") == *"image: $image:$version"$'\n'* ]] || fail "the chart does not use $image:$version"
@@ -51,6 +71,7 @@ pack() {
         tar --create --gzip --owner=0 --group=0 --numeric-owner --file "$dist/kubectl-ironlb-linux-$architecture.tar.gz" \
             LICENSE --directory "${plugin%/*}" kubectl-ironlb
     done
+    notes >"$dist/NOTES.md"
     (cd "$dist" && sha256sum "${files[@]}" | tee SHA256SUMS)
 }
 
@@ -86,7 +107,7 @@ publish() {
 
     local options=(--repo "$repository" --verify-tag --title "ironlb $version" --notes-file -)
     [[ $version != *-* ]] || options+=(--prerelease)
-    { notes && printf '\nImage: `%s`\n\nChart: `%s`\n' "$image:$version@$ours" "oci://$image/charts/ironlb"; } \
+    { cat "$dist/NOTES.md" && printf '\nImage: `%s`\n\nChart: `%s`\n' "$image:$version@$ours" "oci://$image/charts/ironlb"; } \
         | gh release create "v$version" "${options[@]}" "${files[@]/#/$dist/}" "$dist"/SHA256SUMS{,.sigstore.json}
 }
 
