@@ -21,9 +21,9 @@ ARG TARGETARCH
 RUN scripts/prerequisites.sh image $TARGETARCH
 
 COPY . .
-# Needed only if .git is not a folder, as in a worktree or a source archive.
+# Needed only if .git is not a directory, as in a worktree or a source archive.
 ARG IRONLB_COMMIT
-# .dockerignore lets only HEAD and the refs of .git through. git also wants a folder for objects.
+# .dockerignore lets only HEAD and the refs of .git through. git also wants a directory for objects.
 RUN mkdir -p .git/objects \
     && ARCHITECTURES=$TARGETARCH scripts/images.sh release /tmp/image ironlb \
     && cp target/*/release/ironlb /ironlb \

@@ -26,6 +26,8 @@ endif
 export KEEP
 
 PART := scripts/part.sh
+# The programs that `make lab-images` builds. `cargo run --package` would compile the dependencies again, with other features.
+BUILT = $(or $(CARGO_TARGET_DIR),target)/debug
 
 .PHONY: help
 help: ## list all commands
@@ -34,7 +36,7 @@ help: ## list all commands
 # --- prerequisites ---------------------------------------------------------------------------------------------------
 
 .PHONY: root prerequisites prerequisites-build prerequisites-image prerequisites-lab prerequisites-fuzz
-prerequisites: root prerequisites-build prerequisites-image prerequisites-lab ## install missing Debian packages and Rust
+prerequisites: root prerequisites-build prerequisites-lab ## install missing Debian packages and Rust
 prerequisites-build:
 	@scripts/prerequisites.sh build
 prerequisites-image:
@@ -48,11 +50,18 @@ root:
 
 # --- check: needs neither root nor a network ---------------------------------------------------------------------------
 
-.PHONY: check fmt clippy purity tidy docs crds-diff chart workflows
-check: prerequisites-build fmt clippy purity tidy docs crds-diff chart workflows ## format, lints, dependencies between crates, docs, generated files, chart, workflows
+.PHONY: check fmt linters clippy purity tidy docs crds-diff chart
+check: prerequisites-build fmt linters clippy purity tidy docs crds-diff chart ## format, lints, spelling, links, dependencies between crates, docs, generated files, chart
 
 fmt:
 	@$(PART) 'format' cargo fmt --all --check
+
+linters:
+	@$(PART) 'shell scripts' scripts/linters.sh shell
+	@$(PART) 'Python scripts' scripts/linters.sh python
+	@$(PART) 'spelling' scripts/linters.sh spelling
+	@$(PART) 'links of the pages and of the site' scripts/linters.sh links
+	@$(PART) 'workflows' scripts/linters.sh workflows
 
 clippy:
 	@$(PART) 'clippy' scripts/lint.sh clippy
@@ -75,14 +84,11 @@ chart:
 	@$(PART) 'table of values is up to date' scripts/values.py --check
 	@$(PART) 'chart' scripts/chart.sh
 
-workflows:
-	@$(PART) 'workflows' scripts/workflows.sh
-
 RUST = $(shell sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
 
 .PHONY: check-programs toolchain
-check-programs: ## download Helm and actionlint, so that `make check` skips nothing
-	@scripts/programs.sh helm actionlint >/dev/null
+check-programs: ## download Helm, mdBook and the linters, so that `make check` skips nothing
+	@scripts/programs.sh helm actionlint shellcheck ruff typos lychee mdbook >/dev/null
 
 toolchain: ## use the Rust version of CI in this clone; needs rustup
 	@rustup toolchain install $(RUST) --profile minimal --component clippy,rustfmt --no-self-update
@@ -96,16 +102,27 @@ crds: prerequisites-build ## write crds/*.yaml and docs/reference.md from the ty
 metrics-page: prerequisites-build ## write docs/metrics.md from the tables of the metrics
 	@IRONLB_WRITE=1 cargo test --quiet --locked --workspace --bin ironlb page_lists_every_metric
 
+.PHONY: reasons-page
+reasons-page: prerequisites-build ## write docs/reasons.md from the table of the reasons
+	@IRONLB_WRITE=1 cargo test --quiet --locked --workspace --bin ironlb page_lists_every_reason
+
 .PHONY: values
 values: ## write docs/values.md from the comments in the chart's values.yaml
 	@scripts/values.py
 
+.PHONY: site
+site: ## build the documentation site from docs/; open site/index.html
+	@programs=$$(scripts/programs.sh mdbook) && "$$programs/mdbook" build
+
 # --- test ---------------------------------------------------------------------------------------------------------------
+
+# `make test SHARD=2/6` runs the second of six shards of the test programs. CI runs all shards at the same time.
+SHARD = 1/1
 
 .PHONY: test test-unit test-chart test-monitoring test-lab test-interop test-e2e
 test: prerequisites test-chart test-monitoring lab-images ## all tests: unit tests, the lab, other routers, every scenario
 	@$(PART) 'image writer' python3 scripts/test_oci_image.py
-	@$(PART) 'all test programs' scripts/with-lab.sh scripts/parallel_tests.py
+	@$(PART) 'test programs' scripts/with-lab.sh scripts/parallel_tests.py --shard $(SHARD)
 
 # Some unit tests use the lab's API server.
 test-unit: prerequisites-build lab-bin ## all tests that need no lab site
@@ -124,8 +141,10 @@ test-lab: lab-bin lab-images
 test-interop: prerequisites-lab ## BGP and BFD with FRR, BIRD, GoBGP and OpenBGPD, without a cluster
 	@$(PART) 'BGP and BFD with other routers' scripts/cargo-test.sh --workspace --test matrix
 
+SCENARIO_PROGRAMS = $(patsubst tests/e2e/tests/%.rs,--test %,$(wildcard tests/e2e/tests/*.rs))
+
 test-e2e: lab-bin monitoring-bin lab-images ## only the scenarios; ONLY=text runs those with text in their name
-	@$(PART) 'scenarios in the lab' scripts/with-lab.sh $(if $(ONLY),scripts/cargo-test.sh --package ironlb-e2e --test '*' -- $(ONLY),scripts/parallel_tests.py tests/e2e)
+	@$(PART) 'scenarios in the lab' scripts/with-lab.sh $(if $(ONLY),scripts/cargo-test.sh --workspace $(SCENARIO_PROGRAMS) -- $(ONLY),scripts/parallel_tests.py tests/e2e)
 
 .PHONY: lab-bin monitoring-bin lab-images
 lab-bin: ## download Kubernetes, etcd and Helm for the lab; KUBERNETES=1.31 or 1.36 chooses another version
@@ -135,7 +154,7 @@ monitoring-bin:
 	@$(PART) 'schemas of Grafana and of the Prometheus operator' scripts/programs.sh monitoring
 
 lab-images: prerequisites ## install what a site needs, and build the images of the lab
-	@$(PART) 'images for the lab' scripts/images.sh lab image/lab ironlb backend pause
+	@$(PART) 'images for the lab' scripts/images.sh dev image/lab ironlb backend pause
 
 .PHONY: fuzz
 fuzz: prerequisites-fuzz ## fuzz BGP, BFD, ARP and NDP; FUZZ_SECONDS=60 for each target
@@ -148,7 +167,7 @@ RUNS ?= 3
 soak: prerequisites lab-bin monitoring-bin lab-images ## repeated and larger tests, for hours; RUNS=1 is shorter
 	@$(MAKE) fuzz FUZZ_SECONDS=600
 	@IRONLB_SOAK=1 PROPTEST_CASES=20000 $(PART) 'property tests, searches and simulations, many cases' \
-	    scripts/cargo-test.sh --profile lab --lib --bins --test '*' --workspace --exclude ironlb-lab --exclude ironlb-interop --exclude ironlb-e2e
+	    scripts/cargo-test.sh --lib --bins --test '*' --workspace --exclude ironlb-lab --exclude ironlb-interop --exclude ironlb-e2e
 	@for run in $$(seq $(RUNS)); do \
 	    IRONLB_SOAK=1 $(PART) "the lab itself, run $$run" scripts/with-lab.sh scripts/parallel_tests.py tests/lab; \
 	    IRONLB_SOAK=1 $(PART) "BGP and BFD with other routers, run $$run" scripts/cargo-test.sh --workspace --test matrix; \
@@ -157,20 +176,18 @@ soak: prerequisites lab-bin monitoring-bin lab-images ## repeated and larger tes
 
 .PHONY: chaos
 chaos: prerequisites lab-bin lab-images ## random faults on a site with clients; MINUTES=10, SEED=number repeats a run
-	@$(PART) 'random faults' scripts/with-lab.sh cargo run --quiet --locked --package ironlb-e2e --bin chaos
+	@$(PART) 'random faults' scripts/with-lab.sh $(BUILT)/chaos
 
 # The guest is slow, so it needs the release build.
 .PHONY: test-kernel
-test-kernel: prerequisites lab-bin ## IPVS, a bond and VLANs on Debian's kernel in QEMU; SITE=1: a site with cgroup v2 there
+test-kernel: prerequisites-image lab-bin lab-images ## IPVS, a bond and VLANs on Debian's kernel in QEMU; SITE=1: a site with cgroup v2 there
 	@scripts/prerequisites.sh kernel
 	@$(PART) 'release images' scripts/images.sh release image/bench ironlb backend pause
 ifeq ($(SITE),1)
-	@cargo build --quiet --locked --package ironlb-lab
 	@IRONLB_IMAGES=$(CURDIR)/image/bench $(PART) 'a site in the guest' scripts/with-lab.sh \
-	    scripts/guest.sh 'scripts/site-in-guest.sh $(or $(CARGO_TARGET_DIR),target)/debug/lab' </dev/null
+	    scripts/guest.sh 'scripts/site-in-guest.sh $(BUILT)/lab' </dev/null
 else
-	@IRONLB_IMAGES=$(CURDIR)/image/bench $(PART) 'the guest as a node' scripts/with-lab.sh \
-	    cargo run --quiet --locked --package ironlb-e2e --bin kernel
+	@IRONLB_IMAGES=$(CURDIR)/image/bench $(PART) 'the guest as a node' scripts/with-lab.sh $(BUILT)/kernel
 endif
 
 # --- demo -----------------------------------------------------------------------------------------------------------------
@@ -194,7 +211,7 @@ demo-recording: root ## run the demo, and write its recording for the README; us
 # --- benchmarks and releases ------------------------------------------------------------------------------------------------
 
 .PHONY: bench image deny
-bench: prerequisites ## run the benchmarks and compare them with their limits
+bench: prerequisites prerequisites-image ## run the benchmarks and compare them with their limits
 	@$(PART) 'benchmarks' scripts/bench.sh
 
 # Not `?=`, because other projects set ARCH in the environment.

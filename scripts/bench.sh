@@ -31,6 +31,7 @@ export IRONLB_LAB_SLOTS_TAKEN=1
 
 target=$(cargo metadata --no-deps --format-version 1 --locked \
     | python3 -c 'import json, sys; print(json.load(sys.stdin)["target_directory"])')
+# shellcheck disable=SC2012 # find cannot sort by time.
 IRONLB_BINARY=$(ls -t "$target/$(uname -m)"-*/release/ironlb | head -n 1)
 export IRONLB_BINARY
 
@@ -62,12 +63,12 @@ if ((EUID == 0)); then
     row 'a stray ACK in a ring of three nodes, CPU time against no rules' "$(field ack_ratio)" x 3
     # BGP and BFD, compared with Debian's BIRD and GoBGP.
     bench routers || failed=1
-    # Takeovers and outages, on sites with a real Kubernetes.
+    # Failovers and outages, on sites with a real Kubernetes.
     IRONLB_IMAGES=$PWD/image/bench bench failover || failed=1
     # Layer 2 with up to ten speakers, without kubelets.
     bench speakers || failed=1
 else
-    echo 'not root: skipping ARP answers, BGP and BFD with other routers, and takeovers'
+    echo 'not root: skipping ARP answers, BGP and BFD with other routers, and failovers'
 fi
 
 printf '\n%-72s %24s  %-16s %s\n' what measured limit ''

@@ -13,6 +13,7 @@ flags='-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 -Cllvm-arg
 flags+=' -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-coverage-trace-compares -Ccodegen-units=1 --cfg fuzzing'
 export CARGO_TARGET_DIR=${IRONLB_FUZZ_TARGET_DIR:-$PWD/target}
 CARGO_BUILD_RUSTFLAGS=$flags cargo build --quiet --locked --release --target "$host" --bins
+# shellcheck disable=SC2046 # One argument for each name.
 if (($# == 0)); then set -- $(sed -n 's/^name = "\([a-z0-9]*_[a-z]*\)"$/\1/p' Cargo.toml); fi
 for target; do
     mkdir -p "artifacts/$target" "corpus/$target"

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Functions for the scripts that build Go programs for the tests.
 
-# download_module MODULE VERSION SHA256 FOLDER: unpacks a Go module into FOLDER/MODULE@VERSION. Any Go can do that, also Debian's old one.
+# download_module MODULE VERSION SHA256 DIRECTORY: unpacks a Go module into DIRECTORY/MODULE@VERSION. Any Go can do that, also Debian's old one.
 download_module() {
     "$(dirname "${BASH_SOURCE[0]}")/prerequisites.sh" go >&2
     printf 'programs: downloading %s %s\n' "$1" "$2" >&2
@@ -12,7 +12,7 @@ download_module() {
     python3 -m zipfile --extract "$zip" "$4"
 }
 
-# use_go SOURCE FOLDER: if PATH has no Go that is new enough for SOURCE/go.mod, puts one into FOLDER and into PATH.
+# use_go SOURCE DIRECTORY: if PATH has no Go that is new enough for SOURCE/go.mod, puts one into DIRECTORY and into PATH.
 use_go() {
     # By default the compiler needs a third of its CPU time for garbage collection.
     export CGO_ENABLED=0 GOFLAGS=-buildvcs=false GOGC=400 GOTOOLCHAIN=local

@@ -2,7 +2,7 @@
 # guest.sh COMMAND [QEMU_OPTION...]: boots Debian's kernel in QEMU, runs the shell command there, and returns its exit code.
 #
 # The guest needs no disk. It reads the files of this machine, and its changes stay in its memory. Its first process is
-# systemd, which sets up cgroup v2 and starts nothing but the command. The command runs in the current folder, with the
+# systemd, which sets up cgroup v2 and starts nothing but the command. The command runs in the current directory, with the
 # standard input and output of this script. `scripts/prerequisites.sh kernel` downloads the kernel.
 set -euo pipefail
 kernel=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb/kernel
@@ -54,7 +54,7 @@ END
     printf 'cd %q && bash -c %q\n' "$OLDPWD" "$1"
     # stty waits until the output is sent.
     echo 'code=$?; stty raw; echo "guest: exit code $code" >/dev/console'
-} >command
+} >./command
 chmod +x init
 find . | ./busybox cpio -o -H newc >../initramfs.cpio 2>/dev/null
 

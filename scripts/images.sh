@@ -4,6 +4,9 @@
 # DIRECTORY/demo. It is built here, so that `make demo` compiles each dependency once. The IMAGE `plugin` is the
 # binary of `ironlb` as the file DIRECTORY/ARCHITECTURE/kubectl-ironlb.
 #
+# The PROFILE `dev` is for the lab. It uses the build of `cargo test`, so that no dependency is compiled twice. Its binaries
+# are not static, and the images get the shared libraries of this machine.
+#
 # ARCHITECTURES lists the architectures of the images: amd64, arm64. By default it is that of this machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -32,9 +35,14 @@ packages=()
 [[ " ${images[*]} " != *' backend '* && " ${images[*]} " != *' pause '* ]] || packages+=(--package ironlb-backend --bin ironlb-backend)
 [[ " ${images[*]} " != *' demo '* ]] || packages+=(--package ironlb-e2e --bin demo)
 
-# Sets `targets` for cargo, and `built` to the folders of the binaries. ring contains C and assembly, so each target
+# Sets `targets` for cargo, and `built` to the directories of the binaries. ring contains C and assembly, so each target
 # needs a C compiler.
 targets=() built=()
+if [[ $profile == dev ]]; then
+    # With --examples, cargo enables the features of the dev-dependencies, as `cargo test` does.
+    packages=(--workspace --examples --bins)
+    wanted=() built=("$target_directory/debug")
+fi
 for machine in "${wanted[@]}"; do
     target=$machine-unknown-linux-musl
     has_target=$([[ ! -d $(rustc --print sysroot)/lib/rustlib/$target/lib ]] || echo yes)
@@ -61,7 +69,7 @@ cargo=cargo
 [[ $profile != release ]] || cargo=scripts/auditable.sh
 $cargo build --locked --profile "$profile" "${targets[@]}" "${packages[@]}"
 
-# A release is small, the lab's images are quick to build (20 s faster for a binary with debug information).
+# A release must be small. The lab's images must be quick to build.
 level=1
 [[ $profile != release ]] || level=9
 
@@ -69,6 +77,11 @@ pack() {
     local name=$1 reference=$2 binary=$3
     shift 3
     local binaries=("${built[@]/%//$binary}")
+    if [[ $profile == dev ]]; then
+        # Each node of the lab unpacks the image, and debug information is most of the binary.
+        strip --strip-debug -o "$directory/.stripped" "${binaries[0]}"
+        mapfile -t binaries < <(echo "$directory/.stripped=/usr/local/bin/$binary" && ldd "$directory/.stripped" | grep -o '/[^ ]*' | sed 's/.*/&=&/')
+    fi
     # Write a temporary file first, so that no other program reads an incomplete archive.
     scripts/oci-image.py --level "$level" "$directory/.$name.tar.new" "$reference" "${binaries[@]}" "$@"
     mv "$directory/.$name.tar.new" "$directory/$name.tar"
@@ -90,8 +103,8 @@ for image in "${images[@]}"; do
     plugin)
         for architecture in "${!machines[@]}"; do
             rm -f "$directory/$architecture/kubectl-ironlb"
-            for folder in "${built[@]}"; do
-                [[ $folder != */${machines[$architecture]}-unknown-* ]] || install -D "$folder/ironlb" "$directory/$architecture/kubectl-ironlb"
+            for directory in "${built[@]}"; do
+                [[ $directory != */${machines[$architecture]}-unknown-* ]] || install -D "$directory/ironlb" "$directory/$architecture/kubectl-ironlb"
             done
         done
         ;;

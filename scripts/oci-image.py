@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes an image of static binaries without a container daemon: one tar file that is an OCI archive and that
+"""Writes an image of binaries without a container daemon: one tar file that is an OCI archive and that
 `docker load` can read. The same input gives the same bytes (with the same zlib), because the archive has no times, no
 users, and sorted files.
 
@@ -40,8 +40,8 @@ class Refused(Exception):
     """The script cannot make an image from this input."""
 
 
-def platform(path, data):
-    """The platform of a static ELF binary."""
+def platform(path, data, has_loader):
+    """The platform of an ELF binary, which must be static unless the image has the dynamic loader."""
     if data[:4] != b"\x7fELF" or len(data) < 64:
         raise Refused(f"{path}: not an ELF binary")
     wide, order = data[4] == 2, "<" if data[5] == 1 else ">"
@@ -54,14 +54,14 @@ def platform(path, data):
     if start + size * count > len(data) or count and size < 4:
         raise Refused(f"{path}: the ELF binary is cut off")
     for i in range(count):
-        # PT_INTERP (3) names the dynamic loader, which the image does not contain.
-        if struct.unpack_from(order + "I", data, start + i * size)[0] == 3:
+        # PT_INTERP (3) names the dynamic loader.
+        if not has_loader and struct.unpack_from(order + "I", data, start + i * size)[0] == 3:
             raise Refused(f"{path}: dynamically linked, it could not start in an image without a C library")
     return {"os": "linux", **found}
 
 
 def tar(entries):
-    """A tar file of (name, data or None for a folder, mode), in the order given."""
+    """A tar file of (name, data or None for a directory, mode), in the order given."""
     out = io.BytesIO()
     with tarfile.open(fileobj=out, mode="w", format=tarfile.USTAR_FORMAT) as archive:
         for name, data, mode in entries:
@@ -84,7 +84,7 @@ def gzip(data, level):
 
 
 def layer(files, user):
-    """The file system: the files, the folders above them, and names for root and the user."""
+    """The file system: the files, the directories above them, and names for root and the user."""
     uid, _, gid = user.partition(":")
     gid = gid or uid
     passwd, group = "root:x:0:0:root:/:/sbin/nologin\n", "root:x:0:\n"
@@ -95,10 +95,10 @@ def layer(files, user):
     content = {"etc/passwd": (passwd.encode(), 0o644), "etc/group": (group.encode(), 0o644)}
     content.update({path.lstrip("/"): (data, 0o755) for path, data in files.items()})
     for path in list(content):
-        folder = posixpath.dirname(path)
-        while folder:
-            content.setdefault(folder + "/", (None, 0o755))
-            folder = posixpath.dirname(folder)
+        directory = posixpath.dirname(path)
+        while directory:
+            content.setdefault(directory + "/", (None, 0o755))
+            directory = posixpath.dirname(directory)
     return tar((name, *content[name]) for name in sorted(content))
 
 
@@ -207,12 +207,13 @@ def main(words):
             raise Refused(f"--label {label}: KEY=VALUE")
         labels[key] = value
     platforms = {}
+    has_loader = any("/ld-linux" in word for word in given.binaries)
     for word in given.binaries:
         source, _, target = word.partition("=")
         target = posixpath.normpath("/" + (target or "usr/local/bin/" + os.path.basename(source)).lstrip("/"))
         with open(source, "rb") as binary:
             data = binary.read()
-        files = platforms.setdefault(canonical(platform(source, data)).decode(), {})
+        files = platforms.setdefault(canonical(platform(source, data, has_loader)).decode(), {})
         if target in files:
             raise Refused(f"{target}: given twice")
         files[target] = data

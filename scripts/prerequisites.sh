@@ -33,7 +33,7 @@ build_needs=(
 )
 image_needs=(musl-gcc=musl-tools)
 # Each fuzz target contains libFuzzer, which is C++.
-fuzz_needs=(g++=g++)
+fuzz_needs=('g++=g++')
 unpack_needs=(curl=curl /etc/ssl/certs/ca-certificates.crt=ca-certificates python3=python3 zstd=zstd bzip2=bzip2)
 site_needs=(
     ip=iproute2 bridge=iproute2 nft=nftables iptables=iptables
@@ -215,22 +215,22 @@ announce_demo() {
 
 # Unpacks the packages into the cache. An installation would change the kernel that this machine boots.
 guest_kernel() {
-    local folder=$cache/kernel package
-    [[ ! -d $folder ]] || return 0
-    say "downloading Debian's kernel and BusyBox into $folder (70 MB; they are not installed)"
+    local directory=$cache/kernel package
+    [[ ! -d $directory ]] || return 0
+    say "downloading Debian's kernel and BusyBox into $directory (70 MB; they are not installed)"
     quietly apt-get update || fail "apt-get update failed: is there a network, and are the package sources correct?"
     package=$(apt-cache depends linux-image-amd64 | awk '$1 == "Depends:" && $2 ~ /^linux-image-/ { print $2 }') || true
     [[ $package ]] || fail 'apt knows no package linux-image-amd64: the guest needs the kernel of Debian'
-    rm -rf "$folder.new" && mkdir -p "$folder.new"
-    (cd "$folder.new" && quietly apt-get download "$package" busybox-static) || fail "apt-get could not download $package"
+    rm -rf "$directory.new" && mkdir -p "$directory.new"
+    (cd "$directory.new" && quietly apt-get download "$package" busybox-static) || fail "apt-get could not download $package"
     # Debian 13 has its files below /usr, Debian 12 does not.
-    mkdir -p "$folder.new"/usr/{bin,lib} && ln -s usr/bin usr/lib "$folder.new"
-    for package in "$folder.new"/*.deb; do
-        dpkg-deb --fsys-tarfile "$package" | tar --extract --keep-directory-symlink --directory "$folder.new"
+    mkdir -p "$directory.new"/usr/{bin,lib} && ln -s usr/bin usr/lib "$directory.new"
+    for package in "$directory.new"/*.deb; do
+        dpkg-deb --fsys-tarfile "$package" | tar --extract --keep-directory-symlink --directory "$directory.new"
         rm "$package"
     done
-    depmod --basedir "$folder.new" "$(ls "$folder.new/lib/modules")"
-    mv "$folder.new" "$folder"
+    depmod --basedir "$directory.new" "$(ls "$directory.new/lib/modules")"
+    mv "$directory.new" "$directory"
 }
 
 case ${1:-} in

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# programs.sh NAME...: downloads ready-made programs from conda-forge into the user's cache, once. Prints the folder that has
+# programs.sh NAME...: downloads ready-made programs from conda-forge into the user's cache, once. Prints the directory that has
 # them. Needs no root and no conda. Progress goes to standard error.
 #
-# KUBERNETES chooses the version of `kubernetes`, and the folder. The newest version is built from source, and so is `monitoring`.
+# KUBERNETES chooses the version of `kubernetes`, and the directory. The newest version is built from source, and so is `monitoring`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -20,13 +20,18 @@ kubernetes-1.31 kubernetes-client-1.31.4-h6d84b8b_0.conda 88cc0f8eec6115f9139d5d
 etcd            etcd-3.4.16-ha8f183a_0.tar.bz2            0ecaf7feef2caa0eb0d9f7fb5054c40a54d269167020ec870f8697617361e8a4 etcd
 helm            kubernetes-helm-4.2.0-h519d9b9_0.conda    3ffe57d53a8e727ac8c896efad0c2cd334bda2aa9d79332a0b63beccbbff693b helm
 actionlint      actionlint-1.7.12-h8bc977c_0.conda        1fff5ee0d83045ef90104ca83f52b4c44feb4ab2036fc7903fe9733f50721209 actionlint
+shellcheck      shellcheck-0.11.0-ha770c72_1.conda        09335c4ce927c3c47ffbe4f13c18b21cc0bf7b661dba8f7caba699f9e9f26bf3 shellcheck
+ruff            ruff-0.16.9-hbcb56a7_0.conda              edf8861e530fae1a98c988fbf5eceed582e10732c1270bd602366e8b94886d54 ruff
+typos           typos-1.47.0-hb17b654_0.conda             d0435df6b59138a536a0dd75e1f241a5e8a61dec926548b233edf39bcee89cc9 typos
+lychee          lychee-0.23.0-he64ecbb_0.conda            0b1bc4b4a8fde5bf474f5b63c64fe356b3f47034f1d485fedd630b2d17de8fb5 lychee
+mdbook          mdbook-0.5.2-hb17b654_0.conda             2657d098213214b835a905e8fadb4e07420e74743462e3fa8951c5b7cc6e1947 mdbook
 cosign          cosign-3.0.4-ha1ccbab_0.conda             047e710de2ebe65c847d811f9f9d8cc39fec1ecca160ef2d38522bd5e825793b cosign
 '
 channel=${CONDA_FORGE:-https://conda.anaconda.org/conda-forge}/linux-64
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb
 # The lab and tests/apiserver use `default` if IRONLB_LAB_BIN is not set.
-folder=$cache/bin/${KUBERNETES:-default}
+directory=$cache/bin/${KUBERNETES:-default}
 kubernetes=${KUBERNETES:-$default_kubernetes}
 
 say() { printf 'programs: %s\n' "$*" >&2; }
@@ -39,9 +44,9 @@ lock() {
 
 # download PACKAGE SHA256 PROGRAM...: unpacks these programs into $cache/packages/PACKAGE.
 download() {
-    local package=$1 sha256=$2 work=$cache/packages/.new meter=--silent
+    local package=$1 sha256=$2 work=$cache/packages/.new meter=--silent from=bin
     local programs=("${@:3}")
-    [[ $(uname -m) == x86_64 ]] || fail "$package is for amd64. On this machine use KUBERNETES=$source_kubernetes, and install Helm yourself."
+    [[ $(uname -m) == x86_64 ]] || fail "$package is for amd64. On this machine use KUBERNETES=$source_kubernetes, and install the other programs yourself."
     [[ ! -t 2 ]] || meter=--progress-bar
     scripts/prerequisites.sh unpack >&2
     say "downloading $package from conda-forge"
@@ -54,8 +59,10 @@ download() {
         python3 -m zipfile --extract "$work/archive" "$work"
         mv "$work"/pkg-*.tar.zst "$work/archive"
     fi
-    tar --extract --no-same-owner --file "$work/archive" --directory "$work" "${programs[@]/#/bin/}"
-    mv -T "$work/bin" "$cache/packages/$package"
+    # Python packages have their programs in another directory.
+    [[ $package != ruff-* ]] || from=python-scripts
+    tar --extract --no-same-owner --file "$work/archive" --directory "$work" "${programs[@]/#/$from/}"
+    mv -T "$work/$from" "$cache/packages/$package"
     rm -rf "$work"
 }
 
@@ -63,13 +70,13 @@ download() {
 link() {
     local path
     for path; do
-        [[ $(readlink "$folder/${path##*/}") == "$path" ]] || ln -sfn "$path" "$folder/"
+        [[ $(readlink "$directory/${path##*/}") == "$path" ]] || ln -sfn "$path" "$directory/"
     done
 }
 
 [[ $kubernetes == "$source_kubernetes" || $packages == *$'\n'"kubernetes-$kubernetes "* ]] \
     || fail "KUBERNETES=$kubernetes is not known. Choose $(sed -n 's/^kubernetes-\([^ ]*\).*/\1/p' <<<"$packages" | sort -uV | xargs) or $source_kubernetes."
-mkdir -p "$folder" "$cache/packages"
+mkdir -p "$directory" "$cache/packages"
 exec 9>"$cache/packages/.lock"
 
 for name; do
@@ -93,4 +100,4 @@ for name; do
         done <<<"$rows"
     fi
 done
-printf '%s\n' "$folder"
+printf '%s\n' "$directory"

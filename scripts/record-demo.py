@@ -75,8 +75,8 @@ def animation(shown):
 
 def main():
     picture, *command = sys.argv[1:]
-    with tempfile.TemporaryDirectory() as folder:
-        whole, short = Path(folder, "whole.cast"), Path(folder, "short.cast")
+    with tempfile.TemporaryDirectory() as directory:
+        whole, short = Path(directory, "whole.cast"), Path(directory, "short.cast")
         record = ["termtosvg", "record", whole, "--screen-geometry=160x50", "--command", shlex.join(command)]
         # termtosvg stops at the end of its input, so the input is a pipe that stays open.
         with subprocess.Popen(record, stdin=subprocess.PIPE) as recorder:

@@ -44,7 +44,7 @@ class Archive:
         with tarfile.open(fileobj=io.BytesIO(content)) as tar:
             for member in tar:
                 parent = member.name.rpartition("/")[0]
-                assert not parent or self.root[parent].isdir(), f"{member.name} before its folder"
+                assert not parent or self.root[parent].isdir(), f"{member.name} before its directory"
                 self.root[member.name] = member
             self.bytes = {m.name: tar.extractfile(m).read() for m in tar if m.isfile()}
 
@@ -57,16 +57,16 @@ class Archive:
 
 class OciImage(unittest.TestCase):
     def setUp(self):
-        self.folder = tempfile.TemporaryDirectory()
-        self.addCleanup(self.folder.cleanup)
-        self.dir = pathlib.Path(self.folder.name)
+        self.directory = tempfile.TemporaryDirectory()
+        self.addCleanup(self.directory.cleanup)
+        self.dir = pathlib.Path(self.directory.name)
 
     def write(self, name, data):
         (self.dir / name).write_bytes(data)
         return str(self.dir / name)
 
     def run_script(self, *words):
-        return subprocess.run([sys.executable, SCRIPT, *words], capture_output=True, text=True)
+        return subprocess.run([sys.executable, SCRIPT, *words], capture_output=True, text=True, check=False)
 
     def build(self, *words, out="out.tar", reference="localhost/lab/x:1"):
         done = self.run_script(str(self.dir / out), reference, *words)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""House rules that no compiler checks. Each rule has its reason. If a rule does not fit, change it here."""
+"""House rules that no compiler or standard linter checks. Each rule has its reason. If a rule does not fit, change it here."""
 
 import pathlib
 import re
@@ -19,13 +19,6 @@ LONGER = {}  # path -> reason
 # Names that do not say what is inside. Such files collect unrelated code.
 EMPTY_NAMES = {"utils.rs", "util.rs", "helpers.rs", "helper.rs", "common.rs", "manager.rs", "types.rs", "misc.rs"}
 
-TEXT_RULES = [
-    (re.compile(r"#!?\[allow\("), "use #[expect(lint, reason = ...)]: it says why, and when it is no longer needed"),
-    (re.compile(r"#\[ignore\b"), "a test that does not run proves nothing"),
-    (re.compile(r"#\[should_panic\b"), "assert on the error instead: any panic would pass"),
-    (re.compile(r"//! Placeholder"), "write the crate's own text"),
-]
-
 # Debug output shows users Rust's syntax, such as `Some(..)`. It reads well only for durations and quoted texts. These are their names.
 DEBUG_NAMES = re.compile(r"[A-Z_]*(TIMEOUT|DELAY|RETRY)|\w+_(time|timeout|deadline|duration|period)|wait|delay|silent|limit|text|filter|shown")
 DEBUG_FILES = {
@@ -37,6 +30,8 @@ DEBUG_FILES = {
     "crates/publish/src/memory/rewrites.rs": "the input of a hash",
 }
 DEBUG_OUTPUT = re.compile(r"\{(\w*):#?\?\}|(?:[(,=]\s*)\?([\w.]+)")
+# Kubernetes or an RFC has these names, too.
+NOT_ONLY_REASONS = {"Ready", "Established", "OOMKilled"}
 # With the number 1, such a text says "1 nodes".
 FIXED_PLURAL = re.compile(r"(?<!two )\{(?!family\})\w*\} (?:more |other |\{family\} )?(?:nodes|Services|Eips|addresses|ranges|vips|sessions|peers|routes|pods)\b")
 
@@ -59,9 +54,6 @@ def source_faults():
             yield f"{relative}: a module is foo.rs beside foo/"
         if path.name in ("lib.rs", "main.rs") and path.parent.name == "src" and not text.startswith("//!"):
             yield f"{relative}: begin with the crate's job, its limits, its invariants, and where to start"
-        for rule, reason in TEXT_RULES:
-            if found := rule.search(text):
-                yield f"{relative}:{text.count(chr(10), 0, found.start()) + 1}: {found.group()}: {reason}"
         lines = text.count("\n")
         is_test = "tests" in relative.parts[2:] or path.stem in ("tests", "properties")
         if lines > LINES and not is_test and str(relative) not in LONGER:
@@ -74,11 +66,12 @@ def source_faults():
 
 
 def message_faults():
+    reasons = set(re.findall(r"(?m)^ {8}(\w+): [A-Z]\w+, ", (REPO / "crates/model/src/reason/table.rs").read_text())) - NOT_ONLY_REASONS
     sources = [(path, relative) for path, relative in files("crates/*/src/**/*.rs") if relative.parts[0] == "crates"]
     tests = set()
     for path, _ in sources:
-        folder = path.parent if path.stem in ("lib", "main") else path.with_suffix("")
-        tests.update(folder / name for name in re.findall(r"#\[cfg\(test\)\]\n(?:pub\S* )?mod (\w+);", path.read_text()))
+        directory = path.parent if path.stem in ("lib", "main") else path.with_suffix("")
+        tests.update(directory / name for name in re.findall(r"#\[cfg\(test\)\]\n(?:pub\S* )?mod (\w+);", path.read_text()))
     for path, relative in sources:
         if tests.intersection([path.with_suffix(""), *path.parents]):
             continue
@@ -87,36 +80,23 @@ def message_faults():
             names = {"".join(found) for found in DEBUG_OUTPUT.findall("," + line)}
             if not all(map(DEBUG_NAMES.fullmatch, names)) and str(relative) not in DEBUG_FILES:
                 yield f"{relative}:{number}: Debug output in a message or a log: use Display, or add a duration to DEBUG_NAMES"
+            for name in reasons.intersection(re.findall(r'"(\w+)"', line)):
+                yield f"{relative}:{number}: use Reason::{name}, so that the compiler sees a rename"
             if found := FIXED_PLURAL.search(line):
                 yield f"{relative}:{number}: {found.group()}: the number may be 1; choose the form of the noun by the number"
 
 
-def anchors(page):
-    """The anchors that GitHub gives to the headings of a page."""
-    headings = re.findall(r"(?m)^#+ (.*)", re.sub(r"(?s)```.*?```", "", page.read_text()))
-    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
-
-
 def document_faults():
-    link = re.compile(r"\]\(([^)#\s]*)(?:#([^)]*))?\)")
-    for path, relative in files("*.md"):
-        for target, anchor in link.findall(path.read_text()):
-            page = path.parent / target if target else path
-            if re.match(r"[a-z]+:", target):
-                continue
-            if not page.exists():
-                yield f"{relative}: the link to {target} is broken"
-            elif anchor and page.suffix == ".md" and anchor not in anchors(page):
-                yield f"{relative}: {page.name} has no heading for #{anchor}"
-    listed = {target for target, _ in link.findall((REPO / "docs" / "README.md").read_text())}
-    for page in sorted((REPO / "docs").glob("*.md")):
-        if page.name not in listed | {"README.md"}:
-            yield f"docs/README.md: does not list {page.name}"
+    summary = (REPO / "docs" / "SUMMARY.md").read_text()
+    for page in sorted((REPO / "docs").rglob("*.md")):
+        name = page.relative_to(REPO / "docs")
+        if page.name != "SUMMARY.md" and f"({name})" not in summary:
+            yield f"docs/SUMMARY.md: does not list {name}, so the site does not have this page"
     architecture = (REPO / "ARCHITECTURE.md").read_text()
     for path, relative in files("Cargo.toml"):
-        folder = relative.parent
-        if len(folder.parts) == 2 and f"`{folder}`" not in architecture:
-            yield f"ARCHITECTURE.md: does not mention `{folder}`"
+        directory = relative.parent
+        if len(directory.parts) == 2 and f"`{directory}`" not in architecture:
+            yield f"ARCHITECTURE.md: does not mention `{directory}`"
 
 
 def version_faults():

@@ -1,4 +1,4 @@
-# Checks and tests. This workflow runs the code of pull requests, so it has no secret, no right to write, and no cache.
+# Checks and tests. This workflow runs the code of pull requests, so it has no secret, no permission to write, and no cache.
 name: CI
 
 on:
@@ -27,16 +27,24 @@ jobs:
       - run: cargo test --locked
 
   test:
-    name: All tests
+    name: Tests
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        # One shard for each of SITES in scripts/parallel_tests.py. With any other number, the shards still run every test.
+        shard: [1, 2, 3, 4, 5, 6]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
       - run: make toolchain
       # With the runner's HOME and PATH, root finds the runner's Rust.
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" make test
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" make test "SHARD=$((INDEX + 1))/$TOTAL"
+        env:
+          INDEX: ${{ strategy.job-index }}
+          TOTAL: ${{ strategy.job-total }}
 
   dockerfile:
     name: Dockerfile
