@@ -99,7 +99,11 @@ pub(crate) fn visible_overlay(snapshot: &Snapshot) -> Overlay {
     let mut conflicts = reported_conflicts(snapshot);
     conflicts.retain(|address, _| shows_conflict(address));
     let contended = snapshot.services.values().filter(|service| shows(service, Reason::WritesReverted) == Some(true));
-    let waited = snapshot.services.values().filter(|service| shows(service, Reason::WaitingForEip) == Some(false));
+    // A Service with an address can still wait for its second, optional family, and its reason does not show that.
+    let waited = snapshot.services.values().filter(|service| {
+        let shown = service.condition(ADDRESS_ASSIGNED);
+        shown.is_some_and(|shown| shown.status != ConditionStatus::True && shown.reason != Reason::WaitingForEip)
+    });
     Overlay {
         contended: contended.map(|service| (service.id.clone(), service.status_writer.clone())).collect(),
         waited: waited.map(|service| service.id.clone()).collect(),
