@@ -238,7 +238,7 @@ impl Doubted {
                     if nodes.is_empty() {
                         info!("no speaker is silent any more");
                     } else {
-                        info!(nodes, "this node withholds no route in favour of these silent speakers");
+                        info!(nodes, "these speakers are silent; this node does not rely on their routes");
                     }
                     signal.raise();
                 }

@@ -34,7 +34,7 @@ impl Sender {
         Self { config, sequence, last: None, before: None, next_at: now }
     }
 
-    /// When the next hello is due. An urgent one waits only for the pause of the LAN.
+    /// When the next hello is due. An urgent hello waits only for the minimum interval between hellos.
     pub(crate) fn due(&self, is_urgent: bool, members: &Members) -> Timestamp {
         self.last.filter(|_| is_urgent).map_or(self.next_at, |last| self.next_at.min(last.at + members.pause()))
     }

@@ -20,7 +20,7 @@ pub(crate) async fn check(arrivals: Arrivals, interfaces: Arc<Interfaces>, befor
     tokio::time::sleep(INTERVAL).await;
     let found = BadReturnPath::find(&arrivals, &interfaces, &read(&arrivals).await)?;
     before.filter(|(known, _)| *known == found).or_else(|| {
-        warn!(detail = %found, "clients may get no connection through this node; announcing as before");
+        warn!(detail = %found, "connections through this node may fail; still announcing");
         Some((found, clock::wall_time()))
     })
 }

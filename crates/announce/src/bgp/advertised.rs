@@ -89,7 +89,7 @@ struct Inputs<'a> {
     sessions: &'a BTreeMap<String, SessionSpec>,
     /// The nodes that are better than this one. This node withdraws vips if they advertise the vips to its routers.
     better: NodeSet,
-    /// The nodes to which this node leaves vips because it is booting.
+    /// While this node is booting: the nodes that advertise vips in its place.
     stand_ins: NodeSet,
     /// The routers of this node; `None` if `better` and `stand_ins` are empty.
     routers: Option<Routers<'a>>,
