@@ -103,8 +103,8 @@ for image in "${images[@]}"; do
     plugin)
         for architecture in "${!machines[@]}"; do
             rm -f "$directory/$architecture/kubectl-ironlb"
-            for directory in "${built[@]}"; do
-                [[ $directory != */${machines[$architecture]}-unknown-* ]] || install -D "$directory/ironlb" "$directory/$architecture/kubectl-ironlb"
+            for output in "${built[@]}"; do
+                [[ $output != */${machines[$architecture]}-unknown-* ]] || install -D "$output/ironlb" "$directory/$architecture/kubectl-ironlb"
             done
         done
         ;;
