@@ -17,7 +17,7 @@ pub(crate) struct Watched {
     pub(crate) vips: BTreeMap<IpAddr, (Duration, Owner)>,
     /// The vip that is probed now.
     current: Option<IpAddr>,
-    /// Every second turn goes to the owner after this one. So the time to find a dead node does not depend on the number of vips.
+    /// Every second probe is for a vip of the next owner after this one, so the time to find a dead node does not grow with the number of vips.
     last_owner: Owner,
     is_turn_of_owner: bool,
     /// The owner that did not answer for the last vip, and when the first of its vips was found free.

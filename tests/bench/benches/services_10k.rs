@@ -127,7 +127,7 @@ async fn stream(binary: &Path) -> Result<bool> {
     Ok(row(
         "2,000 Services created over 100 s: CPU time of the controller",
         &format!("{used:.1?}"),
-        "7 s",
+        &format!("{STREAM_LIMIT:?}"),
         used <= STREAM_LIMIT,
     ))
 }
@@ -230,7 +230,7 @@ async fn idle(controller: &Process, when: &str) -> Result<bool> {
     let (now, most) = controller.memory()?;
     let cpu = row(&format!("CPU while idle, {when}"), &format!("{share:.1} %"), "1 % of a core", share <= IDLE_LIMIT);
     let memory = format!("{now:.0} MiB, at most {most:.0}");
-    Ok(row(&format!("memory {when}"), &memory, "60 MiB", now <= MEMORY_LIMIT) && cpu)
+    Ok(row(&format!("memory {when}"), &memory, &format!("{MEMORY_LIMIT} MiB"), now <= MEMORY_LIMIT) && cpu)
 }
 
 /// Deletes a tenth of the Services and creates them again with the same names.
