@@ -244,7 +244,7 @@ impl fmt::Display for Cause {
             ),
             Self::ElectedElsewhere { node } => write!(f, "node {node} is elected to announce this address"),
             Self::NotAnswered => f.write_str(
-                "no host answered three probes of this node for the address; see that the switches pass ARP and Neighbour Discovery",
+                "no host answered three probes of this node for the address; the usual causes are Wi-Fi, the anti-spoofing of a hypervisor or cloud, and ARP inspection on a switch",
             ),
             Self::SeveralAnswer { hosts } => {
                 let hosts: Vec<String> = hosts.iter().map(MacAddr::to_string).collect();

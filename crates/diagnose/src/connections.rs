@@ -32,15 +32,15 @@ pub struct Attempt {
     pub node_port_failed: bool,
 }
 
-/// One target for each announced address with a TCP port, and the number of announced addresses without one.
+/// One target for each TCP port of each announced address, and the number of announced addresses without a TCP port.
 ///
-/// The Eips take turns, so the first targets cover all Eips.
+/// The first targets cover all Eips, and then all addresses. So a Service with many ports cannot use up the limit of the test.
 #[must_use]
 pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Target>, usize) {
     let announcers = Announcers::new(snapshot);
-    let mut by_address: BTreeMap<IpAddr, Option<Target>> = BTreeMap::new();
+    let mut by_address: BTreeMap<IpAddr, Vec<Target>> = BTreeMap::new();
     for entry in plan(snapshot, &visible_overlay(snapshot)).services {
-        let ports = ironlb.services.get(&entry.service.id).and_then(|details| details.tcp_port);
+        let ports = ironlb.services.get(&entry.service.id).map_or(&[][..], |details| &details.tcp_ports);
         for vip in entry
             .verdict
             .vips
@@ -52,21 +52,23 @@ pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Ta
             let nodes = nodes.chain(announcers.causes.node_with(vip).map(|(node, _)| node.clone()));
             let node = nodes.filter_map(|node| snapshot.nodes.get(&node)).flat_map(|node| &node.addresses).copied();
             let node = node.into_iter().find(|own| own.is_ipv4() == vip.address.is_ipv4());
-            let target = ports.map(|(port, node_port)| Target {
+            let targets = ports.iter().map(|&(port, node_port)| Target {
                 service: entry.service.id.clone(),
                 eip: vip.eip.clone(),
                 address: (vip.address, port).into(),
                 node_port: node.zip(node_port).map(SocketAddr::from),
             });
-            let known = by_address.entry(vip.address).or_default();
-            *known = known.take().or(target);
+            by_address.entry(vip.address).or_default().extend(targets);
         }
     }
-    let without_tcp = by_address.values().filter(|target| target.is_none()).count();
+    let without_tcp = by_address.values().filter(|targets| targets.is_empty()).count();
     let mut turns: BTreeMap<Option<EipName>, usize> = BTreeMap::new();
-    let mut targets: Vec<Target> = by_address.into_values().flatten().collect();
-    targets.sort_by_cached_key(|target| *turns.entry(target.eip.clone()).and_modify(|turn| *turn += 1).or_default());
-    (targets, without_tcp)
+    let mut targets: Vec<(usize, Target)> = by_address.into_values().flat_map(|all| (0..).zip(all)).collect();
+    targets.sort_by_key(|(position, _)| *position);
+    targets.sort_by_cached_key(|(position, target)| {
+        (*position, *turns.entry(target.eip.clone()).and_modify(|turn| *turn += 1).or_default())
+    });
+    (targets.into_iter().map(|(_, target)| target).collect(), without_tcp)
 }
 
 /// The findings for the failed attempts of a machine with these addresses.
@@ -94,6 +96,9 @@ pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Pre
             _ if !has_route => (Reason::ConnectionNotVerified, "this machine reaches no address of its Eip".to_owned()),
             Some(port) if *node_port_failed => (Reason::ServiceUnreachable, format!("node port {port} fails too")),
             Some(port) => (Reason::AddressUnreachable, format!("node port {port} works")),
+            None if attempts.iter().any(|other| other.error.is_none() && other.target.address.ip() == vip) => {
+                (Reason::ServiceUnreachable, "another port of the address works".to_owned())
+            }
             None => (
                 Reason::AddressUnreachable,
                 "there is no node port to compare with, so the cause may also be in the pods".to_owned(),
@@ -121,19 +126,31 @@ mod tests {
         let mut site = snapshot(&[eip("lan", "10.0.0.0/28"), eip("other", "10.0.1.0/28")], &services);
         add_speaker(&mut site, "n1", &["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.1.1"].map(|vip| (vip, "eth0")), &[]);
         Arc::make_mut(site.nodes.values_mut().next().unwrap()).addresses = ips(&["fd00::1", "192.0.2.1"]);
-        let details = Arc::new(ServiceDetails { has_affinity: false, tcp_port: Some((80, Some(30080))) });
+        let details = Arc::new(ServiceDetails { has_affinity: false, tcp_ports: vec![(80, Some(30080)), (443, None)] });
         let services =
             site.services.keys().filter(|id| id.name != "udp").map(|id| (id.clone(), Arc::clone(&details))).collect();
         (site, Installation { services, ..Installation::default() })
     }
 
     #[test]
-    fn each_announced_address_with_a_tcp_port_is_a_target_and_the_eips_take_turns() {
+    fn each_tcp_port_is_a_target_and_the_first_targets_cover_all_eips_and_addresses() {
         let (site, ironlb) = site();
         let (targets, without_tcp) = connection_targets(&site, &ironlb);
         let addresses: Vec<String> = targets.iter().map(|target| target.address.to_string()).collect();
-        assert_eq!((addresses.join(" ").as_str(), without_tcp), ("10.0.0.1:80 10.0.1.1:80 10.0.0.2:80", 1));
-        assert_eq!(targets[0].node_port, "192.0.2.1:30080".parse().ok());
+        assert_eq!(addresses.join(" "), "10.0.0.1:80 10.0.1.1:80 10.0.0.2:80 10.0.1.1:443 10.0.0.1:443 10.0.0.2:443");
+        assert_eq!((targets[0].node_port, without_tcp), ("192.0.2.1:30080".parse().ok(), 1));
+    }
+
+    #[test]
+    fn a_working_port_shows_that_the_path_to_the_node_works() {
+        let (site, ironlb) = site();
+        let attempt = |target: Target| {
+            let error = (target.address.to_string() == "10.0.0.1:443").then(|| "connection refused".to_owned());
+            Attempt { target, error, node_port_failed: false }
+        };
+        let attempts: Vec<Attempt> = connection_targets(&site, &ironlb).0.into_iter().map(attempt).collect();
+        let found = connection_findings(&site, &attempts, &[]);
+        assert_eq!(found.iter().map(|one| one.reason).collect::<Vec<_>>(), [Reason::ServiceUnreachable]);
     }
 
     #[test]

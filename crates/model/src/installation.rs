@@ -73,12 +73,12 @@ pub struct PodState {
 }
 
 /// The fields of a Service that only `doctor` reads.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServiceDetails {
     /// True with `sessionAffinity: ClientIP`.
     pub has_affinity: bool,
-    /// The first TCP port, and its node port.
-    pub tcp_port: Option<(u16, Option<u16>)>,
+    /// Each TCP port, and its node port.
+    pub tcp_ports: Vec<(u16, Option<u16>)>,
 }
 
 /// A part of the cluster that could not be read.

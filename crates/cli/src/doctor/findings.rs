@@ -44,10 +44,10 @@ impl Test {
             Self::Done { tried, connected, without_tcp, over_limit } => {
                 let mut text = match tried {
                     0 => "No address was tested.".to_owned(),
-                    _ => format!("This machine connected to {connected} of {}.", counted(*tried, "announced address")),
+                    _ => format!("This machine connected to {connected} of {} of announced addresses.", counted(*tried, "TCP port")),
                 };
-                for (count, why) in [(without_tcp, "without a TCP port"), (over_limit, "over the limit of the test")] {
-                    text.extend((*count > 0).then(|| format!(" Not tested: {} {why}.", counted(*count, "address"))));
+                for (count, what, why) in [(without_tcp, "address", "without a TCP port"), (over_limit, "port", "over the limit of the test")] {
+                    text.extend((*count > 0).then(|| format!(" Not tested: {} {why}.", counted(*count, what))));
                 }
                 text
             }

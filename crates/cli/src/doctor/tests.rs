@@ -413,7 +413,7 @@ fn problems_of_services_are_found() {
         let mut facts = facts(&json!({}));
         facts.installation.services.insert(
             ironlb_model::ServiceId::new("shop", name),
-            Arc::new(ServiceDetails { has_affinity: true, tcp_port: None }),
+            Arc::new(ServiceDetails { has_affinity: true, tcp_ports: Vec::new() }),
         );
         assert_eq!(names(&facts), want, "{name}");
     }

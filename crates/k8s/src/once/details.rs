@@ -180,11 +180,11 @@ kind!(LoadBalancers, "services", Service => ServiceDetails, ServiceId, Services:
 fn service_details(service: Service) -> Option<ServiceDetails> {
     let spec = service.spec.filter(|spec| spec.type_.as_deref() == Some("LoadBalancer"))?;
     let tcp =
-        spec.ports.iter().flatten().find(|port| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP"));
+        spec.ports.iter().flatten().filter(|port| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP"));
     let number = |port: i32| u16::try_from(port).ok();
     Some(ServiceDetails {
         has_affinity: spec.session_affinity.as_deref() == Some("ClientIP"),
-        tcp_port: tcp.and_then(|port| Some((number(port.port)?, port.node_port.and_then(number)))),
+        tcp_ports: tcp.filter_map(|port| Some((number(port.port)?, port.node_port.and_then(number)))).collect(),
     })
 }
 

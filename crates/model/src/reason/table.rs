@@ -237,10 +237,10 @@ reasons! {
             "Find the other host by its MAC address, and give it another address. If it is a node, set `ipvs.strictARP: true` for kube-proxy.";
     }
     "The connection test of doctor" {
-        AddressUnreachable: Error, "The address is announced, but a connection to it failed. The problem is on the path to the node.",
-            "In Layer 2, check for Wi-Fi without promiscuous mode, the anti-spoofing of a hypervisor or cloud, and Dynamic ARP Inspection on a switch. In BGP, check that the router has the route. In both, check the firewalls on the path.",
-            "troubleshooting.md#the-address-gets-no-answer";
-        ServiceUnreachable: Error, "Connections to the address and to the node port both failed. The problem is probably behind the announcement.",
+        AddressUnreachable: Error, "The address is announced, but a connection to it failed. The problem is probably on the path to the node, or in the node's firewall.",
+            "In Layer 2, check for Wi-Fi without promiscuous mode, the anti-spoofing of a hypervisor or cloud, and Dynamic ARP Inspection on a switch. In BGP, check that the router has the route. In both, look for firewall rules that match the address, on the path and on the node. A speaker that stopped in the last 30 s has the same effect.",
+            "troubleshooting.md#no-client-reaches-the-address";
+        ServiceUnreachable: Error, "A connection to a port of the address failed. The problem is probably behind the announcement.",
             "Check the `targetPort`, NetworkPolicies, kube-proxy and the network plugin. The firewall of the nodes must allow forwarding: an open port is not enough.",
             "troubleshooting.md#a-firewall-on-the-nodes";
         ConnectionNotVerified: Unknown, "A connection failed, but this machine may have no route to the address, or may not be an allowed source.",
