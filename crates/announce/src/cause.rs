@@ -188,7 +188,7 @@ impl fmt::Display for Cause {
             // A condition of each Service with this address shows the message. One owner may not know the Services of another: name none.
             Self::NoEndpoints { family, .. } => write!(
                 f,
-                "no {family} endpoint behind this address can take a connection; see that the pods are ready and have an {family} address"
+                "no {family} endpoint behind this address can take a connection; check that the pods are ready and have an {family} address"
             ),
             Self::SpeakerNotReady => f.write_str("the speaker of this node is not ready yet"),
             Self::NodeMissing => f.write_str("there is no Node object for this node"),

@@ -43,9 +43,9 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Assign vips to Services (the Deployment ironlb-controller).
+    /// Assign addresses to Services (the Deployment ironlb-controller).
     Controller(ironlb_controller::Args),
-    /// Announce vips from this node (the DaemonSet ironlb-speaker).
+    /// Announce addresses from this node (the DaemonSet ironlb-speaker).
     Speaker(ironlb_speaker::Args),
     /// Why a Service has its addresses, or none.
     #[command(subcommand)]

@@ -183,8 +183,8 @@ fn leads(leader: &Leader) -> String {
             seconds(ago),
             seconds(lasts)
         ),
-        Some(ago) => format!("{holder} leads, as its Lease says, which it renewed {} s ago", seconds(ago)),
-        None => format!("{holder} leads, as its Lease says"),
+        Some(ago) => format!("{holder} is the leader, and renewed its Lease {} s ago", seconds(ago)),
+        None => format!("{holder} is the leader"),
     }
 }
 
@@ -219,7 +219,8 @@ fn speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
     if snapshot.nodes.is_empty() && snapshot.speakers.is_empty() {
         return vec![(Tone::Warning, "none".to_owned())];
     }
-    let mut table = Table::new(&["NODE", "NODE IS", "SPEAKER", "HEARS", "ANSWERS FOR", "ADVERTISES", "CONFLICTS"]);
+    let mut table =
+        Table::new(&["NODE", "STATUS", "SPEAKER", "LAN MEMBERS", "LAYER 2 ADDRESSES", "BGP ADDRESSES", "CONFLICTS"]);
     for (name, node, report) in by_node(snapshot, knows_nodes) {
         let cells = match report.filter(|report| report.ready) {
             Some(report) => [

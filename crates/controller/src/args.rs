@@ -4,7 +4,7 @@ use ironlb_k8s::ClusterArgs;
 use ironlb_model::CONFLICT_COUNTS;
 use ironlb_telemetry::TelemetryArgs;
 
-/// Assigns vips to Services: one replica decides, the others wait.
+/// Assigns addresses to Services: one replica decides, the others wait.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// The cluster.

@@ -367,7 +367,7 @@ impl<'a> Announcers<'a> {
                 "no node has reported yet that it announces it".to_owned(),
             )
         } else {
-            let message = "no speaker reports: see that the pods of the DaemonSet ironlb-speaker run";
+            let message = "no speaker reports: check that the pods of the DaemonSet ironlb-speaker run";
             found(ConditionStatus::False, Reason::SpeakerNotReady, message.to_owned())
         }
     }

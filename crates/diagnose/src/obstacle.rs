@@ -73,7 +73,7 @@ impl fmt::Display for Obstacle {
             Self::NoSpeaker => f.write_str("no speaker of this node has reported: see the pods of the DaemonSet ironlb-speaker"),
             Self::SpeakerNotReady => f.write_str("the report of this node does not count: its speaker starts, has exited, or cannot reach the API server"),
             Self::NodeNotSelected(eip) => write!(f, "the nodeSelector of Eip {eip} does not match this node"),
-            Self::NoEndpoints => f.write_str("no endpoint can take a connection; see that the pods are ready"),
+            Self::NoEndpoints => f.write_str("no endpoint can take a connection; check that the pods are ready"),
             Self::InterfaceDown(interface) => write!(f, "interface {interface} is down or has no carrier"),
             Self::NotOnSubnet => f.write_str("another node is on the subnet of this address and this one is not"),
             Self::NoLocalEndpoint => {

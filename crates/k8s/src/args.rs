@@ -19,11 +19,11 @@ pub struct ClusterArgs {
     #[arg(long, env = "POD_NAMESPACE", default_value = "ironlb-system")]
     pub namespace: String,
 
-    /// The `spec.loadBalancerClass` of our Services. Several classes have commas between them.
+    /// The `spec.loadBalancerClass` of the Services that ironlb serves. Several classes have commas between them.
     #[arg(long, default_value = "ironlb.io/ironlb", value_name = "CLASS")]
     pub load_balancer_class: String,
 
-    /// Which Services without a class and without the annotation are ours.
+    /// Which Services without a class and without the annotation ironlb serves.
     #[arg(long, value_enum, default_value = "annotated")]
     pub service_selection: Selection,
 
@@ -32,7 +32,7 @@ pub struct ClusterArgs {
     pub other_load_balancer_namespaces: Vec<String>,
 }
 
-/// Which Services without a class and without the annotation are ours.
+/// Which Services without a class and without the annotation ironlb serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Selection {
     /// None of them (OpenELB's rule).

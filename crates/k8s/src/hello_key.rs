@@ -35,11 +35,11 @@ pub type Reading = Result<Vec<HelloKey>, NoKey>;
 /// Why the Secret gives no key. Each message says what the administrator can do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoKey {
-    #[error("Secret {SECRET} does not exist; see that a controller of ironlb runs, because it creates the Secret")]
+    #[error("Secret {SECRET} does not exist; check that a controller of ironlb runs, because it creates the Secret")]
     Missing,
     #[error("Secret {SECRET} has no valid key; delete the Secret, and the controller creates a new one")]
     Invalid,
-    #[error("Secret {SECRET} cannot be read ({0}); see that the API server answers and that the chart's Roles exist")]
+    #[error("Secret {SECRET} cannot be read ({0}); check that the API server answers and that the chart's Roles exist")]
     Unreadable(String),
 }
 

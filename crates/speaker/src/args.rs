@@ -27,7 +27,7 @@ impl From<ExcludeLabelArg> for ExcludeLabel {
     }
 }
 
-/// Announces vips from this node.
+/// Announces addresses from this node.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Args {
     /// The cluster.
@@ -50,16 +50,16 @@ pub struct Args {
     #[arg(long, default_value_t = 100, value_name = "MILLISECONDS", value_parser = clap::value_parser!(u16).range(widened(Timing::INTERVALS)))]
     pub hello_interval: u16,
 
-    /// The number of missing hellos after which other nodes can take the vips of a node. All speakers need the same value.
+    /// The number of missing hellos after which other nodes can take the addresses of a node. All speakers need the same value.
     #[arg(long, default_value_t = 3, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(widened(Timing::MULTIPLIERS)))]
     pub hello_multiplier: u8,
 
-    /// The highest number of vips that this speaker announces in a second on each interface, in Layer 2. A switch that limits ARP may need a
+    /// The highest number of addresses that this speaker announces in a second on each interface, in Layer 2. A switch that limits ARP may need a
     /// lower number.
-    #[arg(long, default_value_t = 500, value_name = "VIPS", value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    #[arg(long, default_value_t = 500, value_name = "ADDRESSES", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub announce_rate: u32,
 
-    /// Announces each vip again after this number of seconds, for routers that forget the vip. 0 is never.
+    /// Announces each address again after this number of seconds, for routers that forget the address. 0 is never.
     #[arg(long, default_value_t = 0, value_name = "SECONDS")]
     pub announce_refresh: u32,
 
@@ -67,7 +67,7 @@ pub struct Args {
     #[arg(long, value_enum, default_value = "prefer")]
     pub exclude_label: ExcludeLabelArg,
 
-    /// After a boot, the seconds between the first passed health check of kube-proxy and the first BGP routes. A node waits only with vips
+    /// After a boot, the seconds between the first passed health check of kube-proxy and the first BGP routes. A node waits only with addresses
     /// that other nodes advertise.
     #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = clap::value_parser!(u16).range(..=600))]
     pub boot_delay: u16,

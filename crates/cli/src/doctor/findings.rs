@@ -44,9 +44,14 @@ impl Test {
             Self::Done { tried, connected, without_tcp, over_limit } => {
                 let mut text = match tried {
                     0 => "No address was tested.".to_owned(),
-                    _ => format!("This machine connected to {connected} of {} of announced addresses.", counted(*tried, "TCP port")),
+                    _ => format!(
+                        "This machine connected to {connected} of {} of announced addresses.",
+                        counted(*tried, "TCP port")
+                    ),
                 };
-                for (count, what, why) in [(without_tcp, "address", "without a TCP port"), (over_limit, "port", "over the limit of the test")] {
+                for (count, what, why) in
+                    [(without_tcp, "address", "without a TCP port"), (over_limit, "port", "over the limit of the test")]
+                {
                     text.extend((*count > 0).then(|| format!(" Not tested: {} {why}.", counted(*count, what))));
                 }
                 text

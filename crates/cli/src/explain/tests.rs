@@ -148,7 +148,7 @@ fn served_and_announced() {
 
 #[test]
 fn held_and_not_announced() {
-    let why = "{vip: 10.0.0.1, reason: NoEndpoints, message: no endpoint of Service shop/web can take a connection; see that its pods \
+    let why = "{vip: 10.0.0.1, reason: NoEndpoints, message: no endpoint of Service shop/web can take a connection; check that its pods \
                are ready}";
     let slice = slice("{addresses: [172.16.0.7], nodeName: n1, conditions: {ready: false}}");
     let cluster =

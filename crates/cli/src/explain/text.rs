@@ -42,7 +42,7 @@ fn plain(lines: impl IntoIterator<Item = String>) -> impl Iterator<Item = (Tone,
 /// The search for an address of each family, with every Eip.
 fn eips(screen: &mut Screen, page: &Page<'_>) {
     for search in &page.explanation.families {
-        let mut table = Table::new(&["EIP", "OFFERED AS", "IN USE", "RESULT"]);
+        let mut table = Table::new(&["EIP", "MATCH", "IN USE", "RESULT"]);
         for report in &search.eips {
             let (name, offer) = (report.eip.name.to_string(), words::offer(report.offer).to_owned());
             table.row(Tone::Plain, [name, offer, words::usage(report), words::finding(report, search)]);
@@ -81,7 +81,7 @@ fn addresses(page: &Page<'_>) -> Vec<String> {
 
 fn vip(report: &VipReport) -> String {
     let vip = &report.vip;
-    let eip = vip.eip.as_ref().map_or("which is in no Eip".to_owned(), |eip| format!("out of Eip {eip}"));
+    let eip = vip.eip.as_ref().map_or("which is in no Eip".to_owned(), |eip| format!("from Eip {eip}"));
     let mut text = format!("{}, {eip}, {}", vip.address, if vip.is_new { "not yet written" } else { "held" });
     if let Some(first) = &vip.shared_with {
         text.push_str(&format!(", shared with Service {first}, which had it first"));

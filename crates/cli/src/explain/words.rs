@@ -71,7 +71,7 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
         (None, requested) => format!("{} ({source})", list(requested)),
     });
     if let Some(eip) = &service.wanted_eip {
-        lines.push(format!("out of Eip {eip} (annotation {})", eip_annotation(service)));
+        lines.push(format!("from Eip {eip} (annotation {})", eip_annotation(service)));
     }
     if let Some(foreign) = &service.foreign {
         lines.extend(
@@ -94,7 +94,7 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
     lines.push(format!("families {families} ({})", family_policy(service.family_policy)));
     let recorded: Vec<_> = service.record.allocated().collect();
     if !recorded.is_empty() {
-        lines.push(format!("had before {} (annotation {})", list(&recorded), annotation::ALLOCATION));
+        lines.push(format!("allocated: {} (annotation {})", list(&recorded), annotation::ALLOCATION));
     }
     lines
 }
@@ -126,9 +126,9 @@ pub(crate) fn search(search: &AddressSearch, page: &Page<'_>) -> String {
             let held = page.explanation.verdict.addresses().filter(|address| IpFamily::of(*address) == family);
             let held: Vec<_> = held.collect();
             match (held.as_slice(), page.explanation.verdict.unmet.first()) {
-                ([], Some(reason)) => format!("{family}: no Eip is asked: {}", reason.reason()),
-                ([], None) => format!("{family}: no Eip is asked"),
-                (held, _) => format!("{family}: it has {}, so no Eip is asked", list(held)),
+                ([], Some(reason)) => format!("{family}: no Eip is tried: {}", reason.reason()),
+                ([], None) => format!("{family}: no Eip is tried"),
+                (held, _) => format!("{family}: it has {}, so it needs no other address", list(held)),
             }
         }
         Sought::Requested(address) if is_refused => {
@@ -161,7 +161,7 @@ pub(crate) fn offer(offer: Option<Offer>) -> &'static str {
         Some(Offer::Bound) => "bound",
         Some(Offer::Default) => "default",
         Some(Offer::Protocol) => "protocol",
-        Some(Offer::Open) => "open",
+        Some(Offer::Open) => "any",
         None => "",
     }
 }
@@ -176,11 +176,11 @@ pub(crate) fn usage(report: &EipReport) -> String {
 
 pub(crate) fn finding(report: &EipReport, search: &AddressSearch) -> String {
     match &report.finding {
-        Finding::Holds(addresses) => format!("the Service holds {} out of it", list(addresses)),
+        Finding::Holds(addresses) => format!("the Service has {} from it", list(addresses)),
         Finding::Gives(address) if search.sought == Sought::Any => format!("gives {address}, its lowest free address"),
         Finding::Gives(address) => format!("gives {address}"),
         Finding::Refused(reason) => with_names(reason),
-        Finding::AfterGiver => "not asked: one before it gives an address".to_owned(),
+        Finding::AfterGiver => "not tried: one before it gives an address".to_owned(),
         Finding::AfterOffer(offer) => {
             let those = match offer {
                 Offer::Named => "the Eips that the Service names",
@@ -189,14 +189,14 @@ pub(crate) fn finding(report: &EipReport, search: &AddressSearch) -> String {
                 Offer::Protocol => "Eips of the requested protocol",
                 Offer::Open => "Eips that are not bound",
             };
-            format!("not asked: {those} can serve it, and then only those are tried")
+            format!("not tried: {those} can serve it, and then only those are tried")
         }
-        Finding::WithoutRequest => "not asked: the requested address is not in it".to_owned(),
+        Finding::WithoutRequest => "not tried: the requested address is not in it".to_owned(),
         Finding::RequestIsIn(other) => {
-            format!("not asked: the requested address is in it too, and Eip {} is asked", other.name)
+            format!("not tried: the requested address is in it too, and Eip {} is tried", other.name)
         }
-        Finding::NotOffered(why) => format!("not asked: {}", not_offered(*why, report)),
-        Finding::NotAsked => "not asked".to_owned(),
+        Finding::NotOffered(why) => format!("not tried: {}", not_offered(*why, report)),
+        Finding::NotAsked => "not tried".to_owned(),
     }
 }
 

@@ -62,8 +62,8 @@ fn led_by(holder: &str, renewed_ago: Option<u64>) -> Leader {
 fn the_age_of_the_lease_decides_whether_its_holder_leads() {
     let shown = |ago| controller(&Snapshot::default(), &running(2), Some(&led_by("abc", ago)), &[])[0].1.clone() + "\n";
     for (ago, says) in [
-        (None, "; abc leads, as its Lease says\n"),
-        (Some(3), "; abc leads, as its Lease says, which it renewed 3 s ago\n"),
+        (None, "; abc is the leader\n"),
+        (Some(3), "; abc is the leader, and renewed its Lease 3 s ago\n"),
         (Some(16), "; abc holds the Lease, but has not renewed it for 16 s of 15 s (or the clocks are skewed)\n"),
         (
             Some(900),

@@ -31,7 +31,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         .await?;
     ns.apply(&manifests::service("sticky", &ns.prefixed("routed"), "sessionAffinity: ClientIP")).await?;
 
-    contains(&exec(ns, "status --wait --timeout 100s", 0).await?, &[" leads, as its Lease says", "No errors found."])?;
+    contains(&exec(ns, "status --wait --timeout 100s", 0).await?, &[" is the leader", "No errors found."])?;
     let explained = exec(ns, &format!("explain service {}/web", ns.name()), 0).await?;
     contains(&explained, &["as Deployment ironlb-system/ironlb-controller runs", "endpoints: 1 of 1 ready"])?;
     ensure!(!explained.contains("Left out"), "{explained}");

@@ -53,8 +53,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         &[
             "yes: annotation lb.kubesphere.io/v1alpha1 is openelb",
             "as Deployment ironlb-system/ironlb-controller runs",
-            &format!("out of Eip {pool} (annotation eip.openelb.kubesphere.io/v1alpha2)"),
-            &format!("{vip}, out of Eip {pool}, held"),
+            &format!("from Eip {pool} (annotation eip.openelb.kubesphere.io/v1alpha2)"),
+            &format!("{vip}, from Eip {pool}, held"),
             "NoEndpoints: no node announces it",
             "endpoints: 0 of 0 ready",
         ],
@@ -99,10 +99,7 @@ async fn status(ns: &TestNamespace<'_>, plugin: &Plugin<'_>, viewer: &str) -> Re
     let output = plugin.call(&["status"]).await?;
     contains(
         &output,
-        &[
-            "Deployment ironlb-system/ironlb-controller: 2 of 2 replicas ready; ironlb-controller-",
-            " leads, as its Lease says",
-        ],
+        &["Deployment ironlb-system/ironlb-controller: 2 of 2 replicas ready; ironlb-controller-", " is the leader"],
     )?;
     let line = |begins: &[&str]| {
         let is_it = |line: &&str| {

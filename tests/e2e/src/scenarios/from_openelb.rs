@@ -179,7 +179,7 @@ impl<'a> Guide<'a> {
     /// Section 4: the result.
     async fn check_after(&self) -> Result<()> {
         let facts = ["TakenOver", "six-layer2", "six-plain", "WITHHELD"];
-        self.shows("## 4. See that it is done", &facts).await.map(drop)
+        self.shows("## 4. Verify the migration", &facts).await.map(drop)
     }
 
     /// Removes the rest of OpenELB.
