@@ -204,6 +204,10 @@ fn eips(pools: &[Pool<'_>], peers: &[Peer<'_>], installation: &Installation, clu
             );
             pool.spec.get("addresses").lose(&text);
         }
+        if pool.addresses.iter().any(|range| range.ends_with("/128") || range.ends_with("/32") && !range.contains(':'))
+        {
+            pool.spec.remark("if one of its single addresses is on a node, set allowNodeAddresses in the Eip");
+        }
         note_local_services(pool, &eip, services);
         earlier.push(eip);
         written.push(object);

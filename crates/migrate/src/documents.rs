@@ -121,6 +121,8 @@ impl Search<'_> {
             }
         } else if value.get("address-pools").is_some() {
             self.add(OLD_CONFIG, value, place, None);
+        } else if group == Some("kustomize.config.k8s.io") {
+            self.notes.add(Level::Error, place.clone(), render_with("kubectl kustomize DIRECTORY"));
         } else if let Some(command) = renderer(value) {
             lose(format!("{kind} {}", render_with(&command)));
         } else if kind.is_empty() && !value.is_null() {
@@ -173,6 +175,7 @@ fn renderer(object: &Value) -> Option<String> {
         "HelmRelease" => helm(spec("releaseName").unwrap_or(&flux_release), "storageNamespace"),
         "HelmChart" => helm(name, "targetNamespace"),
         "Application" => format!("argocd app manifests {}", quoted(name)),
+        "ApplicationSet" => "argocd app manifests APPLICATION".to_owned(),
         "Kustomization" => {
             let path = quoted(spec("path").unwrap_or("."));
             format!("flux build kustomization {} -n {} --path {path}", quoted(name), namespace(None))

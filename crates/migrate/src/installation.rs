@@ -59,6 +59,9 @@ pub(crate) fn read(objects: &[Field<'_>]) -> Installation {
             // The chart's default depends on its version.
             _ => None,
         };
+        if speaker["enabled"] == false || speaker["extraArgs"].as_array().is_some_and(|all| !all.is_empty()) {
+            root.lose("speaker.enabled and speaker.extraArgs are not read: pass the output of `helm template` with -f instead");
+        }
         all.add(root, values["loadBalancerClass"].as_str(), mode, speaker, speaker["ignoreExcludeLB"] == true);
     }
     for root in of_kind("MetalLB") {

@@ -87,6 +87,7 @@ fn an_unrendered_file_is_refused_with_the_command_that_renders_it() {
     for (path, text, command) in [
         ("my k/kustomization.yaml", "resources: [a.yaml]", "`kubectl kustomize 'my k'`"),
         ("Kustomization", "helmCharts: []", "`kubectl kustomize --enable-helm '.'`"),
+        ("-", "{apiVersion: kustomize.config.k8s.io/v1beta1, kind: Kustomization}", "`kubectl kustomize DIRECTORY`"),
         ("c/Chart.yaml", "name: c", "`helm template 'c'`"),
         ("c/templates/b.yaml", &pool("{{ .Values.range }}"), "`helm template 'c'`"),
         ("c/templates/b.yaml", &pool("'{{ .Values.range }}'"), "`helm template 'c'`"),
@@ -111,6 +112,7 @@ fn a_document_that_may_change_metallb_counts_as_lost() {
         (object("HelmRelease", "releaseName: r, storageNamespace: s"), "`helm get manifest 'r' -n 's'`"),
         (object("HelmChart", "targetNamespace: lb"), "`helm get manifest 'metallb' -n 'lb'`"),
         (object("Application", ""), "`argocd app manifests 'metallb'`"),
+        (object("ApplicationSet", ""), "`argocd app manifests APPLICATION`"),
         (object("Kustomization", "path: ./lb"), "`flux build kustomization 'metallb' -n 'cd' --path './lb'`"),
         (object("Policy", "objects: [apiVersion: metallb.io/v1beta1]"), "may contain objects"),
         ("loadBalancerClass: c".to_owned(), "add --values 'metallb/b.yaml'"),
@@ -141,6 +143,7 @@ fn nothing_is_lost_only_if_the_files_show_speakers_and_announcements() {
         (&[&frr, ROUTED, PEER], "", &[]),
         (&["L2Advertisement l {}"], "null", &[]),
         (&["L2Advertisement l {}"], "", &["speakers were not found"]),
+        (&["L2Advertisement l {}"], "speaker: {extraArgs: [--lb-class=c]}", &["`helm template`"]),
         (&[ROUTED, PEER], "{}", &["mode and version"]),
         (&[&frr], "", &["no advertisement names this pool"]),
         (&[&frr, ROUTED], "", &["there is no BGP peer"]),
@@ -150,6 +153,14 @@ fn nothing_is_lost_only_if_the_files_show_speakers_and_announcements() {
     for (lines, values, losses) in table {
         let text = yaml(&[&[POOL], *lines].concat());
         assert_notes(&of_files(&[("a.yaml", &text), ("named.yaml", values)], None), Level::Loss, losses);
+    }
+}
+
+#[test]
+fn a_single_address_may_be_on_a_node() {
+    for (range, is_single) in [("192.0.2.1/32", true), ("fd00::1/128", true), ("fd00::/32", false)] {
+        let converted = of_lines(&[&format!("IPAddressPool p {{addresses: ['{range}']}}"), "L2Advertisement l {}"]);
+        assert_eq!(converted.notes.iter().any(|note| note.to_string().contains("allowNodeAddresses")), is_single);
     }
 }
 
