@@ -40,6 +40,10 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// most this much later.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
+/// After its term, a leader looks this often for the results of its writes without an answer, with [`PAUSE`] between. Chosen: two minutes,
+/// as long as the attempts to write an Event take.
+const LATE_LOOKS: usize = 240;
+
 #[derive(Debug, Clone)]
 pub(crate) struct Context {
     pub(crate) stores: Arc<Stores>,
@@ -117,6 +121,7 @@ async fn lead_until_restore(context: Context, term: Term, ended: &CancellationTo
     };
     leader.run(restores, ended).await;
     leader.finish().await;
+    tokio::spawn(leader.send_late_events());
 }
 
 /// Lists the Services and Eips again. False if the term ended before that succeeded.
@@ -187,6 +192,27 @@ impl Leader {
         }
         if self.unsettled_until.is_some() {
             clock::sleep_until(self.unsettled_until).await;
+        }
+    }
+
+    /// Sends the Events that remain after the term. A stall of the API server ends the term, and the next leader does not know which
+    /// writes the API server has carried out since.
+    async fn send_late_events(self) {
+        let Self { context, mut memory, waiting, .. } = self;
+        for planned in waiting {
+            if let Action::Emit(event) = planned.action {
+                context.events.send(event);
+            }
+        }
+        for _ in 0..LATE_LOOKS {
+            let Some(snapshot) = context.stores.snapshot(&context.settings) else { return };
+            let (events, is_waiting) = memory.late_events(&snapshot);
+            drop(snapshot);
+            events.into_iter().for_each(|event| context.events.send(event));
+            if !is_waiting {
+                return;
+            }
+            tokio::time::sleep(PAUSE).await;
         }
     }
 

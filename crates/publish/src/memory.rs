@@ -131,6 +131,14 @@ impl Memory {
         self.in_flight.on_relisted(begun_at, self.limits.request_timeout);
     }
 
+    /// After the end of a term: the Events that are not sent yet, of the writes that this snapshot shows.
+    ///
+    /// The flag is true while a write without an answer may still cause an Event.
+    pub fn late_events(&mut self, snapshot: &Snapshot) -> (Vec<Event>, bool) {
+        self.events.extend(self.in_flight.observe(snapshot));
+        (self.take_events(), !self.in_flight.unanswered.is_empty())
+    }
+
     /// The time from which a fresh list of the Services may begin, if one is needed.
     pub(crate) fn relist_after(&self) -> Option<Timestamp> {
         self.in_flight.relist_after(self.limits.request_timeout)

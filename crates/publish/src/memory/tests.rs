@@ -197,6 +197,21 @@ fn write_without_answer_causes_its_event_when_the_watch_shows_it() {
 }
 
 #[test]
+fn write_without_answer_causes_its_event_after_the_term() {
+    let mut cluster = TestCluster::new();
+    let step = cluster.step(0);
+    let patch = service_patches(&step).remove("n/s").expect("an address");
+    cluster.answer(step.actions[0].id, no_answer(), 1);
+    assert_eq!(cluster.memory.late_events(&cluster.snapshot), (Vec::new(), true));
+    cluster.show(|s| {
+        *s = patched(s, &patch, ironlb_model::WallTime(1));
+        s.version = ResourceVersion(2);
+    });
+    let (events, is_waiting) = cluster.memory.late_events(&cluster.snapshot);
+    assert!(events.iter().any(|event| event.reason == "AssignIP") && !is_waiting, "{events:?}");
+}
+
+#[test]
 fn eip_gets_its_event_once_whether_the_write_without_answer_or_its_retry_succeeds() {
     for is_retried in [false, true] {
         let mut pool = eip("a", "10.0.0.1-10.0.0.9");
