@@ -124,7 +124,8 @@ fn forward(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     let received = known().is(Protocol, TCP).apply(Object::Counter(RECEIVED));
     // Other invalid packets may be outside the window of a connection of this node. Another node would reset that connection.
     let unknown = [
-        tcp(family).has(CtState, NEW).lacks(CtStatus, CONFIRMED),
+        // This includes an entry from a time without kube-proxy's rules. It never gets NAT, and retransmissions keep it alive.
+        tcp(family).has(CtState, NEW).lacks(CtStatus, DNAT),
         tcp(family).flags(FIN, FIN).has(CtState, INVALID),
         tcp(family).flags(RST, RST).has(CtState, INVALID),
     ];
@@ -153,7 +154,8 @@ fn forward(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
             hop.next.or(hop.last).map(|_| rule().compare(Ttl, GreaterThan, first_ttl).set_ttl(first_ttl)),
             hop.last.map(|last| send(rule().is(Ttl, LAST_TTL + 1), last)),
             hop.next.map(|next| send(rule().compare(Ttl, GreaterThan, LAST_TTL), next)),
-            hop.resets.then(|| rule().has(CtState, NEW).goto("sources")),
+            // kube-proxy's NAT applies only to an entry that is not confirmed yet.
+            Some(if hop.resets { rule() } else { rule().has(CtStatus, CONFIRMED) }.has(CtState, NEW).goto("sources")),
         ];
         table.chain(&name, None, chain.into_iter().flatten());
     }

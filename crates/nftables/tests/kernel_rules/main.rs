@@ -99,6 +99,28 @@ fn an_unknown_connection_is_reset_also_if_its_last_node_has_no_pod() {
     }
 }
 
+/// A node without kube-proxy's rules creates a conntrack entry without NAT, and each retransmission keeps that entry alive.
+#[test]
+fn a_connection_that_arrived_before_the_rules_of_kube_proxy_does_not_hang() {
+    for site in sites() {
+        for is_known in [true, false] {
+            site.route_to(1);
+            let stream = site.open();
+            site.proxy(2, "accept");
+            site.route_to(2);
+            std::io::Write::write_all(&mut &stream, &[1]).unwrap();
+            let entry = format!("sport={} ", stream.local_addr().unwrap().port());
+            wait_until("node 2 has an entry", || site.node(2).sh("cat /proc/net/nf_conntrack").contains(&entry));
+            site.proxy(2, &format!("dnat to {}", site.address(2, 2)));
+            let rules = with_hop(site.rules(2), |hop| hop.next = is_known.then(|| site.address(0, 1)));
+            let table = site.load(2, "t", Feature::Forward, &rules);
+            assert_eq!(echo(&stream), if is_known { Ok(()) } else { Err(ConnectionReset) });
+            drop(table);
+            wait_until("the table is gone", || site.node(2).sh("nft list tables").lines().count() == 1);
+        }
+    }
+}
+
 #[test]
 fn nodes_that_disagree_neither_loop_nor_multiply_a_packet() {
     for site in sites() {
