@@ -67,6 +67,8 @@ pub struct BusyConnections(Vec<Arc<Busy>>);
 #[derive(Debug)]
 struct Busy {
     stream: TcpStream,
+    /// The body of a response, which names the pod and its node.
+    pod: String,
     responses: AtomicUsize,
     failure: OnceLock<String>,
 }
@@ -81,7 +83,8 @@ impl BusyConnections {
     /// Keeps one more connection busy.
     pub fn add(&mut self, mut connection: LongConnection) -> Result<()> {
         let stream = connection.stream.try_clone()?;
-        let busy = Arc::new(Busy { stream, responses: AtomicUsize::new(0), failure: OnceLock::new() });
+        let pod = connection.get("/")?.lines().last().unwrap_or_default().to_owned();
+        let busy = Arc::new(Busy { stream, pod, responses: AtomicUsize::new(0), failure: OnceLock::new() });
         self.0.push(Arc::clone(&busy));
         std::thread::Builder::new().name("busy-connection".into()).spawn(move || {
             loop {
@@ -114,7 +117,7 @@ impl BusyConnections {
             Ok(behind().all(|(busy, _)| busy.failure.get().is_some()).then_some(()))
         })
         .await;
-        let hangs = |busy: &Busy| format!("{:?} hangs", busy.stream);
+        let hangs = |busy: &Busy| format!("{:?} to {} hangs", busy.stream, busy.pod);
         behind().map(|(busy, _)| busy.failure.get().cloned().unwrap_or_else(|| hangs(busy))).collect()
     }
 }

@@ -30,7 +30,7 @@ use kube::Api;
 use tokio::time::{sleep, sleep_until, timeout};
 
 use crate::judge::{Seen, Shown};
-use crate::plan::{Fault, Kind, SERVICES, Scope};
+use crate::plan::{Action, Fault, Kind, SERVICES, Scope};
 
 fn main() -> Result<ExitCode> {
     let sandbox = sandbox::enter(Lifetime::OfTheCommand)?;
@@ -168,7 +168,7 @@ async fn round(
     if retries > 0 {
         println!("  {retries} new connections worked after a repeated SYN");
     }
-    broken.extend(check_connections(open, &faults).await);
+    broken.extend(check_connections(open, &faults, &targets).await);
     for text in &broken {
         println!("  BROKEN: {text}");
     }
@@ -179,7 +179,10 @@ async fn round(
 }
 
 /// Prints how many long connections have failed, and returns the broken promises. A Service with a failure gets new connections.
-async fn check_connections(all: &mut [BusyConnections; 4], faults: &[Fault]) -> Vec<String> {
+async fn check_connections(all: &mut [BusyConnections; 4], faults: &[Fault], targets: &[Vec<&Node>]) -> Vec<String> {
+    // A pod that has lost its power returns with another address. No host has the old one, so none can send a RST.
+    let powerless = faults.iter().zip(targets).filter(|(fault, _)| matches!(fault.kind.action, Action::Power));
+    let gone: Vec<String> = powerless.map(|(_, nodes)| format!(r#""node":"{}""#, nodes[0].name())).collect();
     let must_survive = faults.iter().all(|fault| fault.kind.action.keeps_connections());
     let failed = join_all(all.iter().map(|open| open.broken(plan::HANG))).await;
     let (mut counts, mut broken) = (Vec::new(), Vec::new());
@@ -188,7 +191,8 @@ async fn check_connections(all: &mut [BusyConnections; 4], faults: &[Fault]) -> 
         if !failed.is_empty() {
             *open = BusyConnections::default();
         }
-        let forbidden = failed.iter().filter(|text| must_survive || text.ends_with("hangs"));
+        let hangs = |text: &str| text.ends_with("hangs") && !gone.iter().any(|node| text.contains(node));
+        let forbidden = failed.iter().filter(|text| must_survive || hangs(text));
         broken.extend(forbidden.map(|text| format!("{name}: {text}")));
     }
     println!("  open connections that failed: {}", counts.join(", "));

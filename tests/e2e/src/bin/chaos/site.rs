@@ -79,7 +79,8 @@ pub(crate) async fn serve(ns: &TestNamespace<'_>, protection: Protection) -> Res
     cluster.site.router(1).start(neighbours.fold(RouterConfig::new(ROUTERS_AS), RouterConfig::neighbour)).await?;
     let [a, b, c, d] = vips();
     let daemon_set = |app: &str, nodes| {
-        let containers = [json!({"name": "web", "image": manifests::BACKEND_IMAGE})];
+        let node = json!({"name": "NODE_NAME", "valueFrom": {"fieldRef": {"fieldPath": "spec.nodeName"}}});
+        let containers = [json!({"name": "web", "image": manifests::BACKEND_IMAGE, "env": [node]})];
         let template =
             json!({"metadata": {"labels": {"app": app}}, "spec": {"nodeSelector": nodes, "containers": containers}});
         let all_at_once = json!({"rollingUpdate": {"maxSurge": "100%", "maxUnavailable": 0}});
