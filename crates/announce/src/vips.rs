@@ -68,7 +68,8 @@ pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> 
         let (service, _) = *served.first()?;
         let own = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
         let known = own.or_else(|| memory.last_eip.get(&address)).cloned();
-        if known.as_ref().is_some_and(|eip| snapshot.node_with(address, eip).is_some()) {
+        let was_on_node = served.iter().any(|(service, _)| service.shows_on_node());
+        if snapshot.node_with(address, known.as_deref(), was_on_node).is_some() {
             return None;
         }
         let is_enforced = own.is_some_and(|eip| eip.conflict_detection == ConflictDetection::Enforce);
@@ -155,6 +156,16 @@ mod tests {
         // Without the setting, a report stops no address.
         edit_eip(&mut site, |eip| eip.node_addresses.clear());
         assert_eq!(vips(&site, &Memory::default())[0].node, None);
+        // But the node keeps an address that it had on purpose, also without any Eip.
+        edit_service(&mut site, "s0", |service| {
+            let (status, reason) = (ironlb_model::ConditionStatus::True, Reason::OnNode.name().into());
+            service.conditions =
+                vec![ironlb_model::Condition { kind: ANNOUNCED.into(), status, reason, message: String::new() }];
+        });
+        site.eips.clear();
+        assert!(vips(&site, &Memory::default()).is_empty());
+        site.speakers.clear();
+        assert_eq!(vips(&site, &Memory::default()).len(), 1);
     }
 
     /// A comparison of all pairs would need 2,000 million steps.

@@ -36,12 +36,16 @@ pub(crate) struct Causes<'a> {
     incomplete: OnceCell<Vec<(&'a Node, &'a SpeakerReport)>>,
     /// The addresses of the Services with `externalTrafficPolicy: Local`.
     local: OnceCell<BTreeSet<IpAddr>>,
+    /// The addresses of the Services that show `OnNode`.
+    on_node: BTreeSet<IpAddr>,
 }
 
 impl<'a> Causes<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot) -> Self {
         let eips = snapshot.eips.iter().map(|(name, eip)| (name, (eip.as_ref(), Default::default()))).collect();
-        Self { snapshot, eips, subnets: OnceCell::new(), incomplete: OnceCell::new(), local: OnceCell::new() }
+        let on_node = snapshot.services.values().filter(|service| service.shows_on_node());
+        let on_node = on_node.flat_map(|service| service.addresses()).collect();
+        Self { snapshot, eips, on_node, subnets: OnceCell::new(), incomplete: OnceCell::new(), local: OnceCell::new() }
     }
 
     pub(crate) fn eip(&self, vip: &Vip) -> Option<&'a Eip> {
@@ -50,7 +54,7 @@ impl<'a> Causes<'a> {
 
     /// The node that has the vip as its own address on purpose, and true if the node is alive.
     pub(crate) fn node_with(&self, vip: &Vip) -> Option<(&'a NodeName, bool)> {
-        let node = self.snapshot.node_with(vip.address, self.eip(vip)?)?;
+        let node = self.snapshot.node_with(vip.address, self.eip(vip), self.on_node.contains(&vip.address))?;
         Some((&node.name, self.snapshot.is_alive(node)))
     }
 

@@ -101,7 +101,7 @@ pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Pre
             }
             None => (
                 Reason::AddressUnreachable,
-                "there is no node port to compare with, so the cause may also be in the pods".to_owned(),
+                "no node port could be tried, so the cause may also be in the pods".to_owned(),
             ),
         };
         found.add(reason, ObjectRef::Service(target.service.clone()), format!("{}: {error}; {detail}", target.address));

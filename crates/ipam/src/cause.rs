@@ -428,7 +428,7 @@ impl fmt::Display for Cause {
             Self::HeldByOther { address, by: Some(other) } => write!(
                 f,
                 "the status has {address}, and {other} serves this Service, so ironlb does not change or announce the address; to hand it \
-                 over, create an Eip with the address and remove {}",
+                 over from {}, follow the migration guide",
                 other.product.name()
             ),
             Self::HeldByOther { address, by: None } => write!(
@@ -499,7 +499,7 @@ impl fmt::Display for Cause {
             Self::HeldInOtherEip { address, eip, named } => write!(
                 f,
                 "{address} is in {}, but this Service names Eip {named}, and the Service keeps the address; to move it, remove \
-                 annotation {WANTED_EIP} and then set it again; to keep it, name the Eip that has it",
+                 annotation {WANTED_EIP} and then set it again, but not with kubectl replace; to keep it, name the Eip that has it",
                 eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"))
             ),
             Self::HeldAgainstReservation { address, eip, index } => write!(
@@ -515,7 +515,7 @@ impl fmt::Display for Cause {
             Self::RequestIgnored { by, requested } => write!(
                 f,
                 "{by} requests {}, but the Service had another address before ironlb read this annotation, and keeps it; correct the \
-                 annotation, or to move the Service, remove the annotation and then set it again",
+                 annotation, or to move the Service, remove the annotation and then set it again, but not with kubectl replace",
                 requested.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
             ),
             Self::RequestsDisagree { counts, ignored } => {

@@ -75,7 +75,7 @@ fn asks_for_an_eip(service: &Service, snapshot: &Snapshot) -> bool {
 /// because manifests in Git may have it.
 pub(crate) fn has_left(service: &Service, why: NotOurs) -> bool {
     match why {
-        NotOurs::OtherClass | NotOurs::NotAnnotated => service.has_changed_opt_in(),
+        NotOurs::OtherClass | NotOurs::NotAnnotated => service.has_opted_out(),
         NotOurs::Deleting | NotOurs::NotLoadBalancer | NotOurs::OtherAnnotation => {
             service.has_openelb_finalizer || !service.conditions.is_empty() || !service.record.addresses.is_empty()
         }

@@ -252,10 +252,18 @@ impl Service {
         self.is_load_balancer && is_served && self.addresses().next().is_some()
     }
 
-    /// True if the opt-in annotation has changed since ironlb last wrote the conditions.
+    /// True if the controller has reported that a node has an address of this Service on purpose.
     #[must_use]
-    pub fn has_changed_opt_in(&self) -> bool {
-        !self.conditions.is_empty() && self.condition(OPTED_IN).map(|shown| shown.status) != self.opt_in.status()
+    pub fn shows_on_node(&self) -> bool {
+        self.condition(ANNOUNCED).is_some_and(|condition| condition.reason == Reason::OnNode)
+    }
+
+    /// True if the opt-in annotation has changed since ironlb last wrote the conditions, and does not name ironlb now.
+    #[must_use]
+    pub fn has_opted_out(&self) -> bool {
+        self.opt_in != OptIn::Ours
+            && !self.conditions.is_empty()
+            && self.condition(OPTED_IN).map(|shown| shown.status) != self.opt_in.status()
     }
 
     /// The order of the Services that hold one address: the Service that got the address first, then the older Service, then the name.

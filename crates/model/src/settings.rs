@@ -50,7 +50,7 @@ impl Settings {
     /// True if ironlb serves this Service: the settings select it, or it has an address from ironlb and its owner has not opted out since.
     #[must_use]
     pub fn serves(&self, service: &Service) -> bool {
-        self.judge(service).1 || service.has_address_from_ironlb() && !service.has_changed_opt_in()
+        self.judge(service).1 || service.has_address_from_ironlb() && !service.has_opted_out()
     }
 
     /// The rule that decides, and whether the settings select the Service.

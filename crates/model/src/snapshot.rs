@@ -48,9 +48,13 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// The node that has this address, if the Eip allows that. ironlb then does not announce the address. A node that is alive comes first.
+    ///
+    /// `was_on_node` is [`Service::shows_on_node`]. So ironlb does not take the address from the node when the Eip changes or is deleted.
     #[must_use]
-    pub fn node_with(&self, address: IpAddr, eip: &Eip) -> Option<&Node> {
-        eip.node_addresses.get(&address)?;
+    pub fn node_with(&self, address: IpAddr, eip: Option<&Eip>, was_on_node: bool) -> Option<&Node> {
+        if !was_on_node {
+            eip?.node_addresses.get(&address)?;
+        }
         let has_it = |node: &&Node| {
             let reported = self.speakers.get(&node.name).into_iter().flat_map(|report| {
                 let prefixes = report.interfaces.iter().flat_map(|interface| &interface.prefixes);

@@ -54,7 +54,7 @@ fn object(eip: &Eip) -> ObjectRef {
 fn on_nodes(snapshot: &Snapshot, eip: &Eip, found: &mut Findings) -> PoolSize {
     let mut count = 0;
     for address in eip.node_addresses.iter().filter(|address| eip.pool.contains(**address)) {
-        let Some(node) = snapshot.node_with(*address, eip) else { continue };
+        let Some(node) = snapshot.node_with(*address, Some(eip), false) else { continue };
         count += 1;
         if let Some(other) = snapshot.speakers.values().find(|report| report.ipvs && report.node != node.name) {
             let message = format!("{address} is on node {}, and node {} uses IPVS", node.name, other.node);

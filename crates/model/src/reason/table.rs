@@ -98,7 +98,7 @@ reasons! {
         NodeNotReady: Error, "The node that could announce the address is not Ready, or has the condition `NetworkUnavailable`.",
             "Start the node, or check the pod of its network plugin. Delete a Node that is gone.";
         SpeakerNotReady: Error, "No speaker reports for the node. It is starting, has exited, or cannot reach the API server.",
-            "Check the pod of the DaemonSet `ironlb-speaker` on this node and its log. If the node should have no speaker, run `kubectl delete speaker NODE`.", "troubleshooting.md#speakers";
+            "Check the node's power and link, the pod of the DaemonSet `ironlb-speaker` on it, and its log. If the node should have no speaker, run `kubectl delete speaker NODE`.", "troubleshooting.md#speakers";
         ApiServerUnreachable: Error, "A speaker runs without the API server, so it serves its addresses with old objects.",
             "Restore the connection from the node to the API server. Check its firewall, its routes and the switch.";
         DuplicateNodeAddress: Error, "Several nodes have the same InternalIP, so they cannot reach each other and have the same BGP router ID.",
@@ -237,8 +237,8 @@ reasons! {
             "Find the other host by its MAC address, and give it another address. If it is a node, set `ipvs.strictARP: true` for kube-proxy.";
     }
     "The connection test of doctor" {
-        AddressUnreachable: Error, "The address is announced, but a connection to it failed. The problem is probably on the path to the node, or in the node's firewall.",
-            "In Layer 2, check for Wi-Fi without promiscuous mode, the anti-spoofing of a hypervisor or cloud, and Dynamic ARP Inspection on a switch. In BGP, check that the router has the route. In both, look for firewall rules that match the address, on the path and on the node. A speaker that stopped in the last 30 s has the same effect.",
+        AddressUnreachable: Error, "A connection to the address failed. The problem is probably on the path to the node, or in the node's firewall.",
+            "First check that the speakers run, and fix the other findings. In Layer 2, check for Wi-Fi without promiscuous mode, the anti-spoofing of a hypervisor or cloud, and Dynamic ARP Inspection on a switch. In BGP, check that the router has the route. In both, look for firewall rules that match the address, on the path and on the node.",
             "troubleshooting.md#no-client-reaches-the-address";
         ServiceUnreachable: Error, "A connection to a port of the address failed. The problem is probably behind the announcement.",
             "Check the `targetPort`, NetworkPolicies, kube-proxy and the network plugin. The firewall of the nodes must allow forwarding: an open port is not enough.",

@@ -56,6 +56,16 @@ fn service_keeps_its_address_and_says_that_it_is_not_selected() {
 }
 
 #[test]
+fn opting_in_releases_no_address() {
+    let mut now = served(plain(Some("mine"), OptIn::Absent));
+    install(&mut now, Settings::default());
+    the_service(&mut now).opt_in = OptIn::Ours;
+    let before = the_service(&mut now).ingress.clone();
+    install(&mut now, Settings::default());
+    assert!(!before.is_empty() && the_service(&mut now).ingress == before);
+}
+
+#[test]
 fn owner_releases_the_address_of_a_service_that_is_not_selected() {
     for (class, before, after) in [
         (None, OptIn::Ours, OptIn::Absent),
