@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-use ironlb_ipam::plan;
+use ironlb_ipam::{Vip, plan};
 use ironlb_model::{ConditionStatus, EipName, ObjectRef, Prefix, Reason, ServiceId, Snapshot, is_subnet};
 
 use crate::announcers::Announcers;
@@ -41,12 +41,12 @@ pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Ta
     let mut by_address: BTreeMap<IpAddr, Vec<Target>> = BTreeMap::new();
     for entry in plan(snapshot, &visible_overlay(snapshot)).services {
         let ports = ironlb.services.get(&entry.service.id).map_or(&[][..], |details| &details.tcp_ports);
-        for vip in entry
-            .verdict
-            .vips
-            .iter()
-            .filter(|vip| !vip.is_new && announcers.finding(vip).status != ConditionStatus::False)
-        {
+        // Without a speaker the cause is known, and a failed connection would only add a wrong one.
+        let is_announced = |vip: &&Vip| {
+            let found = announcers.finding(vip);
+            !vip.is_new && found.status != ConditionStatus::False && found.reason != Reason::SpeakerNotReady
+        };
+        for vip in entry.verdict.vips.iter().filter(is_announced) {
             let answering = announcers.answering(vip.address).into_iter().map(|(node, _)| node);
             let nodes = answering.chain(announcers.advertising(vip).into_iter().map(|(node, _)| node));
             let nodes = nodes.chain(announcers.causes.node_with(vip).map(|(node, _)| node.clone()));
@@ -91,10 +91,16 @@ pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Pre
         let is_allowed = ranges.is_none_or(|ranges| {
             own.iter().filter(is_source).any(|own| ranges.iter().any(|range| range.contains(&own.addr())))
         });
+        let eip = target.eip.as_ref().and_then(|name| snapshot.eips.get(name));
+        let needs_arp = eip.is_some_and(|eip| !eip.in_layer2()) && own.iter().any(|own| is_source(&own));
         let (reason, detail) = match target.node_port {
             _ if !is_allowed => (Reason::ConnectionNotVerified, "the Service has loadBalancerSourceRanges".to_owned()),
             _ if !has_route => (Reason::ConnectionNotVerified, "this machine reaches no address of its Eip".to_owned()),
             Some(port) if *node_port_failed => (Reason::ServiceUnreachable, format!("node port {port} fails too")),
+            _ if needs_arp => (
+                Reason::AddressUnreachable,
+                "this machine is in the address's subnet and needs Layer 2, but the Eip uses only BGP".to_owned(),
+            ),
             Some(port) => (Reason::AddressUnreachable, format!("node port {port} works")),
             None if attempts.iter().any(|other| other.error.is_none() && other.target.address.ip() == vip) => {
                 (Reason::ServiceUnreachable, "another port of the address works".to_owned())
@@ -139,6 +145,23 @@ mod tests {
         let addresses: Vec<String> = targets.iter().map(|target| target.address.to_string()).collect();
         assert_eq!(addresses.join(" "), "10.0.0.1:80 10.0.1.1:80 10.0.0.2:80 10.0.1.1:443 10.0.0.1:443 10.0.0.2:443");
         assert_eq!((targets[0].node_port, without_tcp), ("192.0.2.1:30080".parse().ok(), 1));
+    }
+
+    #[test]
+    fn the_address_of_an_expired_speaker_is_no_target() {
+        let (mut site, ironlb) = site();
+        Arc::make_mut(site.speakers.values_mut().next().unwrap()).ready = false;
+        assert_eq!(connection_targets(&site, &ironlb).0, []);
+    }
+
+    #[test]
+    fn a_client_in_the_subnet_of_a_bgp_pool_gets_that_cause() {
+        let (mut site, ironlb) = site();
+        let target = connection_targets(&site, &ironlb).0.remove(0);
+        Arc::make_mut(site.eips.values_mut().next().unwrap()).announcement = ironlb_model::Announcement::Bgp;
+        let attempt = Attempt { target, error: Some("timed out".to_owned()), node_port_failed: false };
+        let found = connection_findings(&site, &[attempt], &["10.0.0.9/24".parse().unwrap()]);
+        assert!(format!("{found:?}").contains("uses only BGP"), "{found:?}");
     }
 
     #[test]

@@ -25,6 +25,7 @@ use crate::client::{REQUEST_TIMEOUT, WatchError, answered};
 use crate::kind::{Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers};
 use crate::received::ReceivedObject;
 use crate::signal::Signal;
+use crate::silence::lease_name;
 use crate::store::Store;
 use crate::throttle::Throttle;
 use crate::trusted::{TrustedNamespaces, namespaces_with};
@@ -103,7 +104,25 @@ pub async fn read_cluster(
     }
     issues.sort_unstable();
     snapshot.issues = issues;
+    expire_reports(client, &trusted.own, &mut snapshot).await;
     ClusterView { snapshot, missing }
+}
+
+/// Takes the reports of silent speakers as expired, if no controller leads that would mark them. A Lease that cannot be read changes nothing.
+async fn expire_reports(client: &Client, namespace: &str, snapshot: &mut Snapshot) {
+    let is_silent = async |name: &str| {
+        holder(client, namespace, name).await.is_ok_and(|holder| holder.is_none_or(|holder| holder.is_late()))
+    };
+    if snapshot.speakers.is_empty() || !is_silent(CONTROLLER).await {
+        return;
+    }
+    let reports = snapshot.speakers.iter_mut().filter(|(_, report)| report.ready);
+    futures::future::join_all(reports.map(async |(node, report)| {
+        if is_silent(&lease_name(node)).await {
+            Arc::make_mut(report).ready = false;
+        }
+    }))
+    .await;
 }
 
 /// Reads the requested Service and its namespace by name, if the user may not list them.
@@ -199,18 +218,26 @@ fn read_leader(lease: Lease, date: Option<&str>) -> Option<Leader> {
 
 /// The holder of the Lease of the controllers. `None` if the Lease is free.
 pub async fn leader(client: &Client, namespace: &str) -> Result<Option<Leader>, Missing> {
-    match timeout(REQUEST_TIMEOUT, dated_lease(client, namespace)).await {
+    holder(client, namespace, CONTROLLER).await
+}
+
+async fn holder(client: &Client, namespace: &str, lease: &str) -> Result<Option<Leader>, Missing> {
+    match timeout(REQUEST_TIMEOUT, dated_lease(client, namespace, lease)).await {
         Ok(Ok(found)) => Ok(found.and_then(|(lease, date)| read_leader(lease, date.as_deref()))),
         Ok(Err(error)) => Err(missing(Part::Leader, &error)),
         Err(_) => Err(missing(Part::Leader, &WatchError::Timeout(REQUEST_TIMEOUT))),
     }
 }
 
-/// The Lease of the controllers and the date header of the answer, which [`Api`] does not return.
-async fn dated_lease(client: &Client, namespace: &str) -> Result<Option<(Lease, Option<String>)>, WatchError> {
+/// A Lease and the date header of the answer, which [`Api`] does not return.
+async fn dated_lease(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<(Lease, Option<String>)>, WatchError> {
     let unreadable = |error: &dyn std::fmt::Display| WatchError::Unreadable(error.to_string());
     let request = kube::core::Request::new(Lease::url_path(&(), Some(namespace)));
-    let request = request.get(CONTROLLER, &GetParams::default()).map_err(|error| unreadable(&error))?;
+    let request = request.get(name, &GetParams::default()).map_err(|error| unreadable(&error))?;
     let answer = client.send(request.map(Body::from)).await?;
     let (status, date) = (answer.status(), answer.headers().get(DATE));
     let date = date.and_then(|date| date.to_str().ok()).map(str::to_owned);

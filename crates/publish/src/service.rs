@@ -135,7 +135,10 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
         match announced.status {
             ConditionStatus::True if differs_only_in_routes(service.condition(ANNOUNCED), announced) => {}
             ConditionStatus::True => events.push(event_of(EventType::Normal, event::SET_BALANCER, message)),
-            ConditionStatus::False if needs_event(service.condition(ANNOUNCED), announced) => {
+            ConditionStatus::Unknown if announced.reason != Reason::SpeakerNotReady => {}
+            ConditionStatus::False | ConditionStatus::Unknown
+                if needs_event(service.condition(ANNOUNCED), announced) =>
+            {
                 events.push(event_of(
                     EventType::Warning,
                     event::SET_BALANCER,

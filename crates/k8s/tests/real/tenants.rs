@@ -197,3 +197,36 @@ async fn policy_refuses_new_external_ips_outside_the_listed_namespaces() -> Resu
     }
     server.kubectl(&["delete", "validatingadmissionpolicybinding", "external-ips.ironlb.io"]).map(drop)
 }
+
+#[tokio::test]
+async fn without_a_leader_the_command_line_finds_silent_speakers_itself() -> Result<()> {
+    const NAMESPACE: &str = "with-leases";
+    let server = alone().await?;
+    let client = server.clients().await?.ordinary;
+    with_crds(&client).await?;
+    server.kubectl(&["create", "namespace", NAMESPACE])?;
+    let lease = |name: &str, year: u16| {
+        json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"namespace": NAMESPACE, "name": name},
+               "spec": {"holderIdentity": "a", "leaseDurationSeconds": 30, "renewTime": format!("{year}-01-01T00:00:00.000000Z")}})
+    };
+    let nodes = ["lease-new", "lease-none", "lease-old"];
+    for node in nodes {
+        apply(
+            &server,
+            &json!({"apiVersion": "ironlb.io/v1alpha1", "kind": "Speaker", "metadata": {"name": node}, "spec": {}}),
+        )?;
+        let ready = r#"{"status": {"ready": true}}"#;
+        server.kubectl(&["patch", "speaker", node, "--subresource=status", "--type=merge", "--patch", ready])?;
+    }
+    apply(&server, &lease("ironlb-speaker-lease-new", 2999))?;
+    apply(&server, &lease("ironlb-speaker-lease-old", 2000))?;
+    let trusted = TrustedNamespaces { own: NAMESPACE.to_owned(), others: Vec::new() };
+    let ready = async || {
+        let view = once::read_cluster(&client, &Settings::default(), &trusted, EndpointsOf::None).await;
+        nodes.map(|node| view.snapshot.has_speaker(&node.into()))
+    };
+    assert_eq!(ready().await, [true, false, false]);
+    apply(&server, &lease("ironlb-controller", 2999))?;
+    assert_eq!(ready().await, [true; 3], "the leader decides");
+    server.kubectl(&[&["delete", "speaker"], &nodes[..]].concat()).map(drop)
+}

@@ -86,7 +86,7 @@ async fn run(sandbox: &Sandbox, seed: u64) -> Result<Vec<u64>> {
             broken.push(number);
             if site::is_whole(&ns).await.is_err() {
                 // New speakers, so that the next rounds do not show the same fault again.
-                site::set(&ns, plan::Action::Upgrade, &[], &format!("repair{number}"), true).await?;
+                site::set(&ns, Action::Upgrade, &[], &format!("repair{number}"), true).await?;
                 recover(&ns, &clients, plan::RECOVERY).await.context("the site stays broken")?;
             }
         }
