@@ -211,10 +211,7 @@ async fn without_a_leader_the_command_line_finds_silent_speakers_itself() -> Res
     };
     let nodes = ["lease-new", "lease-none", "lease-old"];
     for node in nodes {
-        apply(
-            &server,
-            &json!({"apiVersion": "ironlb.io/v1alpha1", "kind": "Speaker", "metadata": {"name": node}, "spec": {}}),
-        )?;
+        apply(&server, &json!({"apiVersion": "ironlb.io/v1alpha1", "kind": "Speaker", "metadata": {"name": node}}))?;
         let ready = r#"{"status": {"ready": true}}"#;
         server.kubectl(&["patch", "speaker", node, "--subresource=status", "--type=merge", "--patch", ready])?;
     }

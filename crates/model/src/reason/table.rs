@@ -217,7 +217,7 @@ reasons! {
         RequestIgnored: Warning, "The Service keeps its address, although one of its fields requests something else.",
             "Correct or remove the field that the message names. To move the Service, remove the annotation and then set it again.", "eip.md#annotations-of-metallb-cilium-and-kube-vip";
         ConflictingRequests: Warning, "OpenELB 0.5 gave the address in `spec.loadBalancerIP`, and the annotation requests another one.",
-            "Remove one of the two requests.", "migration-from-openelb.md#4-see-that-it-is-done";
+            "Remove one of the two requests.", "migration-from-openelb.md#4-verify-the-migration";
     }
     "The announcement of an address" {
         Layer2: Info, "A node answers ARP or NDP requests for the address.", "";
