@@ -158,9 +158,15 @@ mod tests {
         assert_eq!(vips(&site, &Memory::default())[0].node, None);
         // But the node keeps an address that it had on purpose, also without any Eip.
         edit_service(&mut site, "s0", |service| {
-            let (status, reason) = (ironlb_model::ConditionStatus::True, Reason::OnNode.name().into());
+            let shown = |(kind, reason): (&str, Reason)| ironlb_model::Condition {
+                kind: kind.into(),
+                status: ironlb_model::ConditionStatus::True,
+                reason: reason.name().into(),
+                message: String::new(),
+            };
             service.conditions =
-                vec![ironlb_model::Condition { kind: ANNOUNCED.into(), status, reason, message: String::new() }];
+                [(ADDRESS_ASSIGNED, Reason::AddressNotInEip), (ANNOUNCED, Reason::OnNode)].map(shown).into();
+            *service = service.clone().trimmed().unwrap();
         });
         site.eips.clear();
         assert!(vips(&site, &Memory::default()).is_empty());

@@ -286,9 +286,9 @@ impl Service {
             self.ports.split_off(&first_unread);
         }
         // `Announced` changes often. It stays only if it is the proof that ironlb serves the Service, or that an address without an Eip has
-        // both protocols.
-        let is_assigned = self.is_assigned();
-        self.conditions.retain(|shown| shown.kind != ANNOUNCED || !is_assigned || shown.reason == Reason::Layer2AndBgp);
+        // both protocols or is on a node.
+        let is_needed = !self.is_assigned() || self.shows_on_node();
+        self.conditions.retain(|shown| shown.kind != ANNOUNCED || is_needed || shown.reason == Reason::Layer2AndBgp);
         self.conditions.shrink_to_fit();
         self.record =
             Record { unannounced: std::mem::take(&mut self.record.unannounced), ..Record::of(self.record.allocated()) };
