@@ -30,7 +30,7 @@ use kube::Api;
 use tokio::time::{sleep, sleep_until, timeout};
 
 use crate::judge::{Seen, Shown};
-use crate::plan::{Action, Fault, Kind, SERVICES, Scope};
+use crate::plan::{Fault, Kind, SERVICES, Scope};
 
 fn main() -> Result<ExitCode> {
     let sandbox = sandbox::enter(Lifetime::OfTheCommand)?;
@@ -86,7 +86,7 @@ async fn run(sandbox: &Sandbox, seed: u64) -> Result<Vec<u64>> {
             broken.push(number);
             if site::is_whole(&ns).await.is_err() {
                 // New speakers, so that the next rounds do not show the same fault again.
-                site::set(&ns, Action::Upgrade, &[], &format!("repair{number}"), true).await?;
+                site::set(&ns, plan::Action::Upgrade, &[], &format!("repair{number}"), true).await?;
                 recover(&ns, &clients, plan::RECOVERY).await.context("the site stays broken")?;
             }
         }
@@ -168,7 +168,7 @@ async fn round(
     if retries > 0 {
         println!("  {retries} new connections worked after a repeated SYN");
     }
-    broken.extend(check_connections(open, &faults, &targets).await);
+    broken.extend(check_connections(open, &faults).await);
     for text in &broken {
         println!("  BROKEN: {text}");
     }
@@ -179,10 +179,7 @@ async fn round(
 }
 
 /// Prints how many long connections have failed, and returns the broken promises. A Service with a failure gets new connections.
-async fn check_connections(all: &mut [BusyConnections; 4], faults: &[Fault], targets: &[Vec<&Node>]) -> Vec<String> {
-    // A pod that has lost its power returns with another address. No host has the old one, so none can send a RST.
-    let powerless = faults.iter().zip(targets).filter(|(fault, _)| matches!(fault.kind.action, Action::Power));
-    let gone: Vec<String> = powerless.map(|(_, nodes)| format!(r#""node":"{}""#, nodes[0].name())).collect();
+async fn check_connections(all: &mut [BusyConnections; 4], faults: &[Fault]) -> Vec<String> {
     let must_survive = faults.iter().all(|fault| fault.kind.action.keeps_connections());
     let failed = join_all(all.iter().map(|open| open.broken(plan::HANG))).await;
     let (mut counts, mut broken) = (Vec::new(), Vec::new());
@@ -191,8 +188,7 @@ async fn check_connections(all: &mut [BusyConnections; 4], faults: &[Fault], tar
         if !failed.is_empty() {
             *open = BusyConnections::default();
         }
-        let hangs = |text: &str| text.ends_with("hangs") && !gone.iter().any(|node| text.contains(node));
-        let forbidden = failed.iter().filter(|text| must_survive || hangs(text));
+        let forbidden = failed.iter().filter(|text| must_survive || text.ends_with("hangs"));
         broken.extend(forbidden.map(|text| format!("{name}: {text}")));
     }
     println!("  open connections that failed: {}", counts.join(", "));
