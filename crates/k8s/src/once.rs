@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt;
 use http::StatusCode;
 use http::header::DATE;
 use ironlb_model::{Controller, Issue, Leader, Missing, OtherLoadBalancer, Part, ServiceId, Settings, Snapshot};
@@ -34,6 +35,9 @@ use crate::{openelb, other_load_balancers};
 
 /// The name of the Deployment, the Lease and the ClusterRoleBinding of the controller.
 const CONTROLLER: &str = "ironlb-controller";
+
+/// Chosen: a large cluster must not get one request for each node at once.
+const PARALLEL_LEASES: usize = 32;
 
 /// The namespace to search if the user may not search all namespaces.
 pub const DEFAULT_NAMESPACE: &str = "ironlb-system";
@@ -117,12 +121,13 @@ async fn expire_reports(client: &Client, namespace: &str, snapshot: &mut Snapsho
         return;
     }
     let reports = snapshot.speakers.iter_mut().filter(|(_, report)| report.ready);
-    futures::future::join_all(reports.map(async |(node, report)| {
-        if is_silent(&lease_name(node)).await {
-            Arc::make_mut(report).ready = false;
-        }
-    }))
-    .await;
+    futures::stream::iter(reports)
+        .for_each_concurrent(PARALLEL_LEASES, async |(node, report)| {
+            if is_silent(&lease_name(node)).await {
+                Arc::make_mut(report).ready = false;
+            }
+        })
+        .await;
 }
 
 /// Reads the requested Service and its namespace by name, if the user may not list them.
