@@ -40,9 +40,9 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// most this much later.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
-/// After its term, a leader looks this often for the results of its writes without an answer, with [`PAUSE`] between. Chosen: two minutes,
+/// How often a former leader checks whether its unanswered writes have succeeded, with [`PAUSE`] between two checks. Chosen: two minutes,
 /// as long as the attempts to write an Event take.
-const LATE_LOOKS: usize = 240;
+const CHECKS_AFTER_TERM: usize = 240;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Context {
@@ -204,7 +204,7 @@ impl Leader {
                 context.events.send(event);
             }
         }
-        for _ in 0..LATE_LOOKS {
+        for _ in 0..CHECKS_AFTER_TERM {
             let Some(snapshot) = context.stores.snapshot(&context.settings) else { return };
             let (events, is_waiting) = memory.late_events(&snapshot);
             drop(snapshot);
