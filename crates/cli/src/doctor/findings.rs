@@ -44,10 +44,7 @@ impl Test {
             Self::Done { tried, connected, without_tcp, over_limit } => {
                 let mut text = match tried {
                     0 => "No address was tested.".to_owned(),
-                    _ => format!(
-                        "This machine connected to {connected} of {} of announced addresses.",
-                        counted(*tried, "TCP port")
-                    ),
+                    _ => format!("This machine connected to {connected} of {}.", counted(*tried, "Service port")),
                 };
                 for (count, what, why) in
                     [(without_tcp, "address", "without a TCP port"), (over_limit, "port", "over the limit of the test")]
