@@ -134,7 +134,9 @@ fn forward(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
         by_family(family, &[3, 11, 12][..], &[1, 2, 3, 4]).iter().map(|kind| icmp(family, *kind).has(CtState, INVALID));
     let key = [InInterface, Destination];
     let unknown = unknown.into_iter().chain(errors).map(|rule| rule.dispatch(&key, "hops"));
-    table.chain("vip", None, [received].into_iter().chain(unknown));
+    // kube-proxy's NAT applies only to an entry that is not confirmed yet. A vip without a ring needs this rule too.
+    let reset_stale = || tcp(family).has(CtState, NEW).has(CtStatus, CONFIRMED).lacks(CtStatus, DNAT).goto("sources");
+    table.chain("vip", None, [received].into_iter().chain(unknown).chain([reset_stale()]));
 
     // A probe takes the path of a forwarded packet through the firewall, and ends before the interface.
     let probe = || rule().is(Ttl, 1).is(Protocol, UDP).port_is(PROBE_PORT).in_set(&[Destination], "vips");
@@ -154,8 +156,7 @@ fn forward(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
             hop.next.or(hop.last).map(|_| rule().compare(Ttl, GreaterThan, first_ttl).set_ttl(first_ttl)),
             hop.last.map(|last| send(rule().is(Ttl, LAST_TTL + 1), last)),
             hop.next.map(|next| send(rule().compare(Ttl, GreaterThan, LAST_TTL), next)),
-            // kube-proxy's NAT applies only to an entry that is not confirmed yet.
-            Some(if hop.resets { rule() } else { rule().has(CtStatus, CONFIRMED) }.has(CtState, NEW).goto("sources")),
+            Some(if hop.resets { rule().has(CtState, NEW).goto("sources") } else { reset_stale() }),
         ];
         table.chain(&name, None, chain.into_iter().flatten());
     }

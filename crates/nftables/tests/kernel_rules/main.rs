@@ -103,7 +103,7 @@ fn an_unknown_connection_is_reset_also_if_its_last_node_has_no_pod() {
 #[test]
 fn a_connection_that_arrived_before_the_rules_of_kube_proxy_does_not_hang() {
     for site in sites() {
-        for is_known in [true, false] {
+        for (has_ring, is_known) in [(true, true), (true, false), (false, false)] {
             site.route_to(1);
             let stream = site.open();
             site.proxy(2, "accept");
@@ -112,7 +112,8 @@ fn a_connection_that_arrived_before_the_rules_of_kube_proxy_does_not_hang() {
             let entry = format!("sport={} ", stream.local_addr().unwrap().port());
             wait_until("node 2 has an entry", || site.node(2).sh("cat /proc/net/nf_conntrack").contains(&entry));
             site.proxy(2, &format!("dnat to {}", site.address(2, 2)));
-            let rules = with_hop(site.rules(2), |hop| hop.next = is_known.then(|| site.address(0, 1)));
+            let mut rules = with_hop(site.rules(2), |hop| hop.next = is_known.then(|| site.address(0, 1)));
+            rules.hops.as_mut().unwrap().retain(|_| has_ring);
             let table = site.load(2, "t", Feature::Forward, &rules);
             assert_eq!(echo(&stream), if is_known { Ok(()) } else { Err(ConnectionReset) });
             drop(table);
