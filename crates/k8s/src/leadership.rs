@@ -7,7 +7,6 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::StreamExt;
-use ironlb_host::backoff::random_up_to;
 use ironlb_host::clock;
 use ironlb_model::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
@@ -192,8 +191,9 @@ impl Candidate {
                 Next::Read => self.read().await,
                 Next::Write(update) => self.write(update).await,
                 Next::Wait(at) => {
+                    // No jitter: it would add to the time without a leader, and the API server refuses one of two candidates anyway.
                     tokio::select! {
-                        () = tokio::time::sleep(at.since(clock::now()) + self.spread()) => (),
+                        () = tokio::time::sleep(at.since(clock::now())) => (),
                         () = changed.notified() => self.election.hint(clock::now()),
                         () = resign.cancelled(), if !is_resigning => (),
                     }
@@ -218,16 +218,6 @@ impl Candidate {
         }
         let state = State { term: self.election.term(clock::now()), was_free: self.was_free };
         self.publish.send_if_modified(|now| std::mem::replace(now, state) != state);
-    }
-
-    /// Candidates that start together should not send their requests together. All except the leader wait up to a fifth of a retry period
-    /// longer, as in client-go. So they detect within 3 s that a Lease is free.
-    fn spread(&self) -> Duration {
-        if self.election.term(clock::now()).is_some() {
-            return Duration::ZERO;
-        }
-        let most = self.candidacy.timing.retry_period / 5;
-        random_up_to(most)
     }
 
     async fn read(&mut self) {
