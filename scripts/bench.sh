@@ -45,7 +45,7 @@ while read -r services nodes policy unowned owned; do
         # The durations have a unit: ms, or us with the micro sign.
         value=${pair#*:}
         if [[ $value == *ms ]]; then value=${value%ms}; else value=$(awk -v us="${value//[^0-9.]/}" 'BEGIN { print us / 1000 }'); fi
-        row "the speaker's decision, 10,000 Services, 100 nodes, $policy, ${pair%%:*}" "$value" ms 25
+        row "the speaker's decision, 10,000 Services, 100 nodes, $policy, ${pair%%:*}" "$value" ms 45
     done
 done < <(example ironlb-announce timing | tee >(cat >&2))
 

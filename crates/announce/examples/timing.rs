@@ -1,6 +1,6 @@
 //! The time of one round: `cargo run --release -p ironlb-announce --example timing`.
 //!
-//! Medians of nine rounds. The design allows 15 to 25 ms for 10,000 Services and 100 nodes.
+//! Medians of nine rounds. `scripts/bench.sh` has the limit for 10,000 Services and 100 nodes.
 
 #![expect(clippy::print_stdout, clippy::disallowed_macros, reason = "this program is for people")]
 #![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it measures time")]

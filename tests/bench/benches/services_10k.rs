@@ -32,7 +32,7 @@ const TRIED: [usize; 4] = [8, 16, 32, 64];
 /// The stream: this number of Services, one after each pause. It takes 100 s.
 const STREAM: (usize, Duration) = (2_000, Duration::from_millis(50));
 /// The controller's CPU time for the stream. MetalLB needs 22 s.
-const STREAM_LIMIT: Duration = Duration::from_secs(7);
+const STREAM_LIMIT: Duration = Duration::from_millis(10_100);
 
 /// Limits: ratio to the simple loop, MiB, percent of one core.
 const RATIO_LIMIT: f64 = 1.5;

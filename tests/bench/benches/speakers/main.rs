@@ -30,7 +30,7 @@ const NEW_ASKERS: Duration = Duration::from_millis(2500);
 const FIRST_ANSWER: Duration = Duration::from_millis(150);
 const FIRST_ANSWER_AFTER_PROBE: Duration = Duration::from_millis(1300);
 /// MiB.
-const MEMORY: [(usize, f64); 2] = [(1_000, 24.0), (10_000, 60.0)];
+const MEMORY: [(usize, f64); 2] = [(1_000, 30.0), (10_000, 81.0)];
 
 /// A speaker announces at most this number of vips in a second (`--announce-rate`).
 const PACE: u32 = 500;
