@@ -67,10 +67,25 @@ pub struct BusyConnections(Vec<Arc<Busy>>);
 #[derive(Debug)]
 struct Busy {
     stream: TcpStream,
+    client: SocketAddr,
     /// The body of a response, which names the pod and its node.
     pod: String,
     responses: AtomicUsize,
     failure: OnceLock<String>,
+}
+
+/// A connection that does not work.
+#[derive(Debug)]
+pub enum Broken {
+    /// It was reset or closed. Has the error.
+    Failed(String),
+    /// It got neither a response nor a RST.
+    Hangs {
+        /// The client's address and port.
+        client: SocketAddr,
+        /// The names of the pod and its node.
+        pod: String,
+    },
 }
 
 impl BusyConnections {
@@ -84,7 +99,8 @@ impl BusyConnections {
     pub fn add(&mut self, mut connection: LongConnection) -> Result<()> {
         let stream = connection.stream.try_clone()?;
         let pod = connection.get("/")?.lines().last().unwrap_or_default().to_owned();
-        let busy = Arc::new(Busy { stream, pod, responses: AtomicUsize::new(0), failure: OnceLock::new() });
+        let client = stream.local_addr()?;
+        let busy = Arc::new(Busy { stream, client, pod, responses: AtomicUsize::new(0), failure: OnceLock::new() });
         self.0.push(Arc::clone(&busy));
         std::thread::Builder::new().name("busy-connection".into()).spawn(move || {
             loop {
@@ -105,9 +121,9 @@ impl BusyConnections {
         self.0.len()
     }
 
-    /// Waits until each connection has a response to a new request, or has failed. Returns one line for each connection that has
-    /// failed, or that still hangs after `within`.
-    pub async fn broken(&self, within: Duration) -> Vec<String> {
+    /// Waits until each connection has a response to a new request, or has failed. Returns the connections that have
+    /// failed, or that still hang after `within`.
+    pub async fn broken(&self, within: Duration) -> Vec<Broken> {
         let responses = |busy: &Arc<Busy>| busy.responses.load(Ordering::Relaxed);
         // Two, because the next response may belong to an earlier request.
         let wanted: Vec<usize> = self.0.iter().map(|busy| responses(busy) + 2).collect();
@@ -117,8 +133,8 @@ impl BusyConnections {
             Ok(behind().all(|(busy, _)| busy.failure.get().is_some()).then_some(()))
         })
         .await;
-        let hangs = |busy: &Busy| format!("{:?} to {} hangs", busy.stream, busy.pod);
-        behind().map(|(busy, _)| busy.failure.get().cloned().unwrap_or_else(|| hangs(busy))).collect()
+        let hangs = |busy: &Busy| Broken::Hangs { client: busy.client, pod: busy.pod.clone() };
+        behind().map(|(busy, _)| busy.failure.get().cloned().map_or_else(|| hangs(busy), Broken::Failed)).collect()
     }
 }
 

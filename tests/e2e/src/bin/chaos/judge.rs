@@ -1,6 +1,7 @@
 //! Compares what clients saw in a round with the limits of its faults, and with the conditions. Pure.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -175,9 +176,25 @@ fn allowances(faults: &[Fault], service: usize, is_graceful: bool) -> Vec<Allowa
     all
 }
 
+/// True if a connection hangs because its pod is gone: the nodes send it only to addresses that no pod has.
+///
+/// Without a conntrack entry, or with one that leads to the vip, ironlb must reset the connection.
+pub(crate) fn is_pod_gone(conntrack_targets: &[IpAddr], vip: IpAddr, pods: &[IpAddr]) -> bool {
+    !conntrack_targets.is_empty() && conntrack_targets.iter().all(|target| *target != vip && !pods.contains(target))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_address_without_a_pod_explains_a_hanging_connection() {
+        let [vip, pod, gone] = [[172, 22, 0, 1], [10, 244, 1, 3], [10, 244, 1, 2]].map(IpAddr::from);
+        let rows = [(&[gone][..], true), (&[], false), (&[pod], false), (&[vip], false), (&[gone, vip], false)];
+        for (targets, expected) in rows {
+            assert_eq!(is_pod_gone(targets, vip, &[pod]), expected, "{targets:?}");
+        }
+    }
 
     /// The number of broken promises for the first Service, if the faults last from 10 s to 110 s.
     fn broken(names: &[&str], outage: Range<u64>, condition: Option<&str>) -> usize {

@@ -1,7 +1,7 @@
 //! `make chaos` injects random faults into a site while clients connect, and checks three promises.
 //!
 //! Clients are served again within the limits in [`plan`]. While a controller can write, `Announced` follows what clients see within a
-//! minute. Open connections survive planned moves and upgrades, and never hang.
+//! minute. Open connections survive planned moves and upgrades, and never hang while their pod has its address.
 //!
 //! A run has rounds of one to three faults. After each round, every node must announce again.
 //!
@@ -20,7 +20,7 @@ use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use futures::future::{join_all, try_join_all};
 use ironlb_e2e::fabric::Protection;
-use ironlb_e2e::long_connection::BusyConnections;
+use ironlb_e2e::long_connection::{Broken, BusyConnections};
 use ironlb_e2e::namespace::TestNamespace;
 use ironlb_e2e::release::{self, NAMESPACE};
 use ironlb_lab::probe::{Failure, Probe};
@@ -168,7 +168,7 @@ async fn round(
     if retries > 0 {
         println!("  {retries} new connections worked after a repeated SYN");
     }
-    broken.extend(check_connections(open, &faults).await);
+    broken.extend(check_connections(ns, open, &faults).await?);
     for text in &broken {
         println!("  BROKEN: {text}");
     }
@@ -179,20 +179,35 @@ async fn round(
 }
 
 /// Prints how many long connections have failed, and returns the broken promises. A Service with a failure gets new connections.
-async fn check_connections(all: &mut [BusyConnections; 4], faults: &[Fault]) -> Vec<String> {
+async fn check_connections(
+    ns: &TestNamespace<'_>,
+    all: &mut [BusyConnections; 4],
+    faults: &[Fault],
+) -> Result<Vec<String>> {
     let must_survive = faults.iter().all(|fault| fault.kind.action.keeps_connections());
     let failed = join_all(all.iter().map(|open| open.broken(plan::HANG))).await;
     let (mut counts, mut broken) = (Vec::new(), Vec::new());
-    for ((name, open), failed) in SERVICES.into_iter().zip(all).zip(failed) {
+    for (((name, vip), open), failed) in SERVICES.into_iter().zip(site::vips()).zip(all).zip(failed) {
         counts.push(format!("{name} {} of {}", failed.len(), open.count()));
         if !failed.is_empty() {
             *open = BusyConnections::default();
         }
-        let forbidden = failed.iter().filter(|text| must_survive || text.ends_with("hangs"));
-        broken.extend(forbidden.map(|text| format!("{name}: {text}")));
+        for connection in failed {
+            let Broken::Hangs { client, pod } = &connection else {
+                broken.extend(must_survive.then(|| format!("{name}: {connection:?}")));
+                continue;
+            };
+            let targets = site::conntrack_targets(ns.cluster(), *client, vip).await?;
+            let text = format!("{name}: {client} to {pod} hangs; conntrack leads to {targets:?}");
+            if !must_survive && judge::is_pod_gone(&targets, vip.into(), &site::pod_addresses(ns.cluster()).await?) {
+                println!("  {text}, which no pod has");
+            } else {
+                broken.push(text);
+            }
+        }
     }
     println!("  open connections that failed: {}", counts.join(", "));
-    broken
+    Ok(broken)
 }
 
 async fn nodes_of<'a>(ns: &TestNamespace<'a>, fault: &Fault) -> Result<Vec<&'a Node>> {

@@ -3,7 +3,7 @@
 //! Three nodes have a second NIC, for the client `c1` and the router. Each has a speaker and a pod of the `Local` Services. A fourth node has
 //! no speaker and no faults. The `Cluster` Services have a pod on all four nodes.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
@@ -64,7 +64,8 @@ async fn prepare(site: &Site, node: &Node) -> Result<()> {
     node.netns().exec(&["ip", "route", "replace", "172.20.1.0/24", "via", &router]).await.map(drop)
 }
 
-fn vips() -> [Ipv4Addr; 4] {
+/// The addresses of the Services.
+pub(crate) fn vips() -> [Ipv4Addr; 4] {
     [Site::second_address(100), Site::second_address(101), Ipv4Addr::new(172, 22, 0, 1), Ipv4Addr::new(172, 22, 0, 2)]
 }
 
@@ -129,6 +130,26 @@ pub(crate) fn open_connections(cluster: &TestCluster, all: &mut [BusyConnections
         open.open(&client_of(cluster, name)?, &[vip.into()], LONG)?;
     }
     Ok(())
+}
+
+/// The destinations to which the nodes translate a client's connection to a vip, one for each conntrack entry.
+pub(crate) async fn conntrack_targets(cluster: &TestCluster, client: SocketAddr, vip: Ipv4Addr) -> Result<Vec<IpAddr>> {
+    let command = format!("conntrack -L -p tcp --src {} --sport {} --dst {vip}", client.ip(), client.port());
+    let mut targets = Vec::new();
+    for node in nodes(cluster) {
+        for entry in node.netns().exec(&command.split(' ').collect::<Vec<_>>()).await?.lines() {
+            // The second source is that of the replies.
+            let source = entry.split(' ').filter_map(|word| word.strip_prefix("src=")).nth(1);
+            targets.push(source.with_context(|| format!("no second source in {entry}"))?.parse()?);
+        }
+    }
+    Ok(targets)
+}
+
+/// The addresses of all pods of the site.
+pub(crate) async fn pod_addresses(cluster: &TestCluster) -> Result<Vec<IpAddr>> {
+    let pods = Api::<Pod>::all(cluster.site.client()).list(&ListParams::default()).await?;
+    Ok(pods.into_iter().filter_map(|pod| pod.status?.pod_ip?.parse().ok()).collect())
 }
 
 fn client_of(cluster: &TestCluster, service: &str) -> Result<Netns> {
