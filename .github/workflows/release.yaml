@@ -31,8 +31,8 @@ jobs:
         with:
           persist-credentials: false
       - run: make release-check toolchain
-      # As root, because make installs the cross compiler.
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" make release
+      # As root, because make installs the cross compiler. sudo removes every variable that is not named here.
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" "GITHUB_REPOSITORY=$GITHUB_REPOSITORY" make release
       - id: upload
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
