@@ -41,8 +41,8 @@ impl Site {
 
     /// Drains a node: cordons it and evicts its pods, except those of DaemonSets.
     pub async fn drain(&self, node: &str) -> Result<()> {
-        let arguments = ["drain", node, "--ignore-daemonsets", "--delete-emptydir-data", "--force"];
-        self.kubectl(&arguments).await.map(drop)
+        // Without `--delete-emptydir-data`: ironlb's pods must not make users add it.
+        self.kubectl(&["drain", node, "--ignore-daemonsets", "--force"]).await.map(drop)
     }
 
     /// Allows pods on a drained node again.
