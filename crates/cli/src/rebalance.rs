@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{anyhow, bail};
 use ironlb_announce::{ExcludeLabel, Move, rebalance};
 use ironlb_diagnose::counted;
 use ironlb_k8s::Writer;
@@ -68,7 +68,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     for node in annotated {
         let result = writer.set_taken_vips(node, &[]).await;
         removed = removed
-            .and(result.with_context(|| format!("cannot remove annotation {} of node {node}", annotation::TAKES)));
+            .and(result.map_err(|why| anyhow!("cannot remove annotation {} of node {node}: {why}", annotation::TAKES)));
     }
     outcome?;
     removed?;
@@ -108,7 +108,7 @@ async fn take(writer: &Writer, client: &Client, running: &Running, moves: &[Move
         taken.entry(&found.to).or_default().push(found.vip);
     }
     for (node, vips) in &taken {
-        writer.set_taken_vips(node, vips).await.with_context(|| format!("cannot annotate node {node}"))?;
+        writer.set_taken_vips(node, vips).await.map_err(|why| anyhow!("cannot annotate node {node}: {why}"))?;
     }
     let deadline = tokio::time::Instant::now() + MOVED_WITHIN;
     loop {

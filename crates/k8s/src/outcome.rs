@@ -37,7 +37,7 @@ pub(crate) fn of_error(error: &kube::Error) -> Outcome {
     }
 }
 
-/// The outcome in words, for a log.
+/// The outcome in words.
 pub(crate) fn described(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Written { .. } => "the object was written".to_owned(),

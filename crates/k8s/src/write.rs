@@ -21,7 +21,7 @@ use kube::{Api, Client, Resource};
 use serde_json::Value;
 
 use crate::client::REQUEST_TIMEOUT;
-use crate::outcome::{Outcome, of_error, outcome_of, outcome_of_request};
+use crate::outcome::{Outcome, described, of_error, outcome_of, outcome_of_request};
 
 /// The field manager of the controller in `managedFields`.
 pub const CONTROLLER_MANAGER: &str = ironlb_api::names::manager::CONTROLLER;
@@ -141,13 +141,14 @@ impl Writer {
     /// Sets annotation `ironlb.io/takes` of a Node. An empty list removes the annotation.
     ///
     /// # Errors
-    /// The API server refuses the patch, or does not answer.
-    pub async fn set_taken_vips(&self, node: &NodeName, vips: &[IpAddr]) -> kube::Result<()> {
+    /// The API server refuses the patch, or does not answer. The error is one line for the user.
+    pub async fn set_taken_vips(&self, node: &NodeName, vips: &[IpAddr]) -> Result<(), String> {
         let text = vips.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(",");
         let value = if vips.is_empty() { Value::Null } else { text.into() };
         let patch = serde_json::json!({"metadata": {"annotations": {annotation::TAKES: value}}});
         let nodes: Api<PartialObjectMeta<Node>> = Api::all(self.client.clone());
-        nodes.patch_metadata(node.as_str(), &PatchParams::default(), &Patch::Merge(patch)).await.map(drop)
+        let answer = nodes.patch_metadata(node.as_str(), &PatchParams::default(), &Patch::Merge(patch)).await;
+        answer.map(drop).map_err(|error| described(&of_error(&error)))
     }
 
     /// Writes only the key of `node` in the status of a BgpPeer. `None` removes the key.
