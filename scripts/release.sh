@@ -34,6 +34,8 @@ helm install ironlb oci://$image/charts/ironlb --version $version \\
     --set eips.pool.spec.protocol=layer2 --set eips.pool.spec.address=192.168.0.91-192.168.0.100
 \`\`\`
 
+To change the range later, use \`helm upgrade\`. An upgrade reverts changes that you make to this pool with kubectl.
+
 Read [Install ironlb]($docs/install.md) first if your cluster enforces Pod Security Standards, as Talos does, or has another load balancer.
 
 ## Changes
