@@ -178,7 +178,7 @@ fn allowances(faults: &[Fault], service: usize, is_graceful: bool) -> Vec<Allowa
 
 /// True if a connection hangs because its pod is gone: the nodes send it only to addresses that no pod has.
 ///
-/// Without a conntrack entry, or with one that leads to the vip, ironlb must reset the connection.
+/// Without a conntrack entry, or with one without NAT, ironlb must reset the connection.
 pub(crate) fn is_pod_gone(conntrack_targets: &[IpAddr], vip: IpAddr, pods: &[IpAddr]) -> bool {
     !conntrack_targets.is_empty() && conntrack_targets.iter().all(|target| *target != vip && !pods.contains(target))
 }

@@ -1,7 +1,7 @@
 //! `make chaos` injects random faults into a site while clients connect, and checks three promises.
 //!
 //! Clients are served again within the limits in [`plan`]. While a controller can write, `Announced` follows what clients see within a
-//! minute. Open connections survive planned moves and upgrades, and never hang while their pod has its address.
+//! minute. Open connections survive planned moves and upgrades, and never hang.
 //!
 //! A run has rounds of one to three faults. After each round, every node must announce again.
 //!
@@ -198,12 +198,9 @@ async fn check_connections(
                 continue;
             };
             let targets = site::conntrack_targets(ns.cluster(), *client, vip).await?;
-            let text = format!("{name}: {client} to {pod} hangs; conntrack leads to {targets:?}");
-            if !must_survive && judge::is_pod_gone(&targets, vip.into(), &site::pod_addresses(ns.cluster()).await?) {
-                println!("  {text}, which no pod has");
-            } else {
-                broken.push(text);
-            }
+            let is_pod_gone = judge::is_pod_gone(&targets, vip.into(), &site::pod_addresses(ns.cluster()).await?);
+            let cause = if is_pod_gone { " [the pod is gone]" } else { "" };
+            broken.push(format!("{name}: {client} to {pod} hangs; conntrack translates it to {targets:?}{cause}"));
         }
     }
     println!("  open connections that failed: {}", counts.join(", "));
