@@ -57,7 +57,6 @@ app.kubernetes.io/component: {{ .component }}
 - --log-format={{ .Values.logFormat }}
 - --log-level={{ .Values.logLevel }}
 - --address-metrics={{ .Values.monitoring.addressMetrics }}
-- --admin-socket=/dev/shm/admin.sock
 - --load-balancer-class={{ join "," .Values.loadBalancerClass }}
 - --service-selection={{ .Values.serviceSelection }}
 {{- end }}
@@ -84,14 +83,14 @@ app.kubernetes.io/component: {{ .component }}
 {{- define "ironlb.probes" -}}
 startupProbe:
   exec:
-    command: [/usr/local/bin/ironlb, probe, ready, --admin-socket=/dev/shm/admin.sock]
+    command: [/usr/local/bin/ironlb, probe, ready]
   periodSeconds: 2
   timeoutSeconds: 5
   # No limit: a pod that waits for the API server must not restart.
   failureThreshold: 1000000000
 livenessProbe:
   exec:
-    command: [/usr/local/bin/ironlb, probe, live, --admin-socket=/dev/shm/admin.sock]
+    command: [/usr/local/bin/ironlb, probe, live]
   periodSeconds: 20
   timeoutSeconds: 5
   failureThreshold: 2

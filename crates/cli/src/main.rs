@@ -78,7 +78,7 @@ enum Command {
         #[arg(value_enum)]
         endpoint: Endpoint,
         /// The process's unix socket.
-        #[arg(long, default_value = "/run/ironlb/admin.sock")]
+        #[arg(long, default_value = ironlb_telemetry::ADMIN_SOCKET)]
         admin_socket: PathBuf,
     },
 }

@@ -24,7 +24,7 @@ pub struct TelemetryArgs {
     pub address_metrics: bool,
 
     /// Unix socket for `ironlb probe`.
-    #[arg(long, default_value = "/run/ironlb/admin.sock", value_name = "PATH")]
+    #[arg(long, default_value = crate::ADMIN_SOCKET, value_name = "PATH")]
     pub admin_socket: PathBuf,
 
     /// Format of the log lines.

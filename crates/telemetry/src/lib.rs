@@ -38,6 +38,6 @@ pub use liveness::{Liveness, Pings};
 pub use log::{LogError, LogFormat, start_logging};
 pub use log_limit::LogLimit;
 pub use metrics::{Description, Metric, Metrics, Series, describe};
-pub use probe::{Endpoint, ProbeError, probe};
+pub use probe::{ADMIN_SOCKET, Endpoint, ProbeError, probe};
 pub use process::{PROCESS_METRICS, Process};
 pub use readiness::{Gate, Readiness};

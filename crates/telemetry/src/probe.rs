@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
+/// The default path of the admin socket. Each pod has its own writable `/dev/shm`, so the socket needs no volume.
+pub const ADMIN_SOCKET: &str = "/dev/shm/admin.sock";
+
 /// Time limit for an answer. Chosen. The chart gives the kubelet's probe a longer limit, so that the error message is not lost.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
