@@ -67,6 +67,9 @@ for text in ironlb:9.9.9@sha256:0123 '"as":4200000000' 'kind: SecurityContextCon
 done
 [[ $everything != *65532* ]] || { echo 'a pod has a fixed user, which OpenShift refuses' >&2 && exit 1; }
 
+controller=$(render --show-only templates/controller.yaml)
+[[ $controller != *emptyDir* ]] || { echo 'the controller has an emptyDir, so kubectl drain refuses to evict it' >&2 && exit 1; }
+
 # refuses ADVICE COMMAND...: the command must fail and print the advice.
 refuses() {
     local output
