@@ -92,7 +92,7 @@ impl ControllerMetrics {
             is_leading: false,
             terms: 0,
             terms_lost: 0,
-            // 0.1 ms to 1.6 s. A decision about 10,000 Services lies in the middle.
+            // 0.1 ms to 1.6 s. A decision about 10,000 Services takes some tens of milliseconds.
             decision: Histogram::new(exponential_buckets(0.0001, 4.0, 8)),
             overview: None,
         })));

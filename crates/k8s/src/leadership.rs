@@ -191,7 +191,7 @@ impl Candidate {
                 Next::Read => self.read().await,
                 Next::Write(update) => self.write(update).await,
                 Next::Wait(at) => {
-                    // No jitter: it would add to the time without a leader, and the API server refuses one of two candidates anyway.
+                    // Jitter would extend the time without a leader. If two candidates write at once, the API server accepts only one.
                     tokio::select! {
                         () = tokio::time::sleep(at.since(clock::now())) => (),
                         () = changed.notified() => self.election.hint(clock::now()),
