@@ -43,13 +43,14 @@ pub(crate) const PROBE_PORT: u16 = 9;
 
 const UDP: u8 = 17;
 
-// Conntrack has the priority -200, and the DNAT of kube-proxy has -100.
-const BEFORE_NAT: Base = ("filter", PreRouting, -150);
+// Conntrack has the priority -200, and the DNAT of kube-proxy has -100. Firewalls use -150 (mangle) to 50 (security). No chain has a
+// priority in that range, because of two chains with one priority, the younger one runs first.
+const BEFORE_NAT: Base = ("filter", PreRouting, -190);
 const BEFORE_CONNTRACK: Base = ("filter", LocalOut, -300);
 const LAST_NAT: Base = ("nat", PreRouting, 100);
 const AFTER_NAT: Base = ("filter", PreRouting, 100);
 const FORWARDED: Base = ("filter", Forward, 100);
-const OUTGOING: Base = ("filter", PostRouting, 0);
+const OUTGOING: Base = ("filter", PostRouting, 90);
 
 const FIN: u8 = 0x01;
 const SYN: u8 = 0x02;

@@ -3,7 +3,8 @@
 mod site;
 
 use std::io::ErrorKind::{ConnectionRefused, ConnectionReset, TimedOut};
-use std::net::{TcpStream, UdpSocket};
+use std::io::Read as _;
+use std::net::{Shutdown, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
 use ironlb_model::{AddressRange, Hop, IpFamily, Pool, Port, Prefix, Rules, Transport};
@@ -66,6 +67,25 @@ fn a_firewall_that_drops_forwarded_packets_is_found() {
         site.node(3).sh("nft add rule inet wall out ct state untracked accept");
         site.route_to(3);
         assert_eq!((is_blocked(), echo(&connection)), (false, Ok(())));
+    }
+}
+
+/// Conntrack calls the FIN of a moved connection invalid. Calico drops such packets in the table `mangle`.
+#[test]
+fn a_moved_connection_closes_behind_a_firewall_that_starts_before_or_after_the_speaker() {
+    for site in sites() {
+        let start_firewall = |name| {
+            site.node(3).sh(&format!(
+                "nft 'table inet {name} {{ chain c {{ type filter hook prerouting priority mangle; ct state invalid drop; }}; }}'"
+            ))
+        };
+        let mut connection = site.open();
+        start_firewall("earlier");
+        let _table = site.load(3, "t", Feature::Forward, &site.rules(3));
+        start_firewall("later");
+        site.route_to(3);
+        connection.shutdown(Shutdown::Write).unwrap();
+        assert_eq!(connection.read(&mut [0]).unwrap(), 0);
     }
 }
 
