@@ -68,6 +68,10 @@ pub(crate) struct Candidates<'a> {
     pub(crate) connected: NodeSet,
     /// The nodes whose kube-proxy is not known to fail.
     pub(crate) with_proxy: NodeSet,
+    /// The nodes whose kubelet and kube-proxy have both stopped, as when k3s exits. They send connections to pods that may be gone.
+    pub(crate) stopped: NodeSet,
+    /// The nodes of the best preference that are Ready, have no fault, and whose kube-proxy answers.
+    pub(crate) healthy: NodeSet,
     /// For each family: the cordoned nodes that hand their vips over, and the healthy nodes that may take them. Forwarding is known to
     /// work on both. A family without such a cordoned node is missing.
     pub(crate) cordons: BTreeMap<IpFamily, (NodeSet, NodeSet)>,
@@ -119,6 +123,15 @@ impl<'a> Candidates<'a> {
         let has_fault = |n: usize| nodes.get(n).is_some_and(|c| view.faults.contains_key(c.name));
         let by_fault = [NodeSet::filtered(size, |n| !has_fault(n)), NodeSet::filtered(size, has_fault)];
         let tiers = by_fault.iter().flat_map(|part| tiers.clone().filter_map(|tier| tier.both(part)));
+        let stopped = NodeSet::filtered(size, |n| {
+            is_down(nodes[n].node, memory, now) && !is_majority_down && kube_proxies[n] == Some(false)
+        });
+        let healthy = NodeSet::filtered(size, |n| {
+            preferences[n] == Preference::Healthy
+                && nodes[n].node.ready
+                && !has_fault(n)
+                && kube_proxies[n] == Some(true)
+        });
         let has_other_proxy =
             OTHER_PROXIES.iter().any(|name| view.interfaces.by_name.contains_key(&InterfaceName::from(*name)));
         let cordon = |family: IpFamily| {
@@ -127,13 +140,14 @@ impl<'a> Candidates<'a> {
                 let families = if *nodes[n].name == view.node { Some(&view.forwards) } else { reported() };
                 !has_other_proxy && kube_proxies[n] == Some(true) && families.is_some_and(|all| all.contains(&family))
             };
-            let is_healthy = |n: usize| preferences[n] == Preference::Healthy && nodes[n].node.ready && !has_fault(n);
             let cordoned = NodeSet::filtered(size, |n| nodes[n].node.cordoned && forwards(n));
             (!cordoned.is_empty())
-                .then(|| (family, (cordoned, NodeSet::filtered(size, |n| is_healthy(n) && forwards(n)))))
+                .then(|| (family, (cordoned, NodeSet::filtered(size, |n| healthy.contains(n) && forwards(n)))))
         };
         Self {
             cordons: IpFamily::ALL.into_iter().filter_map(cordon).collect(),
+            stopped,
+            healthy,
             with_proxy: NodeSet::filtered(size, |n| !lacks_proxy(n)),
             faults: Faults::new(view, memory, now),
             own: indexes.get(&view.node).copied(),

@@ -38,6 +38,8 @@ enum Rule {
     Drain,
     /// The node has no label that excludes it from load balancing. Only for `Memory::excluded_vips`.
     Label,
+    /// The node is healthy. Only if the kubelet and the kube-proxy of the owner have stopped.
+    Proxy,
     /// The node is healthy, and can forward the connections of a cordoned owner.
     Cordon,
     /// The node is not an owner that has long been without the API server.
@@ -55,6 +57,7 @@ impl Rule {
             | Self::Health
             | Self::Network
             | Self::Label
+            | Self::Proxy
             | Self::Cordon
             | Self::Contact => None,
         }
@@ -106,7 +109,7 @@ impl Judgement<'_> {
             Rule::Network => Cause::NetworkUnavailable,
             Rule::Drain => Cause::Draining { cause: self.candidates.nodes.get(node)?.node.drain? },
             // The node is only preferred less. The election gives the reason.
-            Rule::Label | Rule::Cordon | Rule::Contact => return None,
+            Rule::Label | Rule::Proxy | Rule::Cordon | Rule::Contact => return None,
         })
     }
 }
@@ -378,6 +381,10 @@ impl<'a> EipRules<'a> {
         rules.push((Rule::Drain, Cow::Borrowed(&candidates.not_drained)));
         if candidates.excluded_vips.contains(&vip.address) {
             rules.push((Rule::Label, Cow::Borrowed(&candidates.not_excluded)));
+        }
+        // With `Local`, the owner uses only its own pods. The rule `Endpoint` moves the vip when they are no longer ready.
+        if owner.is_some_and(|owner| candidates.stopped.contains(owner)) && !vip.is_local() {
+            rules.push((Rule::Proxy, Cow::Borrowed(&candidates.healthy)));
         }
         rules.extend(self.after_cordon(candidates, vip.address, owner).map(|nodes| (Rule::Cordon, Cow::Owned(nodes))));
         rules.extend(candidates.faults.successors(vip, candidates).map(|nodes| (Rule::Contact, Cow::Owned(nodes))));

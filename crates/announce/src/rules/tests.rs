@@ -150,6 +150,36 @@ fn a_cordoned_owner_hands_over_only_if_forwarding_is_known_to_work() {
 }
 
 #[test]
+fn an_owner_whose_kubelet_and_kube_proxy_have_stopped_hands_over_to_a_healthy_node() {
+    fn add_node_that_is_not_ready(node: &mut Node0) {
+        node.site.nodes.insert(node_name(2), Arc::clone(&site(3, 0).nodes[&node_name(2)]));
+        edit_node(&mut node.site, 2, |other| other.ready = false);
+    }
+    // The seconds since the owner is NotReady, another change, and whether the vip moves.
+    let rows: [(u64, Change, bool); 10] = [
+        (60, |_| (), true),
+        (60, |node| edit_node(&mut node.site, 0, |own| own.cordoned = true), true),
+        (59, |_| (), false),
+        (60, |node| edit_node(&mut node.site, 0, |own| own.ready = true), false),
+        (60, |node| node.view.kube_proxy = Some(true), false),
+        (60, |node| node.report(1).kube_proxy = Some(false), false),
+        (60, |node| node.report(1).kube_proxy = None, false),
+        (60, |node| edit_node(&mut node.site, 1, |other| other.cordoned = true), false),
+        (60, |node| node.make_local(&[0, 1]), false),
+        (60, add_node_that_is_not_ready, false),
+    ];
+    for (row, (seconds, change, moves)) in rows.into_iter().enumerate() {
+        let mut node = Node0::layer2(2);
+        edit_node(&mut node.site, 0, |own| own.ready = false);
+        node.view.kube_proxy = Some(false);
+        change(&mut node);
+        let mut memory = Memory { not_ready_since: [(node_name(0), Timestamp::ZERO)].into(), ..Memory::default() };
+        let decided = step(&node.site, &node.view, &mut memory, Timestamp::from_millis(seconds * 1000));
+        assert_eq!(decided.announcements.layer2.is_empty(), moves, "row {row}");
+    }
+}
+
+#[test]
 fn no_port_is_rejected_that_a_service_may_have() {
     let tcp = |number| Port { transport: Transport::Tcp, number };
     let mut node = Node0::layer2(2);

@@ -118,7 +118,7 @@ reasons! {
             "Check the cable and the switch port.";
         NodeNotOnSubnet: Error, "Only other nodes are on the subnet of the address.", "Start a node on that subnet, or connect this node to it.";
         KubeProxyDown: Error, "kube-proxy does not answer on the node, so its rules for Services may be old.",
-            "Restart the pod of kube-proxy. To move the addresses away first, run `kubectl annotate node NODE ironlb.io/drain=true`.";
+            "Restart the pod of kube-proxy, or on k3s the node's k3s service. To move the addresses away first, run `kubectl annotate node NODE ironlb.io/drain=true`.";
         StrictArpDisabled: Error, "kube-proxy runs in IPVS mode without strict ARP, so every node answers for every address.",
             "Set `ipvs.strictARP: true` in the configuration of kube-proxy, and restart its pods.", "layer2.md#kube-proxy-in-ipvs-mode";
         NodeAddressWithIpvs: Error, "kube-proxy in IPVS mode binds the address of one node on all nodes, so they lose their connection to it.",
