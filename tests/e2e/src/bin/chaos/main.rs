@@ -1,7 +1,7 @@
 //! `make chaos` injects random faults into a site while clients connect, and checks three promises.
 //!
 //! Clients are served again within the limits in [`plan`]. While a controller can write, `Announced` follows what clients see within a
-//! minute. Open connections survive planned moves and upgrades, and never hang.
+//! minute. Open connections survive planned moves and upgrades, and hang only if their pod is gone.
 //!
 //! A run has rounds of one to three faults. After each round, every node must announce again.
 //!
@@ -186,7 +186,7 @@ async fn check_connections(
 ) -> Result<Vec<String>> {
     let must_survive = faults.iter().all(|fault| fault.kind.action.keeps_connections());
     let failed = join_all(all.iter().map(|open| open.broken(plan::HANG))).await;
-    let (mut counts, mut broken) = (Vec::new(), Vec::new());
+    let (mut counts, mut broken, mut without_pod) = (Vec::new(), Vec::new(), Vec::new());
     for (((name, vip), open), failed) in SERVICES.into_iter().zip(site::vips()).zip(all).zip(failed) {
         counts.push(format!("{name} {} of {}", failed.len(), open.count()));
         if !failed.is_empty() {
@@ -199,11 +199,20 @@ async fn check_connections(
             };
             let targets = site::conntrack_targets(ns.cluster(), *client, vip).await?;
             let is_pod_gone = judge::is_pod_gone(&targets, vip.into(), &site::pod_addresses(ns.cluster()).await?);
-            let cause = if is_pod_gone { " [the pod is gone]" } else { "" };
-            broken.push(format!("{name}: {client} to {pod} hangs; conntrack translates it to {targets:?}{cause}"));
+            let hang = format!("{name}: {client} to {pod} hangs; conntrack translates it to {targets:?}");
+            // Such a connection also hangs through a node port, without ironlb. But no planned move removes a pod.
+            if is_pod_gone && !must_survive {
+                without_pod.push(hang);
+            } else {
+                broken.push(hang);
+            }
         }
     }
     println!("  open connections that failed: {}", counts.join(", "));
+    if !without_pod.is_empty() {
+        println!("  open connections that hang because their pod is gone: {}", without_pod.len());
+        without_pod.iter().for_each(|hang| println!("      {hang}"));
+    }
     Ok(broken)
 }
 
