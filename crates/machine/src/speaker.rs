@@ -14,7 +14,7 @@ use ironlb_announce::{Boot, ExcludeLabel, Memory, step};
 use ironlb_membership::{Config, Keys, Lan};
 use ironlb_model::{InterfaceName, Interfaces, MacAddr, Snapshot, Taken, Timestamp, WallTime};
 
-use self::life::{Life, Sessions};
+use self::life::{Life, RingExit, Sessions};
 use crate::cluster_link::ClusterLink;
 use crate::conflicts::HeardConflicts;
 use crate::{Decision, Event, Facts, Input, Output, Staleness};
@@ -57,6 +57,8 @@ pub struct Speaker {
     is_ready: bool,
     /// The end of the wait for the first rules.
     rules_deadline: Option<Timestamp>,
+    /// Set while the speaker of a node without traffic exits. Other nodes still forward packets through its tables.
+    ring_exit: Option<RingExit>,
     /// `None` before the first decision.
     sessions: Option<Sessions>,
 
@@ -109,6 +111,7 @@ impl Speaker {
             life: Life::Starting,
             is_ready: false,
             rules_deadline: None,
+            ring_exit: None,
             sessions: None,
             snapshot: None,
             kept_snapshot: None,

@@ -69,6 +69,12 @@ impl Node {
         self.addresses.iter().copied().find(|address| IpFamily::of(*address) == family && is_next_hop(*address))
     }
 
+    /// True if the node should leave its traffic to other nodes.
+    #[must_use]
+    pub fn is_out_of_rotation(&self) -> bool {
+        self.cordoned || self.excluded || self.drain.is_some()
+    }
+
     /// Every address of the Node object. A Service must not get any of them.
     pub fn all_addresses(&self) -> impl Iterator<Item = IpAddr> + '_ {
         self.addresses.iter().chain(&self.external_addresses).copied()

@@ -29,6 +29,13 @@ const RULES_WITHIN: Duration = Duration::from_secs(3);
 /// The wait between the last withdrawals and the end of the sessions. Chosen: many times what a router needs to read them.
 const WITHDRAWAL: Duration = Duration::from_secs(1);
 
+/// The longest wait for the report that removes this node from the rings. Chosen: a speaker writes its report at most every 2 s.
+const REPORTED_WITHIN: Duration = Duration::from_secs(4);
+
+/// The tables stay for this long after the watch has shown that report. Chosen: other nodes need milliseconds for their rules, and a
+/// second with 10,000 Services.
+const RINGS_CHANGE_WITHIN: Duration = Duration::from_secs(2);
+
 /// ```text
 /// Starting -> Asking -> Announcing -> Leaving -> Ended
 ///                        ^      v
@@ -63,6 +70,14 @@ pub(super) enum Life {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Closing {
     At(Timestamp),
+    Until(Timestamp),
+    Done,
+}
+
+/// A speaker that exits reports that it no longer forwards, and keeps its tables until other nodes skip it. Without the tables,
+/// kube-proxy would reset the connections of other nodes that pass through this one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RingExit {
     Until(Timestamp),
     Done,
 }
@@ -141,6 +156,11 @@ impl Speaker {
             Life::Announcing { .. } => {
                 let node = self.snapshot.as_ref().and_then(|snapshot| snapshot.nodes.get(&self.config.node));
                 let is_drained = node.is_some_and(|node| node.drain.is_some());
+                // The speaker of any other node exits at once, because clients may wait for its successor.
+                if node.is_some_and(|node| node.is_out_of_rotation()) && self.is_in_rings() {
+                    self.ring_exit = Some(RingExit::Until(self.now + REPORTED_WITHIN));
+                    self.must_decide();
+                }
                 // A drained node first withdraws the routes that other nodes take over. A restart changes no route.
                 let withdrawn_at = self.sessions.and_then(|sessions| sessions.withdrawn_at).filter(|_| is_drained);
                 let at = withdrawn_at.map_or(self.now, |at| at.min(self.now + SHUTDOWN_WAIT) + WITHDRAWAL);
@@ -151,11 +171,33 @@ impl Speaker {
         }
     }
 
+    /// True if other nodes may forward packets through this one, by its Speaker object.
+    fn is_in_rings(&self) -> bool {
+        let Some(snapshot) = &self.snapshot else { return false };
+        let forwards = snapshot.speakers.get(&self.config.node).is_some_and(|report| !report.forwards.is_empty());
+        // A packet passes through this node only on its way between two other nodes.
+        forwards && snapshot.speakers.len() > 2
+    }
+
+    fn advance_ring_exit(&mut self) {
+        let Some(RingExit::Until(until)) = self.ring_exit else { return };
+        if until <= self.now {
+            self.ring_exit = Some(RingExit::Done);
+        } else if !self.is_in_rings() {
+            self.ring_exit = Some(RingExit::Until(until.min(self.now + RINGS_CHANGE_WITHIN)));
+        }
+    }
+
+    fn keeps_tables_until(&self) -> Option<Timestamp> {
+        if let Some(RingExit::Until(until)) = self.ring_exit { Some(until) } else { None }
+    }
+
     /// When [`Speaker::live`] has something to do.
     pub(super) fn life_deadline(&self) -> Option<Timestamp> {
         match self.life {
+            Life::Starting | Life::Ended => None,
             // Each LAN ends by itself.
-            Life::Starting | Life::Leaving { bgp: Closing::Done, .. } | Life::Ended => None,
+            Life::Leaving { bgp: Closing::Done, .. } => self.keeps_tables_until(),
             Life::Asking(deadline) | Life::Standby(deadline) => deadline,
             Life::Announcing { since } => (!self.is_ready && self.sessions.is_some()).then(|| since + SESSIONS_WITHIN),
             Life::HandingOver { until, .. } => Some(until),
@@ -219,7 +261,8 @@ impl Speaker {
             waiting => waiting,
         };
         self.life = Life::Leaving { is_drained, bgp };
-        if bgp == Closing::Done && self.lans.is_empty() {
+        self.advance_ring_exit();
+        if bgp == Closing::Done && self.lans.is_empty() && self.keeps_tables_until().is_none() {
             self.exit();
         }
     }

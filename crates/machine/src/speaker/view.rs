@@ -31,8 +31,9 @@ impl Speaker {
         let faults = health.filter(|(_, health)| *health != Health::default());
         // Other nodes must not remove this one from their rings during an upgrade.
         let last_report = snapshot.speakers.get(&self.config.node).filter(|_| self.facts.rules_pending);
+        let forwards = last_report.map_or(&self.facts.forwards, |report| &report.forwards);
         LocalView {
-            forwards: last_report.map_or(&self.facts.forwards, |report| &report.forwards).clone(),
+            forwards: if self.ring_exit.is_some() { BTreeSet::new() } else { forwards.clone() },
             receives_forwarded: self.facts.receives_forwarded,
             interfaces,
             can_reach,

@@ -1,15 +1,27 @@
-//! Connection draining in Layer 2: packets that reach the owner of a vip also reach its earlier owners.
+//! Connection draining: packets that reach one node also reach the nodes that may have their connection.
 
 use std::collections::BTreeSet;
 
+use ironlb_model::Announcement;
+
 use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
-use crate::site::vip;
+use crate::random_faults::add_router;
+use crate::site::{edit_eip, site, vip};
 
 const MINUTE: u64 = 60_000;
 
 fn started(nodes: u32, seed: u64) -> Cluster {
     let mut cluster = Cluster::new(nodes, 1, seed, Bug::None);
     cluster.run(6000);
+    cluster
+}
+
+fn started_with_bgp(nodes: u32, seed: u64) -> Cluster {
+    let mut site = site(nodes, 1);
+    edit_eip(&mut site, |eip| eip.announcement = Announcement::Bgp);
+    add_router(&mut site);
+    let mut cluster = Cluster::of(site, seed, Bug::None);
+    cluster.run(20_000);
     cluster
 }
 
@@ -106,4 +118,33 @@ fn a_planned_move_waits_for_the_rules_for_a_bounded_time_and_a_failover_does_not
         cluster.run(1500);
         assert_eq!(owner(&cluster), new);
     }
+}
+
+#[test]
+fn the_other_nodes_reach_each_other_at_each_moment_while_a_drained_node_shuts_down() {
+    for seed in 0..6 {
+        let mut cluster = started_with_bgp(5, seed);
+        cluster.fault(if seed % 2 == 0 { Fault::Cordon(0, true) } else { Fault::Drain(0, true) });
+        cluster.run(15_000);
+        cluster.fault(Fault::Terminate(0));
+        for _ in 0..250 {
+            cluster.run(20);
+            for first in 1..5 {
+                let path = cluster.path(vip(0), first);
+                assert!((1..5).all(|node| path.contains(&node)), "seed {seed}: {path:?}");
+            }
+        }
+        assert!(!cluster.is_running(0));
+    }
+}
+
+#[test]
+fn the_speaker_of_a_drained_node_exits_without_the_api_server() {
+    let mut cluster = started_with_bgp(3, 1);
+    cluster.fault(Fault::Cordon(0, true));
+    cluster.run(15_000);
+    cluster.fault(Fault::ControlPlane(false));
+    cluster.fault(Fault::Terminate(0));
+    cluster.run(4100);
+    assert!(!cluster.is_running(0));
 }
