@@ -332,6 +332,29 @@ spec:
               forwarding:
                 description: "Connection draining: nodes forward packets to the node that has their connection."
                 properties:
+                  blockedPaths:
+                    description: >-
+                      The nodes whose forwarded packets did not reach this node in the last check.
+                      They reset moved connections instead of forwarding them.
+                    items:
+                      description: A node that cannot forward the packets of an Eip.
+                      properties:
+                        address:
+                          description: The address of that node on the subnet of the probes.
+                          type: string
+                        eip:
+                          description: The name of the Eip.
+                          type: string
+                        node:
+                          description: The node that sent the probes.
+                          type: string
+                      required:
+                      - address
+                      - eip
+                      - node
+                      type: object
+                    maxItems: 1000
+                    type: array
                   families:
                     description: "The families in which the node forwards packets of connections that it does not know: `IPv4`, `IPv6`."
                     items:

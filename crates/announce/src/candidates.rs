@@ -5,11 +5,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{InterfaceName, IpFamily, Node, NodeKey, NodeName, Snapshot, Timestamp};
+use ironlb_model::{EipName, InterfaceName, IpFamily, Node, NodeKey, NodeName, Snapshot, Timestamp};
 
 use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
 use crate::node_set::NodeSet;
+use crate::rules::blocked_paths;
 use crate::{Cause, ExcludeLabel, LocalView, Memory};
 
 /// How long a node must be NotReady before other nodes are preferred. Chosen, because the restart of a kubelet is no outage.
@@ -75,6 +76,8 @@ pub(crate) struct Candidates<'a> {
     /// For each family: the cordoned nodes that hand their vips over, and the healthy nodes that may take them. Forwarding is known to
     /// work on both. A family without such a cordoned node is missing.
     pub(crate) cordons: BTreeMap<IpFamily, (NodeSet, NodeSet)>,
+    /// For each Eip and family: the nodes whose forwarded packets do not arrive.
+    pub(crate) blocked: BTreeMap<(&'a EipName, IpFamily), NodeSet>,
     pub(crate) faults: Faults<'a>,
 }
 
@@ -146,6 +149,7 @@ impl<'a> Candidates<'a> {
         };
         Self {
             cordons: IpFamily::ALL.into_iter().filter_map(cordon).collect(),
+            blocked: blocked_nodes(snapshot, view, &indexes),
             stopped,
             healthy,
             with_proxy: NodeSet::filtered(size, |n| !lacks_proxy(n)),
@@ -175,6 +179,21 @@ impl<'a> Candidates<'a> {
     pub(crate) fn none(&self) -> NodeSet {
         NodeSet::none(self.nodes.len())
     }
+}
+
+fn blocked_nodes<'a>(
+    snapshot: &'a Snapshot,
+    view: &'a LocalView,
+    indexes: &BTreeMap<&NodeName, usize>,
+) -> BTreeMap<(&'a EipName, IpFamily), NodeSet> {
+    let mut blocked = BTreeMap::new();
+    for path in blocked_paths(snapshot, &view.blocked_paths) {
+        if let Some(node) = indexes.get(&path.node) {
+            let key = (&path.eip, IpFamily::of(path.address));
+            blocked.entry(key).or_insert_with(|| NodeSet::none(indexes.len())).insert(*node);
+        }
+    }
+    blocked
 }
 
 /// True if this node announces nothing, even if no other node can announce a vip.

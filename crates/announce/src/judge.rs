@@ -399,7 +399,13 @@ impl<'a> EipRules<'a> {
         let of_family =
             self.lans.iter().filter(|(lan, _)| lan.prefix_len() > 0 && lan.addr().is_ipv4() == vip.is_ipv4());
         let mut subnets = self.subnets_with(vip).chain(of_family.map(|(_, nodes)| nodes));
-        subnets.find(|nodes| cordoned.contains(owner) && nodes.contains(owner))?.both(healthy)
+        let successors = subnets.find(|nodes| cordoned.contains(owner) && nodes.contains(owner))?.both(healthy)?;
+        // Any of these nodes can take an offered vip, so one that cannot forward keeps the vip in place.
+        let blocked = candidates.blocked.get(&(&self.eip.name, IpFamily::of(vip)));
+        if blocked.is_some_and(|blocked| blocked.both(&successors).is_some()) {
+            return None;
+        }
+        Some(successors)
     }
 
     fn on_subnet(&self, candidates: &Candidates<'_>, vip: IpAddr) -> NodeSet {

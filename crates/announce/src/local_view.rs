@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use ironlb_model::{Health, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix, Timestamp};
+use ironlb_model::{BlockedPath, Health, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix, Timestamp};
 
 /// What the label `node.kubernetes.io/exclude-from-external-load-balancers` does (`--exclude-label`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -72,6 +72,8 @@ pub struct LocalView {
     pub kube_proxy: Option<bool>,
     /// The families in which this node forwards packets of connections that it does not know.
     pub forwards: BTreeSet<IpFamily>,
+    /// The paths on which forwarded packets do not reach this node.
+    pub blocked_paths: BTreeSet<BlockedPath>,
     /// True if other nodes forward packets of this node's connections.
     pub receives_forwarded: bool,
     /// The established BGP sessions, by the name of the BgpPeer.
@@ -101,6 +103,7 @@ impl LocalView {
             wrong_answers: BTreeMap::new(),
             kube_proxy: None,
             forwards: BTreeSet::new(),
+            blocked_paths: BTreeSet::new(),
             receives_forwarded: false,
             established: BTreeMap::new(),
             looping: BTreeSet::new(),

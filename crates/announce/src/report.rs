@@ -34,6 +34,7 @@ pub(crate) fn report(
         ipvs: has_ipvs(&view.interfaces),
         kube_proxy: view.kube_proxy,
         forwards: view.forwards.clone(),
+        blocked_paths: view.blocked_paths.clone(),
         gateways: view.gateways.clone(),
         bgp: bgp_report(bgp, view, advertised),
         withheld_count: u64::try_from(withheld.len()).unwrap_or(u64::MAX),

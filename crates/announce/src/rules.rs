@@ -2,6 +2,7 @@
 //!
 //! The rules cover all vips, also those of other nodes. So they are in place before a vip moves or a route changes.
 
+mod paths;
 mod probes;
 mod ring;
 
@@ -13,6 +14,8 @@ use ironlb_model::{
     SpeakerReport, TrafficPolicy, is_link_local, is_subnet,
 };
 
+pub use self::paths::PathChecks;
+pub(crate) use self::paths::blocked_paths;
 pub use self::probes::NodeProbes;
 use self::ring::Rings;
 use crate::vips::{Vip, vips};
@@ -62,13 +65,7 @@ impl RuleInputs<'_> {
     /// Computes the rules. This reads all Services, so do not call it in the thread that sends hellos.
     #[must_use]
     pub fn plan(&self) -> RulePlan {
-        let mut vips = vips(self.snapshot, &Memory::default());
-        let withheld = &self.step.announcements.withheld;
-        let is_foreign = |vip: &Vip<'_>| {
-            let reason = withheld.get(&vip.address);
-            vip.node.is_some() || matches!(reason, Some(Cause::InConflict { .. } | Cause::NoPool))
-        };
-        vips.retain(|vip| self.snapshot.openelb.is_empty() && !is_foreign(vip));
+        let vips = self.vips_with_rules();
         let external = self.external_interfaces();
         let mut plan = RulePlan::default();
         for vips in vips.chunk_by(|one, other| one.address.is_ipv4() == other.address.is_ipv4()) {
@@ -89,6 +86,17 @@ impl RuleInputs<'_> {
             plan.rules.insert(family, rules);
         }
         plan
+    }
+
+    /// All vips except those that may belong to another host.
+    fn vips_with_rules(&self) -> Vec<Vip<'_>> {
+        let mut vips = vips(self.snapshot, &Memory::default());
+        vips.retain(|vip| {
+            let reason = self.step.announcements.withheld.get(&vip.address);
+            let is_foreign = vip.node.is_some() || matches!(reason, Some(Cause::InConflict { .. } | Cause::NoPool));
+            self.snapshot.openelb.is_empty() && !is_foreign
+        });
+        vips
     }
 
     /// The interfaces for Layer 2, and those that lead to a BGP peer, a default gateway or other nodes. The rest may belong to pods.

@@ -25,6 +25,7 @@ const MAX_GATEWAYS: usize = 32;
 const MAX_LISTENERS: usize = 64;
 const MAX_SESSIONS: usize = 1000;
 const MAX_FAMILIES: usize = 2;
+const MAX_PATHS: usize = ironlb_model::SpeakerReport::MAX_PATHS;
 const MAX_LOOPING: usize = 100;
 const MAX_CONDITIONS: usize = 16;
 
@@ -171,7 +172,10 @@ impl SpeakerStatus {
             cut(&mut layer2.draining, MAX_OWNED.min(longest));
             cut(&mut layer2.owned, MAX_OWNED.min(longest));
         }
-        self.forwarding.iter_mut().for_each(|forwarding| cut(&mut forwarding.families, MAX_FAMILIES));
+        if let Some(forwarding) = &mut self.forwarding {
+            cut(&mut forwarding.families, MAX_FAMILIES);
+            cut(&mut forwarding.blocked_paths, MAX_PATHS.min(longest));
+        }
         if let Some(bgp) = &mut self.bgp {
             cut(&mut bgp.listeners, MAX_LISTENERS);
             cut(&mut bgp.advertised, MAX_OWNED.min(longest));
@@ -236,6 +240,22 @@ pub struct SpeakerForwarding {
     /// True if other nodes have forwarded packets of this node's connections in the last 30 seconds. A reboot ends these connections.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub receiving: Option<bool>,
+    /// The nodes whose forwarded packets did not reach this node in the last check. They reset moved connections instead of forwarding them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_PATHS))]
+    pub blocked_paths: Option<Vec<BlockedPath>>,
+}
+
+/// A node that cannot forward the packets of an Eip.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BlockedPath {
+    /// The name of the Eip.
+    pub eip: String,
+    /// The node that sent the probes.
+    pub node: String,
+    /// The address of that node on the subnet of the probes.
+    pub address: String,
 }
 
 /// A vip this node owns.

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use ironlb_announce::{Drain, Established, ProxyProbe, Step};
 use ironlb_membership::Notice;
 use ironlb_model::{
-    Carrier, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix, ServiceId, Snapshot,
-    SpeakerReport, Timestamp, WallTime,
+    BlockedPath, Carrier, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix, ServiceId,
+    Snapshot, SpeakerReport, Timestamp, WallTime,
 };
 
 use crate::HandOver;
@@ -25,6 +25,9 @@ pub struct Facts {
     pub kube_proxy: Option<bool>,
     pub forwards: BTreeSet<IpFamily>,
     pub receives_forwarded: bool,
+    pub blocked_paths: BTreeSet<BlockedPath>,
+    /// See [`PathChecks::passed_request`](ironlb_announce::PathChecks::passed_request).
+    pub passed_request: Option<Timestamp>,
     /// True until the kernel has accepted or refused the first nftables rules.
     pub rules_pending: bool,
     /// When the watches were last known to be current. `None` while they are.
@@ -150,6 +153,8 @@ pub struct Decision {
     pub is_current: bool,
     /// The BGP plan, and the health checks for kube-proxy.
     pub step: Step,
+    /// When each node last got a request for a planned move, such as a cordon.
+    pub move_requests: BTreeMap<NodeName, Timestamp>,
     /// False while a new speaker waits for its rules, and after [`Output::CloseBgp`] in a speaker that ends. Then the plan must not be applied.
     pub runs_bgp: bool,
     /// The content of the Speaker object.

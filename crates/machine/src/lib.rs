@@ -20,6 +20,7 @@ mod conflicts;
 mod hand_over;
 mod io;
 mod pace;
+mod planned_moves;
 mod speaker;
 
 pub use hand_over::HandOver;

@@ -17,6 +17,7 @@ use ironlb_model::{InterfaceName, Interfaces, MacAddr, Snapshot, Taken, Timestam
 use self::life::{Life, RingExit, Sessions};
 use crate::cluster_link::ClusterLink;
 use crate::conflicts::HeardConflicts;
+use crate::planned_moves::PlannedMoves;
 use crate::{Decision, Event, Facts, Input, Output, Staleness};
 
 /// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user notices the delay.
@@ -77,6 +78,7 @@ pub struct Speaker {
     facts: Facts,
     keys: Keys,
     memory: Memory,
+    planned_moves: PlannedMoves,
 
     lans: BTreeMap<InterfaceName, Lan>,
     /// Since when and why this node answers for each vip.
@@ -124,6 +126,7 @@ impl Speaker {
             facts: Facts { booted, ..Facts::default() },
             keys: Keys::default(),
             memory: Memory { follows_another: boot.is_none(), boot, ..Memory::default() },
+            planned_moves: PlannedMoves::default(),
             lans: BTreeMap::new(),
             taken: BTreeMap::new(),
             used: BTreeMap::new(),
@@ -291,13 +294,25 @@ impl Speaker {
             self.rules_deadline.filter(|_| self.facts.rules_pending),
             self.cluster_link.deadline(),
             self.conflicts.due(),
+            self.planned_moves.deadline(),
         ];
         short_losses.chain(probes).chain(reports).chain(single.into_iter().flatten())
+    }
+
+    /// Hides a new cordon or drain of this node until its paths are checked.
+    fn delay_planned_move(&mut self, snapshot: Arc<Snapshot>) -> Arc<Snapshot> {
+        self.planned_moves.update(&snapshot, &self.config.node, self.facts.passed_request, self.now);
+        // A node without rules gets no probes, and a speaker that exits has no time.
+        if self.facts.forwards.is_empty() || matches!(self.life, Life::Leaving { .. }) {
+            self.planned_moves.end_wait();
+        }
+        self.planned_moves.without_waiting_request(snapshot)
     }
 
     /// Decides, if this speaker announces. Returns when the decision may change without an input.
     fn decide(&mut self) -> Option<Timestamp> {
         let snapshot = self.snapshot.clone().filter(|_| self.life.announces())?;
+        let snapshot = self.delay_planned_move(snapshot);
         let view = self.view(&snapshot);
         let mut step = step(&snapshot, &view, &mut self.memory, self.now);
         self.rests_until = self.now + pause_after(&snapshot);
@@ -313,8 +328,15 @@ impl Speaker {
             let report = self.report(&snapshot, &mut step.announcements);
             let kept = matches!(self.life, Life::Announcing { .. }).then(|| (self.claims(), self.keys.used()));
             let runs_bgp = self.life.runs_bgp() && !self.waits_for_rules();
-            let decision =
-                Decision { snapshot, is_current: self.current_since.is_some(), step, runs_bgp, report, kept };
+            let decision = Decision {
+                snapshot,
+                is_current: self.current_since.is_some(),
+                step,
+                move_requests: self.planned_moves.requests.clone(),
+                runs_bgp,
+                report,
+                kept,
+            };
             self.outputs.push_back(Output::Decided(Box::new(decision)));
         }
         wake_at

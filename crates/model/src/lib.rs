@@ -82,7 +82,7 @@ pub use record::{Allocated, Record};
 pub use rendezvous::{NodeKey, VipKey, compare_preference};
 pub use request::{ForeignRequests, Request, RequestSource};
 pub use route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
-pub use rules::{Hop, Rejected, Rules};
+pub use rules::{Hop, PathProbe, ProbeTag, Rejected, Rules};
 pub use selector::{Operator, Requirement, Selector};
 pub use service::{
     Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, Service, ShortVec, TrafficPolicy, Transport,
@@ -90,7 +90,7 @@ pub use service::{
 pub use settings::{SelectionRule, ServiceSelection, Settings};
 pub use snapshot::Snapshot;
 pub use speaker::{
-    BgpReport, CONFLICT_COUNTS, Interface, Interfaces, MAX_CONFLICTS, ReportedConflict, ReportedInterface,
+    BgpReport, BlockedPath, CONFLICT_COUNTS, Interface, Interfaces, MAX_CONFLICTS, ReportedConflict, ReportedInterface,
     SpeakerReport, Taken, WithheldVip,
 };
 pub use time::{ResourceVersion, Timestamp, WallTime};

@@ -1,7 +1,7 @@
 //! What the nftables rules of a node do. Crate `announce` computes these values, and crate `nftables` loads them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use crate::{Pool, Port, Prefix};
 
@@ -42,6 +42,35 @@ pub struct Hop {
 impl Hop {
     /// The size of the largest ring. Chosen: each stray ACK of any client visits all nodes of a ring.
     pub const MAX_NODES: u8 = 16;
+}
+
+/// Two packets that show whether a forwarded packet reaches another node. One imitates a forwarded packet. The other is the control, a
+/// plain packet between the two nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PathProbe {
+    /// The index of the interface on which the packets leave.
+    pub interface: u32,
+    /// The address of this node.
+    pub from: IpAddr,
+    /// The address of the other node.
+    pub to: IpAddr,
+    /// A vip with one of its TCP ports.
+    pub target: SocketAddr,
+    /// A hash of the Eip and both addresses.
+    pub path: u64,
+    /// The number of earlier probes in this check.
+    pub round: u8,
+}
+
+/// The content of one packet of a [`PathProbe`]. Any host can forge it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ProbeTag {
+    /// See [`PathProbe::path`].
+    pub path: u64,
+    /// See [`PathProbe::round`].
+    pub round: u8,
+    /// False for the packet that imitates a forwarded one.
+    pub is_control: bool,
 }
 
 /// Packets for vips and aggregates that nothing has translated are rejected, with these exceptions.

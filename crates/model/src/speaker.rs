@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{InterfaceName, IpFamily, MacAddr, NodeName, Prefix, Reason, WallTime};
+use crate::{EipName, InterfaceName, IpFamily, MacAddr, NodeName, Prefix, Reason, WallTime};
 
 /// A conflict counts for this long after the other host was last heard. Chosen: common hosts send an ARP request, which names their own
 /// address, about once a minute. So the conflict stays while the host uses the address, and ends soon after the host has stopped.
@@ -151,6 +151,17 @@ pub struct Taken {
     pub cause: Option<String>,
 }
 
+/// Another node whose forwarded packets for an Eip did not arrive in the last check.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct BlockedPath {
+    /// The Eip.
+    pub eip: EipName,
+    /// The node that sent the packets.
+    pub node: NodeName,
+    /// The address of that node, which identifies the subnet and the family.
+    pub address: IpAddr,
+}
+
 /// A speaker's last report, from its `Speaker` object.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SpeakerReport {
@@ -179,6 +190,8 @@ pub struct SpeakerReport {
     pub recently_owned: BTreeSet<IpAddr>,
     /// The families in which the node forwards packets of connections that it does not know.
     pub forwards: BTreeSet<IpFamily>,
+    /// The paths on which forwarded packets do not reach this node. The list has a limit.
+    pub blocked_paths: BTreeSet<BlockedPath>,
     /// When and why the node took the vips in `owned`.
     pub taken: BTreeMap<IpAddr, Taken>,
     /// The other nodes whose speakers this one hears, for each interface with a LAN.
@@ -202,6 +215,9 @@ impl SpeakerReport {
     /// The limit of `other_addresses`. Chosen: providers route a few floating addresses to a server.
     pub const MAX_OTHER_ADDRESSES: usize = 100;
 
+    /// The limit of `blocked_paths`, and of the paths that a node checks at once. Chosen: 50 nodes with 10 dual-stack Eips.
+    pub const MAX_PATHS: usize = 1000;
+
     /// What other speakers read of a report. Then changes of the other fields cause no decision on their nodes.
     #[must_use]
     pub fn trimmed(self) -> Self {
@@ -220,6 +236,7 @@ impl SpeakerReport {
             bgp,
             recently_owned: self.recently_owned,
             forwards: self.forwards,
+            blocked_paths: self.blocked_paths,
             other_addresses: self.other_addresses,
             ..Self::default()
         }

@@ -9,6 +9,7 @@ use ironlb_model::{Hop, IpFamily, Port, Rejected, Rules, Transport, successor};
 use netlink_packet_netfilter::nftables::InetHookNumber::{Forward, LocalOut, PostRouting, PreRouting};
 use netlink_packet_netfilter::nftables::Operator::GreaterThan;
 
+use crate::path_probe::foreign_source;
 use crate::rule::Field::{
     self, CtDestination, CtProtocol, CtState, CtStatus, Destination, IcmpCode, IcmpType, InInterface, OutInterface,
     Protocol, Source, SourceNetwork, Ttl,
@@ -137,11 +138,13 @@ fn forward(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     let unknown = unknown.into_iter().chain(errors).map(|rule| rule.dispatch(&key, "hops"));
     // kube-proxy's NAT applies only to an entry that is not confirmed yet. A vip without a ring needs this rule too.
     let reset_stale = || tcp(family).has(CtState, NEW).has(CtStatus, CONFIRMED).lacks(CtStatus, DNAT).goto("sources");
-    table.chain("vip", None, [received].into_iter().chain(unknown).chain([reset_stale()]));
+    // A probe between nodes leaves like a forwarded packet. The other speaker reads it from a packet socket, and nothing may answer it.
+    let path_probe = rule().is(Ttl, 1).is(Protocol, TCP).source_is(foreign_source(family));
+    table.chain("vip", None, [path_probe.clone().drop(), received].into_iter().chain(unknown).chain([reset_stale()]));
 
     // A probe takes the path of a forwarded packet through the firewall, and ends before the interface.
     let probe = || rule().is(Ttl, 1).is(Protocol, UDP).port_is(PROBE_PORT).in_set(&[Destination], "vips");
-    table.chain("output", Some(BEFORE_CONNTRACK), [probe().notrack()]);
+    table.chain("output", Some(BEFORE_CONNTRACK), [probe().notrack(), path_probe.notrack()]);
     table.chain("postrouting", Some(OUTGOING), [probe().apply(Object::Counter(PROBES)).drop()]);
 
     let mut chains: BTreeMap<Hop, Arc<str>> = BTreeMap::new();

@@ -14,9 +14,11 @@
 
 mod feature;
 mod loaded;
+mod path_probe;
 mod rule;
 mod table;
 
 pub use feature::{Feature, RECEIVED, SENT};
 pub use loaded::LoadedTable;
+pub use path_probe::{ProbeListener, send_probe};
 pub use table::Table;

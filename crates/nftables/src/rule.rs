@@ -110,6 +110,10 @@ impl Rule {
         self.load(&[Field::Port]).test(Operator::Equal, port.to_be_bytes().into())
     }
 
+    pub(crate) fn source_is(self, address: IpAddr) -> Self {
+        self.load(&[Field::Source]).test(Operator::Equal, octets(address))
+    }
+
     /// Applies a named counter or conntrack timeout.
     pub(crate) fn apply(self, object: Object) -> Self {
         let (kind, name) = (1, 2);

@@ -1,6 +1,7 @@
 //! The loop that keeps the nftables rules of this node current. It has a thread of its own, because a transaction waits while kube-proxy
 //! loads its rules.
 
+mod paths;
 mod tables;
 
 use std::collections::BTreeSet;
@@ -11,13 +12,14 @@ use ironlb_announce::{NodeProbes, ProxyMode, RuleInputs, RulePlan};
 use ironlb_host::clock;
 use ironlb_layer2::{Heard, Lans};
 use ironlb_machine::Decision;
-use ironlb_model::{Interfaces, IpFamily, Timestamp, WallTime};
+use ironlb_model::{BlockedPath, Interfaces, IpFamily, Timestamp, WallTime};
 use ironlb_nftables::Feature;
 use ironlb_telemetry::fields;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
+use self::paths::PathProber;
 pub(crate) use self::tables::Packets;
 use self::tables::Tables;
 use crate::kube_proxy;
@@ -41,6 +43,8 @@ pub(crate) struct RulesStatus {
     /// The families in which no packet for an aggregate goes back to a router.
     pub(crate) rejects: BTreeSet<IpFamily>,
     pub(crate) is_receiving: bool,
+    pub(crate) blocked_paths: BTreeSet<BlockedPath>,
+    pub(crate) passed_request: Option<Timestamp>,
     pub(crate) missing: Option<(MissingRules, WallTime)>,
 }
 
@@ -63,6 +67,13 @@ pub(crate) enum MissingRules {
          output chain"
     )]
     BlockedByFirewall,
+    #[error(
+        "packets that node {} forwards for Eip {} did not reach this node, so a cordon moves no Layer 2 address of this Eip, and other moves \
+         reset connections; let the hypervisor, switch or firewall pass any source address between the nodes, then uncordon and cordon a node \
+         to check again; status.forwarding.blockedPaths lists all such paths",
+        .0.node, .0.eip
+    )]
+    BlockedByNetwork(BlockedPath),
     #[error(
         "{0} has no connection draining, because more than 16 nodes of this subnet serve it; select fewer with spec.nodeSelector of its Eip"
     )]
@@ -115,6 +126,7 @@ async fn run(
     let mut modes = kube_proxy::follow_mode(CHECK_INTERVAL).await;
     let (mut lans, mut probes, mut probed) = (Lans::new(interfaces.clone()), NodeProbes::default(), BTreeSet::new());
     let (mut check_at, mut probe_at, mut receives_until) = (Timestamp::ZERO, Timestamp::ZERO, Timestamp::ZERO);
+    let mut paths = PathProber::default();
     let mut remove_at = None;
     let mut status = report.borrow().clone();
     loop {
@@ -127,6 +139,7 @@ async fn run(
             Ok(()) = modes.changed() => true,
             () = clock::sleep_until(remove_at) => {
                 tables.clear();
+                paths = PathProber::default();
                 (remove_at, probed, status.is_pending) = (None, BTreeSet::new(), true);
                 false
             }
@@ -148,6 +161,10 @@ async fn run(
                 }
                 probes.next_round(&probed)
             }
+            () = clock::sleep_until(paths.checks.poll_timeout()) => {
+                paths.run_round();
+                paths.checks.blocked() != status.blocked_paths
+            }
             heard = lans.heard() => match heard {
                 Heard::Host { interface, address, .. } => probes.hear(interface, address),
                 Heard::Hello { .. } => false,
@@ -155,14 +172,18 @@ async fn run(
         };
         let decision = decisions.borrow().clone();
         if let Some(decision) = decision.filter(|_| must_load) {
-            let Decision { snapshot, is_current, step, report, .. } = &*decision;
+            let Decision { snapshot, is_current, step, report, move_requests, .. } = &*decision;
             let (interfaces, proxy) = (&*Arc::clone(&interfaces.borrow()), *modes.borrow());
             let (is_current, report, probes) = (*is_current, &report.shared, &probes);
-            let mut plan = RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes }.plan();
+            let inputs = RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes };
+            paths.checks.update(&inputs, move_requests);
+            status.blocked_paths = paths.checks.blocked();
+            let mut plan = inputs.plan();
             tables.load(&mut plan.rules);
             status.note(&tables, &plan, proxy);
             probed = plan.probed;
         }
+        status.passed_request = paths.checks.passed_request();
         if probed.is_empty() {
             // This closes the sockets.
             (lans, probes) = (Lans::new(interfaces.clone()), NodeProbes::default());
@@ -185,7 +206,9 @@ impl RulesStatus {
         self.is_pending = false;
         self.forwards = families(Feature::Forward).filter(|_| unsupported.is_none()).collect();
         self.rejects = families(Feature::Reject).collect();
-        let missing = tables.errors().map(MissingRules::KernelRefused).or(unsupported);
+        // This cause comes first, because a node can lack an unrelated table for ever.
+        let cordon_obstacle = self.blocked_paths.first().cloned().map(MissingRules::BlockedByNetwork);
+        let missing = cordon_obstacle.or(tables.errors().map(MissingRules::KernelRefused)).or(unsupported);
         let missing =
             missing.or(plan.too_many_nodes.map(MissingRules::TooManyNodes)).filter(|_| !plan.rules.is_empty());
         if missing.as_ref() != self.missing.as_ref().map(|(known, _)| known) {

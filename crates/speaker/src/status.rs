@@ -3,7 +3,7 @@ use std::net::IpAddr;
 
 use ironlb_announce::MAX_OWNED;
 use ironlb_api::{
-    OwnedVip, SpeakerForwarding, SpeakerInterface, SpeakerLayer2, SpeakerStatus, VipConflict, WithheldVip,
+    BlockedPath, OwnedVip, SpeakerForwarding, SpeakerInterface, SpeakerLayer2, SpeakerStatus, VipConflict, WithheldVip,
 };
 use ironlb_k8s::hello_key::NoKey;
 use ironlb_machine::{Report, Staleness};
@@ -83,6 +83,7 @@ impl SpeakerFacts {
             forwarding: Some(SpeakerForwarding {
                 families: Some(report.forwards.iter().map(ToString::to_string).collect()),
                 receiving: Some(self.receives_forwarded),
+                blocked_paths: Some(report.blocked_paths.iter().map(blocked_path).collect()),
             }),
             bgp: Some(bgp.speaker(&report.bgp, ClockPair::read())),
             withheld_count: Some(i64::try_from(report.withheld_count).unwrap_or(i64::MAX)),
@@ -181,6 +182,10 @@ fn interfaces(report: &SpeakerReport, macs: &BTreeMap<InterfaceName, MacAddr>) -
         }
     });
     interfaces.collect()
+}
+
+fn blocked_path(path: &ironlb_model::BlockedPath) -> BlockedPath {
+    BlockedPath { eip: path.eip.to_string(), node: path.node.to_string(), address: path.address.to_string() }
 }
 
 fn withheld(vip: &ironlb_model::WithheldVip) -> WithheldVip {

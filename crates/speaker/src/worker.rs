@@ -149,6 +149,8 @@ impl Worker {
         let facts = Facts {
             forwards: rules.forwards,
             receives_forwarded: rules.is_receiving,
+            blocked_paths: rules.blocked_paths,
+            passed_request: rules.passed_request,
             rules_pending: rules.is_pending,
             can_reach: self.routes.known().clone(),
             gateways: self.routes.gateways().clone(),

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use ironlb_api as api;
 use ironlb_model::{
-    BgpReport, InterfaceName, IpFamily, Issue, NodeName, ObjectRef, ReportedConflict, ReportedInterface, SpeakerReport,
-    Taken, WallTime, WithheldVip,
+    BgpReport, BlockedPath, InterfaceName, IpFamily, Issue, NodeName, ObjectRef, ReportedConflict, ReportedInterface,
+    SpeakerReport, Taken, WallTime, WithheldVip,
 };
 
 use crate::problems::Problems;
@@ -94,7 +94,9 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
     let owned_count = layer2.and_then(|l| l.owned_count).and_then(|count| u64::try_from(count).ok()).unwrap_or(listed);
     let draining = layer2.iter().flat_map(|l| l.draining.iter().flatten()).filter_map(|vip| parse_stored(vip));
     let forwards = status.forwarding.iter().flat_map(|forwarding| forwarding.families.iter().flatten());
+    let blocked_paths = status.forwarding.iter().flat_map(|forwarding| forwarding.blocked_paths.iter().flatten());
     let read = SpeakerReport {
+        blocked_paths: blocked_paths.filter_map(blocked_path).collect(),
         recently_owned: owned.keys().copied().chain(draining).collect(),
         forwards: forwards.filter_map(|family| family_of(family)).collect(),
         node,
@@ -116,6 +118,14 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
         conflicts,
     };
     (read, problems.issues)
+}
+
+fn blocked_path(path: &api::BlockedPath) -> Option<BlockedPath> {
+    Some(BlockedPath {
+        eip: path.eip.as_str().into(),
+        node: path.node.as_str().into(),
+        address: parse_stored(&path.address)?,
+    })
 }
 
 /// Reads the part about BGP. Addresses that cannot be read are left out without an issue, because only people use the list.

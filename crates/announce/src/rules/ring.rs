@@ -3,12 +3,14 @@
 //! The nodes that may have connections to a vip form a ring, in the order of their names. A move never changes this order, so the nodes
 //! need not change their rules in the same moment.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::{Hop, Interface, IpFamily, Node, NodeName, Prefix, SpeakerReport, TrafficPolicy, is_subnet};
+use ironlb_model::{
+    EipName, Hop, Interface, IpFamily, Node, NodeName, Prefix, SpeakerReport, TrafficPolicy, is_subnet,
+};
 
-use super::{RuleInputs, RulePlan};
+use super::{RuleInputs, RulePlan, blocked_paths};
 use crate::bgp;
 use crate::judge::selects;
 use crate::vips::{Served, Vip};
@@ -16,14 +18,14 @@ use crate::vips::{Served, Vip};
 const MAX_OTHERS: usize = Hop::MAX_NODES as usize - 1;
 
 /// Another node on a subnet of this node.
-struct Member<'a> {
+pub(super) struct Member<'a> {
     report: &'a SpeakerReport,
-    address: IpAddr,
+    pub(super) address: IpAddr,
     /// True if its hellos arrive.
     is_heard: bool,
     is_dead: bool,
     /// True if the node forwards the packets that it does not know. Otherwise it resets their connections.
-    forwards: bool,
+    pub(super) forwards: bool,
 }
 
 type Members<'a> = BTreeMap<&'a NodeName, Member<'a>>;
@@ -34,19 +36,16 @@ pub(super) struct Rings<'a> {
     lans: Vec<(&'a Interface, Members<'a>)>,
     /// Each vip with each recent owner, sorted. The reports show the owners from before the start of this speaker.
     owners: Vec<(IpAddr, &'a NodeName)>,
+    /// The addresses of the nodes whose forwarded packets do not arrive, each with the Eip.
+    blocked: BTreeSet<(IpAddr, &'a EipName)>,
 }
 
 impl<'a> Rings<'a> {
     pub(super) fn new(inputs: &'a RuleInputs<'a>, external: &[&'a Interface], family: IpFamily) -> Self {
         let reports = || inputs.snapshot.speakers.values().filter(|report| report.node != inputs.report.node);
         let member = |nic: &Interface, report: &'a SpeakerReport| {
-            let addresses = report.interfaces.iter().flat_map(|other| &other.prefixes).map(Prefix::addr);
-            let mut addresses =
-                addresses.filter(|address| IpFamily::of(*address) == family && is_on_link(nic, *address));
-            // Of two interfaces on one subnet, the one with the InternalIP has the rules.
             let node = inputs.snapshot.nodes.get(&report.node)?;
-            let address =
-                addresses.clone().find(|address| node.addresses.contains(address)).or_else(|| addresses.next())?;
+            let address = ring_address(node, report, &nic.prefixes, family)?;
             let is_heard = inputs.report.hears.get(&nic.name).is_some_and(|heard| heard.contains(&report.node));
             let is_dead = !is_heard && inputs.probes.is_dead(&nic.name, address);
             let forwards = (is_heard || report.ready) && report.forwards.contains(&family);
@@ -58,15 +57,29 @@ impl<'a> Rings<'a> {
         let mut owners: Vec<_> = inputs.step.owners.all().chain(reported).collect();
         owners.sort();
         owners.dedup();
-        Self { inputs, lans: lans.collect(), owners }
+        let blocked = blocked_paths(inputs.snapshot, &inputs.report.blocked_paths);
+        Self { inputs, lans: lans.collect(), owners, blocked: blocked.map(|path| (path.address, &path.eip)).collect() }
+    }
+
+    /// The interfaces on which packets for the vip can arrive, each with the other nodes there.
+    pub(super) fn lans_of(&self, vip: &Vip<'_>) -> impl Iterator<Item = &(&'a Interface, Members<'a>)> {
+        let has_lan = !vip.in_bgp() && self.lans.iter().any(|(nic, _)| is_on_link(&nic.prefixes, vip.address));
+        self.lans.iter().filter(move |(nic, _)| !has_lan || is_on_link(&nic.prefixes, vip.address))
+    }
+
+    /// The address under which a member knows this node.
+    pub(super) fn own_address(&self, member: &Member<'_>) -> Option<IpAddr> {
+        let RuleInputs { snapshot, report, .. } = self.inputs;
+        let mut nics = member.report.interfaces.iter();
+        let nic = nics.find(|nic| nic.prefixes.iter().any(|prefix| prefix.addr() == member.address))?;
+        ring_address(snapshot.nodes.get(&report.node)?, report, &nic.prefixes, IpFamily::of(member.address))
     }
 
     /// The hops of these vips. Adds the nodes to probe to `plan`.
     pub(super) fn hops(&self, vips: &[Vip<'_>], plan: &mut RulePlan) -> Vec<(IpAddr, Hop)> {
         let mut hops = Vec::new();
         for vip in vips {
-            let has_lan = !vip.in_bgp() && self.lans.iter().any(|(nic, _)| is_on_link(nic, vip.address));
-            for (nic, all) in self.lans.iter().filter(|(nic, _)| !has_lan || is_on_link(nic, vip.address)) {
+            for (nic, all) in self.lans_of(vip) {
                 hops.extend(self.hop(vip, nic, all, plan).map(|hop| (vip.address, hop)));
             }
         }
@@ -75,6 +88,11 @@ impl<'a> Rings<'a> {
 
     fn hop(&self, vip: &Vip<'_>, nic: &Interface, all: &Members<'_>, plan: &mut RulePlan) -> Option<Hop> {
         let own = self.inputs.report;
+        let resets = !has_only_own_pods(vip, &own.node);
+        // A reset is better than a connection that hangs.
+        if nic.prefixes.iter().any(|own| self.is_blocked(own.addr(), vip)) {
+            return Some(Hop { interface: nic.index, next: None, last: None, nodes: 1, resets });
+        }
         let (mut ring, is_member) = self.ring(vip, all);
         if ring.len() > MAX_OTHERS {
             plan.too_many_nodes.get_or_insert(vip.address);
@@ -83,7 +101,8 @@ impl<'a> Rings<'a> {
         let before_own = ring.partition_point(|member| member.report.node < own.node);
         ring.rotate_left(before_own);
         let owners = self.owners_of(vip).filter_map(|node| all.get(node));
-        let without_rules: Vec<_> = owners.filter(|owner| !owner.forwards && self.serves(owner.report, vip)).collect();
+        let without_rules: Vec<_> =
+            owners.filter(|owner| !self.forwards(owner, vip) && self.serves(owner.report, vip)).collect();
         let mut first_alive = |members: &[&Member<'_>]| {
             let dead = members.iter().take_while(|member| member.is_dead).count();
             // A node outside the ring gets no packets yet, and a LAN can have hundreds of such nodes.
@@ -91,18 +110,12 @@ impl<'a> Rings<'a> {
             plan.probed.extend(probed.map(|member| (nic.name.clone(), member.address)));
             members.get(dead).map(|member| member.address)
         };
-        // Without masquerading, a pod can continue a connection whose conntrack entry was lost. In all other cases kube-proxy drops the
-        // packet, or may choose the pod of a dead node.
-        let has_own_pod = |(service, endpoints): &Served<'_>| {
-            service.traffic_policy == TrafficPolicy::Local
-                && endpoints.is_some_and(|all| all.usable_on(&own.node, IpFamily::of(vip.address)))
-        };
         let hop = Hop {
             interface: nic.index,
             next: first_alive(&ring),
             last: first_alive(&without_rules),
             nodes: u8::try_from(ring.iter().filter(|member| !member.is_dead).count() + 1).ok()?,
-            resets: !vip.served.iter().all(has_own_pod),
+            resets,
         };
         (!ring.is_empty() || !without_rules.is_empty()).then_some(hop)
     }
@@ -117,12 +130,22 @@ impl<'a> Rings<'a> {
                 self.owners_of(vip).filter_map(|node| all.get(node)).filter(is_wanted).collect()
             }
         };
-        let forwarding = ring(&|member| member.forwards);
+        let forwarding = ring(&|member| self.forwards(member, vip));
         if forwarding.len() <= MAX_OTHERS {
             return (forwarding, is_member);
         }
-        let serving = ring(&|member| member.forwards && self.serves(member.report, vip));
+        let serving = ring(&|member| self.forwards(member, vip) && self.serves(member.report, vip));
         (serving, is_member && self.serves(self.inputs.report, vip))
+    }
+
+    fn forwards(&self, member: &Member<'_>, vip: &Vip<'_>) -> bool {
+        member.forwards && !self.is_blocked(member.address, vip)
+    }
+
+    /// True if the network drops the packets that the node with this address forwards for the vip.
+    fn is_blocked(&self, node: IpAddr, vip: &Vip<'_>) -> bool {
+        node.is_ipv4() == vip.address.is_ipv4()
+            && vip.eip.as_ref().is_some_and(|eip| self.blocked.contains(&(node, &eip.name)))
     }
 
     fn owners_of(&self, vip: &Vip<'_>) -> impl Iterator<Item = &'a NodeName> {
@@ -155,6 +178,23 @@ fn has_peer(inputs: &RuleInputs<'_>, node: &Node) -> bool {
         .any(|peering| bgp::selects(peering, node))
 }
 
-fn is_on_link(nic: &Interface, address: IpAddr) -> bool {
-    nic.prefixes.iter().any(|own| is_subnet(own) && own.contains(&address) && own.addr() != address)
+/// True if the node sends all connections to pods of its own, without masquerading. Such a pod can continue a connection whose conntrack
+/// entry was lost. In all other cases kube-proxy drops the packet, or may choose the pod of a dead node.
+fn has_only_own_pods(vip: &Vip<'_>, node: &NodeName) -> bool {
+    vip.served.iter().all(|(service, endpoints)| {
+        service.traffic_policy == TrafficPolicy::Local
+            && endpoints.is_some_and(|all| all.usable_on(node, IpFamily::of(vip.address)))
+    })
+}
+
+/// The address of `node` to which an interface with these prefixes forwards packets.
+fn ring_address(node: &Node, report: &SpeakerReport, prefixes: &[Prefix], family: IpFamily) -> Option<IpAddr> {
+    let addresses = report.interfaces.iter().flat_map(|other| &other.prefixes).map(Prefix::addr);
+    let mut addresses = addresses.filter(|address| IpFamily::of(*address) == family && is_on_link(prefixes, *address));
+    // Of two interfaces on one subnet, the one with the InternalIP has the rules.
+    addresses.clone().find(|address| node.addresses.contains(address)).or_else(|| addresses.next())
+}
+
+fn is_on_link(prefixes: &[Prefix], address: IpAddr) -> bool {
+    prefixes.iter().any(|own| is_subnet(own) && own.contains(&address) && own.addr() != address)
 }

@@ -6,6 +6,7 @@ use ironlb_announce::{BgpPlan, Memory, SHUTDOWN_WAIT};
 use ironlb_model::Timestamp;
 
 use super::Speaker;
+use crate::planned_moves::PlannedMoves;
 use crate::{Facts, HandOver, Output};
 
 /// The longest wait for the end of the BGP sessions. They need at most 3 s, and BFD 1 s more.
@@ -154,6 +155,11 @@ impl Speaker {
             Life::Starting | Life::Asking(_) | Life::Standby(_) => self.exit(),
             Life::HandingOver { is_terminated, .. } => *is_terminated = true,
             Life::Announcing { .. } => {
+                // The steps below need the routes of the drained node.
+                if self.planned_moves.end_wait() {
+                    self.decide();
+                    self.must_decide();
+                }
                 let node = self.snapshot.as_ref().and_then(|snapshot| snapshot.nodes.get(&self.config.node));
                 let is_drained = node.is_some_and(|node| node.drain.is_some());
                 // The speaker of any other node exits at once, because clients may wait for its successor.
@@ -240,6 +246,7 @@ impl Speaker {
         self.lans.clear();
         self.answer();
         self.memory = Memory { follows_another: true, ..Memory::default() };
+        self.planned_moves = PlannedMoves::default();
         self.life = Life::Standby(Some(self.now + LEFT_TO_OTHER));
         self.outputs.push_back(Output::GiveLock(claims));
         // The container of the old pod may have restarted and asked. Kubernetes stops that pod only when this one is ready.

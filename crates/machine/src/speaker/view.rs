@@ -34,6 +34,7 @@ impl Speaker {
         let forwards = last_report.map_or(&self.facts.forwards, |report| &report.forwards);
         LocalView {
             forwards: if self.ring_exit.is_some() { BTreeSet::new() } else { forwards.clone() },
+            blocked_paths: last_report.map_or(&self.facts.blocked_paths, |report| &report.blocked_paths).clone(),
             receives_forwarded: self.facts.receives_forwarded,
             interfaces,
             can_reach,

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel};
+use ironlb_announce::{Boot, ExcludeLabel, PathChecks};
 use ironlb_machine::{Decision, Facts, HandOver, Input, Output, Pace, Speaker};
 use ironlb_membership::{Config, Hello, Keys, Timing};
 use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Snapshot, SpeakerReport, SplitMix64, Timestamp};
@@ -114,6 +114,7 @@ pub(crate) struct Process {
     decision: Option<Arc<Decision>>,
     /// The decision that its nftables rules follow.
     rules: Option<Arc<Decision>>,
+    path_checks: PathChecks,
     facts: Facts,
     /// Set while it waits for the lock. True if it asks for it.
     taking: Option<bool>,
@@ -145,6 +146,10 @@ pub(crate) struct Node {
     /// True if a firewall drops its connections to the API server.
     is_blocked: bool,
     fails_health_check: bool,
+    /// True if its hypervisor drops packets with a foreign source address.
+    pub(crate) has_source_filter: bool,
+    /// The number of path probes that it has sent.
+    pub(crate) sent_probes: usize,
     /// The time for which its clock stood still, and since when it stands still now.
     paused: (Duration, Option<Timestamp>),
     /// The speaker with the lock, and the one that has asked for it.
@@ -313,6 +318,7 @@ impl Cluster {
                 Event::Tick => {
                     self.tick_kubernetes();
                     self.tick_router();
+                    (0..self.processes.len()).for_each(|pid| self.probe_paths(pid));
                     self.at(self.now + kubernetes::TICK, Event::Tick);
                 }
             }
@@ -543,6 +549,7 @@ impl Cluster {
                 }
                 self.processes[pid].decision = Some(decision.into());
                 self.processes[pid].rules = self.processes[pid].decision.clone();
+                self.update_path_checks(pid);
                 self.write_report(pid);
             }
             Output::CloseBgp { keeps_routes } => {
@@ -607,9 +614,12 @@ impl Cluster {
             valid_until: [None; 2],
             decision: None,
             rules: None,
+            path_checks: PathChecks::default(),
             facts: Facts {
                 gateways: [CLUSTER, FRONT].map(gateway).into(),
                 forwards: IpFamily::ALL.into(),
+                // The program reads these while its first rules are pending.
+                blocked_paths: self.node(node).report.iter().flat_map(|last| last.blocked_paths.clone()).collect(),
                 kube_proxy: Some(!self.node(node).fails_health_check),
                 ..Facts::default()
             },

@@ -148,3 +148,109 @@ fn the_speaker_of_a_drained_node_exits_without_the_api_server() {
     cluster.run(4100);
     assert!(!cluster.is_running(0));
 }
+
+fn filter_sources(cluster: &mut Cluster, is_on: bool) {
+    cluster.nodes.iter_mut().for_each(|node| node.has_source_filter = is_on);
+}
+
+fn sent_probes(cluster: &Cluster) -> usize {
+    cluster.nodes.iter().map(|node| node.sent_probes).sum()
+}
+
+fn reported_failures(cluster: &Cluster) -> usize {
+    cluster.site.speakers.values().map(|report| report.blocked_paths.len()).sum()
+}
+
+/// Returns in the moment in which another node answers, at most 5 s after the fault.
+fn run_until_move(cluster: &mut Cluster, fault: Fault) {
+    let (old, start) = (owner(cluster), cluster.millis());
+    cluster.fault(fault);
+    while cluster.answering(CLUSTER, vip(0)).all(|node| node == old) {
+        assert!(cluster.millis() - start < 5000, "no move\n{}", cluster.log.join("\n"));
+        cluster.run(5);
+    }
+    cluster.run(20);
+}
+
+#[test]
+fn behind_a_source_filter_a_cordon_moves_nothing_and_a_drain_resets_until_a_check_passes() {
+    for seed in 0..10 {
+        let mut cluster = started(3, seed);
+        let first = owner(&cluster);
+        filter_sources(&mut cluster, true);
+        // The result outlives an upgrade.
+        for fault in [Fault::Cordon(first, true), Fault::Start(0), Fault::Start(1), Fault::Start(2)] {
+            cluster.fault(fault);
+            cluster.run(20_000);
+            assert_eq!((owner(&cluster), reported_failures(&cluster)), (first, 4), "seed {seed}");
+        }
+        run_until_move(&mut cluster, Fault::Drain(first, true));
+        let second = owner(&cluster);
+        assert_eq!(path(&cluster), [second], "seed {seed}");
+
+        filter_sources(&mut cluster, false);
+        run_until_move(&mut cluster, Fault::Cordon(second, true));
+        assert!(path(&cluster).contains(&second), "seed {seed}");
+        assert_eq!(reported_failures(&cluster), 0, "seed {seed}");
+    }
+}
+
+#[test]
+fn with_bgp_a_cordoned_node_withdraws_and_only_the_filtered_node_stops_forwarding() {
+    let mut cluster = started_with_bgp(3, 1);
+    cluster.node_mut(1).has_source_filter = true;
+    cluster.fault(Fault::Cordon(0, true));
+    cluster.run(10_000);
+    assert!(cluster.node(0).routes.paths.is_empty());
+    assert_eq!([1, 2].map(|first| cluster.path(vip(0), first)), [vec![1], vec![2, 0, 2]]);
+    cluster.fault(Fault::DeleteAll);
+    cluster.run(10_000);
+    assert_eq!(reported_failures(&cluster), 0);
+}
+
+#[test]
+fn only_a_request_sends_probes_and_their_number_is_bounded() {
+    let mut cluster = started(4, 1);
+    filter_sources(&mut cluster, true);
+    cluster.run(MINUTE);
+    assert_eq!(sent_probes(&cluster), 0);
+    for fault in [
+        Fault::Cordon(0, true),
+        Fault::Start(0),
+        Fault::Power(1, false),
+        Fault::Power(1, true),
+        Fault::Cordon(0, false),
+    ] {
+        cluster.fault(fault);
+        cluster.run(2 * MINUTE);
+        // Three neighbors, two directions, and eight rounds.
+        assert_eq!(sent_probes(&cluster), 3 * 2 * 8);
+    }
+}
+
+#[test]
+fn a_check_without_a_result_delays_a_move_for_a_bounded_time_and_no_failover() {
+    for fails in [false, true] {
+        let mut cluster = started(4, 1);
+        let old = owner(&cluster);
+        cluster.fault(Fault::Kill((old + 1) % 4));
+        cluster.run(5000);
+        cluster.fault(Fault::Cordon(old, true));
+        cluster.run(1500);
+        assert_eq!(owner(&cluster), old);
+        cluster.fault(Fault::Power(old, !fails));
+        cluster.run(if fails { 500 } else { 3500 });
+        assert!(owner(&cluster) != old && path(&cluster).contains(&old));
+    }
+}
+
+#[test]
+fn a_speaker_that_exits_during_the_check_leaves_no_route_of_its_drained_node() {
+    let mut cluster = started_with_bgp(3, 1);
+    filter_sources(&mut cluster, true);
+    cluster.fault(Fault::Drain(0, true));
+    cluster.run(1000);
+    cluster.fault(Fault::Terminate(0));
+    cluster.run(8000);
+    assert!(cluster.node(0).routes.paths.is_empty() && !cluster.is_running(0));
+}

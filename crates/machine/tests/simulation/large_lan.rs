@@ -37,7 +37,8 @@ fn a_large_lan_has_few_hellos_and_fails_over() {
             cluster.fault_after(0, Fault::Drain(*node, true));
             cluster.run(300);
         }
-        cluster.run(pause);
+        // The drains wait for the path probes of the dead node.
+        cluster.run(4000 + pause);
         let owners: BTreeSet<NodeName> = cluster.owners().into_values().flatten().collect();
         assert!(drained.iter().all(|node| !owners.contains(&site::node_name(*node))), "{nodes} nodes: {owners:?}");
         assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());

@@ -254,7 +254,7 @@ fn a_speaker_that_ends_leaves_its_routes_unless_it_is_drained_and_other_nodes_ha
         for node in cluster.all() {
             cluster.fault(Fault::Drain(node, if node == 0 { is_drained } else { is_last }));
         }
-        cluster.run(if is_last { 8000 } else { 500 });
+        cluster.run(if is_last { 8000 } else { 1000 });
         let end = cluster.millis();
         cluster.fault(Fault::Terminate(0));
         cluster.run(12_000);

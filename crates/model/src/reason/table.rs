@@ -125,7 +125,7 @@ reasons! {
             "Run kube-proxy in nftables or iptables mode. Or remove the address from the Eip, and give the Service another one.", "eip.md#use-an-address-of-a-node";
         AsymmetricRouting: Warning, "The node drops packets of clients in some networks, or sends the replies on another interface.",
             "If you have such clients, change `rp_filter` or the routes of the node as the message says.", "layer2.md#addresses-on-a-second-network";
-        NftablesRulesMissing: Warning, "The node announces its addresses, but lacks rules for connection draining, SYN retry or ping.",
+        NftablesRulesMissing: Warning, "The node announces its addresses, but lacks connection draining, SYN retry or ping.",
             "Do what the message says. This is normal without kube-proxy.", "connections.md";
         MissingHellos: Error, "The hellos (heartbeats) of other speakers do not arrive, so a failover is slow.",
             "Let the switch pass broadcasts to UDP port 1021 between the nodes.", "high-availability.md";

@@ -7,10 +7,10 @@ use std::io::Read as _;
 use std::net::{Shutdown, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
-use ironlb_model::{AddressRange, Hop, IpFamily, Pool, Port, Prefix, Rules, Transport};
-use ironlb_nftables::{Feature, LoadedTable, RECEIVED, SENT};
+use ironlb_model::{AddressRange, Hop, IpFamily, PathProbe, Pool, Port, Prefix, Rules, Transport};
+use ironlb_nftables::{Feature, LoadedTable, ProbeListener, RECEIVED, SENT, send_probe};
 
-use self::site::{CLIENT, PATIENCE, Site, echo};
+use self::site::{CLIENT, LAN_INDEX, PATIENCE, Site, echo};
 
 /// The wait for an answer that must not come.
 const SILENCE: Duration = Duration::from_millis(300);
@@ -24,7 +24,7 @@ fn with_hop(mut rules: Rules, change: impl FnOnce(&mut Hop)) -> Rules {
     rules
 }
 
-fn wait_until(what: &str, is_true: impl Fn() -> bool) {
+fn wait_until(what: &str, mut is_true: impl FnMut() -> bool) {
     let start = Instant::now();
     while !is_true() {
         assert!(start.elapsed() < PATIENCE, "never true: {what}");
@@ -67,6 +67,46 @@ fn a_firewall_that_drops_forwarded_packets_is_found() {
         site.node(3).sh("nft add rule inet wall out ct state untracked accept");
         site.route_to(3);
         assert_eq!((is_blocked(), echo(&connection)), (false, Ok(())));
+    }
+}
+
+#[test]
+fn only_the_control_of_a_path_probe_passes_a_filter_that_drops_forwarded_packets() {
+    for site in sites() {
+        let (ip, from, to) = (site.pick("ip", "ip6"), site.address(0, 3), site.address(0, 1));
+        let tables = [1, 3].map(|n| site.load(n, "t", Feature::Forward, &site.rules(n)));
+        let listener = site.node(1).run(ProbeListener::open).unwrap();
+        // Node 3 must resolve node 1 with its own address.
+        site.client.sh("nft 'table bridge inspection {
+            chain c { type filter hook forward priority 0; arp saddr ip != 10.0.0.0/24 drop; }
+        }'");
+        let foreign = format!("meta l4proto tcp {ip} saddr != {from} drop");
+        let rows = [
+            (&site.client, "bridge", "forward", "tcp dport != 80 drop", true),
+            (&site.client, "bridge", "forward", &foreign, false),
+            (&site.client, "bridge", "forward", "tcp flags & syn == 0 drop", false),
+            (site.node(3), "inet", "output", &foreign, false),
+            (site.node(1), "inet", "prerouting", &foreign, true),
+        ];
+        for (path, (host, family, hook, rule, arrives)) in (0..).zip(rows) {
+            host.sh(&format!(
+                "nft 'table {family} wall {{ chain c {{ type filter hook {hook} priority -250; {rule}; }}; }}'"
+            ));
+            let probe = PathProbe { interface: LAN_INDEX, from, to, target: (site.vip(), 80).into(), path, round: 7 };
+            let (mut controls, mut has_arrived) = (0, false);
+            wait_until("three controls arrive", || {
+                site.node(3).run(|| send_probe(&probe)).unwrap();
+                for tag in listener.receive().filter(|tag| (tag.path, tag.round) == (path, 7)) {
+                    controls += u32::from(tag.is_control);
+                    has_arrived |= !tag.is_control;
+                }
+                controls >= 3
+            });
+            assert_eq!(has_arrived, arrives, "{hook}: {rule}");
+            host.sh(&format!("nft delete table {family} wall"));
+        }
+        assert_eq!([RECEIVED, SENT].map(|counter| tables[0].packets(counter)), [Some(0); 2]);
+        assert_eq!([1, 3].map(|n| site.node(n).sh("conntrack -L -p tcp")), ["", ""]);
     }
 }
 

@@ -16,7 +16,7 @@ use nix::sched::{CloneFlags, setns, unshare};
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 
 pub(crate) const CLIENT: u8 = 9;
-const LAN_INDEX: u32 = 100;
+pub(crate) const LAN_INDEX: u32 = 100;
 
 pub(crate) struct Host(File);
 

@@ -1,6 +1,6 @@
 //! Faults between hosts, and drains. Faults of one node are methods of [`Node`](crate::Node).
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use anyhow::Result;
 
@@ -22,6 +22,18 @@ impl Site {
     /// The switch drops ARP replies for this address until [`Site::heal`].
     pub fn drop_arp_replies(&self, address: Ipv4Addr) -> Result<()> {
         lan::drop_frames(&format!("arp operation reply arp saddr ip {address}"))
+    }
+
+    /// The switch drops the packets that nodes send to this address until [`Site::heal`], unless their source is that node. A hypervisor with
+    /// a source filter does the same.
+    pub fn filter_sources(&self, destination: IpAddr) -> Result<()> {
+        for node in self.nodes() {
+            let (ip, own) =
+                if destination.is_ipv4() { ("ip", IpAddr::from(node.ipv4())) } else { ("ip6", node.ipv6().into()) };
+            let port = node.name();
+            lan::drop_frames(&format!("iifname \"{port}\" {ip} daddr {destination} {ip} saddr != {own}"))?;
+        }
+        Ok(())
     }
 
     /// The switch drops all frames of this host until [`Site::heal`]. The host still receives frames.

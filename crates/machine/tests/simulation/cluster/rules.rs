@@ -4,10 +4,10 @@ use std::net::IpAddr;
 
 use ironlb_announce::{NodeProbes, ProxyMode, RuleInputs};
 use ironlb_machine::{Decision, Facts};
-use ironlb_model::{Hop, IpFamily};
+use ironlb_model::{Hop, IpFamily, ProbeTag};
 
 use super::frames::address;
-use super::{CLUSTER, Cluster, Message};
+use super::{CLUSTER, Cluster, FRONT, Message, Pid};
 
 impl Cluster {
     /// The nodes that see a packet which no node knows.
@@ -30,13 +30,60 @@ impl Cluster {
         }
     }
 
+    pub(super) fn update_path_checks(&mut self, pid: Pid) {
+        let mut checks = std::mem::take(&mut self.processes[pid].path_checks);
+        self.with_rule_inputs(pid, |inputs, decision| checks.update(inputs, &decision.move_requests));
+        self.processes[pid].path_checks = checks;
+        self.probe_paths(pid);
+        self.note_path_results(pid);
+    }
+
+    /// Sends the probes that are due.
+    pub(super) fn probe_paths(&mut self, pid: Pid) {
+        let node = self.processes[pid].node;
+        let now = self.local(node);
+        let process = &mut self.processes[pid];
+        if !process.works() || process.path_checks.poll_timeout().is_none_or(|at| at > now) {
+            return;
+        }
+        for probe in process.path_checks.next_round(now) {
+            self.node_mut(node).sent_probes += 1;
+            let lan = if probe.from == address(node, CLUSTER) { CLUSTER } else { FRONT };
+            let neighbor = self.all().find(|to| address(*to, lan) == probe.to && self.connects(lan, node, *to));
+            for receiver in neighbor.map(|to| self.running(to)).unwrap_or_default() {
+                let control = ProbeTag { path: probe.path, round: probe.round, is_control: true };
+                if !self.node(node).has_source_filter {
+                    self.processes[receiver].path_checks.hear(ProbeTag { is_control: false, ..control });
+                }
+                self.processes[receiver].path_checks.hear(control);
+                self.note_path_results(receiver);
+            }
+        }
+        self.note_path_results(pid);
+    }
+
+    fn note_path_results(&mut self, pid: Pid) {
+        let super::Process { facts, path_checks, rules: Some(_), .. } = &mut self.processes[pid] else { return };
+        let (blocked, passed) = (path_checks.blocked(), path_checks.passed_request());
+        if facts.blocked_paths != blocked || facts.passed_request != passed {
+            (facts.blocked_paths, facts.passed_request) = (blocked, passed);
+            self.tell(pid, 0, Message::Facts);
+        }
+    }
+
     fn hop(&self, vip: IpAddr, node: u32) -> Option<Hop> {
         self.running(node).into_iter().rev().find_map(|pid| {
-            let Decision { snapshot, is_current, step, report, .. } = self.processes[pid].rules.as_deref()?;
-            let (is_current, report, interfaces) = (*is_current, &report.shared, &self.interfaces(node));
-            let (proxy, probes) = (ProxyMode::Netfilter, &NodeProbes::default());
-            let mut plan = RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes }.plan();
+            let mut plan = self.with_rule_inputs(pid, |inputs, _| inputs.plan())?;
             plan.rules.remove(&IpFamily::V4)?.hops?.into_iter().find(|(of, _)| *of == vip).map(|(_, hop)| hop)
         })
+    }
+
+    /// `None` before the first decision of the process.
+    fn with_rule_inputs<T>(&self, pid: Pid, work: impl FnOnce(&RuleInputs<'_>, &Decision) -> T) -> Option<T> {
+        let decision @ Decision { snapshot, is_current, step, report, .. } = self.processes[pid].rules.as_deref()?;
+        let (is_current, report, interfaces) =
+            (*is_current, &report.shared, &self.interfaces(self.processes[pid].node));
+        let (proxy, probes) = (ProxyMode::Netfilter, &NodeProbes::default());
+        Some(work(&RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes }, decision))
     }
 }

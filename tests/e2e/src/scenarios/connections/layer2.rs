@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ironlb_lab::wait_for;
@@ -12,6 +13,7 @@ use super::{
     Clients, answer_ping_and_refuse_other_ports, connecting_gives, ping, pod_on_every_node, reports, service, upgrade,
 };
 use crate::cluster::{ASKER, CLIENT, PATIENCE};
+use crate::long_connection::Broken;
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
 use crate::scenarios::explain::{Plugin, contains};
@@ -20,7 +22,7 @@ use crate::{owner, release, row, web};
 /// IPv4 and IPv6, both traffic policies, and a pod on each of three nodes.
 pub const SCENARIO: Scenario = Scenario {
     name: "layer2-connections",
-    shows: "open connections survive each planned move and an upgrade; unknown connections are reset; a dead node's pod costs a retry; vips answer ping and refuse other ports",
+    shows: "open connections survive each planned move and an upgrade; behind a source filter a cordon moves nothing and none hangs; unknown connections are reset; a dead node's pod costs a retry; vips answer ping and refuse other ports",
     first_address: 220,
     run: |ns| Box::pin(run(ns)),
 };
@@ -42,6 +44,7 @@ async fn steps(ns: &TestNamespace<'_>) -> Result<()> {
     planned_moves(&mut clients).await?;
     clients.unknown_are_reset("RST", &vips).await?;
     deleted_pods(&mut clients).await?;
+    source_filter(&mut clients).await?;
     move_to(ns, &vips, "n2").await?;
     restore_nodes(ns).await?;
     clients.outlive("n2", owned_by(ns, &vips, &["n1", "n3"])).await
@@ -141,6 +144,47 @@ async fn deleted_pods(clients: &mut Clients<'_>) -> Result<()> {
     clients.unknown_are_reset("RST with an earlier owner without a pod", &local_vips).await?;
     pod_on_every_node(ns).await?;
     web::every_node_forwards(ns, 3).await
+}
+
+/// The switch drops forwarded packets. The simulation shows that already the first cordon keeps the vips, because that depends on time.
+async fn source_filter(clients: &mut Clients<'_>) -> Result<()> {
+    let (ns, vips) = (clients.ns, clients.vips());
+    let site = &ns.cluster().site;
+    move_to(ns, &vips, "n1").await?;
+    restore_nodes(ns).await?;
+    vips.iter().try_for_each(|vip| site.filter_sources(*vip))?;
+    // Two neighbors, two directions, and two families.
+    check_paths_until(ns, "n3", |blocked| blocked >= 8).await?;
+    contains(&ns.kubectl(&["get", "speaker", "n1", "-o", "yaml"]).await?, &["NftablesRulesMissing", "hypervisor"])?;
+    let cordon = async {
+        ns.kubectl(&["cordon", "n1"]).await?;
+        // Longer than a move waits for its check.
+        tokio::time::sleep(Duration::from_secs(6)).await;
+        Ok(())
+    };
+    clients.survive("cordon behind a source filter", cordon).await?;
+
+    move_to(ns, &vips, "n2").await?;
+    let open = std::mem::take(&mut clients.open);
+    let broken = open.broken(PATIENCE).await;
+    let reset = broken.iter().filter(|connection| matches!(connection, Broken::Failed(_)));
+    ensure!(reset.count() == open.count(), "not all moved connections were reset: {broken:#?}");
+    site.heal()?;
+    check_paths_until(ns, "n3", |blocked| blocked == 0).await
+}
+
+/// Cordons a node until all Speakers together report a wanted number of blocked paths. On a busy machine, a check can end without a result.
+async fn check_paths_until(ns: &TestNamespace<'_>, node: &str, is_wanted: fn(usize) -> bool) -> Result<()> {
+    wait_for(PATIENCE, "the result of the path checks", || async {
+        ns.kubectl(&["cordon", node]).await?;
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        ns.kubectl(&["uncordon", node]).await?;
+        let speakers = owner::speakers(ns.cluster()).await?.into_values();
+        let paths: Vec<_> = speakers.filter_map(|status| status.forwarding?.blocked_paths).flatten().collect();
+        ensure!(is_wanted(paths.len()), "the Speakers report {paths:?}");
+        Ok(Some(()))
+    })
+    .await
 }
 
 async fn move_to(ns: &TestNamespace<'_>, vips: &[IpAddr], node: &str) -> Result<()> {

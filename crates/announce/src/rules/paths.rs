@@ -1,0 +1,252 @@
+//! Whether forwarded packets reach other nodes. They have the client's source address, so hypervisors and switches may drop them.
+//!
+//! After a request for a planned move, the requested node and each of its neighbors send probes to each other. The receiver judges the
+//! path and reports a failure. Only such a request starts probes, because networks punish foreign source addresses.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use ironlb_model::{
+    BlockedPath, Eip, EipName, IpFamily, NodeName, PathProbe, ProbeTag, Snapshot, SpeakerReport, Timestamp, Transport,
+    fnv,
+};
+
+use super::RuleInputs;
+use super::ring::Rings;
+use crate::judge::selects;
+use crate::vips::Vip;
+
+/// The time between two rounds of probes.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// A check sends probes in this many rounds. Chosen: the other node may see the request two seconds later.
+const SENDING_ROUNDS: u8 = 8;
+
+/// A check ends after this many rounds. Chosen: a late result still ends connections that hang.
+const LISTENING_ROUNDS: u8 = 30;
+
+/// A path is blocked if the controls of this many rounds arrive alone. Chosen: a few lost frames reset no connection.
+const LOST_PROBES: u8 = 3;
+
+/// The failures that this node has found, and those in the current reports. An expired report does not count, because its speaker cannot
+/// check again.
+pub(crate) fn blocked_paths<'a>(
+    snapshot: &'a Snapshot,
+    own: &'a BTreeSet<BlockedPath>,
+) -> impl Iterator<Item = &'a BlockedPath> {
+    snapshot.speakers.values().filter(|report| report.ready).flat_map(|report| &report.blocked_paths).chain(own)
+}
+
+/// The way between this node and a neighbor, for the vips of one Eip and family.
+#[derive(Debug, Clone)]
+struct Path {
+    eip: EipName,
+    interface: u32,
+    own_address: IpAddr,
+    neighbor: NodeName,
+    neighbor_address: IpAddr,
+    /// True if both nodes have rules. Otherwise the neighbor neither sends probes nor expects them.
+    has_rules: bool,
+    /// Not empty. The rounds take turns, so that one closed port blocks no path.
+    targets: Vec<SocketAddr>,
+}
+
+impl Path {
+    fn id(&self, from: IpAddr, to: IpAddr) -> u64 {
+        fnv(format!("{} {from} {to}", self.eip).bytes())
+    }
+
+    fn probe(&self, round: u8) -> PathProbe {
+        let (from, to) = (self.own_address, self.neighbor_address);
+        let target = self.targets[usize::from(round) % self.targets.len()];
+        PathProbe { interface: self.interface, from, to, target, path: self.id(from, to), round }
+    }
+
+    /// What this node reports if the probes of the neighbor do not arrive.
+    fn failure(&self) -> BlockedPath {
+        BlockedPath { eip: self.eip.clone(), node: self.neighbor.clone(), address: self.neighbor_address }
+    }
+
+    /// True if the neighbor reports that the probes of this node did not arrive.
+    fn has_failed_at_neighbor(&self, inputs: &RuleInputs<'_>) -> bool {
+        let failure =
+            BlockedPath { eip: self.eip.clone(), node: inputs.report.node.clone(), address: self.own_address };
+        inputs.snapshot.speakers.get(&self.neighbor).is_some_and(|report| report.blocked_paths.contains(&failure))
+    }
+}
+
+#[derive(Debug, Clone)]
+struct Check {
+    path: Path,
+    rounds: u8,
+    /// The rounds whose control has arrived. No counter, because a bond or a bridge shows each packet twice.
+    controls: BTreeSet<u8>,
+    has_passed: bool,
+}
+
+impl Check {
+    /// True if the neighbor sends probes, and only the controls arrive. The rounds of this node count too, so that forged controls
+    /// cannot overtake the first real probe.
+    fn has_failed(&self) -> bool {
+        !self.has_passed && self.rounds > LOST_PROBES && self.controls.len() >= usize::from(LOST_PROBES)
+    }
+}
+
+/// The running checks of one node, and their results.
+///
+/// Call [`PathChecks::update`] after each decision, and [`PathChecks::next_round`] at the time that [`PathChecks::poll_timeout`] returns.
+#[derive(Debug, Clone, Default)]
+pub struct PathChecks {
+    /// By the [`ProbeTag::path`] of the neighbor's probes.
+    running: BTreeMap<u64, Check>,
+    next_round_at: Timestamp,
+    last_request: Option<Timestamp>,
+    /// True if a path of any node was blocked at the last request. Other nodes then need time to read the new result.
+    had_failures: bool,
+    /// `None` before the first decision.
+    blocked: Option<BTreeSet<BlockedPath>>,
+}
+
+impl PathChecks {
+    /// The longest wait of a planned move. Chosen: a failure is found within 2 s, and is in the report at most 2 s later.
+    pub const LONGEST_WAIT: Duration = Duration::from_secs(4);
+
+    /// Starts the checks for new requests. `requests` has the time of the last request of each node.
+    pub fn update(&mut self, inputs: &RuleInputs<'_>, requests: &BTreeMap<NodeName, Timestamp>) {
+        // A new speaker continues with the results of the last one.
+        let blocked = self.blocked.get_or_insert_with(|| inputs.report.blocked_paths.clone());
+        let requested: BTreeSet<&NodeName> =
+            requests.iter().filter(|(_, at)| Some(**at) > self.last_request).map(|(node, _)| node).collect();
+        if requested.is_empty() && blocked.is_empty() {
+            return;
+        }
+        let paths = paths(inputs);
+        // A failure ends with its Eip, its node or its subnet.
+        *blocked = paths.iter().map(Path::failure).filter(|failure| blocked.contains(failure)).collect();
+        if requested.is_empty() {
+            return;
+        }
+        self.last_request = requests.values().max().copied();
+        self.had_failures = blocked_paths(inputs.snapshot, blocked).next().is_some();
+        for path in paths {
+            let is_requested = requested.contains(&inputs.report.node) || requested.contains(&path.neighbor);
+            // An old failure between two other nodes would otherwise prevent each later move.
+            let has_failed = blocked.contains(&path.failure()) || path.has_failed_at_neighbor(inputs);
+            if path.has_rules && (is_requested || has_failed) && self.running.len() < SpeakerReport::MAX_PATHS {
+                let id = path.id(path.neighbor_address, path.own_address);
+                self.running.insert(id, Check { path, rounds: 0, controls: BTreeSet::new(), has_passed: false });
+            }
+        }
+    }
+
+    /// When the next round is due, possibly in the past. `None` if no check runs, so the caller need not listen for probes.
+    #[must_use]
+    pub fn poll_timeout(&self) -> Option<Timestamp> {
+        (!self.running.is_empty()).then_some(self.next_round_at)
+    }
+
+    /// Judges the running checks, and returns the probes to send. A check without a result changes nothing.
+    pub fn next_round(&mut self, now: Timestamp) -> Vec<PathProbe> {
+        self.next_round_at = now + INTERVAL;
+        let mut probes = Vec::new();
+        for check in self.running.values_mut() {
+            if check.rounds < SENDING_ROUNDS {
+                probes.push(check.path.probe(check.rounds));
+            }
+            check.rounds += 1;
+            if check.has_failed() {
+                self.blocked.get_or_insert_default().insert(check.path.failure());
+            }
+        }
+        self.running.retain(|_, check| check.rounds < LISTENING_ROUNDS);
+        probes
+    }
+
+    /// Notes a packet of a probe. A packet that no check expects has no effect.
+    pub fn hear(&mut self, tag: ProbeTag) {
+        let Some(check) = self.running.get_mut(&tag.path) else { return };
+        if tag.is_control {
+            check.controls.insert(tag.round);
+        } else {
+            check.has_passed = true;
+            self.blocked.get_or_insert_default().remove(&check.path.failure());
+        }
+    }
+
+    /// The paths on which forwarded packets do not reach this node.
+    #[must_use]
+    pub fn blocked(&self) -> BTreeSet<BlockedPath> {
+        self.blocked.clone().unwrap_or_default()
+    }
+
+    /// The time of the last request, if its move need not wait any longer.
+    #[must_use]
+    pub fn passed_request(&self) -> Option<Timestamp> {
+        if self.had_failures || self.running.values().any(|check| !check.has_passed) {
+            return None;
+        }
+        self.last_request
+    }
+}
+
+/// The vips of one Eip that arrive on one interface.
+struct VipGroup<'a> {
+    eip: &'a Eip,
+    first: &'a Vip<'a>,
+    targets: Vec<SocketAddr>,
+}
+
+/// All paths on which this node may forward or receive packets. They are sorted by neighbor, so that a limit leaves out no Eip.
+fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
+    let (vips, external) = (inputs.vips_with_rules(), inputs.external_interfaces());
+    let mut paths = Vec::new();
+    for family in IpFamily::ALL {
+        let rings = Rings::new(inputs, &external, family);
+        let of_family = vips.iter().filter(|vip| IpFamily::of(vip.address) == family);
+        for ((_, interface), VipGroup { eip, first, targets }) in group(of_family, &rings) {
+            let lan = rings.lans_of(first).filter(|(nic, _)| nic.index == interface);
+            for (neighbor, member) in lan.flat_map(|(_, members)| members) {
+                if may_be_in_ring(inputs.snapshot, &inputs.report.node, eip)
+                    && may_be_in_ring(inputs.snapshot, neighbor, eip)
+                    && let Some(own_address) = rings.own_address(member)
+                {
+                    paths.push(Path {
+                        eip: eip.name.clone(),
+                        interface,
+                        own_address,
+                        neighbor: (*neighbor).clone(),
+                        neighbor_address: member.address,
+                        has_rules: member.forwards && inputs.report.forwards.contains(&family),
+                        targets: targets.clone(),
+                    });
+                }
+            }
+        }
+    }
+    paths.sort_by(|one, other| one.neighbor.cmp(&other.neighbor));
+    paths
+}
+
+/// Groups the vips by Eip and interface index. Vips without a TCP port are left out, because nodes forward only TCP.
+fn group<'a>(vips: impl Iterator<Item = &'a Vip<'a>>, rings: &Rings<'_>) -> BTreeMap<(&'a EipName, u32), VipGroup<'a>> {
+    let mut groups = BTreeMap::new();
+    for vip in vips {
+        let Some(eip) = vip.eip.as_deref() else { continue };
+        let mut ports = vip.served.iter().flat_map(|(service, _)| &service.ports);
+        let Some(port) = ports.find(|port| port.transport == Transport::Tcp) else { continue };
+        for (nic, _) in rings.lans_of(vip) {
+            let group =
+                groups.entry((&eip.name, nic.index)).or_insert(VipGroup { eip, first: vip, targets: Vec::new() });
+            if group.targets.len() < usize::from(LOST_PROBES) {
+                group.targets.push(SocketAddr::new(vip.address, port.number));
+            }
+        }
+    }
+    groups
+}
+
+/// True if the node can own a vip of the Eip. With BGP, a ring has all nodes of the subnet.
+fn may_be_in_ring(snapshot: &Snapshot, node: &NodeName, eip: &Eip) -> bool {
+    eip.in_bgp() || snapshot.nodes.get(node).is_some_and(|node| selects(eip, node))
+}

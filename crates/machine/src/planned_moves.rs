@@ -1,0 +1,89 @@
+//! Requests for planned moves. Each one starts [`PathChecks`], and this node acts on its own request after that check.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ironlb_announce::PathChecks;
+use ironlb_model::{DrainCause, Node, NodeName, Snapshot, Timestamp};
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct PlannedMoves {
+    /// The Nodes at the last decision. Only a change is a request, so the start of a speaker sends no probe.
+    nodes: BTreeMap<NodeName, Arc<Node>>,
+    /// The time of the last request of each node.
+    pub(crate) requests: BTreeMap<NodeName, Timestamp>,
+    wait: Option<Wait>,
+}
+
+#[derive(Debug, Clone)]
+struct Wait {
+    since: Timestamp,
+    /// This node before the request.
+    before: Arc<Node>,
+}
+
+impl PlannedMoves {
+    /// Finds new requests, and starts or ends the wait of the node `own`. `passed_request` is [`PathChecks::passed_request`].
+    pub(crate) fn update(
+        &mut self,
+        snapshot: &Snapshot,
+        own: &NodeName,
+        passed_request: Option<Timestamp>,
+        now: Timestamp,
+    ) {
+        self.wait.take_if(|wait| passed_request >= Some(wait.since) || now >= wait.since + PathChecks::LONGEST_WAIT);
+        for (name, before) in std::mem::replace(&mut self.nodes, snapshot.nodes.clone()) {
+            let Some(node) = snapshot.nodes.get(&name) else {
+                self.requests.remove(&name);
+                continue;
+            };
+            if !is_request(&before, node) {
+                continue;
+            }
+            // A second request does not extend the wait.
+            if name == *own && self.wait.is_none() {
+                self.wait = Some(Wait { since: now, before });
+            }
+            self.requests.insert(name, now);
+        }
+        if !snapshot.nodes.get(own).is_some_and(|node| can_wait(node)) {
+            self.wait = None;
+        }
+    }
+
+    /// Ends the wait of this node. Returns true if it was waiting.
+    pub(crate) fn end_wait(&mut self) -> bool {
+        self.wait.take().is_some()
+    }
+
+    /// When the wait ends without a result.
+    pub(crate) fn deadline(&self) -> Option<Timestamp> {
+        self.wait.as_ref().map(|wait| wait.since + PathChecks::LONGEST_WAIT)
+    }
+
+    /// The snapshot without the request that waits. To other nodes, this looks like a slow watch.
+    pub(crate) fn without_waiting_request(&self, mut snapshot: Arc<Snapshot>) -> Arc<Snapshot> {
+        if let Some(Wait { before, .. }) = &self.wait
+            && let Some(node) = Arc::make_mut(&mut snapshot).nodes.get_mut(&before.name)
+        {
+            let node = Arc::make_mut(node);
+            node.cordoned = before.cordoned;
+            node.excluded = before.excluded;
+            node.drain = before.drain;
+        }
+        snapshot
+    }
+}
+
+/// True if this change of a Node moves vips on purpose.
+fn is_request(before: &Node, node: &Node) -> bool {
+    (node.cordoned && !before.cordoned)
+        || (node.excluded && !before.excluded)
+        || (node.drain.is_some() && before.drain.is_none())
+        || !node.takes.is_subset(&before.takes)
+}
+
+/// True if the node should hand over, and is not about to stop.
+fn can_wait(node: &Node) -> bool {
+    node.is_out_of_rotation() && matches!(node.drain, None | Some(DrainCause::Annotation))
+}
