@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{EipName, InterfaceName, IpFamily, Node, NodeKey, NodeName, Snapshot, Timestamp};
+use ironlb_model::{EipName, IpFamily, Node, NodeKey, NodeName, Snapshot, Timestamp};
 
 use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
 use crate::node_set::NodeSet;
-use crate::rules::blocked_paths;
+use crate::rules::{blocked_paths, other_proxy};
 use crate::{Cause, ExcludeLabel, LocalView, Memory};
 
 /// How long a node must be NotReady before other nodes are preferred. Chosen, because the restart of a kubelet is no outage.
@@ -20,9 +20,6 @@ pub(crate) const NOT_READY_FOR: Duration = Duration::from_secs(60);
 /// its pod. A restart takes seconds, and the kernel forwards packets meanwhile. If the network of a node never worked, other nodes are
 /// preferred at once.
 pub(crate) const DISCONNECTED_FOR: Duration = Duration::from_secs(15);
-
-/// Interfaces of Cilium, of Calico's eBPF mode and of Antrea. These can handle Services before kube-proxy does.
-const OTHER_PROXIES: [&str; 3] = ["cilium_host", "bpfin.cali", "antrea-gw0"];
 
 /// How suitable a node is as an owner. The first value is best.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -135,8 +132,7 @@ impl<'a> Candidates<'a> {
                 && !has_fault(n)
                 && kube_proxies[n] == Some(true)
         });
-        let has_other_proxy =
-            OTHER_PROXIES.iter().any(|name| view.interfaces.by_name.contains_key(&InterfaceName::from(*name)));
+        let has_other_proxy = other_proxy(&view.interfaces).is_some();
         let cordon = |family: IpFamily| {
             let forwards = |n: usize| {
                 let reported = || snapshot.speakers.get(nodes[n].name).map(|report| &report.forwards);

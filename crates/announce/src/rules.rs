@@ -25,6 +25,18 @@ use crate::{Cause, Memory, Step};
 /// or stay silent. Chosen: five for each of 10,000 Services.
 const MAX_ELEMENTS: usize = 50_000;
 
+/// The network plugins that can handle Services before kube-proxy does, each with an interface that shows it.
+const OTHER_PROXIES: [(&str, &str); 3] =
+    [("Cilium", "cilium_host"), ("Calico's eBPF mode", "bpfin.cali"), ("Antrea", "antrea-gw0")];
+
+/// The network plugin that may bypass the rules. The node still forwards packets, but a cordon must not rely on that.
+pub(crate) fn other_proxy(interfaces: &Interfaces) -> Option<&'static str> {
+    let found = OTHER_PROXIES
+        .into_iter()
+        .find(|(_, interface)| interfaces.by_name.contains_key(&InterfaceName::from(*interface)));
+    found.map(|(plugin, _)| plugin)
+}
+
 /// How the node handles Services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProxyMode {
@@ -59,6 +71,8 @@ pub struct RulePlan {
     pub probed: BTreeSet<(InterfaceName, IpAddr)>,
     /// The first vip for which nothing is forwarded, because too many nodes serve it.
     pub too_many_nodes: Option<IpAddr>,
+    /// The network plugin because of which this cordoned node keeps its vips.
+    pub other_proxy: Option<&'static str>,
 }
 
 impl RuleInputs<'_> {
@@ -68,6 +82,10 @@ impl RuleInputs<'_> {
         let vips = self.vips_with_rules();
         let external = self.external_interfaces();
         let mut plan = RulePlan::default();
+        let is_cordoned = self.snapshot.nodes.get(&self.report.node).is_some_and(|node| node.cordoned);
+        if is_cordoned && !self.step.announcements.layer2.is_empty() {
+            plan.other_proxy = other_proxy(self.interfaces);
+        }
         for vips in vips.chunk_by(|one, other| one.address.is_ipv4() == other.address.is_ipv4()) {
             let family = IpFamily::of(vips[0].address);
             let addresses: Vec<IpAddr> = vips.iter().map(|vip| vip.address).collect();

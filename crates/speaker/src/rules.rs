@@ -75,6 +75,11 @@ pub(crate) enum MissingRules {
     )]
     BlockedByNetwork(BlockedPath),
     #[error(
+        "{0} can handle Services before kube-proxy, so connection draining may not work, and a cordon moves no Layer 2 address; the \
+         annotation ironlb.io/drain=true on the Node moves them anyway"
+    )]
+    OtherProxy(&'static str),
+    #[error(
         "{0} has no connection draining, because more than 16 nodes of this subnet serve it; select fewer with spec.nodeSelector of its Eip"
     )]
     TooManyNodes(std::net::IpAddr),
@@ -206,8 +211,9 @@ impl RulesStatus {
         self.is_pending = false;
         self.forwards = families(Feature::Forward).filter(|_| unsupported.is_none()).collect();
         self.rejects = families(Feature::Reject).collect();
-        // This cause comes first, because a node can lack an unrelated table for ever.
+        // These causes come first, because a node can lack an unrelated table for ever.
         let cordon_obstacle = self.blocked_paths.first().cloned().map(MissingRules::BlockedByNetwork);
+        let cordon_obstacle = cordon_obstacle.or(plan.other_proxy.map(MissingRules::OtherProxy));
         let missing = cordon_obstacle.or(tables.errors().map(MissingRules::KernelRefused)).or(unsupported);
         let missing =
             missing.or(plan.too_many_nodes.map(MissingRules::TooManyNodes)).filter(|_| !plan.rules.is_empty());

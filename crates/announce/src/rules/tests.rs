@@ -150,6 +150,15 @@ fn a_cordoned_owner_hands_over_only_if_forwarding_is_known_to_work() {
 }
 
 #[test]
+fn a_cordoned_owner_names_the_network_plugin_that_keeps_its_vips() {
+    let mut node = Node0::layer2(2);
+    node.view.interfaces.by_name.insert("antrea-gw0".into(), interface("antrea-gw0", &[]));
+    assert_eq!(node.plan().other_proxy, None);
+    edit_node(&mut node.site, 0, |own| own.cordoned = true);
+    assert_eq!(node.plan().other_proxy, Some("Antrea"));
+}
+
+#[test]
 fn an_owner_whose_kubelet_and_kube_proxy_have_stopped_hands_over_to_a_healthy_node() {
     fn add_node_that_is_not_ready(node: &mut Node0) {
         node.site.nodes.insert(node_name(2), Arc::clone(&site(3, 0).nodes[&node_name(2)]));

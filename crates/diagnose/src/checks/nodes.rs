@@ -52,8 +52,15 @@ fn maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &SpeakerDet
     if let Some(cause) = &details.drain {
         found.add(Reason::NodeDrained, &node, cause);
     } else if is_cordoned && !report.owned.is_empty() {
+        let cause = if details.problems.iter().any(|(name, _)| *name == Reason::NftablesRulesMissing) {
+            format!("connection draining may not work (see {})", Reason::NftablesRulesMissing.name())
+        } else if report.forwards.is_empty() {
+            "connection draining is turned off".to_owned()
+        } else {
+            "no healthy node can take the open connections".to_owned()
+        };
         let message = format!(
-            "it keeps {}, because no healthy node can take the open connections; run kubectl annotate node NODE {DRAIN}=true, which can reset them",
+            "it keeps {}, because {cause}; run kubectl annotate node NODE {DRAIN}=true, which can reset them",
             named(report.owned.keys())
         );
         found.add(Reason::RebootNotSafe, &node, message);
