@@ -5,6 +5,7 @@
 #   build  compilers and Rust
 #   image  the linker for static binaries; `image amd64 arm64` for these architectures
 #   unpack what scripts/programs.sh needs
+#   pip    pip, with which scripts/programs.sh gets a conda client
 #   go     any Go, with which scripts/go.sh downloads modules and a newer Go
 #   demo   all that `make demo` needs, and no more
 #   lab    network tools and routing daemons for a site with a real Kubernetes, and for its tests
@@ -34,7 +35,8 @@ build_needs=(
 image_needs=(musl-gcc=musl-tools)
 # Each fuzz target contains libFuzzer, which is C++.
 fuzz_needs=('g++=g++')
-unpack_needs=(curl=curl /etc/ssl/certs/ca-certificates.crt=ca-certificates python3=python3 zstd=zstd bzip2=bzip2)
+pip_needs=(pip3=python3-pip)
+unpack_needs=(/etc/ssl/certs/ca-certificates.crt=ca-certificates python3=python3 zstd=zstd bzip2=bzip2)
 site_needs=(
     ip=iproute2 bridge=iproute2 nft=nftables iptables=iptables
     containerd=containerd runc=runc /usr/lib/cni/bridge=containernetworking-plugins
@@ -250,8 +252,12 @@ publish)
 unpack)
     debian_packages "${unpack_needs[@]}"
     ;;
+pip)
+    debian_packages "${pip_needs[@]}"
+    ;;
 demo)
     demo_needs=("${build_needs[@]}" "${image_needs[@]}" "${unpack_needs[@]}" "${site_needs[@]}")
+    command -v micromamba >/dev/null || demo_needs+=("${pip_needs[@]}")
     announce_demo "${demo_needs[@]}"
     debian_packages "${demo_needs[@]}"
     rust

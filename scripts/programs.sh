@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
 # programs.sh NAME...: downloads ready-made programs from conda-forge into the user's cache, once. Prints the directory that has
-# them. Needs no root and no conda. Progress goes to standard error.
+# them. Needs no root. Progress goes to standard error.
+#
+# The conda client is micromamba if it is installed. Otherwise pip puts py-rattler into the cache. CONDA_FORGE=URL names a mirror.
 #
 # KUBERNETES chooses the version of `kubernetes`, and the directory. The newest version is built from source, and so is `monitoring`.
 set -euo pipefail
@@ -27,7 +29,9 @@ lychee          lychee-0.23.0-he64ecbb_0.conda            0b1bc4b4a8fde5bf474f5b
 mdbook          mdbook-0.5.2-hb17b654_0.conda             2657d098213214b835a905e8fadb4e07420e74743462e3fa8951c5b7cc6e1947 mdbook
 cosign          cosign-3.0.4-ha1ccbab_0.conda             047e710de2ebe65c847d811f9f9d8cc39fec1ecca160ef2d38522bd5e825793b cosign
 '
-channel=${CONDA_FORGE:-https://conda.anaconda.org/conda-forge}/linux-64
+channel=${CONDA_FORGE:-conda-forge}
+rattler_version=0.30.0
+rattler_sha256=01f325df4a174af9f7ebdc286f2c8dcda71f9719d2c3a96c8d6768aa76714a6d
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb
 # The lab and tests/apiserver use `default` if IRONLB_LAB_BIN is not set.
@@ -42,19 +46,45 @@ lock() {
     flock --nonblock 9 || { say 'waiting for another download or build' && flock 9; }
 }
 
+# fetch_with_micromamba PACKAGE FILE
+fetch_with_micromamba() {
+    local root=$cache/micromamba spec archive
+    # NAME-VERSION-BUILD.conda becomes NAME==VERSION=BUILD.
+    spec=$(sed -E 's/-([^-]+)-([^-]+)\.(conda|tar\.bz2)$/==\1=\2/' <<<"$1")
+    # Not --quiet, because that hides errors too.
+    CONDA_PKGS_DIRS=$root/pkgs micromamba create --yes --root-prefix "$root" --name download --download-only --no-deps \
+        --log-level error --override-channels --channel "$channel" "$spec" </dev/null >/dev/null || return
+    archive=$(find "$root/pkgs" -name "$1" -print -quit)
+    mv "$archive" "$2" || return
+    # The channel's index stays for the next package.
+    find "$root/pkgs" -mindepth 1 -maxdepth 1 ! -name cache -exec rm -rf {} +
+}
+
+# fetch_with_rattler PACKAGE FILE
+fetch_with_rattler() {
+    local library=$cache/packages/py-rattler-$rattler_version
+    if [[ ! -d $library ]]; then
+        scripts/prerequisites.sh pip >&2 || exit
+        rm -rf "$library.new"
+        PIP_ROOT_USER_ACTION=ignore pip3 install --quiet --no-cache-dir --only-binary :all: --target "$library.new" \
+            --requirement <(echo "py-rattler==$rattler_version --hash=sha256:$rattler_sha256") </dev/null >&2 \
+            || fail 'pip could not install py-rattler (see above). PIP_INDEX_URL=URL names a mirror. Or install micromamba.'
+        mv -T "$library.new" "$library"
+    fi
+    PYTHONPATH=$library scripts/conda-download.py "$channel" "linux-64/$1" "$2"
+}
+
 # download PACKAGE SHA256 PROGRAM...: unpacks these programs into $cache/packages/PACKAGE.
 download() {
-    local package=$1 sha256=$2 work=$cache/packages/.new meter=--silent from=bin
+    local package=$1 sha256=$2 work=$cache/packages/.new fetch=fetch_with_rattler from=bin
     local programs=("${@:3}")
     [[ $(uname -m) == x86_64 ]] || fail "$package is for amd64. On this machine use KUBERNETES=$source_kubernetes, and install the other programs yourself."
-    [[ ! -t 2 ]] || meter=--progress-bar
+    ! command -v micromamba >/dev/null || fetch=fetch_with_micromamba
     scripts/prerequisites.sh unpack >&2
     say "downloading $package from conda-forge"
     rm -rf "$work" && mkdir -p "$work"
-    # A download that stands still for 30 s is tried again.
-    curl --fail --location --show-error "$meter" --retry 3 --connect-timeout 30 --speed-limit 1000 --speed-time 30 \
-        --output "$work/archive" "$channel/$package" || fail "$channel/$package could not be downloaded or stored (see above). CONDA_FORGE=URL names a mirror."
-    sha256sum --check --status <<<"$sha256  $work/archive" || fail "$channel/$package does not have the SHA-256 $sha256"
+    "$fetch" "$package" "$work/archive" || fail "$package could not be downloaded or stored (see above). CONDA_FORGE=URL names a mirror."
+    sha256sum --check --status <<<"$sha256  $work/archive" || fail "$package does not have the SHA-256 $sha256"
     if [[ $package == *.conda ]]; then
         python3 -m zipfile --extract "$work/archive" "$work"
         mv "$work"/pkg-*.tar.zst "$work/archive"
