@@ -158,7 +158,10 @@ impl ApiServer {
     /// The kubeconfig cannot be used.
     pub async fn client(&self) -> Result<Client> {
         let kubeconfig = Kubeconfig::read_from(self.admin())?;
-        Ok(Client::try_from(Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?)?)
+        let mut config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
+        // kube uses HTTPS_PROXY for the loopback interface too.
+        config.proxy_url = None;
+        Ok(Client::try_from(config)?)
     }
 
     /// Runs kubectl with all permissions and returns its standard output.

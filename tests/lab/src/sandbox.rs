@@ -18,6 +18,7 @@ mod supervise;
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 use nix::mount::{MsFlags, mount};
@@ -152,6 +153,13 @@ pub(crate) fn sweep() -> Result<()> {
         }
     }
     crate::cgroups::sweep()
+}
+
+/// Removes the proxy variables from a command that enters a site, because a site cannot reach the machine's proxy.
+pub(crate) fn remove_proxy(command: &mut Command) {
+    for name in ["http_proxy", "https_proxy", "all_proxy", "no_proxy"] {
+        command.env_remove(name).env_remove(name.to_uppercase());
+    }
 }
 
 pub(crate) fn mount_on(target: &Path, kind: &str, options: Option<&str>) -> Result<()> {

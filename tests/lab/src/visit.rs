@@ -16,7 +16,7 @@ use crate::cgroups::Cgroups;
 use crate::netns::{CONTROL_PLANE, Netns, SWITCH};
 use crate::owner::SiteId;
 use crate::place::{Place, enter_namespaces, enter_pid_namespace, node_directory};
-use crate::sandbox::{INSIDE, State};
+use crate::sandbox::{INSIDE, State, remove_proxy};
 use crate::site::with_kubeconfig;
 use crate::wait::PATIENCE;
 
@@ -48,6 +48,7 @@ impl State {
             .with_context(|| format!("entering {}", self.id))?;
         let mut again = Command::new(command);
         again.args(std::env::args_os().skip(1)).env(INSIDE, &self.id);
+        remove_proxy(&mut again);
         Ok(again.status()?)
     }
 

@@ -89,6 +89,8 @@ fn kubelet(address: &Address, minor_version: u32) -> Result<String> {
         // No server has this address. Without an address, the kubelet writes a warning Event for every pod.
         "clusterDNS": ["10.96.0.10"],
         "clusterDomain": "cluster.local",
+        // With systemd-resolved, the machine's /etc/resolv.conf is a link into /run, and a node has its own /run.
+        "resolvConf": "",
         // Limits of the lab: no systemd, control groups of version 1, swap.
         "cgroupDriver": "cgroupfs",
         "cgroupsPerQOS": false,

@@ -12,7 +12,7 @@ use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::unistd::{Pid, geteuid, setsid};
 
-use super::{INSIDE, ROLE, Sandbox, State, init, state_directory, sweep};
+use super::{INSIDE, ROLE, Sandbox, State, init, remove_proxy, state_directory, sweep};
 use crate::cgroups::Cgroups;
 use crate::owner::SiteId;
 use crate::slots;
@@ -85,6 +85,7 @@ fn load_modules() {
 fn this_command(role: &str) -> Result<Command> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args(std::env::args_os().skip(1)).env(ROLE, role);
+    remove_proxy(&mut command);
     Ok(command)
 }
 

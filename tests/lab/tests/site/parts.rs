@@ -50,6 +50,7 @@ pub(crate) fn run_inside(part: &str) -> Result<()> {
 /// Starts a site with routers, and then another site in the same sandbox. A site needs half a minute of CPU time to start, so each has many
 /// tests.
 async fn one_after_another(sandbox: &Sandbox) -> Result<()> {
+    link_resolv_conf_into_run()?;
     let with_routers = async |site: &Site| {
         cluster::serves(site, 1).await?;
         let rules = site.node(1).exec(&["iptables-save", "-t", "nat"]).await?;
@@ -64,6 +65,15 @@ async fn one_after_another(sandbox: &Sandbox) -> Result<()> {
     };
     let site = on_site(sandbox, SiteSpec::new(3).clients(2), with_nodes).await?;
     faults::ended_program_is_reported(&site).await
+}
+
+/// Gives the sandbox the `/etc/resolv.conf` of a machine with systemd-resolved.
+fn link_resolv_conf_into_run() -> Result<()> {
+    let script = "mkdir /run/etc /run/etc-work
+        ln -s ../run/systemd/resolve/stub-resolv.conf /run/etc/resolv.conf
+        mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/etc-work none /etc";
+    ensure!(Command::new("sh").args(["-ec", script]).status()?.success(), "no overlay on /etc");
+    Ok(())
 }
 
 async fn on_site(sandbox: &Sandbox, spec: SiteSpec, test: impl AsyncFnOnce(&Site) -> Result<()>) -> Result<Site> {
@@ -121,6 +131,8 @@ pub(crate) fn start(part: &str) -> Result<Child> {
 pub(crate) fn command(part: &str) -> Result<Command> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args([PART, part]).stdin(Stdio::null());
+    // No proxy has this address (RFC 5737), so a site fails if it uses the machine's proxy.
+    command.env("HTTPS_PROXY", "http://192.0.2.1:3128").env("http_proxy", "http://192.0.2.1:3128");
     Ok(command)
 }
 
