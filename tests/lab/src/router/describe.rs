@@ -4,13 +4,13 @@ use std::net::IpAddr;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Software {
-    /// FRR 8.4: zebra, bgpd, bfdd and staticd. Writes kernel routes.
+    /// FRR 8 or 10: zebra, bgpd and bfdd. Writes kernel routes.
     Frr,
-    /// BIRD 2.0. Writes kernel routes.
+    /// BIRD 2. Writes kernel routes.
     Bird,
-    /// GoBGP 3.10. No kernel routes, no BFD.
+    /// GoBGP 3. No kernel routes, no BFD.
     GoBgp,
-    /// OpenBGPD 7.7. No kernel routes on Linux, no BFD.
+    /// OpenBGPD 7 or 8. No kernel routes on Linux, no BFD.
     OpenBgpd,
 }
 

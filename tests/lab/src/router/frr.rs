@@ -16,7 +16,17 @@ use crate::netns::NIC;
 use crate::spec::Address;
 
 /// In the order of their start. The other daemons connect to zebra.
-const DAEMONS: [&str; 4] = ["zebra", "staticd", "bgpd", "bfdd"];
+const DAEMONS: [&str; 3] = ["zebra", "bgpd", "bfdd"];
+
+/// Runs a daemon with empty directories in place of those that it writes, because the machine or another router uses them. Only FRR 10
+/// has `/var/lib/frr`.
+const WITH_OWN_DIRECTORIES: &str = r#"
+mkdir -p /run/frr
+for directory in /run/frr /var/tmp /var/lib/frr; do
+    [ ! -d $directory ] || mount -t tmpfs none $directory
+done
+exec "$@"
+"#;
 
 pub(super) const SESSIONS: &str = "show bgp neighbors json";
 pub(super) const BFD: &str = "show bfd peers json";
@@ -37,18 +47,13 @@ pub(super) fn describe(address: &Address, config: &RouterConfig, directory: &Pat
         DAEMONS.map(|name| (format!("{name}.conf"), format!("hostname {}\n{}", address.name, own(name)))).to_vec();
     files.push(("vtysh.conf".into(), "no service integrated-vtysh-config\n".into()));
     let programs = DAEMONS.map(|name| {
-        // The daemon writes to /var/tmp, which belongs to the machine. So it gets its own mount namespace.
-        let mut argv = ["unshare", "--mount", "sh", "-c", "mount -t tmpfs none /var/tmp && exec \"$@\"", name]
-            .map(str::to_owned)
-            .to_vec();
+        let mut argv = ["unshare", "--mount", "sh", "-ec", WITH_OWN_DIRECTORIES, name].map(str::to_owned).to_vec();
         argv.extend([format!("/usr/lib/frr/{name}"), "-u".into(), "frr".into(), "-g".into(), "frr".into()]);
         argv.extend(["-f".into(), format!("{directory}/{name}.conf"), "-i".into(), format!("{directory}/{name}.pid")]);
         argv.extend(["-z".into(), format!("{directory}/zserv.api"), "--vty_socket".into(), directory.clone()]);
         argv.extend(["-P".into(), "0".into(), "--log".into(), "stdout".into()]);
-        match name {
-            "bgpd" => argv.extend(["-p".into(), config.port.to_string()]),
-            "bfdd" => argv.extend(["--bfdctl".into(), format!("{directory}/bfdd.sock")]),
-            _ => {}
+        if name == "bgpd" {
+            argv.extend(["-p".into(), config.port.to_string()]);
         }
         Program { name, argv }
     });
