@@ -2,7 +2,7 @@
 
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Child, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -113,11 +113,16 @@ impl Daemon {
 
     /// Fails if the program has ended and the lab did not end it. The message contains the end of the log.
     pub fn check(&self) -> Result<()> {
-        let status = self.running().as_mut().and_then(|child| child.try_wait().ok()?);
+        let status = self.exit_status();
         if let Some(status) = status.filter(|_| self.should_run.load(Ordering::SeqCst)) {
             bail!("{} ended ({status}). The end of its log:\n{}", self.name, crate::site::tail(&self.log));
         }
         Ok(())
+    }
+
+    /// None before the start, and while the program runs.
+    pub(crate) fn exit_status(&self) -> Option<ExitStatus> {
+        self.running().as_mut()?.try_wait().ok()?
     }
 
     pub(crate) fn expect_end(&self) {

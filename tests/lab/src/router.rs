@@ -11,6 +11,7 @@ mod frr;
 mod gobgp;
 mod openbgpd;
 mod shown;
+mod start_error;
 
 use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -24,6 +25,7 @@ use anyhow::{Context, Result, bail};
 pub use self::changes::{RouteChange, RouteWatch};
 pub use self::describe::{Bfd, BfdPeer, Neighbour, RouterConfig, Software};
 pub use self::shown::{BfdSession, KernelRoute, NextHop, PeerSession, RoutePath};
+pub use self::start_error::StartError;
 use crate::control_plane::log_directory;
 use crate::daemon::Daemon;
 use crate::netns::Netns;
@@ -253,11 +255,15 @@ impl Router {
         for daemon in &running.daemons {
             let before = fs::metadata(daemon.log()).map_or(0, |log| log.len());
             daemon.start().with_context(|| self.software.package_hint())?;
-            self.answers(daemon).await?;
+            let answered = self.answers(daemon).await;
+            let log = fs::read_to_string(daemon.log())?;
+            let new_log = log.get(usize::try_from(before)?..).unwrap_or_default();
+            if let Some(status) = daemon.exit_status() {
+                bail!(StartError::new(daemon.name(), status, new_log));
+            }
+            answered?;
             if self.software == Software::Frr {
-                let log = fs::read_to_string(daemon.log())?;
-                let new = usize::try_from(before).ok().and_then(|before| log.get(before..));
-                frr::check_config(new.unwrap_or_default()).with_context(|| daemon.name().to_owned())?;
+                frr::check_config(new_log).with_context(|| daemon.name().to_owned())?;
             }
         }
         if self.software == Software::GoBgp {

@@ -21,6 +21,7 @@ use ironlb_e2e::namespace::TestNamespace;
 use ironlb_e2e::release::{self, NAMESPACE, checkout};
 use ironlb_e2e::{evidence, failover, handover, manifests, owner, web};
 use ironlb_lab::arp::ArpQuery;
+use ironlb_lab::router::StartError;
 use ironlb_lab::sandbox::State;
 use ironlb_lab::{Lifetime, Node, Sandbox, SiteSpec, Software, sandbox, visit, wait_for};
 
@@ -81,7 +82,9 @@ fn show() -> Result<ExitCode> {
         let mut console = Console::stdout();
         let cluster = site(&mut console, &sandbox).await?;
         if let Err(error) = cluster.site.watch(on_site(&mut console, &cluster)).await {
-            evidence::print(&cluster, Some("default")).await;
+            if !error.is::<StartError>() {
+                evidence::print(&cluster, Some("default")).await;
+            }
             console.fault(&format!("{error:#}"));
             return Ok(ExitCode::FAILURE);
         }
