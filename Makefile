@@ -2,7 +2,8 @@
 #
 #   make demo     start a Kubernetes cluster with ironlb on this machine, and stop a node
 #   cargo test    run the tests that need neither root nor the lab
-#   make test     run every test
+#   make test     run the tests without a site, and the main paths on one site
+#   make test-all run every test
 #   make help     list all commands
 
 SHELL := /bin/bash
@@ -16,7 +17,7 @@ CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/ironlb
 # Programs that scripts/prerequisites.sh installed.
 export PATH := $(or $(CARGO_HOME),$(HOME)/.cargo)/bin:$(PATH):/usr/local/sbin:/usr/sbin:/sbin
 export CARGO_TERM_PROGRESS_WHEN ?= auto
-# `make test KUBERNETES=1.31` chooses another version than the default (scripts/programs.sh).
+# `make test-all KUBERNETES=1.31` chooses another version than the default (scripts/programs.sh).
 export KUBERNETES
 # After `sudo make`, root must own no build files in the clone of a user.
 ifdef SUDO_UID
@@ -35,7 +36,7 @@ help: ## list all commands
 
 # --- prerequisites ---------------------------------------------------------------------------------------------------
 
-.PHONY: root prerequisites prerequisites-build prerequisites-image prerequisites-lab prerequisites-fuzz
+.PHONY: root machine prerequisites prerequisites-build prerequisites-image prerequisites-lab prerequisites-fuzz
 prerequisites: root prerequisites-build prerequisites-lab ## install missing Debian packages and Rust
 prerequisites-build:
 	@scripts/prerequisites.sh build
@@ -45,6 +46,8 @@ prerequisites-lab: root
 	@scripts/prerequisites.sh lab
 prerequisites-fuzz:
 	@scripts/prerequisites.sh fuzz
+machine: prerequisites
+	@scripts/machine.sh dev
 root:
 	@$(if $(filter 0,$(shell id -u)),,$(error This needs root, because it makes network namespaces. Run `sudo make $(strip $(MAKECMDGOALS) $(MAKEOVERRIDES))`))
 
@@ -116,13 +119,25 @@ site: ## build the documentation site from docs/; open site/index.html
 
 # --- test ---------------------------------------------------------------------------------------------------------------
 
-# `make test SHARD=2/6` runs the second of six shards of the test programs. CI runs all shards at the same time.
+# `make test-all SHARD=2/7` runs the second of seven shards of the test programs. CI runs all shards at the same time.
 SHARD = 1/1
+# The tests that are not in Rust belong to the first shard.
+SCRIPT_TESTS = $(if $(filter 1/%,$(SHARD)),test-chart test-monitoring test-image-writer)
+TEST_PROGRAMS = scripts/with-lab.sh scripts/parallel_tests.py --shard $(SHARD)
 
-.PHONY: test test-unit test-chart test-monitoring test-lab test-interop test-e2e
-test: prerequisites test-chart test-monitoring lab-images ## all tests: unit tests, the lab, other routers, every scenario
+.PHONY: test test-rest test-all test-unit test-chart test-monitoring test-image-writer test-lab test-interop test-e2e
+test: machine lab-bin $(SCRIPT_TESTS) lab-images ## the tests without a site, and one site with allocation, failover, a drain and BGP
+	@$(PART) 'tests without a site, and the main paths' $(TEST_PROGRAMS) --suite short
+
+test-rest: machine lab-bin monitoring-bin lab-images ## what `make test` leaves out: the other scenarios, other routers, the lab itself
+	@$(PART) 'the other sites' $(TEST_PROGRAMS) --suite rest
+
+# Not `test test-rest`, because the short tests can run while the sites wait.
+test-all: machine lab-bin monitoring-bin $(SCRIPT_TESTS) lab-images ## every test
+	@$(PART) 'all test programs' $(TEST_PROGRAMS)
+
+test-image-writer:
 	@$(PART) 'image writer' python3 scripts/test_oci_image.py
-	@$(PART) 'test programs' scripts/with-lab.sh scripts/parallel_tests.py --shard $(SHARD)
 
 # Some unit tests use the lab's API server.
 test-unit: prerequisites-build lab-bin ## all tests that need no lab site
@@ -153,7 +168,7 @@ lab-bin: ## download Kubernetes, etcd and Helm for the lab; KUBERNETES=1.31 or 1
 monitoring-bin:
 	@$(PART) 'schemas of Grafana and of the Prometheus operator' scripts/programs.sh monitoring
 
-lab-images: prerequisites ## install what a site needs, and build the images of the lab
+lab-images: machine ## install what a site needs, and build the images of the lab
 	@$(PART) 'images for the lab' scripts/images.sh dev image/lab ironlb backend pause
 
 .PHONY: fuzz
@@ -199,6 +214,7 @@ demo: root prerequisites-demo lab-bin ## a cluster with ironlb on this machine, 
 
 prerequisites-demo:
 	@scripts/prerequisites.sh demo
+	@scripts/machine.sh demo
 
 demo-down: root ## remove the cluster of `make demo KEEP=1`
 	@[[ ! -e $(CACHE)/demo/demo ]] || $(CACHE)/demo/demo down

@@ -39,8 +39,8 @@ packages=()
 # needs a C compiler.
 targets=() built=()
 if [[ $profile == dev ]]; then
-    # With --examples, cargo enables the features of the dev-dependencies, as `cargo test` does.
-    packages=(--workspace --examples --bins)
+    # With any example, cargo enables the features of the dev-dependencies, as `cargo test` does.
+    packages=(--workspace --example crds --bins)
     wanted=() built=("$target_directory/debug")
 fi
 for machine in "${wanted[@]}"; do

@@ -1,15 +1,17 @@
 #!/usr/bin/env python3
-"""parallel_tests.py [--shard I/N] [DIRECTORY...]: runs the test programs of the packages below these directories at the same time.
+"""parallel_tests.py [--suite NAME] [--shard I/N] [DIRECTORY...]: runs the test programs of the packages below these directories at the same time.
 
 Without a directory: all test programs, and the doc tests. One program with a lab site runs for each processor, from two to four. They often wait for
 Kubernetes, so the other programs run beside them. PROGRAMS says how many of those; the default is half the number of processors.
+
+--suite rest runs the programs in LONG_SITES, and --suite short runs all others. So the two suites together run each program once.
 
 --shard I/N runs every Nth program, beginning with number I. So the shards 1/N to N/N together run each program once. The programs with
 sites come first, so they get different shards.
 
 `cargo test` leaves out the programs with `test = false`, which need root or the lab. This script runs them too.
 
-This script always builds the whole workspace, because cargo builds dependencies again for each other set of packages.
+This script always selects programs from the whole workspace, because cargo builds dependencies again for each other set of packages.
 
 This script prints the output of a program when it ends. The last lines have the ten slowest scenarios, the messages of failed tests
 again, and the total numbers of tests.
@@ -26,6 +28,7 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
+from typing import NamedTuple
 
 COUNTS = re.compile(r"^test result: .*?(\d+) passed; (\d+) failed; (\d+) ignored", re.MULTILINE)
 
@@ -36,7 +39,8 @@ MESSAGE = re.compile(r"^---- (.+?) ----\n(.+?)\n\n", re.MULTILINE | re.DOTALL)
 SCENARIO = re.compile(r"^    ([a-z0-9-]+): (\d+\.\d) s$", re.MULTILINE)
 
 # The programs that need a slot of tests/lab/src/slots.rs, in the order of their start. "site" needs two slots for a while.
-SITES = ["leaders", "nodes", "routers", "matrix", "two_nodes", "site"]
+LONG_SITES = ["leaders", "nodes", "routers", "matrix", "two_nodes", "site"]
+SITES = [*LONG_SITES, "main_paths"]
 # An idle site needs up to a third of a processor. Four sites on two slow processors made API servers miss their own time limits.
 PROCESSORS = len(os.sched_getaffinity(0))
 SLOTS = min(max(PROCESSORS, 2), 4)
@@ -44,8 +48,9 @@ SLOTS = min(max(PROCESSORS, 2), 4)
 # The programs that start only an API server. With a low priority on a busy machine, that server ends requests with a timeout.
 API_SERVERS = ["lagging", "real"]
 
-# `--tests` and `--all-targets` leave out a program with `test = false`. A name or a pattern selects it.
-EVERY_PROGRAM = ["--workspace", "--lib", "--bins", "--examples", "--test", "*"]
+# An attribute such as `#[test]`, `#[tokio::test]` or `#[cfg(test)]`.
+TEST_ATTRIBUTE = re.compile(r"#!?\[[^\]]*test")
+MODULE = re.compile(r"\bmod \w+;")
 
 
 def cargo_test(*arguments, **options):
@@ -58,6 +63,8 @@ def run(program, directory, name):
     command = [program] if name in SITES + API_SERVERS else ["nice", program]
     # Four sites run more than 50 Go programs. With one running thread each, a site needs 7 % less CPU time (measured on 2 cores).
     environment = {"GOMAXPROCS": "1", **os.environ, "CARGO_MANIFEST_DIR": directory, "CARGO": "cargo"}
+    # Tests connect only to this machine.
+    environment = {key: value for key, value in environment.items() if not key.lower().endswith("_proxy")}
     # A file, not a pipe: a process that a test leaves behind would keep a pipe open.
     with tempfile.TemporaryFile() as output:
         done = subprocess.run(
@@ -73,23 +80,61 @@ def run_doc_tests():
     return done.stdout, done.returncode, time.monotonic() - begun
 
 
-def is_wanted(artifact, directories):
-    package = Path(artifact["manifest_path"]).parent.relative_to(Path.cwd())
+class Program(NamedTuple):
+    """A target of cargo."""
+
+    kind: str
+    name: str
+    source: Path
+    package: Path
+
+
+def has_tests(program):
+    """True if the program may have tests. The sources decide, so that no setting can hide a test."""
+    if program.kind in ("bench", "custom-build"):
+        return False
+    if program.kind not in ("bin", "example"):
+        return True
+    sources = [program.source]
+    if MODULE.search(program.source.read_text()):
+        sources = program.source.parent.rglob("*.rs")
+    return any(TEST_ATTRIBUTE.search(source.read_text()) for source in sources)
+
+
+def all_programs():
+    metadata = json.loads(subprocess.check_output(["cargo", "metadata", "--locked", "--no-deps", "--format-version=1"]))
+    for package in metadata["packages"]:
+        for target in package["targets"]:
+            yield Program(target["kind"][0], target["name"], Path(target["src_path"]), Path(package["manifest_path"]).parent)
+
+
+def is_wanted(program, suite, directories):
+    own_suite = "rest" if program.name in LONG_SITES else "short"
+    if suite not in ("all", own_suite):
+        return False
+    package = program.package.relative_to(Path.cwd())
     return not directories or any(package.is_relative_to(directory) for directory in directories)
 
 
-def not_built(artifacts):
-    """The sources of the workspace's programs for which cargo built no tests, for example because of `required-features`."""
-    metadata = json.loads(subprocess.check_output(["cargo", "metadata", "--locked", "--no-deps", "--format-version=1"]))
-    targets = [target for package in metadata["packages"] for target in package["targets"]]
-    sources = {target["src_path"] for target in targets if target["kind"] not in (["bench"], ["custom-build"])}
-    return sorted(sources - {artifact["target"]["src_path"] for artifact in artifacts})
+def order(program):
+    """The same order on each machine, because shards depend on it."""
+    return [*SITES, program.name].index(program.name), program.source
 
 
-def order(artifact):
-    """The same order on each machine, because shards depend on it. Cargo lists the programs in the order in which their builds end."""
-    target = artifact["target"]
-    return [*SITES, target["name"]].index(target["name"]), target["src_path"]
+def build(programs):
+    """Returns the executables by their source. Exits if cargo leaves out a program."""
+    # By name, because `--tests` leaves out a program with `test = false`. Cargo selects the libraries only together.
+    selection = {"--lib" if program.kind == "lib" else f"--{program.kind}={program.name}" for program in programs}
+    built = cargo_test("--workspace", *sorted(selection), "--no-run", "--message-format=json-render-diagnostics")
+    if built.returncode != 0:
+        sys.exit(built.returncode)
+    executables = {}
+    for artifact in map(json.loads, built.stdout.splitlines()):
+        if artifact.get("executable") and artifact["profile"]["test"]:
+            executables[Path(artifact["target"]["src_path"])] = artifact["executable"]
+    if missing := [str(program.source) for program in programs if program.source not in executables]:
+        sys.exit(f"cargo did not build the tests of: {', '.join(missing)}")
+    return executables
 
 
 def shard(text):
@@ -101,28 +146,25 @@ def shard(text):
 
 def main():
     parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("--suite", choices=["short", "rest", "all"], default="all")
     parser.add_argument("--shard", type=shard, default="1/1")
     parser.add_argument("directories", nargs="*")
     arguments = parser.parse_args()
     wanted, (number, total) = arguments.directories, arguments.shard
-    built = cargo_test(*EVERY_PROGRAM, "--no-run", "--message-format=json-render-diagnostics")
-    if built.returncode != 0:
-        sys.exit(built.returncode)
-    artifacts = [json.loads(line) for line in built.stdout.splitlines()]
-    artifacts = [artifact for artifact in artifacts if artifact.get("executable") and artifact["profile"]["test"]]
-    if missing := not_built(artifacts):
-        sys.exit(f"cargo did not build the tests of: {', '.join(missing)}")
-    artifacts = [artifact for artifact in artifacts if is_wanted(artifact, wanted)]
-    artifacts = sorted(artifacts, key=order)[number - 1 :: total]
+    programs = [program for program in all_programs() if has_tests(program) and is_wanted(program, arguments.suite, wanted)]
+    programs = sorted(programs, key=order)[number - 1 :: total]
+    executables = build(programs)
     output, failed, scenarios = [], [], []
-    programs = int(os.environ.get("PROGRAMS") or max(PROCESSORS // 2, 1))
-    with ThreadPoolExecutor(SLOTS) as sites, ThreadPoolExecutor(programs) as others:
+    at_once = int(os.environ.get("PROGRAMS") or max(PROCESSORS // 2, 1))
+    # The short suite has a free slot, and the programs with an API server mostly wait.
+    in_slots = SITES + API_SERVERS if arguments.suite == "short" else SITES
+    with ThreadPoolExecutor(SLOTS) as sites, ThreadPoolExecutor(at_once) as others:
         runs = {}
-        for artifact in artifacts:
-            directory, name = Path(artifact["manifest_path"]).parent, artifact["target"]["name"]
-            pool = sites if name in SITES else others
-            runs[pool.submit(run, artifact["executable"], str(directory), name)] = f"{directory.name} {name}"
-        if not wanted and number == total:
+        for program in programs:
+            pool = sites if program.name in in_slots else others
+            future = pool.submit(run, executables[program.source], str(program.package), program.name)
+            runs[future] = f"{program.package.name} {program.name}"
+        if not wanted and number == total and arguments.suite != "rest":
             runs[others.submit(run_doc_tests)] = "doc tests"
         for future in as_completed(runs):
             text, code, seconds = future.result()

@@ -1,4 +1,4 @@
-//! Runs scenarios of `make test` and compares their durations with the project's limits.
+//! Runs scenarios of `make test-all` and compares their durations with the project's limits.
 //!
 //! `make bench` runs this as root, without another site on the machine.
 
@@ -68,7 +68,7 @@ fn main() -> Result<ExitCode> {
 async fn measure(sandbox: &Sandbox) -> Result<bool> {
     let records = Path::new(env!("CARGO_TARGET_TMPDIR")).join("failover");
     let mut is_fulfilled = true;
-    for plan in [scenarios::nodes(), scenarios::leaders(), scenarios::routers()] {
+    for plan in [scenarios::main_paths(), scenarios::leaders(), scenarios::routers()] {
         let mut cluster = TestCluster::with_ironlb(sandbox, plan.spec.clone(), plan.values, &records).await?;
         cluster.bfd_ms = 50;
         for scenario in plan.all().filter(|scenario| SCENARIOS.contains(&scenario.name)) {

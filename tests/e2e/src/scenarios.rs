@@ -70,6 +70,19 @@ use ironlb_lab::{ProxyMode, SiteSpec, Software};
 
 use crate::runner::{Scenario, SitePlan};
 
+/// The site of `make test`: allocation, BGP with ECMP, a drain and a Layer 2 failover. Add a new scenario to another site, so that
+/// `make test` stays short.
+#[must_use]
+pub fn main_paths() -> SitePlan {
+    SitePlan {
+        spec: SiteSpec::new(3).clients(2).router_with_client(Software::Frr),
+        values: &[],
+        before: None,
+        together: Vec::new(),
+        scenarios: vec![quick_start::SCENARIO, bgp_quick_start::SCENARIO, drain::SCENARIO, power_cut::SCENARIO],
+    }
+}
+
 /// Three nodes, kube-proxy in nftables mode.
 #[must_use]
 pub fn nodes() -> SitePlan {
@@ -108,18 +121,15 @@ pub fn nodes() -> SitePlan {
             processes_in_pods::SCENARIO,
             // Runs alone, because kubectl in other scenarios would find "eip" in the copies of the CRDs.
             crd_rules::SCENARIO,
-            quick_start::SCENARIO,
             examples_apply::SCENARIO,
             survives_bad_objects::SCENARIO,
             faults::SCENARIO,
-            drain::SCENARIO,
             rebalance::SCENARIO,
             ipv6_layer2::SCENARIO,
             speaker_killed::SCENARIO,
             speaker_frozen::SCENARIO,
             owner_cut_off::SCENARIO,
             hellos_dropped::SCENARIO,
-            power_cut::SCENARIO,
             connections::layer2::SCENARIO,
         ],
     }
@@ -154,7 +164,6 @@ pub fn routers() -> SitePlan {
         before: None,
         together: Vec::new(),
         scenarios: vec![
-            bgp_quick_start::SCENARIO,
             router_page::SCENARIO,
             bgp_routes::SCENARIO,
             bgp_settings::SCENARIO,
@@ -201,7 +210,7 @@ mod tests {
 
     #[test]
     fn scenarios_on_one_site_have_different_names_and_addresses() {
-        for plan in [nodes(), leaders(), routers(), two_nodes()] {
+        for plan in [main_paths(), nodes(), leaders(), routers(), two_nodes()] {
             let names: BTreeSet<_> = plan.all().map(|scenario| scenario.name).collect();
             assert_eq!(names.len(), plan.all().count(), "{names:?}");
             // `before` has deleted its Services when the others begin.

@@ -18,7 +18,7 @@ use crate::release;
 use crate::rerouting::{Expected, RouterProbe};
 use crate::runner::Scenario;
 
-/// `make soak` tests every pair, `make test` each protection and each disruption.
+/// `make soak` tests every pair, `make test-all` each protection and each disruption.
 pub const SCENARIO: Scenario = Scenario {
     name: "bgp-disruptions",
     shows: "upgrade, kill, drain, shutdown and power cut of a node under each protection of its sessions have only the documented effects on clients behind FRR and BIRD",

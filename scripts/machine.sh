@@ -1,0 +1,52 @@
+#!/usr/bin/env bash
+# machine.sh PROFILE: checks that a site can run on this machine, before the long build with cargo's PROFILE (demo or dev).
+# Lists all that is missing. Needs root, and the packages of scripts/prerequisites.sh.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+profile=$1
+status=0
+
+lacks() {
+    printf 'machine: the lab needs %s\n' "$1" >&2
+    status=1
+}
+
+# needs WHAT SCRIPT: runs the script in new namespaces with an empty /run, as the lab does.
+needs() {
+    local output
+    output=$(unshare --mount --net --ipc --uts --cgroup --pid --fork --mount-proc sh -ec "mount -t tmpfs none /run; $2" 2>&1) && return
+    lacks "$1"
+    [[ -z $output ]] || printf '  %s\n' "${output%%$'\n'*}" >&2
+}
+
+needs 'namespaces of its own. Use a machine or a virtual machine, not a chroot or a container without privileges.' true
+# Without namespaces, all other checks would fail too.
+((status == 0)) || exit 1
+
+needs 'control groups that root can write. Mount them on /sys/fs/cgroup.' 'grep -qE " cgroup2? rw" /proc/mounts'
+needs 'the kernel module overlay.' 'cd /run; mkdir upper work; mount -t overlay -o lowerdir=/var/lib,upperdir=upper,workdir=work none /var/lib'
+needs 'the kernel modules bridge and veth.' 'ip link add br0 type bridge; ip link add type veth'
+needs 'IPv6 in the kernel. Boot without ipv6.disable=1.' 'ip address add fd00::1/64 dev lo'
+needs 'nftables with NAT in the kernel.' \
+    'nft "add table ip t; add chain ip t c { type nat hook postrouting priority 0; }; add rule ip t c ct state new masquerade"'
+
+# The demo's site alone uses 0.9 GB, and its files are in memory too (tests/lab/README.md).
+memory_mb=$(awk '/^(MemTotal|SwapTotal):/ { sum += $2 } END { print int(sum / 1024) }' /proc/meminfo)
+((memory_mb >= 1500)) || lacks "1500 MB of memory or more. This machine has $memory_mb MB."
+
+# Measured sizes of a first build. Later builds replace its files.
+declare -A build_gb=([demo]=2 [dev]=8) build_directory=([demo]=demo [dev]=debug)
+target=${CARGO_TARGET_DIR:-$PWD/target}
+if [[ ! -d $target/${build_directory[$profile]} ]]; then
+    parent=$target
+    until [[ -d $parent ]]; do parent=$(dirname "$parent"); done
+    free_gb=$(($(df --output=avail --block-size=1M "$parent" | tail -n 1) / 1024))
+    ((free_gb >= build_gb[$profile])) \
+        || lacks "${build_gb[$profile]} GB for the build in $target, but $free_gb GB are free. CARGO_TARGET_DIR names another directory."
+fi
+
+# Only a warning, because a profile may allow the lab's paths, and Layer 2 needs no router.
+if grep -qsE '(^|/)(zebra|bgpd|bfdd) \(enforce\)' /sys/kernel/security/apparmor/profiles; then
+    echo 'machine: AppArmor confines FRR, so the routers of the lab may not start. See "If the demo fails" in docs/demo.md.' >&2
+fi
+exit "$status"
