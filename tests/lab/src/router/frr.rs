@@ -15,14 +15,20 @@ use super::shown::{self, BfdSession, PeerSession, RoutePath};
 use crate::netns::NIC;
 use crate::spec::Address;
 
-/// In the order of their start. The other daemons connect to zebra.
+const PROGRAMS: &str = "/usr/lib/frr";
+
+/// The daemons with a configuration file, in the order of their start. The other daemons connect to zebra.
 const DAEMONS: [&str; 3] = ["zebra", "bgpd", "bfdd"];
 
-/// Runs a daemon with empty directories in place of those that it writes, because the machine or another router uses them. Only FRR 10
-/// has `/var/lib/frr`.
+/// FRR 9 and later have this daemon. Without it, zebra logs hundreds of errors per second.
+const MANAGEMENT: &str = "mgmtd";
+
+/// Runs a daemon without the directories of the machine and of other routers. `$0` is the router's directory, which gets the sockets.
+/// Only FRR 10 has `/var/lib/frr`.
 const WITH_OWN_DIRECTORIES: &str = r#"
 mkdir -p /run/frr
-for directory in /run/frr /var/tmp /var/lib/frr; do
+mount --bind "$0" /run/frr
+for directory in /etc/frr /var/tmp /var/lib/frr; do
     [ ! -d $directory ] || mount -t tmpfs none $directory
 done
 exec "$@"
@@ -46,23 +52,35 @@ pub(super) fn describe(address: &Address, config: &RouterConfig, directory: &Pat
     let mut files: Files =
         DAEMONS.map(|name| (format!("{name}.conf"), format!("hostname {}\n{}", address.name, own(name)))).to_vec();
     files.push(("vtysh.conf".into(), "no service integrated-vtysh-config\n".into()));
-    let programs = DAEMONS.map(|name| {
-        let mut argv = ["unshare", "--mount", "sh", "-ec", WITH_OWN_DIRECTORIES, name].map(str::to_owned).to_vec();
-        argv.extend([format!("/usr/lib/frr/{name}"), "-u".into(), "frr".into(), "-g".into(), "frr".into()]);
-        argv.extend(["-f".into(), format!("{directory}/{name}.conf"), "-i".into(), format!("{directory}/{name}.pid")]);
-        argv.extend(["-z".into(), format!("{directory}/zserv.api"), "--vty_socket".into(), directory.clone()]);
-        argv.extend(["-P".into(), "0".into(), "--log".into(), "stdout".into()]);
+    let mut programs = Vec::new();
+    if Path::new(PROGRAMS).join(MANAGEMENT).exists() {
+        programs.push(program(MANAGEMENT, &directory));
+    }
+    for name in DAEMONS {
+        let mut program = program(name, &directory);
+        program.argv.extend(["-f".into(), format!("/run/frr/{name}.conf")]);
         if name == "bgpd" {
-            argv.extend(["-p".into(), config.port.to_string()]);
+            program.argv.extend(["-p".into(), config.port.to_string()]);
         }
-        Program { name, argv }
-    });
-    (files, programs.into())
+        programs.push(program);
+    }
+    (files, programs)
+}
+
+/// A daemon with the options that all daemons have.
+fn program(name: &'static str, directory: &str) -> Program {
+    let mut argv = ["unshare", "--mount", "sh", "-ec", WITH_OWN_DIRECTORIES, directory].map(str::to_owned).to_vec();
+    argv.push(format!("{PROGRAMS}/{name}"));
+    argv.extend(["-u", "frr", "-g", "frr", "-P", "0", "--log", "stdout"].map(str::to_owned));
+    Program { name, argv }
 }
 
 fn bgpd(address: &Address, config: &RouterConfig) -> String {
     let mut text = format!(
         "frr defaults datacenter
+route-map global-next-hop permit 1
+ set ipv6 next-hop prefer-global
+exit
 router bgp {asn}
  bgp router-id {id}
  no bgp ebgp-requires-policy
@@ -88,6 +106,10 @@ router bgp {asn}
             lines.extend((is_active && !neighbour.add_path).then_some("disable-addpath-rx"));
             // The router announces only its own prefixes.
             lines.extend(is_active.then_some("filter-list own out"));
+            // FRR 10.3 can find the address of a link-local neighbour inaccessible as a next hop (FRR issue 16095).
+            if is_active && is_link_local(&neighbour.address) {
+                lines.push("route-map global-next-hop in");
+            }
             for line in lines.into_iter().filter(|line| !line.is_empty()) {
                 _ = writeln!(text, "  neighbor {} {line}", neighbour.address);
             }
