@@ -49,6 +49,12 @@ pub enum RequestSource {
 }
 
 impl Request {
+    /// True if the annotation with this name is a request of any kind.
+    #[must_use]
+    pub fn is_annotation(name: &str) -> bool {
+        ANNOTATIONS.iter().any(|(_, known)| *known == name)
+    }
+
     /// The annotations for this request, each with its name. The one that counts comes first.
     pub fn annotations(self) -> impl Iterator<Item = (RequestSource, &'static str)> {
         let all = (0..).zip(ANNOTATIONS).filter(move |(_, (request, _))| *request == self);

@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 
+use ironlb_model::Request;
 use serde_json::Value;
 
 use crate::output::{escaped, json_text};
@@ -133,10 +134,12 @@ fn empty(value: &mut Value) {
     }
 }
 
-/// True if ironlb reads or writes annotations of this domain.
+/// True if ironlb reads or writes this annotation, or others of its domain.
 fn is_ours(annotation: &str) -> bool {
     let domain = annotation.split_once('/').map_or("", |(domain, _)| domain);
-    ["ironlb.io", "lb.kubesphere.io"].contains(&domain) || domain.ends_with(".openelb.kubesphere.io")
+    ["ironlb.io", "lb.kubesphere.io"].contains(&domain)
+        || domain.ends_with(".openelb.kubesphere.io")
+        || Request::is_annotation(annotation)
 }
 
 fn remove_in(value: &mut Value, passwords: &[String]) {
@@ -177,7 +180,10 @@ mod tests {
             {"name": "agent", "args": ["--token=SECRET-agent"]},
         ]}});
         // A tenant tries to remove the word `speaker` from the report.
-        let annotations = json!({"ironlb.io/allocation": "192.0.2.7", "a": r#"{"authPassword": "speaker"}"#});
+        let annotations = json!({
+            "ironlb.io/allocation": "192.0.2.7", "a": r#"{"authPassword": "speaker"}"#,
+            "metallb.io/loadBalancerIPs": "192.0.2.8", "metallb.io/other": "SECRET-unread",
+        });
         let service = json!({"metadata": {"annotations": annotations}});
         let policy = "[[neighbors]]\n[neighbors.config]\nauth-password = 'SECRET-policy' # SECRET-comment\n\
                       [global.apply-policy.config]\ndefault-export-policy = 'reject-route'\n";
@@ -199,6 +205,7 @@ mod tests {
             "--hello-interval=100",
             "HTTPS_PROXY",
             "192.0.2.7",
+            "192.0.2.8",
             "Reject",
             "is invalid",
             " up\n",
