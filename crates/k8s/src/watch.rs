@@ -114,9 +114,15 @@ impl<K: Kind> Watch<K> {
             let (page, mut events) = (self.page, self.events());
             match self.list(&mut events).await {
                 Err(_) if self.page != page => {}
+                Err(error) if Self::is_optional_crd_missing(&error) => return Ok(()),
                 listed => return listed,
             }
         }
+    }
+
+    /// True if the error counts as an empty list. A cluster with only Layer 2 needs no CRDs for BGP.
+    fn is_optional_crd_missing(error: &WatchError) -> bool {
+        matches!(error, WatchError::NoSuchKind) && [BgpConfs::NAME, BgpPeers::NAME].contains(&K::NAME)
     }
 
     fn events(&self) -> Events<K> {
@@ -189,9 +195,7 @@ impl<K: Kind> Watch<K> {
         if has_lasted || matches!(error, WatchError::OutOfDate) {
             self.backoff.succeeded();
         }
-        // A cluster with only Layer 2 needs no CRDs for BGP.
-        let is_optional = [BgpConfs::NAME, BgpPeers::NAME].contains(&K::NAME);
-        if is_optional && matches!(error, WatchError::NoSuchKind) && !self.store.has_listed() {
+        if Self::is_optional_crd_missing(error) && !self.store.has_listed() {
             self.store.replace(Listing::new(), ResourceVersion(0));
         }
         let has_listed = self.store.has_listed();

@@ -82,6 +82,18 @@ async fn missing_crd_is_an_empty_list_only_for_an_optional_kind() {
     assert!(has_listed::<BgpPeers>().await && !has_listed::<Eips>().await);
 }
 
+#[tokio::test(start_paused = true)]
+async fn single_list_needs_no_crd_of_an_optional_kind() {
+    async fn succeeds<K: Kind>() -> bool {
+        let server = service_fn(|_: Request<Body>| async {
+            Response::builder().status(404).body(Body::from(br#"{"code": 404}"#.to_vec()))
+        });
+        let store = Arc::new(Store::<K>::new(Signal::default()));
+        Watch::new(Client::new(server, "default"), Api::all, None, Throttle::default(), store).list_once().await.is_ok()
+    }
+    assert!(succeeds::<BgpPeers>().await && !succeeds::<Eips>().await);
+}
+
 /// A server with 600 nodes. The first 60 are large: each needs `seconds` to arrive. Also returns the `limit` of the last list.
 fn server_with_large_objects(seconds: Arc<AtomicU32>) -> (Client, Arc<AtomicU32>) {
     let last_limit = Arc::new(AtomicU32::new(0));
