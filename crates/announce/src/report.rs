@@ -12,7 +12,7 @@ use crate::vips::Vip;
 use crate::{BgpPlan, Cause, LocalView};
 
 // How many owned vips, withheld vips and aggregates a report lists. The schema of the Speaker has these limits.
-pub const MAX_OWNED: usize = 1000;
+pub const MAX_OWNED: usize = SpeakerReport::MAX_OWNED;
 pub(crate) const MAX_WITHHELD: usize = SpeakerReport::MAX_WITHHELD;
 pub(crate) const MAX_LOOPING: usize = 100;
 

@@ -42,6 +42,8 @@ pub struct Announcers<'a> {
     withheld: Vec<(IpAddr, &'a NodeName, &'a WithheldVip)>,
     /// A speaker whose report does not list all its vips.
     cut: Option<&'a NodeName>,
+    /// True if a list of owned vips was cut below its limit, because the Speaker was too large. That cut does not spare new vips.
+    may_omit_new_vips: bool,
     any: bool,
     /// The vips that an expired report of a Ready node lists, with this node.
     expired: BTreeMap<IpAddr, &'a NodeName>,
@@ -85,6 +87,7 @@ impl<'a> Announcers<'a> {
                 .any(|own| own.policy.is_some()),
             withheld: Vec::new(),
             cut: None,
+            may_omit_new_vips: false,
             any: false,
             expired: BTreeMap::new(),
             causes: Causes::new(snapshot),
@@ -97,6 +100,7 @@ impl<'a> Announcers<'a> {
                 continue;
             }
             all.any = true;
+            all.may_omit_new_vips |= report.unlisted() > 0 && report.owned.len() < SpeakerReport::MAX_OWNED;
             all.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
             all.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
             all.advertising.extend(report.bgp.advertised.iter().map(|vip| (*vip, node, &report.bgp.established)));
@@ -131,19 +135,28 @@ impl<'a> Announcers<'a> {
     /// The record without the vips that a node announces. After all vips were announced, the earlier addresses do not matter either.
     #[must_use]
     pub fn without_announced(&self, mut record: Record, verdict: &Verdict) -> Record {
-        // `Unknown`: the list of a speaker is cut, so the node may answer for the vip.
-        let is_announced = |vip: &Vip| {
-            self.is_answered(vip) || self.is_advertised(vip) || self.finding(vip).status != ConditionStatus::False
-        };
         if !record.unannounced.is_empty() {
             let open: BTreeSet<IpAddr> =
-                verdict.vips.iter().filter(|vip| !is_announced(vip)).map(|vip| vip.address).collect();
+                verdict.vips.iter().filter(|vip| !self.may_be_announced(vip)).map(|vip| vip.address).collect();
             let held: BTreeSet<IpAddr> = verdict.addresses().collect();
             record
                 .unannounced
                 .retain(|address| !open.is_empty() && (open.contains(address) || !held.contains(address)));
         }
         record
+    }
+
+    /// True if a node announces this new vip, or if the reports cannot show it. A vip that may have clients must not be replaced.
+    fn may_be_announced(&self, vip: &Vip) -> bool {
+        if self.is_answered(vip) || self.is_advertised(vip) {
+            return true;
+        }
+        let finding = self.finding(vip);
+        if finding.reason == Reason::StatusTruncated && self.causes.eip(vip).is_some_and(Eip::in_layer2) {
+            // An owner lists its new vips first. So this vip still waits for its conflict probe.
+            return self.may_omit_new_vips;
+        }
+        finding.status != ConditionStatus::False
     }
 
     pub(crate) fn is_answered(&self, vip: &Vip) -> bool {

@@ -209,6 +209,9 @@ pub struct SpeakerReport {
 }
 
 impl SpeakerReport {
+    /// The limit of `owned`, as in the schema of the Speaker. A list of this length prefers the vips that are recorded as unannounced.
+    pub const MAX_OWNED: usize = 1000;
+
     /// The limit of `withheld`, as in the schema of the Speaker.
     pub const MAX_WITHHELD: usize = 100;
 

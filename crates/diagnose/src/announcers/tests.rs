@@ -375,6 +375,17 @@ fn condition_does_not_name_an_owner_that_was_replaced() {
 }
 
 #[test]
+fn vip_stays_new_beside_a_full_list() {
+    let mut site = holding(&["10.0.0.1"]);
+    let others: Vec<String> = (0..SpeakerReport::MAX_OWNED).map(|n| format!("fd00::{n:x}")).collect();
+    let owned: Vec<_> = others.iter().map(|vip| (vip.as_str(), "eth0")).collect();
+    add_speaker(&mut site, "n1", &owned, &[]);
+    std::sync::Arc::make_mut(site.speakers.values_mut().next().unwrap()).owned_count = 5000;
+    let record = Record { unannounced: [ip("10.0.0.1")].into(), ..Record::default() };
+    assert_eq!(Announcers::new(&site).without_announced(record.clone(), &planned(&site).services[0].verdict), record);
+}
+
+#[test]
 fn status_is_unknown_if_the_list_is_cut() {
     let mut one = holding(&["10.0.0.1"]);
     add_speaker(&mut one, "n1", &[("10.0.0.7", "eth0")], &[]);

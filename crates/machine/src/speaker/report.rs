@@ -1,6 +1,7 @@
 //! What the Speaker object shows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_announce::{Announcements, MAX_OWNED, drain};
@@ -12,12 +13,23 @@ use crate::Report;
 /// Hellos that are missing for a shorter time are not reported. Chosen: longer than a speaker needs for its restart.
 pub(super) const MISSING_HELLOS_AFTER: Duration = Duration::from_secs(10);
 
+/// The owned vips that fit into the report. New vips come first, because a vip stays new until the controller finds it in a report.
+fn listed(mut owned: Vec<(&IpAddr, &InterfaceName)>, snapshot: &Snapshot) -> BTreeMap<IpAddr, InterfaceName> {
+    if owned.len() > MAX_OWNED {
+        let new: BTreeSet<&IpAddr> =
+            snapshot.services.values().flat_map(|service| &service.record.unannounced).collect();
+        owned.sort_by_key(|(vip, _)| !new.contains(vip));
+        owned.truncate(MAX_OWNED);
+    }
+    owned.into_iter().map(|(vip, name)| (*vip, name.clone())).collect()
+}
+
 impl Speaker {
     /// Completes the report of a decision with what this node does on its LANs.
     pub(super) fn report(&self, snapshot: &Snapshot, decided: &mut Announcements) -> Report {
         let interface = |name| self.interfaces.by_name.get(name);
         let answering = || self.memory.answering.iter().filter(|(_, name)| interface(*name).is_some_and(|own| own.up));
-        let owned: BTreeMap<_, _> = answering().take(MAX_OWNED).map(|(vip, name)| (*vip, name.clone())).collect();
+        let owned = listed(answering().collect(), snapshot);
         // A LAN without a carrier stays in the last report. Otherwise the next speaker would answer for its vips on another LAN.
         let last = snapshot.speakers.get(&self.config.node).filter(|_| matches!(self.life, Life::Leaving { .. }));
         let down =
