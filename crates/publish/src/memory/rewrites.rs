@@ -12,8 +12,9 @@ use ironlb_model::{ObjectRef, Service, Snapshot, Timestamp, fnv};
 
 use crate::in_flight::Write;
 
-/// So many repetitions do not wait. Chosen: a person may replace a manifest twice in a row.
-const AT_ONCE: u32 = 2;
+/// So many repetitions do not wait. Chosen: k3s ServiceLB clears a status about twice for each pod of a rolling update, and clients fail
+/// during a wait.
+pub(super) const AT_ONCE: u32 = 20;
 /// The first wait. Chosen: much longer than a write, and too short for a user to mind.
 const FIRST: Duration = Duration::from_secs(5);
 /// The longest wait. Chosen: long enough for an administrator to notice, and it ends without an action by the user.

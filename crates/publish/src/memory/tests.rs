@@ -245,11 +245,11 @@ fn events_come_after_the_write() {
 }
 
 #[test]
-fn controller_pauses_after_three_reversals_of_a_status() {
+fn controller_pauses_after_many_reversals_of_a_status() {
     let mut cluster = TestCluster::new();
     let mut version = 1;
     let mut at = 0;
-    for round in 0..3 {
+    for round in 0..=rewrites::AT_ONCE {
         let id = cluster.patch(at).unwrap_or_else(|| panic!("round {round}"));
         cluster.answer(id, written(version + 1), at);
         // The other writer empties the status right after the write.
@@ -289,7 +289,7 @@ fn controller_pauses_after_three_reversals_of_a_status() {
 fn slow_reversals_and_recreated_services_do_not_wait() {
     for (interval, is_recreated) in [(40_000, false), (1000, true)] {
         let mut cluster = TestCluster::new();
-        for round in 0..10 {
+        for round in 0..2 * u64::from(rewrites::AT_ONCE) {
             let at = round * interval;
             let step = cluster.step(at);
             assert_ne!(service_patches(&step)["n/s"].ingress, None, "round {round} of {interval} ms");

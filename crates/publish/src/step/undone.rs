@@ -52,14 +52,24 @@ fn no_object_is_rewritten_without_end() {
                 .extend(settle(&mut now, &mut memory, seconds(at)).into_iter().filter(|step| !step.actions.is_empty()));
         }
         let writes = actions(&steps).filter(|action| !matches!(action, Action::Emit(_))).count();
-        // Each change of an address also changes the conditions, and the status of the Eip.
-        assert!((4..80).contains(&writes), "{what}: {writes} writes in an hour");
+        // The first 21 writes do not wait. Each change of an address also changes the conditions, and the status of the Eip.
+        assert!((22..98).contains(&writes), "{what}: {writes} writes in an hour");
         // After the other controller has stopped, one more write ends it.
         undo(&mut now);
         let wake = settle(&mut now, &mut memory, seconds(3700)).pop().unwrap().next_wake.expect(what);
         let steps = settle(&mut now, &mut memory, wake);
         assert!(actions(&steps).next().is_some() && steps.last().unwrap().next_wake.is_none(), "{what}");
         assert_eq!(the_service(&mut now).addresses().collect::<Vec<_>>(), ips(&["10.0.0.2"]), "{what}");
+    }
+}
+
+#[test]
+fn status_that_is_cleared_during_each_rolling_update_is_restored_at_once() {
+    let (mut now, mut memory) = served();
+    for at in (100..115).chain(160..175) {
+        the_service(&mut now).ingress.clear();
+        settle(&mut now, &mut memory, seconds(at));
+        assert_eq!(the_service(&mut now).addresses().collect::<Vec<_>>(), ips(&["10.0.0.2"]), "at {at}");
     }
 }
 
@@ -82,7 +92,7 @@ fn user_is_told_once_and_news_does_not_wait() {
 #[test]
 fn user_who_changes_the_type_back_and_forth_does_not_wait() {
     let (mut now, mut memory) = served();
-    for at in 100..120 {
+    for at in 100..200 {
         let service = the_service(&mut now);
         service.is_load_balancer = at % 2 == 1;
         service.ingress.clear();

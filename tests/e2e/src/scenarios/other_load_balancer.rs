@@ -19,7 +19,7 @@ use crate::service_history::ServiceHistory;
 /// Some Services belong only to the other load balancer, some to both. In some, the other one replaces every address.
 pub const SCENARIO: Scenario = Scenario {
     name: "other-load-balancer",
-    shows: "ironlb keeps addresses from another load balancer, and stops writing a status after the other one has changed it back three times, with its name in the message",
+    shows: "ironlb keeps addresses from another load balancer, and stops writing a status after the other one has changed it back 21 times, with its name in the message",
     first_address: 27,
     run: |ns| Box::pin(run(ns)),
 };
@@ -95,8 +95,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let given =
         emptied_states.windows(2).filter(|pair| addresses(&pair[0]).is_empty() && !addresses(&pair[1]).is_empty());
     let given = given.count();
-    // Three writes do not wait. Then the wait is 5 s and doubles.
-    let allowed = 3 + usize::try_from((begun.elapsed().as_secs() / 5 + 1).ilog2())?;
+    // The first write and 20 repetitions do not wait. Then the wait is 5 s and doubles.
+    let allowed = 21 + usize::try_from((begun.elapsed().as_secs() / 5 + 1).ilog2())?;
     ensure!(
         given <= allowed && writes <= 3 + 4 * allowed,
         "ironlb restored the address {given} times; the other one wrote {writes} times"
