@@ -158,8 +158,7 @@ fn others(snapshot: &Snapshot) -> Lines {
         }
         vec![
             (Tone::Warning, format!("{other} serves Services without a class, so ironlb gives these no new address")),
-            (Tone::Plain, format!("  Remove it, or limit it: {}", other.product.limit())),
-            (Tone::Plain, format!("  Or create ironlb's Services with spec.loadBalancerClass: {class}")),
+            (Tone::Plain, format!("  Fix: {}", other.product.fix(class))),
         ]
     });
     let what = snapshot.late_openelb.clone();

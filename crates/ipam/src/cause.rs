@@ -4,9 +4,10 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
 use ironlb_model::{
-    Announcement, EipName, IpFamily, MacAddr, NamespaceName, NodeName, OtherLoadBalancer, Port, Reason, RequestSource,
-    Service, ServiceId, Sharing, Transport,
+    Announcement, EipName, IpFamily, MacAddr, NamespaceName, NodeName, OtherLoadBalancer, Port, Product, Reason,
+    RequestSource, Service, ServiceId, Sharing, Transport,
 };
 
 use crate::in_use::User;
@@ -104,7 +105,7 @@ pub enum Cause {
     /// Sharing the requested address would change where the first Service is announced.
     SharingWouldMoveOwner { address: IpAddr, by: OtherService },
     /// The status has an address that ironlb did not allocate.
-    HeldByOther { address: IpAddr, by: Option<OtherLoadBalancer> },
+    HeldByOther { service: ServiceId, address: IpAddr, by: Option<OtherLoadBalancer> },
     /// Another load balancer serves the Service as well, because the Service has no class. `class` is ironlb's.
     OtherLoadBalancer { other: OtherLoadBalancer, class: String },
     /// These workloads of OpenELB still run in the cluster.
@@ -425,26 +426,26 @@ impl fmt::Display for Cause {
                 "{by} has the requested address {address}, and sharing could change which node announces it; give both Services \
                  the same externalTrafficPolicy (and for Local the same selector), or request another address"
             ),
-            Self::HeldByOther { address, by: Some(other) } => write!(
+            Self::HeldByOther { address, by: Some(other), .. } if other.product == Product::ServiceLb => write!(
+                f,
+                "the status has {address}, and {other} serves this Service, so ironlb does not change or announce the address; {}",
+                other.product.limit()
+            ),
+            Self::HeldByOther { address, by: Some(other), .. } => write!(
                 f,
                 "the status has {address}, and {other} serves this Service, so ironlb does not change or announce the address; to hand it \
                  over from {}, follow the migration guide",
                 other.product.name()
             ),
-            Self::HeldByOther { address, by: None } => write!(
+            Self::HeldByOther { service, address, by: None } => write!(
                 f,
-                "the status has {address}, which ironlb did not allocate and no Eip gives out, so ironlb does not change the \
-                 status; remove the address once no other load balancer serves this Service, or add it to an Eip (the address of a node \
-                 also needs spec.allowNodeAddresses)"
+                "the status has {address}, which ironlb did not allocate and no Eip gives out; to keep it, add it to an Eip (the address \
+                 of a node also needs spec.allowNodeAddresses); to get a new address after the other load balancer is gone, run `{}`",
+                cleanup_command(service)
             ),
-            Self::OtherLoadBalancer { other, class } => write!(
-                f,
-                "{other} serves this Service as well, because the Service has no class or a class of that load balancer, so ironlb gives it no new \
-                 address; delete the Service and create it again with spec.loadBalancerClass: {class}, or remove {name}, or limit {name} to \
-                 a class: {limit}",
-                name = other.product.name(),
-                limit = other.product.limit()
-            ),
+            Self::OtherLoadBalancer { other, class } => {
+                write!(f, "{other} serves this Service as well, so ironlb gives it no new address; {}", other.product.fix(class))
+            }
             Self::OpenElbRunning { what } => write!(
                 f,
                 "OpenELB is still in this cluster, so ironlb only observes; remove {} (docs/migration-from-openelb.md says how), and ironlb \
@@ -554,6 +555,15 @@ impl fmt::Display for Cause {
             Self::SecondFamilyMissing { family, because } => write!(f, "no {family} address: {because}"),
         }
     }
+}
+
+/// The command that removes what a former load balancer has left on a Service, and ironlb's record of the old address.
+fn cleanup_command(service: &ServiceId) -> String {
+    let record = r#""annotations":{"ironlb.io/allocation":null}"#;
+    let finalizer = format!(r#""$deleteFromPrimitiveList/finalizers":["{CLOUD_PROVIDER_FINALIZER}"]"#);
+    let status = r#""status":{"loadBalancer":{"ingress":null}}"#;
+    let patch = format!(r#"{{"metadata":{{{record},{finalizer}}},{status}}}"#);
+    format!("kubectl -n {} patch service {} --subresource=status --patch '{patch}'", service.namespace, service.name)
 }
 
 /// A port that two Services use, like `port 80/TCP`. The ports of Services in other namespaces are not shown.

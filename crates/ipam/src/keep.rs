@@ -124,7 +124,7 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
         draft.refuse(Cause::StatusContended { by }, view);
     } else if let Some(foreign) = draft.foreign().filter(|_| draft.verdict.vips.is_empty()) {
         let by = view.snapshot.also_served_by(service).cloned();
-        draft.verdict.unmet.push(Cause::HeldByOther { address: foreign, by });
+        draft.verdict.unmet.push(Cause::HeldByOther { service: service.id.clone(), address: foreign, by });
     } else if let Some(text) = &service.requested_unreadable {
         draft.note_sharing(view);
         draft.refuse(Cause::RequestUnreadable { text: text.clone() }, view);

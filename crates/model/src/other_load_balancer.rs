@@ -48,6 +48,19 @@ impl Product {
             Self::ServiceLb => "start each k3s server with --disable=servicelb",
         }
     }
+
+    /// How a user lets ironlb serve the Services that have no class now. `class` is ironlb's.
+    #[must_use]
+    pub fn fix(self, class: &str) -> String {
+        let (name, limit) = (self.name(), self.limit());
+        if self == Self::ServiceLb {
+            // ServiceLB ignores the class when it updates a status (`updateStatus` in k3s, pkg/cloudprovider/servicelb.go).
+            return format!("{limit}, because ServiceLB overwrites the address of every Service");
+        }
+        format!(
+            "create ironlb's Services again with spec.loadBalancerClass: {class}, or remove {name}, or limit {name} to a class: {limit}"
+        )
+    }
 }
 
 /// A load balancer that was found in the cluster.

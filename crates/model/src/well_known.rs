@@ -65,6 +65,9 @@ pub mod taint {
     pub const TO_BE_DELETED: &str = "ToBeDeletedByClusterAutoscaler";
 }
 
+/// The finalizer that cloud providers, such as k3s ServiceLB, set on a Service. It stays after they are removed.
+pub const CLOUD_PROVIDER_FINALIZER: &str = "service.kubernetes.io/load-balancer-cleanup";
+
 /// OpenELB's finalizers. ironlb removes them and sets none.
 pub mod finalizer {
     /// On an Eip.

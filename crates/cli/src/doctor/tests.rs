@@ -513,3 +513,23 @@ fn cause_is_named_if_the_objects_have_it() {
     assert!(text(&ended("2026-01-02T03:00:00Z")).contains("hold timer expired"));
     assert_eq!(names(&ended("2026-01-02T02:00:00Z")), "");
 }
+
+#[test]
+fn the_only_advice_beside_service_lb_is_to_disable_it() {
+    let mut traefik = service("192.0.2.1");
+    traefik["status"]["conditions"] = json!([]);
+    let mut facts = facts(&json!({"Service traefik": traefik, "Service web": {"status": null}}));
+    let other = OtherLoadBalancer { product: Product::ServiceLb, object: "Node n1".to_owned(), serves_classless: true };
+    facts.snapshot.other_load_balancers.push(other);
+    let text = examine(&facts).text().to_string();
+    assert_eq!(text.matches("--disable=servicelb").count(), 3, "{text}");
+    assert!(!text.to_lowercase().contains("class") && !text.contains("patch"), "{text}");
+
+    // Its addresses stay after it is disabled.
+    facts.snapshot.other_load_balancers.clear();
+    let text = examine(&facts).text().to_string();
+    let (_, rest) =
+        text.split_once("kubectl -n shop patch service traefik --subresource=status --patch '").expect(&text);
+    let patch: Value = serde_json::from_str(rest.split_once('\'').unwrap().0).unwrap();
+    assert_eq!(patch["status"], json!({"loadBalancer": {"ingress": null}}));
+}

@@ -106,6 +106,6 @@ fn other_load_balancers(snapshot: &Snapshot, found: &mut Findings) {
     let is_shared = ours.any(|service| snapshot.also_served_by(service).is_some());
     let reason = if is_shared { Reason::OtherLoadBalancer } else { Reason::OtherLoadBalancerFound };
     for other in snapshot.other_load_balancers.iter().filter(|other| other.serves_classless) {
-        found.add(reason, other, format!("to limit it: {}", other.product.limit()));
+        found.add(reason, other, other.product.fix(snapshot.settings.first_class()));
     }
 }

@@ -120,7 +120,7 @@ fn all_reasons_for(reader: &Service) -> Vec<Cause> {
         Cause::SharingWouldMoveOwner { address, by: by() },
         Cause::AddressInUse { address, by: User::Node("n1".into()) },
         Cause::HeldInUse { address, by: User::Router("tor".to_owned()) },
-        Cause::HeldByOther { address, by: None },
+        Cause::HeldByOther { service: reader.id.clone(), address, by: None },
         Cause::OpenElbRunning { what: vec!["Deployment openelb-system/openelb-controller".to_owned()] },
         Cause::OtherLoadBalancer {
             other: OtherLoadBalancer {

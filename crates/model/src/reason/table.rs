@@ -77,9 +77,9 @@ reasons! {
         OpenElbRunning: Error, "OpenELB is in the cluster. Before the migration ironlb only observes. After it, Services with OpenELB's annotation get no new address.",
             "Remove the objects that the message names.", "migration-from-openelb.md";
         OtherLoadBalancer: Error, "Another load balancer also serves the Service, or has written its address.",
-            "Remove the other load balancer or limit it to a class, or give the Service ironlb's class. To keep an address, put it into an Eip.", "other-load-balancers.md";
+            "Let only one load balancer serve the Service, as the message says.", "other-load-balancers.md";
         OtherLoadBalancerFound: Warning, "Another load balancer serves Services without a class, so ironlb would give these no address.",
-            "Remove it or limit it to a class, or give ironlb's Services ironlb's class.", "other-load-balancers.md";
+            "Let only one load balancer serve each Service, as the message says.", "other-load-balancers.md";
         StatusNotWritten: Error, "The controller has not written the status of the object.",
             "Wait a few seconds. If the message names an admission policy or a webhook, let it accept the write. Otherwise read the Events of the object and the log of the leader.";
         WritesReverted: Error, "Another controller keeps reverting what ironlb writes, so ironlb writes less and less often.",
