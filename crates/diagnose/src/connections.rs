@@ -132,7 +132,8 @@ mod tests {
         let mut site = snapshot(&[eip("lan", "10.0.0.0/28"), eip("other", "10.0.1.0/28")], &services);
         add_speaker(&mut site, "n1", &["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.1.1"].map(|vip| (vip, "eth0")), &[]);
         Arc::make_mut(site.nodes.values_mut().next().unwrap()).addresses = ips(&["fd00::1", "192.0.2.1"]);
-        let details = Arc::new(ServiceDetails { has_affinity: false, tcp_ports: vec![(80, Some(30080)), (443, None)] });
+        let details =
+            Arc::new(ServiceDetails { tcp_ports: vec![(80, Some(30080)), (443, None)], ..ServiceDetails::default() });
         let services =
             site.services.keys().filter(|id| id.name != "udp").map(|id| (id.clone(), Arc::clone(&details))).collect();
         (site, Installation { services, ..Installation::default() })

@@ -79,6 +79,8 @@ pub struct ServiceDetails {
     pub has_affinity: bool,
     /// Each TCP port, and its node port.
     pub tcp_ports: Vec<(u16, Option<u16>)>,
+    /// `metadata.finalizers`.
+    pub finalizers: Vec<String>,
 }
 
 /// A part of the cluster that could not be read.

@@ -407,13 +407,13 @@ fn problems_of_services_are_found() {
         (with_conditions("Service web", &[assigned("False", "NoFreeAddress"), announced("False", "NoEndpoints")]), ""),
         (json!({"Service other": {"spec": {"externalIPs": ["192.0.2.100"]}}}), "Error ExternalIpConflict"),
         (opts_in("ironlb"), "Error NotServed"),
-        (opts_in("another"), ""),
+        (opts_in("another"), "Warning ServiceIgnored"),
     ]);
     for (name, want) in [("far", "Warning AffinityBehindEcmp"), ("web", "")] {
         let mut facts = facts(&json!({}));
         facts.installation.services.insert(
             ironlb_model::ServiceId::new("shop", name),
-            Arc::new(ServiceDetails { has_affinity: true, tcp_ports: Vec::new() }),
+            Arc::new(ServiceDetails { has_affinity: true, ..ServiceDetails::default() }),
         );
         assert_eq!(names(&facts), want, "{name}");
     }
@@ -532,4 +532,31 @@ fn the_only_advice_beside_service_lb_is_to_disable_it() {
         text.split_once("kubectl -n shop patch service traefik --subresource=status --patch '").expect(&text);
     let patch: Value = serde_json::from_str(rest.split_once('\'').unwrap().0).unwrap();
     assert_eq!(patch["status"], json!({"loadBalancer": {"ingress": null}}));
+}
+
+#[test]
+fn stuck_service_that_ironlb_does_not_serve_is_a_warning() {
+    for (class, address, advice) in [
+        (None, None, Some("serviceSelection")),
+        (Some("example.org/gateway"), None, Some("loadBalancerClass")),
+        (Some("example.org/gateway"), Some("192.0.2.101"), Some("loadBalancerClass")),
+        (Some("example.org/lb"), Some("203.0.113.1"), None),
+    ] {
+        let ingress = address.map(|address| json!([{"ip": address}]));
+        let other = json!({"spec": {"type": "LoadBalancer", "loadBalancerClass": class}, "status": {"loadBalancer": {"ingress": ingress}}});
+        let facts = facts(&json!({"Service other": other}));
+        assert_eq!(names(&facts), if advice.is_some() { "Warning ServiceIgnored" } else { "" }, "{other}");
+        assert!(examine(&facts).text().to_string().contains(advice.unwrap_or_default()), "{other}");
+    }
+}
+
+#[test]
+fn finalizer_is_a_finding_only_while_it_blocks_a_deletion() {
+    for (deleted, want) in [(None, ""), (Some("2026-01-02T03:00:00Z"), "Warning DeletionBlocked")] {
+        let mut facts = facts(&json!({"Service web": {"metadata": {"deletionTimestamp": deleted}}}));
+        let details =
+            ServiceDetails { finalizers: vec!["example.org/cleanup".to_owned()], ..ServiceDetails::default() };
+        facts.installation.services.insert(ironlb_model::ServiceId::new("shop", "web"), Arc::new(details));
+        assert_eq!(names(&facts), want);
+    }
 }

@@ -43,8 +43,7 @@ fn opt_in(why: NotOurs, page: &Page<'_>) -> Option<String> {
         NotOurs::Deleting => return None,
         NotOurs::NotLoadBalancer => "to have it served, set its spec.type to LoadBalancer".to_owned(),
         NotOurs::OtherClass => format!(
-            "to have it served by ironlb, create it again without spec.loadBalancerClass or with {}: the class of a Service cannot be \
-             changed",
+            "to have it served by ironlb, add its class to the chart value loadBalancerClass, or create it again with the class {}",
             page.running.settings.first_class()
         ),
         NotOurs::OtherAnnotation => format!("to have it served by ironlb: {annotate}"),

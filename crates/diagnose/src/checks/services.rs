@@ -1,10 +1,16 @@
 //! Checks of the Services.
 
-use ironlb_ipam::{check_ours, how_to_opt_in};
-use ironlb_model::{ObjectRef, Part, Pools, Reason, Snapshot};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use ironlb_ipam::{NotOurs, check_ours, how_to_opt_in};
+use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
+use ironlb_model::well_known::annotation::{OPT_IN, OPT_IN_VALUE};
+use ironlb_model::{ObjectRef, Part, Pools, Reason, Service, Snapshot};
 
 use crate::finding::{Findings, Installation};
 use crate::service::{ServiceState, service_states};
+use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     let pools = Pools::new(snapshot);
@@ -22,10 +28,74 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         }
     }
     // Without the controller's settings, it is not known which Services are ours.
-    for service in snapshot.services.values().filter(|_| ironlb.has(&[Part::Controller])) {
-        let why = check_ours(service, &snapshot.settings).err();
-        if let Some(message) = why.and_then(|why| how_to_opt_in(service, why, snapshot)) {
-            found.add(Reason::NotServed, ObjectRef::Service(service.id.clone()), message);
+    if ironlb.has(&[Part::Controller]) {
+        unserved(snapshot, ironlb, &pools, found);
+    }
+}
+
+/// Lists the stuck Services that ironlb does not serve. Most are warnings, because ironlb cannot detect every other load balancer.
+fn unserved(snapshot: &Snapshot, ironlb: &Installation, pools: &Pools<'_>, found: &mut Findings) {
+    // Packets for these addresses reach a node anyway, and kube-proxy does the rest.
+    let ours = snapshot.services.values().filter(|service| snapshot.settings.serves(service));
+    let mut reachable: BTreeSet<IpAddr> = ours.flat_map(|service| service.addresses()).collect();
+    reachable.extend(snapshot.nodes.values().flat_map(|node| node.all_addresses()));
+
+    for service in snapshot.services.values().filter(|service| service.is_load_balancer) {
+        let Err(why) = check_ours(service, &snapshot.settings) else { continue };
+        let object = ObjectRef::Service(service.id.clone());
+        if why == NotOurs::Deleting {
+            if let Some(message) = blocked_deletion(service, ironlb) {
+                found.add(Reason::DeletionBlocked, object, message);
+            }
+        } else if let Some(message) = how_to_opt_in(service, why, snapshot) {
+            found.add(Reason::NotServed, object, message);
+        } else if let Some(other) = snapshot.also_served_by(service) {
+            // The other load balancer announces the addresses that it has written.
+            if service.ingress.is_empty() {
+                found.add(Reason::ServiceIgnored, object, format!("pending, although {other} should serve it"));
+            }
+        } else if let Some(symptom) = symptom(service, pools, &reachable) {
+            found.add(Reason::ServiceIgnored, object, format!("{symptom}; {}", how_to_select(service, why)));
         }
     }
+}
+
+/// What shows that no load balancer serves the Service. `None` if it has an address from elsewhere.
+fn symptom(service: &Service, pools: &Pools<'_>, reachable: &BTreeSet<IpAddr>) -> Option<String> {
+    if service.ingress.is_empty() {
+        return Some("pending".to_owned());
+    }
+    for address in service.addresses().filter(|address| !reachable.contains(address)) {
+        if let Some(eip) = pools.spanning(address) {
+            return Some(format!("it shows {address} of Eip {}, which ironlb does not announce", pools.eip(eip).name));
+        }
+    }
+    None
+}
+
+fn how_to_select(service: &Service, why: NotOurs) -> String {
+    if let Some(class) = &service.load_balancer_class {
+        // The class is immutable, and often a controller sets it.
+        return format!("add {class} to the chart value loadBalancerClass");
+    }
+    let annotate = format!("set annotation {OPT_IN} to {OPT_IN_VALUE}");
+    if why == NotOurs::NotAnnotated {
+        format!("{annotate}, or the chart value serviceSelection to all")
+    } else {
+        annotate
+    }
+}
+
+/// The finalizers of a Service that is being deleted, and the command that removes one. `None` if it has none.
+fn blocked_deletion(service: &Service, ironlb: &Installation) -> Option<String> {
+    let finalizers = &ironlb.services.get(&service.id)?.finalizers;
+    // The finalizer of a former load balancer is the likeliest to stay.
+    let suspect = finalizers.iter().find(|name| *name == CLOUD_PROVIDER_FINALIZER).or(finalizers.first())?;
+    // The API server accepts only qualified names as finalizers, so the name has no quotes.
+    let patch = format!(r#"{{"metadata":{{"$deleteFromPrimitiveList/finalizers":["{suspect}"]}}}}"#);
+    let (namespace, name) = (&service.id.namespace, &service.id.name);
+    Some(format!(
+        "it waits for {}; `kubectl -n {namespace} patch service {name} --patch '{patch}'`",
+        named(finalizers.iter())
+    ))
 }

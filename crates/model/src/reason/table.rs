@@ -186,6 +186,10 @@ reasons! {
         OptInAnnotation: Info, "The condition `ironlb.io/OptedIn` records the annotation `lb.kubesphere.io/v1alpha1`, so that ironlb notices its change.", "";
         NotServed: Error, "The Service seems to be meant for ironlb, but its class or annotation does not select ironlb.",
             "Correct the class or the annotation as the message says, or set the chart value `serviceSelection: all`.", "concepts.md#which-services-ironlb-serves";
+        ServiceIgnored: Warning, "ironlb does not serve the Service, and no other load balancer seems to.",
+            "If ironlb should serve it, do what the message says. Otherwise check its own load balancer.", "concepts.md#which-services-ironlb-serves";
+        DeletionBlocked: Warning, "The Service is being deleted, and waits for a finalizer. ironlb sets none.",
+            "Check the controller that has set the finalizer. If that controller is gone, run the command in the message.";
         NotSelected: Warning, "The chart values no longer select the Service. It keeps its address, but similar new Services get none.",
             "Correct `serviceSelection` or `loadBalancerClass`, or hand the Service to another load balancer.", "other-load-balancers.md#hand-a-service-to-another-load-balancer";
         NoMatchingEip: Error, "No Eip has the address, or fits the namespace, labels, protocol and IP family of the Service.",
