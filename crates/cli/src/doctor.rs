@@ -2,6 +2,7 @@
 
 mod connect;
 mod findings;
+mod tcp;
 
 use std::process::ExitCode;
 

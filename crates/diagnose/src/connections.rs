@@ -2,12 +2,16 @@
 //!
 //! The reports of the speakers show only what ironlb does. A connection from outside the cluster shows what a client sees.
 
+mod failure;
+
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 use ironlb_ipam::{Vip, plan};
-use ironlb_model::{ConditionStatus, EipName, ObjectRef, Prefix, Reason, ServiceId, Snapshot, is_subnet};
+use ironlb_model::{ConditionStatus, EipName, ObjectRef, Prefix, Reason, ServiceId, Snapshot, SpeakerReport, subnets};
 
+use self::failure::Failure;
 use crate::announcers::Announcers;
 use crate::finding::{Finding, Findings, Installation};
 use crate::service::visible_overlay;
@@ -26,10 +30,38 @@ pub struct Target {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
     pub target: Target,
-    /// Why the connection failed.
-    pub error: Option<String>,
-    /// True if the node port was tried after a failure, and failed too.
-    pub node_port_failed: bool,
+    pub outcome: Outcome,
+    /// The node port is tried only after a failure.
+    pub node_port: Option<Outcome>,
+}
+
+/// How one connection ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Outcome {
+    /// The server has reacted to a packet after the handshake.
+    Works,
+    /// The SYN got its SYN-ACK, but the FIN got no ACK.
+    Stalled,
+    Refused,
+    /// A timeout, or another error that proves no route, with its text.
+    NoAnswer(String),
+}
+
+impl Outcome {
+    fn is_answer(&self) -> bool {
+        !matches!(self, Self::NoAnswer(_))
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Works => "works",
+            Self::Stalled => "hangs after the handshake",
+            Self::Refused => "connection refused",
+            Self::NoAnswer(error) => error,
+        })
+    }
 }
 
 /// One target for each TCP port of each announced address, and the number of announced addresses without a TCP port.
@@ -71,133 +103,55 @@ pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Ta
     (targets.into_iter().map(|(_, target)| target).collect(), without_tcp)
 }
 
-/// The findings for the failed attempts of a machine with these addresses.
-///
-/// The machine may have no route to an address. So a failure is an error only if the machine is on the subnet of the address, or reaches
-/// another address of the same Eip and family, and if `loadBalancerSourceRanges` allows it.
+/// The findings for the attempts of a machine with the addresses `own`.
 #[must_use]
 pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Prefix]) -> Vec<Finding> {
     let mut found = Findings::default();
-    for Attempt { target, error, node_port_failed } in attempts {
-        let Some(error) = error else { continue };
-        let vip = target.address.ip();
-        let is_alike =
-            |other: &Target| other.eip.is_some() && other.eip == target.eip && other.address.is_ipv4() == vip.is_ipv4();
-        let has_route = own.iter().any(|subnet| is_subnet(subnet) && subnet.contains(&vip))
-            || attempts.iter().any(|other| other.error.is_none() && is_alike(&other.target));
-        let ranges = snapshot.services.get(&target.service).and_then(|service| service.source_ranges.as_deref());
-        // Behind a router, the source may be any address of this machine, or that of a NAT gateway.
-        let is_source = |own: &&Prefix| is_subnet(own) && own.contains(&vip);
-        let is_allowed = ranges.is_none_or(|ranges| {
-            own.iter().filter(is_source).any(|own| ranges.iter().any(|range| range.contains(&own.addr())))
-        });
-        let eip = target.eip.as_ref().and_then(|name| snapshot.eips.get(name));
-        let needs_arp = eip.is_some_and(|eip| !eip.in_layer2()) && own.iter().any(|own| is_source(&own));
-        let (reason, detail) = match target.node_port {
-            _ if !is_allowed => (Reason::ConnectionNotVerified, "the Service has loadBalancerSourceRanges".to_owned()),
-            _ if !has_route => (Reason::ConnectionNotVerified, "this machine reaches no address of its Eip".to_owned()),
-            Some(port) if *node_port_failed => (Reason::ServiceUnreachable, format!("node port {port} fails too")),
-            _ if needs_arp => (
-                Reason::AddressUnreachable,
-                "this machine is in the address's subnet and needs Layer 2, but the Eip uses only BGP".to_owned(),
-            ),
-            Some(port) => (Reason::AddressUnreachable, format!("node port {port} works")),
-            None if attempts.iter().any(|other| other.error.is_none() && other.target.address.ip() == vip) => {
-                (Reason::ServiceUnreachable, "another port of the address works".to_owned())
-            }
-            None => (
-                Reason::AddressUnreachable,
-                "no node port could be tried, so the cause may also be in the pods".to_owned(),
-            ),
+    for attempt in attempts.iter().filter(|attempt| attempt.outcome != Outcome::Works) {
+        let Attempt { target, outcome, node_port } = attempt;
+        let (reason, cause) = Failure { snapshot, attempt, attempts, own }.diagnose();
+        let comparison = match (target.node_port, node_port) {
+            (Some(address), Some(outcome)) => format!(" (node port {address}: {outcome})"),
+            _ => String::new(),
         };
-        found.add(reason, ObjectRef::Service(target.service.clone()), format!("{}: {error}; {detail}", target.address));
+        let message = format!("{}: {outcome}{comparison}; {cause}", target.address);
+        found.add(reason, ObjectRef::Service(target.service.clone()), message);
+    }
+    // No connection shows this risk: a redirect does harm only when its node stops.
+    if let Some(subnet) = snapshot.speakers.values().find_map(|report| subnet_with_direct_replies(report, own)) {
+        let risks = "an ICMP redirect can tie it to one node, even after that node stops, and a stateful firewall can drop its connections";
+        found.add(Reason::BgpClientInNodeSubnet, format!("This machine, in {subnet}"), risks);
     }
     found.0
 }
 
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use ironlb_model::ServiceDetails;
-
-    use super::*;
-    use crate::testing::*;
-
-    /// Node n1 answers for all addresses but 10.0.0.4. Service `udp` has no TCP port.
-    fn site() -> (Snapshot, Installation) {
-        let held =
-            [("a", "10.0.0.1"), ("b", "10.0.0.2"), ("udp", "10.0.0.3"), ("silent", "10.0.0.4"), ("far", "10.0.1.1")];
-        let services = held.map(|(name, vip)| service(&format!("n/{name}")).holds(&[vip]));
-        let mut site = snapshot(&[eip("lan", "10.0.0.0/28"), eip("other", "10.0.1.0/28")], &services);
-        add_speaker(&mut site, "n1", &["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.1.1"].map(|vip| (vip, "eth0")), &[]);
-        Arc::make_mut(site.nodes.values_mut().next().unwrap()).addresses = ips(&["fd00::1", "192.0.2.1"]);
-        let details =
-            Arc::new(ServiceDetails { tcp_ports: vec![(80, Some(30080)), (443, None)], ..ServiceDetails::default() });
-        let services =
-            site.services.keys().filter(|id| id.name != "udp").map(|id| (id.clone(), Arc::clone(&details))).collect();
-        (site, Installation { services, ..Installation::default() })
+/// The subnet that this machine shares with the node, if the machine needs a router for an address that the node advertises.
+fn subnet_with_direct_replies(report: &SpeakerReport, own: &[Prefix]) -> Option<Prefix> {
+    if !report.ready {
+        return None;
     }
+    let mut routed = report.bgp.advertised.iter().filter(|vip| !is_on_link(own, **vip));
+    routed.find_map(|vip| shared_subnet(report, own, *vip))
+}
 
-    #[test]
-    fn each_tcp_port_is_a_target_and_the_first_targets_cover_all_eips_and_addresses() {
-        let (site, ironlb) = site();
-        let (targets, without_tcp) = connection_targets(&site, &ironlb);
-        let addresses: Vec<String> = targets.iter().map(|target| target.address.to_string()).collect();
-        assert_eq!(addresses.join(" "), "10.0.0.1:80 10.0.1.1:80 10.0.0.2:80 10.0.1.1:443 10.0.0.1:443 10.0.0.2:443");
-        assert_eq!((targets[0].node_port, without_tcp), ("192.0.2.1:30080".parse().ok(), 1));
-    }
-
-    #[test]
-    fn the_address_of_an_expired_speaker_is_no_target() {
-        let (mut site, ironlb) = site();
-        Arc::make_mut(site.speakers.values_mut().next().unwrap()).ready = false;
-        assert_eq!(connection_targets(&site, &ironlb).0, []);
-    }
-
-    #[test]
-    fn a_client_in_the_subnet_of_a_bgp_pool_gets_that_cause() {
-        let (mut site, ironlb) = site();
-        let target = connection_targets(&site, &ironlb).0.remove(0);
-        Arc::make_mut(site.eips.values_mut().next().unwrap()).announcement = ironlb_model::Announcement::Bgp;
-        let attempt = Attempt { target, error: Some("timed out".to_owned()), node_port_failed: false };
-        let found = connection_findings(&site, &[attempt], &["10.0.0.9/24".parse().unwrap()]);
-        assert!(format!("{found:?}").contains("uses only BGP"), "{found:?}");
-    }
-
-    #[test]
-    fn a_working_port_shows_that_the_path_to_the_node_works() {
-        let (site, ironlb) = site();
-        let attempt = |target: Target| {
-            let error = (target.address.to_string() == "10.0.0.1:443").then(|| "connection refused".to_owned());
-            Attempt { target, error, node_port_failed: false }
-        };
-        let attempts: Vec<Attempt> = connection_targets(&site, &ironlb).0.into_iter().map(attempt).collect();
-        let found = connection_findings(&site, &attempts, &[]);
-        assert_eq!(found.iter().map(|one| one.reason).collect::<Vec<_>>(), [Reason::ServiceUnreachable]);
-    }
-
-    #[test]
-    fn failure_is_an_error_only_if_this_machine_should_reach_the_address() {
-        for (own, other_works, node_port_failed, ranges, wanted) in [
-            ("10.0.0.9/24", false, false, None, Reason::AddressUnreachable),
-            ("10.0.0.9/24", false, true, None, Reason::ServiceUnreachable),
-            ("192.0.2.9/24", true, false, None, Reason::AddressUnreachable),
-            ("192.0.2.9/24", false, true, None, Reason::ConnectionNotVerified),
-            ("10.0.0.9/24", true, false, Some("10.0.0.128/25"), Reason::ConnectionNotVerified),
-            ("10.0.0.9/24", true, false, Some("10.0.0.0/25"), Reason::AddressUnreachable),
-            ("192.0.2.9/24", true, false, Some("192.0.2.0/24"), Reason::ConnectionNotVerified),
-        ] {
-            let (mut site, ironlb) = site();
-            let ranges = ranges.map(|range| [range.parse().unwrap()].into());
-            Arc::make_mut(site.services.values_mut().next().unwrap()).source_ranges = ranges;
-            let attempt = |target: Target| {
-                let works = target.service.name == "far" || target.service.name == "b" && other_works;
-                Attempt { target, error: (!works).then(|| "timed out".to_owned()), node_port_failed }
-            };
-            let attempts: Vec<Attempt> = connection_targets(&site, &ironlb).0.into_iter().map(attempt).collect();
-            let found = connection_findings(&site, &attempts, &[own.parse().unwrap()]);
-            assert_eq!((found[0].object.as_str(), found[0].reason), ("Service n/a", wanted), "{own} {other_works}");
+/// A subnet of this machine in which the node has an address, in the family of `vip`.
+fn shared_subnet(report: &SpeakerReport, own: &[Prefix], vip: IpAddr) -> Option<Prefix> {
+    for address in report.interfaces.iter().flat_map(|interface| &interface.prefixes).map(Prefix::addr) {
+        // The same address on both machines is on two local bridges, such as Docker's.
+        if address.is_ipv4() != vip.is_ipv4() || own.iter().any(|prefix| prefix.addr() == address) {
+            continue;
+        }
+        if let Some(subnet) = subnets(own).find(|subnet| subnet.contains(&address)) {
+            return Some(subnet);
         }
     }
+    None
 }
+
+/// True if a host with these addresses reaches `address` without a router.
+fn is_on_link(prefixes: &[Prefix], address: IpAddr) -> bool {
+    subnets(prefixes).any(|subnet| subnet.contains(&address))
+}
+
+#[cfg(test)]
+mod tests;

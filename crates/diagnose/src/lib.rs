@@ -35,7 +35,7 @@ pub use announcers::{Announcers, BGP_PART};
 pub use bgp::{conf_conditions, peer_conditions, sessions};
 pub use checks::findings;
 pub use condition::{condition, is_own_condition};
-pub use connections::{Attempt, Target, connection_findings, connection_targets};
+pub use connections::{Attempt, Outcome, Target, connection_findings, connection_targets};
 pub use eip::{Capacity, EipProjection, MAX_USED_BYTES, MAX_USED_ENTRIES, project_eips};
 pub use explain::{Explanation, VipReport, explain};
 pub use finding::{Finding, Installation, SessionDetails, SpeakerDetails};

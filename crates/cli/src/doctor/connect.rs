@@ -1,14 +1,13 @@
 //! Opens the connections of the connection test. It sends no data.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::StreamExt;
-use ironlb_diagnose::{Attempt, Finding, Target, connection_findings, connection_targets};
+use ironlb_diagnose::{Attempt, Finding, Outcome, Target, connection_findings, connection_targets};
 use ironlb_model::{Prefix, Snapshot};
-use tokio::net::TcpStream;
 
 use super::findings::Test;
+use super::tcp;
 use crate::facts::Facts;
 
 /// Chosen: Linux sends a SYN again after 1 s and after 3 s, so two lost packets do not fail the test.
@@ -21,12 +20,12 @@ pub(super) async fn test(facts: &Facts) -> (Vec<Finding>, Test) {
     let (mut targets, without_tcp) = connection_targets(&facts.snapshot, &facts.installation);
     let own = own_addresses().await;
     if let Some(place) = place_in_cluster(&facts.snapshot, &own) {
-        return (Vec::new(), Test::Inside { place, example: targets.first().map(|target| target.address) });
+        return (Vec::new(), Test::Inside { place });
     }
     let over_limit = targets.len().saturating_sub(MAX_TARGETS);
     targets.truncate(MAX_TARGETS);
     let attempts: Vec<Attempt> = futures::stream::iter(targets).map(attempt).buffered(AT_ONCE).collect().await;
-    let connected = attempts.iter().filter(|attempt| attempt.error.is_none()).count();
+    let connected = attempts.iter().filter(|attempt| attempt.outcome == Outcome::Works).count();
     let test = Test::Done { tried: attempts.len(), connected, without_tcp, over_limit };
     (connection_findings(&facts.snapshot, &attempts, &own), test)
 }
@@ -47,17 +46,10 @@ fn place_in_cluster(snapshot: &Snapshot, own: &[Prefix]) -> Option<String> {
 }
 
 async fn attempt(target: Target) -> Attempt {
-    let error = connect(target.address).await.err();
-    let node_port_failed = match target.node_port.filter(|_| error.is_some()) {
-        Some(node_port) => connect(node_port).await.is_err(),
-        None => false,
+    let outcome = tcp::open_and_close(target.address, TIMEOUT).await;
+    let node_port = match target.node_port {
+        Some(address) if outcome != Outcome::Works => Some(tcp::open_and_close(address, TIMEOUT).await),
+        _ => None,
     };
-    Attempt { target, error, node_port_failed }
-}
-
-async fn connect(to: SocketAddr) -> Result<(), String> {
-    match tokio::time::timeout(TIMEOUT, TcpStream::connect(to)).await {
-        Ok(connected) => connected.map(drop).map_err(|error| error.kind().to_string()),
-        Err(_) => Err(format!("no answer within {} s", TIMEOUT.as_secs())),
-    }
+    Attempt { target, outcome, node_port }
 }

@@ -1,7 +1,6 @@
 //! Prints findings, grouped by their reason.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 
 use ironlb_diagnose::{Finding, MAX_NAMED, counted};
 use ironlb_model::{Reason, Severity};
@@ -21,7 +20,6 @@ pub(super) enum Test {
     /// The command runs inside the cluster.
     Inside {
         place: String,
-        example: Option<SocketAddr>,
     },
     Done {
         tried: usize,
@@ -33,19 +31,18 @@ pub(super) enum Test {
 
 impl Test {
     fn text(&self) -> String {
-        let untested = "Connections from clients were not tested, so a firewall, Wi-Fi or anti-spoofing on their path would go unnoticed.";
+        let untested = "Connections from clients were not tested, so a problem on their path would go unnoticed.";
         let elsewhere = "Run `kubectl ironlb doctor` on a machine outside the cluster";
         match self {
             Self::Off => format!("{untested} {elsewhere}."),
-            Self::Inside { place, example } => {
-                let or = example.map(|to| format!(", or `nc -vz {} {}`", to.ip(), to.port())).unwrap_or_default();
-                format!("{untested} A test {place} proves nothing. {elsewhere}{or}.")
+            Self::Inside { place } => {
+                format!("{untested} A test {place} proves nothing. {elsewhere}, or send a request from there.")
+            }
+            Self::Done { tried: 0, .. } => {
+                "No connection was tested, because no announced address with a TCP port was found.".to_owned()
             }
             Self::Done { tried, connected, without_tcp, over_limit } => {
-                let mut text = match tried {
-                    0 => "No address was tested.".to_owned(),
-                    _ => format!("This machine connected to {connected} of {}.", counted(*tried, "Service port")),
-                };
+                let mut text = format!("This machine connected to {connected} of {}.", counted(*tried, "Service port"));
                 for (count, what, why) in
                     [(without_tcp, "address", "without a TCP port"), (over_limit, "port", "over the limit of the test")]
                 {

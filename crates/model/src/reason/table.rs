@@ -241,13 +241,16 @@ reasons! {
             "Find the other host by its MAC address, and give it another address. If it is a node, set `ipvs.strictARP: true` for kube-proxy.";
     }
     "The connection test of doctor" {
-        AddressUnreachable: Error, "A connection to the address failed. The problem is probably on the path to the node, or in the node's firewall.",
-            "First check that the speakers run, and fix the other findings. In Layer 2, check for Wi-Fi without promiscuous mode, the anti-spoofing of a hypervisor or cloud, and Dynamic ARP Inspection on a switch. In BGP, check that the router has the route. In both, look for firewall rules that match the address, on the path and on the node.",
+        AddressUnreachable: Error, "A connection to the address failed.",
+            "Start with any errors above. Then check the causes in the message, which begins with the likeliest.",
             "troubleshooting.md#no-client-reaches-the-address";
-        ServiceUnreachable: Error, "A connection to a port of the address failed. The problem is probably behind the announcement.",
-            "Check the `targetPort`, NetworkPolicies, kube-proxy and the network plugin. The firewall of the nodes must allow forwarding: an open port is not enough.",
-            "troubleshooting.md#a-firewall-on-the-nodes";
-        ConnectionNotVerified: Unknown, "A connection failed, but this machine may have no route to the address, or may not be an allowed source.",
-            "Run `ironlb doctor` on a machine where the clients are, or turn the test off with `--no-connect`.";
+        ServiceUnreachable: Error, "Packets seem to reach a node, but no pod accepts the connection.",
+            "Check that the pods listen on the `targetPort`, and that no NetworkPolicy or firewall blocks the port.",
+            "troubleshooting.md#no-client-reaches-the-address";
+        ConnectionNotVerified: Unknown, "A connection got no answer, but this machine may not be meant to reach the address.",
+            "If this machine is a client, check the causes in the message. Otherwise run `ironlb doctor` on a client, or use `--no-connect`.";
+        BgpClientInNodeSubnet: Warning, "A client in the nodes' subnet reaches BGP addresses through the router, but the nodes reply directly.",
+            "Put clients into another subnet. Or turn off ICMP redirects on the router, and let it pass this traffic without state tracking.",
+            "routers.md#clients-in-the-subnet-of-the-nodes";
     }
 }

@@ -1,0 +1,180 @@
+//! The likeliest cause of one failed connection.
+
+use std::net::IpAddr;
+
+use ironlb_model::{Eip, Prefix, Reason, ReportedInterface, Snapshot, SpeakerReport};
+
+use super::{Attempt, Outcome, is_on_link, shared_subnet};
+
+const SECOND_NETWORK: &str = "docs/layer2.md#addresses-on-a-second-network";
+
+/// A failed attempt, and all evidence about it.
+pub(super) struct Failure<'a> {
+    pub(super) snapshot: &'a Snapshot,
+    pub(super) attempt: &'a Attempt,
+    /// All attempts of the test.
+    pub(super) attempts: &'a [Attempt],
+    /// The addresses of this machine.
+    pub(super) own: &'a [Prefix],
+}
+
+impl Failure<'_> {
+    /// The reason, and the causes for the message. The likeliest cause comes first.
+    pub(super) fn diagnose(&self) -> (Reason, String) {
+        match self.attempt.outcome {
+            Outcome::Refused => self.refused(),
+            Outcome::Stalled => (Reason::AddressUnreachable, self.stalled()),
+            _ => self.unanswered(),
+        }
+    }
+
+    fn refused(&self) -> (Reason, String) {
+        if self.attempt.node_port == Some(Outcome::Works) {
+            // The pods accept connections, so something else has refused this one.
+            let cause = "look for a firewall that rejects the address, or for another host that uses it";
+            return (Reason::AddressUnreachable, cause.to_owned());
+        }
+        (Reason::ServiceUnreachable, "probably no process listens on the targetPort".to_owned())
+    }
+
+    /// A firewall that has not seen the SYN-ACK drops all later packets of the client.
+    fn stalled(&self) -> String {
+        let mut reports = self.snapshot.speakers.values();
+        let is_beside_node = reports.any(|report| shared_subnet(report, self.own, self.vip()).is_some());
+        if is_beside_node && !self.is_on_link() {
+            return "the router is probably a stateful firewall, and does not see the replies, because this machine is in the nodes' \
+                    subnet (docs/routers.md#clients-in-the-subnet-of-the-nodes)".to_owned();
+        }
+        if let Some(cause) = self.replies_on_other_interface() {
+            return cause;
+        }
+        "look for a stateful firewall that sees only one direction, or for an overloaded pod".to_owned()
+    }
+
+    fn unanswered(&self) -> (Reason, String) {
+        if !self.is_allowed_source() {
+            return (
+                Reason::ConnectionNotVerified,
+                "check that loadBalancerSourceRanges allows this machine".to_owned(),
+            );
+        }
+        if self.works_on_other_port() {
+            // The announcement and the routes are the same for all ports.
+            if self.attempt.node_port == Some(Outcome::Works) {
+                let cause = "another port of the address works, so look for a firewall rule for this port";
+                return (Reason::AddressUnreachable, cause.to_owned());
+            }
+            return (Reason::ServiceUnreachable, "another port of the address works".to_owned());
+        }
+        let mut causes = self.cause_on_path();
+        if !self.attempt.node_port.as_ref().is_some_and(Outcome::is_answer) {
+            // Firewalls often close the node ports. So the pods are neither suspected first nor ruled out.
+            causes.push_str("; then check NetworkPolicies, and that the nodes' firewall allows forwarding");
+        }
+        if !self.has_route_to_cluster() {
+            return (Reason::ConnectionNotVerified, format!("check the routes to the nodes and back; {causes}"));
+        }
+        (Reason::AddressUnreachable, causes)
+    }
+
+    /// Why packets may not reach the node, or replies may not come back.
+    fn cause_on_path(&self) -> String {
+        if let Some(node) = self.snapshot.node_with(self.vip(), self.eip(), false) {
+            return format!("node {} has the address itself, so look for a firewall rule that matches it", node.name);
+        }
+        if self.is_on_link() && self.eip().is_some_and(|eip| !eip.in_layer2()) {
+            return "this machine is in the address's subnet and needs Layer 2, but the Eip uses only BGP".to_owned();
+        }
+        if self.uses_bgp() {
+            return "check that the router has accepted the BGP route, that this machine uses that router, and that no firewall drops \
+                    the address".to_owned();
+        }
+        if let Some((report, interface)) = self.owner()
+            && !is_on_link(&interface.prefixes, self.vip())
+        {
+            return format!(
+                "the address is in no subnet of {} on node {}, so correct the Eip or add routes ({SECOND_NETWORK})",
+                interface.name, report.node
+            );
+        }
+        if let Some(cause) = self.replies_on_other_interface() {
+            return cause;
+        }
+        "look for a firewall rule that matches the address, or for a filter on the LAN: a hypervisor's anti-spoofing, Wi-Fi or ARP inspection".to_owned()
+    }
+
+    /// The cause if this machine is behind a router, and the Layer 2 owner has its default route on another interface.
+    fn replies_on_other_interface(&self) -> Option<String> {
+        if self.is_on_link() || self.uses_bgp() {
+            return None;
+        }
+        let (report, interface) = self.owner()?;
+        let gateways: Vec<IpAddr> =
+            report.gateways.iter().copied().filter(|gateway| gateway.is_ipv4() == self.vip().is_ipv4()).collect();
+        if gateways.iter().any(|gateway| is_on_link(&interface.prefixes, *gateway)) {
+            return None;
+        }
+        // A gateway in no subnet, such as a link-local one, may be on any interface.
+        let gateway = *gateways.first()?;
+        let other = report.interfaces.iter().find(|other| is_on_link(&other.prefixes, gateway))?;
+        Some(format!(
+            "node {} has the address on {} and its default route on {}, so replies probably take another path, and a firewall or \
+             rp_filter drops the connection ({SECOND_NETWORK})",
+            report.node, interface.name, other.name
+        ))
+    }
+
+    /// True if this machine is on the subnet of the address, or got an answer from the node or from another address of the Eip.
+    fn has_route_to_cluster(&self) -> bool {
+        let target = &self.attempt.target;
+        let node = target.node_port.map(|port| port.ip());
+        for other in self.attempts {
+            let is_same_node = other.target.node_port.map(|port| port.ip()) == node;
+            if is_same_node && other.node_port.as_ref().is_some_and(Outcome::is_answer) {
+                return true;
+            }
+            let is_same_eip = target.eip.is_some() && other.target.eip == target.eip;
+            if is_same_eip && other.target.address.is_ipv4() == target.address.is_ipv4() && other.outcome.is_answer() {
+                return true;
+            }
+        }
+        self.is_on_link()
+    }
+
+    /// True if `loadBalancerSourceRanges` certainly allows this machine. Behind a router, the source may be that of a NAT gateway.
+    fn is_allowed_source(&self) -> bool {
+        let service = self.snapshot.services.get(&self.attempt.target.service);
+        let Some(ranges) = service.and_then(|service| service.source_ranges.as_deref()) else { return true };
+        let mut sources = self.own.iter().filter(|own| is_on_link(&[**own], self.vip()));
+        sources.any(|own| ranges.iter().any(|range| range.contains(&own.addr())))
+    }
+
+    fn works_on_other_port(&self) -> bool {
+        self.attempts.iter().any(|other| other.outcome == Outcome::Works && other.target.address.ip() == self.vip())
+    }
+
+    /// True if the packets of this machine follow a BGP route.
+    fn uses_bgp(&self) -> bool {
+        !self.is_on_link() && self.eip().is_some_and(Eip::in_bgp)
+    }
+
+    fn is_on_link(&self) -> bool {
+        is_on_link(self.own, self.vip())
+    }
+
+    /// The report of the Layer 2 owner, and the interface on which it answers.
+    fn owner(&self) -> Option<(&SpeakerReport, &ReportedInterface)> {
+        let report =
+            self.snapshot.speakers.values().find(|report| report.ready && report.owned.contains_key(&self.vip()))?;
+        let name = report.owned.get(&self.vip())?;
+        Some((report, report.interfaces.iter().find(|interface| interface.name == *name)?))
+    }
+
+    fn eip(&self) -> Option<&Eip> {
+        self.snapshot.eips.get(self.attempt.target.eip.as_ref()?).map(AsRef::as_ref)
+    }
+
+    fn vip(&self) -> IpAddr {
+        self.attempt.target.address.ip()
+    }
+}

@@ -1,0 +1,153 @@
+use std::sync::Arc;
+
+use ironlb_model::Reason::{AddressUnreachable, ConnectionNotVerified, ServiceUnreachable};
+use ironlb_model::{Announcement, ReportedInterface, ServiceDetails};
+
+use super::Outcome::{Refused, Stalled, Works};
+use super::*;
+use crate::testing::*;
+
+/// Node n1 answers for all addresses but 10.0.0.4. Service `udp` has no TCP port.
+fn site() -> (Snapshot, Installation) {
+    let held = [("a", "10.0.0.1"), ("b", "10.0.0.2"), ("udp", "10.0.0.3"), ("silent", "10.0.0.4"), ("far", "10.0.1.1")];
+    let services = held.map(|(name, vip)| service(&format!("n/{name}")).holds(&[vip]));
+    let mut site = snapshot(&[eip("lan", "10.0.0.0/28"), eip("other", "10.0.1.0/28")], &services);
+    add_speaker(&mut site, "n1", &["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.1.1"].map(|vip| (vip, "eth0")), &[]);
+    Arc::make_mut(site.nodes.values_mut().next().unwrap()).addresses = ips(&["fd00::1", "192.0.2.1"]);
+    let details =
+        Arc::new(ServiceDetails { tcp_ports: vec![(80, Some(30080)), (443, None)], ..ServiceDetails::default() });
+    let services =
+        site.services.keys().filter(|id| id.name != "udp").map(|id| (id.clone(), Arc::clone(&details))).collect();
+    (site, Installation { services, ..Installation::default() })
+}
+
+#[test]
+fn each_tcp_port_is_a_target_and_the_first_targets_cover_all_eips_and_addresses() {
+    let (site, ironlb) = site();
+    let (targets, without_tcp) = connection_targets(&site, &ironlb);
+    let addresses: Vec<String> = targets.iter().map(|target| target.address.to_string()).collect();
+    assert_eq!(addresses.join(" "), "10.0.0.1:80 10.0.1.1:80 10.0.0.2:80 10.0.1.1:443 10.0.0.1:443 10.0.0.2:443");
+    assert_eq!((targets[0].node_port, without_tcp), ("192.0.2.1:30080".parse().ok(), 1));
+}
+
+#[test]
+fn the_address_of_an_expired_speaker_is_no_target() {
+    let (mut site, ironlb) = site();
+    Arc::make_mut(site.speakers.values_mut().next().unwrap()).ready = false;
+    assert_eq!(connection_targets(&site, &ironlb).0, []);
+}
+
+const SILENT: Outcome = Outcome::NoAnswer(String::new());
+
+/// Clients: in the subnet of the addresses, in that of the node's InternalIP, and behind a router.
+const ON_LINK: &str = "10.0.0.9/24";
+const BESIDE_NODE: &str = "192.0.2.9/24";
+const FAR: &str = "198.51.100.9/24";
+
+/// The site with these addresses on `eth0`, `eth1` and so on, and this default gateway.
+fn network(prefixes: &[&str], gateway: &str) -> Snapshot {
+    let mut site = site().0;
+    let report = Arc::make_mut(site.speakers.values_mut().next().unwrap());
+    report.gateways = [ip(gateway)].into();
+    report.interfaces.clear();
+    for (number, prefix) in prefixes.iter().enumerate() {
+        let (name, prefixes) = (format!("eth{number}").as_str().into(), vec![prefix.parse().unwrap()]);
+        report.interfaces.push(ReportedInterface { name, alternative_names: Vec::new(), up: true, prefixes });
+    }
+    site
+}
+
+fn bgp_site() -> Snapshot {
+    let mut site = network(&["192.0.2.1/24", "172.17.0.1/16", "fd00::1/64"], "192.0.2.254");
+    Arc::make_mut(site.eips.values_mut().next().unwrap()).announcement = Announcement::Bgp;
+    let report = Arc::make_mut(site.speakers.values_mut().next().unwrap());
+    report.owned.clear();
+    report.bgp.advertised = [ip("10.0.0.1")].into();
+    site
+}
+
+fn attempt(address: &str, outcome: Outcome, node_port: Option<Outcome>) -> Attempt {
+    let (site, ironlb) = site();
+    let target =
+        connection_targets(&site, &ironlb).0.into_iter().find(|one| one.address.to_string() == address).unwrap();
+    Attempt { target, outcome, node_port }
+}
+
+#[test]
+fn cause_fits_the_protocol_and_the_evidence() {
+    let lan = network(&["10.0.0.200/24", "192.0.2.1/24"], "10.0.0.254");
+    let vlan = network(&["10.0.0.200/24", "192.0.2.1/24"], "192.0.2.254");
+    let outside = network(&["192.0.2.1/24"], "192.0.2.254");
+    let bgp = bgp_site();
+    for (site, own, outcome, node_port, reason, cause) in [
+        // Each answer proves a route.
+        (&lan, FAR, Refused, Refused, ServiceUnreachable, "targetPort"),
+        (&lan, FAR, Refused, SILENT, ServiceUnreachable, "targetPort"),
+        (&lan, FAR, Refused, Works, AddressUnreachable, "another host"),
+        (&lan, FAR, SILENT, Refused, AddressUnreachable, "Wi-Fi"),
+        (&lan, FAR, SILENT, SILENT, ConnectionNotVerified, "Wi-Fi"),
+        (&bgp, FAR, SILENT, Works, AddressUnreachable, "BGP route"),
+        // A silent node port says nothing about the pods.
+        (&lan, ON_LINK, SILENT, SILENT, AddressUnreachable, "Wi-Fi"),
+        (&bgp, ON_LINK, SILENT, SILENT, AddressUnreachable, "only BGP"),
+        // The paths of requests and replies.
+        (&vlan, FAR, SILENT, Works, AddressUnreachable, "default route on eth1"),
+        (&vlan, FAR, Stalled, Works, AddressUnreachable, "default route on eth1"),
+        (&vlan, ON_LINK, SILENT, Works, AddressUnreachable, "Wi-Fi"),
+        (&outside, BESIDE_NODE, SILENT, Works, AddressUnreachable, "no subnet"),
+        (&bgp, BESIDE_NODE, Stalled, Works, AddressUnreachable, "routers.md"),
+        (&bgp, FAR, Stalled, SILENT, AddressUnreachable, "one direction"),
+    ] {
+        let attempts = [attempt("10.0.0.1:80", outcome, Some(node_port))];
+        let found = connection_findings(site, &attempts, &[own.parse().unwrap()]).remove(0);
+        assert!(found.reason == reason && found.message.contains(cause), "{own}, {cause}: {found:?}");
+        let text = format!("{} {}", found.message, reason.fix());
+        for suspect in ["Wi-Fi", "targetPort"] {
+            assert_eq!(text.contains(suspect), cause == suspect, "{own}: {text}");
+        }
+    }
+}
+
+#[test]
+fn other_attempts_are_evidence() {
+    for (other, wanted) in [
+        (attempt("10.0.0.1:443", Works, None), ServiceUnreachable),
+        (attempt("10.0.0.2:80", Works, None), AddressUnreachable),
+        (attempt("10.0.0.2:443", Refused, None), AddressUnreachable),
+        (attempt("10.0.1.1:80", SILENT, Some(Works)), AddressUnreachable),
+        // Another Eip may be for other clients.
+        (attempt("10.0.1.1:80", Works, None), ConnectionNotVerified),
+    ] {
+        let attempts = [attempt("10.0.0.1:80", SILENT, Some(SILENT)), other];
+        assert_eq!(connection_findings(&site().0, &attempts, &[])[0].reason, wanted, "{attempts:?}");
+    }
+}
+
+#[test]
+fn silence_is_no_error_if_source_ranges_may_exclude_this_machine() {
+    for (own, range, wanted) in [
+        (ON_LINK, "10.0.0.128/25", ConnectionNotVerified),
+        (ON_LINK, "10.0.0.0/25", AddressUnreachable),
+        (BESIDE_NODE, "192.0.2.0/24", ConnectionNotVerified),
+    ] {
+        let mut site = site().0;
+        Arc::make_mut(site.services.values_mut().next().unwrap()).source_ranges = Some([range.parse().unwrap()].into());
+        let found = connection_findings(&site, &[attempt("10.0.0.1:80", SILENT, Some(Works))], &[own.parse().unwrap()]);
+        assert_eq!(found[0].reason, wanted, "{own} {range}");
+    }
+}
+
+#[test]
+fn only_a_bgp_client_in_the_subnet_of_the_nodes_is_warned() {
+    let (bgp, layer2) = (bgp_site(), network(&["192.0.2.1/24"], "192.0.2.254"));
+    for (site, own, wanted) in [
+        (&bgp, BESIDE_NODE, Some(Reason::BgpClientInNodeSubnet)),
+        (&bgp, FAR, None),
+        (&bgp, "172.17.0.1/16", None),
+        (&bgp, "fd00::9/64", None),
+        (&layer2, BESIDE_NODE, None),
+    ] {
+        let found = connection_findings(site, &[], &[own.parse().unwrap()]);
+        assert_eq!(found.first().map(|one| one.reason), wanted, "{own}");
+    }
+}
