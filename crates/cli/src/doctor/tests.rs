@@ -560,3 +560,12 @@ fn finalizer_is_a_finding_only_while_it_blocks_a_deletion() {
         assert_eq!(names(&facts), want);
     }
 }
+
+#[test]
+fn short_hold_time_ends_the_warning_about_bfd() {
+    for (seconds, want) in [("9", ""), ("10", "Warning BfdDisabled")] {
+        let mut patch = with_session(&json!({"bfd": null}));
+        patch["BgpPeer leaf"] = json!({"spec": {"timers": {"config": {"holdTime": seconds}}}});
+        assert_eq!(names(&facts(&patch)), want, "{seconds}");
+    }
+}

@@ -6,6 +6,9 @@ use ironlb_model::{Distance, Neighbor, ObjectRef, Part, Peering, Reason, Snapsho
 use crate::bgp::{conf_conditions, peer_conditions};
 use crate::finding::{Findings, Installation, SessionDetails};
 
+/// Up to this hold time, the user has done what a router without BFD allows. It is the hold time of FRR's profile `datacenter`.
+const SHORT_HOLD_SECONDS: u64 = 9;
+
 /// Words in the error of a session, in lower case, and the likely fix. The first match counts.
 const HINTS: [(&str, &str); 6] = [
     ("speaker has exited", "wait for the next speaker pod on this node"),
@@ -94,7 +97,9 @@ fn session(
     if !session.has_graceful_restart {
         found.add(Reason::GracefulRestartDisabled, &object, "");
     }
-    if !session.has_bfd {
+    let has_short_hold_time =
+        peering.is_some_and(|peering| (1..=SHORT_HOLD_SECONDS).contains(&peering.timers.hold_time.as_secs()));
+    if !session.has_bfd && !has_short_hold_time {
         let cost = peering.map(|peering| match peering.timers.hold_time.as_secs() {
             0 => "the hold time is 0, so it never ends".to_owned(),
             seconds => format!("up to {seconds} s, and with BFD less than a second"),

@@ -160,7 +160,7 @@ reasons! {
         BgpEipInNodeSubnet: Warning, "The Eip uses only BGP and is in the subnet of the nodes. Clients in this subnet send ARP or NDP requests, and no node answers.",
             "Set `spec.protocol: layer2` and `spec.alsoBgp: true`, or use a range outside the subnet.", "troubleshooting.md#a-bgp-pool-in-the-subnet-of-the-nodes";
         BfdDisabled: Warning, "Without BFD, a router sends connections to a dead node until the hold time ends.",
-            "Set `spec.bfd.enabled: true` in the BgpPeer, and enable BFD on the router. Or lower `spec.timers.config.holdTime`.";
+            "Set `spec.bfd.enabled: true` in the BgpPeer, and enable BFD on the router. Or lower `spec.timers.config.holdTime` to 9 seconds.";
         GracefulRestartDisabled: Warning, "Without graceful restart, each restart of a speaker changes the routes, and open connections can break.",
             "Set `spec.gracefulRestart.enabled: true` in the BgpConf or the BgpPeer, and enable graceful restart on the router.";
         BgpPeerDisabled: Warning, "The BgpPeer is administratively down.", "After the maintenance, remove `spec.conf.adminDown`.";
@@ -219,7 +219,7 @@ reasons! {
         SharingNotAllowed: Warning, "Two Services keep sharing an address, although a new Service could not join them.",
             "Request the address on both Services and allow it in `spec.sharing` of the Eip, or request another address.", "eip.md#sharing-an-address";
         RequestIgnored: Warning, "The Service keeps its address, although one of its fields requests something else.",
-            "Correct or remove the field that the message names. To move the Service, remove the annotation and then set it again.", "eip.md#annotations-of-metallb-cilium-and-kube-vip";
+            "Correct or remove the field as the message says.", "eip.md";
         ConflictingRequests: Warning, "OpenELB 0.5 gave the address in `spec.loadBalancerIP`, and the annotation requests another one.",
             "Remove one of the two requests.", "migration-from-openelb.md#4-verify-the-migration";
     }

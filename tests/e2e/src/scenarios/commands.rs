@@ -38,15 +38,10 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let sessions = exec(ns, "bgp", 0).await?;
     ensure!(sessions.matches("ESTABLISHED").count() == site.nodes().len() * site.routers().len(), "{sessions}");
     let advice = exec(ns, "doctor", 0).await?;
+    ensure!(!advice.contains("BfdDisabled"), "the hold time is short: {advice}");
     contains(
         &advice,
-        &[
-            "WARNING BfdDisabled",
-            "up to 9 s",
-            "A test in a pod proves nothing",
-            "WARNING GracefulRestartDisabled",
-            "WARNING AffinityBehindEcmp",
-        ],
+        &["A test in a pod proves nothing", "WARNING GracefulRestartDisabled", "WARNING AffinityBehindEcmp"],
     )?;
     ensure!(!advice.contains('\u{1b}'), "colour without a terminal: {advice:?}");
     let on_terminal = format!(
