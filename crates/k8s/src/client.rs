@@ -1,18 +1,24 @@
 //! Connections to the API server.
 
+mod kubeconfig;
+mod proxy;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
+use http::Uri;
 use hyper_timeout::TimeoutConnector;
-use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
+use hyper_util::client::legacy::connect::{Connect, Connection, HttpConnector};
+use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::TokioExecutor;
-use kube::client::{Body, ClientBuilder, ConfigExt};
-use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::client::middleware::AuthLayer;
+use kube::client::{Body, ConfigExt};
+use kube::config::{InClusterError, KubeconfigError};
 use kube::core::Status;
 use kube::runtime::watcher;
 use kube::{Client, Config};
-use tower::util::{MapFutureLayer, MapResponseLayer};
-use tower::{BoxError, ServiceBuilder};
+use tower::{BoxError, Service, ServiceBuilder};
 
 use crate::counters::Requests;
 use crate::throttle::Throttle;
@@ -43,10 +49,15 @@ pub struct Source {
 /// Why there is no client. Only the operator can correct this.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    #[error("cannot use the kubeconfig {path}")]
-    Kubeconfig { path: String, source: kube::config::KubeconfigError },
-    #[error("found neither a kubeconfig nor a pod's service account")]
-    NoCredentials(#[source] kube::config::InferConfigError),
+    #[error("cannot use the kubeconfig: {0}")]
+    Kubeconfig(KubeconfigError),
+    #[error("found neither a kubeconfig ({kubeconfig}) nor a pod's service account ({in_pod})")]
+    NoCredentials { kubeconfig: KubeconfigError, in_pod: Box<InClusterError> },
+    /// Without the URL, because it may contain a password.
+    #[error(
+        "{setting} is invalid: use an http, https or socks5 URL, and percent-encode special characters in its password"
+    )]
+    Proxy { setting: &'static str },
     #[error("the credentials for the API server cannot be used")]
     Unusable(#[source] kube::Error),
 }
@@ -141,7 +152,7 @@ pub struct Clients {
     pub lease: Client,
     /// The pause that the API server requested from the ordinary client.
     pub throttle: Throttle,
-    /// The address of the API server, for logs.
+    /// The address of the API server and of its proxy, for logs and messages.
     pub server: String,
     pub(crate) requests: Requests,
 }
@@ -155,66 +166,91 @@ impl std::fmt::Debug for Clients {
 impl Clients {
     /// Finds the credentials and creates the clients. Sends no request.
     pub async fn connect(source: &Source) -> Result<Self, ConnectError> {
-        Self::from_config(find(source).await?)
+        let (config, proxy) = kubeconfig::find(source)?;
+        let clients = match proxy {
+            Some(proxy) => Self::through_proxy(config, &proxy),
+            None => Self::over(config, tcp_connector()),
+        };
+        clients.map_err(ConnectError::Unusable)
     }
 
-    /// Creates the clients from a configuration.
-    pub fn from_config(config: Config) -> Result<Self, ConnectError> {
-        let server = config.cluster_url.to_string();
-        let (throttle, requests) = (Throttle::default(), Requests::default());
-        let client = |config, throttle| new_client(config, throttle, requests.clone()).map_err(ConnectError::Unusable);
-        let ordinary = client(without_retries(config.clone()), throttle.clone())?;
-        // The election waits after a 429 by its own rule.
-        let lease = client(with_short_timeouts(config), Throttle::default())?;
-        Ok(Self { ordinary, lease, throttle, server, requests })
-    }
-}
-
-async fn find(source: &Source) -> Result<Config, ConnectError> {
-    let options = KubeConfigOptions { context: source.context.clone(), ..KubeConfigOptions::default() };
-    match &source.kubeconfig {
-        Some(path) => {
-            let failed = |source| ConnectError::Kubeconfig { path: path.display().to_string(), source };
-            let read = Kubeconfig::read_from(path).map_err(failed)?;
-            Config::from_custom_kubeconfig(read, &options).await.map_err(failed)
+    fn through_proxy(config: Config, proxy: &Intercept) -> kube::Result<Self> {
+        let server = format!("{} (through the proxy {})", config.cluster_url, proxy.uri());
+        if let Some(address) = proxy::socks_address(proxy) {
+            let mut socks = SocksV5::new(address, tcp_connector());
+            if let Some((user, password)) = proxy.raw_auth() {
+                socks = socks.with_auth(user.to_owned(), password.to_owned());
+            }
+            return Ok(Self { server, ..Self::over(config, socks)? });
         }
-        None if source.context.is_some() => Config::from_kubeconfig(&options)
-            .await
-            .map_err(|source| ConnectError::Kubeconfig { path: "of this user".to_owned(), source }),
-        None => Config::infer().await.map_err(ConnectError::NoCredentials),
+        // Like kubectl, check an HTTPS proxy with the certificate authority of the kubeconfig. The exec plugin must not run for this.
+        let mut for_proxy = config.clone();
+        for_proxy.auth_info.exec = None;
+        let mut tunnel =
+            Tunnel::new(proxy.uri().clone(), for_proxy.rustls_https_connector_with_connector(tcp_connector())?);
+        if let Some(credentials) = proxy.basic_auth() {
+            tunnel = tunnel.with_auth(credentials.clone());
+        }
+        Ok(Self { server, ..Self::over(config, tunnel)? })
+    }
+
+    /// Creates both clients. `transport` opens the connections below TLS.
+    fn over<T>(mut config: Config, transport: T) -> kube::Result<Self>
+    where
+        T: Service<Uri> + Clone + Send + Sync + 'static,
+        T::Response: Connection + hyper::rt::Read + hyper::rt::Write + Send + Unpin + 'static,
+        T::Future: Send + 'static,
+        T::Error: Into<BoxError>,
+    {
+        let auth = config.auth_layer()?;
+        if auth.is_some() {
+            // kube would run the exec plugin again to look for a certificate. A plugin may ask for a password each time.
+            config.auth_info.exec = None;
+        }
+        let mut connector = TimeoutConnector::new(config.rustls_https_connector_with_connector(transport)?);
+        connector.set_connect_timeout(Some(REQUEST_TIMEOUT));
+        connector.set_write_timeout(config.write_timeout);
+        let (throttle, requests) = (Throttle::default(), Requests::default());
+        let ordinary = new_client(&config, auth.as_ref(), connector.clone(), throttle.clone(), requests.clone())?;
+
+        connector.set_read_timeout(Some(REQUEST_TIMEOUT));
+        connector.set_write_timeout(Some(REQUEST_TIMEOUT));
+        // Without this, the idle time before a request counts for the read timeout of its answer.
+        connector.set_reset_reader_on_write(true);
+        // The election waits after a 429 by its own rule.
+        let lease = new_client(&config, auth.as_ref(), connector, Throttle::default(), requests.clone())?;
+        Ok(Self { ordinary, lease, throttle, server: config.cluster_url.to_string(), requests })
     }
 }
 
-/// Creates a client with the layers of kube and one more time limit. If the API server does not acknowledge data within
-/// [`REQUEST_TIMEOUT`], TCP drops the data and the connection.
-///
-/// Without this limit, the kernel retransmits such data for minutes, even after the request of ironlb has timed out. A leader without a
-/// network connection could then write after another leader has started.
-fn new_client(config: Config, throttle: Throttle, requests: Requests) -> kube::Result<Client> {
-    if config.proxy_url.is_some() {
-        // A proxy can hold data for any time, so the limit would not help. kube reports which proxies it supports.
-        let counted = MapFutureLayer::new(move |request| requests.clone().count(request));
-        let client = ClientBuilder::try_from(config)?.with_layer(&counted);
-        return Ok(client.with_layer(&MapResponseLayer::new(utf8::valid)).build());
-    }
+fn tcp_connector() -> HttpConnector {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
+    // Without this limit, the kernel retransmits data for minutes, even after the request of ironlb has timed out. A leader without a
+    // network connection could then write after another leader has started.
+    #[cfg(target_os = "linux")]
     tcp.set_tcp_user_timeout(Some(REQUEST_TIMEOUT));
     // A watch sends nothing, so it would not notice that packets are dropped or that the address of its node has changed.
     tcp.set_keepalive(Some(KEEP_ALIVE.0));
     tcp.set_keepalive_interval(Some(KEEP_ALIVE.1));
-    let mut connector = TimeoutConnector::new(config.rustls_https_connector_with_connector(tcp)?);
-    connector.set_connect_timeout(config.connect_timeout);
-    connector.set_read_timeout(config.read_timeout);
-    connector.set_write_timeout(config.write_timeout);
-    connector.set_reset_reader_on_write(config.reset_reader_on_write);
+    tcp
+}
+
+/// Creates a client with the layers of kube, but without its retries. The caller must see each failure at once.
+fn new_client(
+    config: &Config,
+    auth: Option<&AuthLayer>,
+    connector: impl Connect + Clone + Send + Sync + 'static,
+    throttle: Throttle,
+    requests: Requests,
+) -> kube::Result<Client> {
     let client: hyper_util::client::legacy::Client<_, Body> =
         hyper_util::client::legacy::Client::builder(TokioExecutor::new())
             .http1_max_buf_size(READ_BUFFER)
             .build(connector);
     let stack = ServiceBuilder::new()
         .layer(config.base_uri_layer())
-        .option_layer(config.auth_layer()?)
+        .option_layer(auth)
         .layer(config.extra_headers_layer()?)
         .map_response(move |answer| {
             throttle.read_pause(&answer);
@@ -223,21 +259,5 @@ fn new_client(config: Config, throttle: Throttle, requests: Requests) -> kube::R
         .map_err(BoxError::from)
         .map_future(move |request| requests.clone().count(request))
         .service(client);
-    Ok(Client::new(stack, config.default_namespace))
-}
-
-/// kube would retry 15 times, with pauses of up to 1000 s. The caller must see each failure at once.
-fn without_retries(mut config: Config) -> Config {
-    config.default_retry = false;
-    config.connect_timeout = Some(REQUEST_TIMEOUT);
-    config
-}
-
-fn with_short_timeouts(config: Config) -> Config {
-    let mut config = without_retries(config);
-    config.read_timeout = Some(REQUEST_TIMEOUT);
-    config.write_timeout = Some(REQUEST_TIMEOUT);
-    // Without this, the idle time before a request counts for the read timeout of its answer.
-    config.reset_reader_on_write = true;
-    config
+    Ok(Client::new(stack, &config.default_namespace))
 }

@@ -1,0 +1,62 @@
+//! The binary with the environment of a workstation. A socket on the loopback interface takes the place of the proxy or the API server.
+#![expect(clippy::unwrap_used, reason = "a failed step is a failed test")]
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::net::{SocketAddr, TcpListener};
+use std::process::Command;
+use std::sync::mpsc::{Receiver, channel};
+
+use serde_json::{Value, json};
+
+/// Reports the head of the first request in lower case, and closes its connection.
+fn listen() -> (SocketAddr, Receiver<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let (sender, receiver) = channel();
+    std::thread::spawn(move || {
+        let (stream, _) = listener.accept().unwrap();
+        let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+        let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+        sender.send(head.join("\n").to_lowercase()).unwrap();
+    });
+    (address, receiver)
+}
+
+/// Runs a command that ends at its first failed request. Returns its standard error.
+fn run(server: &str, user: &Value, variables: &[(&str, &str)]) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    let kubeconfig = json!({
+        "current-context": "here",
+        "contexts": [{"name": "here", "context": {"cluster": "here", "user": "me"}}],
+        "clusters": [{"name": "here", "cluster": {"server": server, "certificate-authority": "/dev/null", "insecure-skip-tls-verify": true}}],
+        "users": [{"name": "me", "user": user}],
+    });
+    fs::write(directory.path().join("config"), kubeconfig.to_string()).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ironlb"));
+    command.args(["crds", "apply"]).current_dir(&directory);
+    command.env_clear().env("KUBECONFIG", "missing:config").envs(variables.iter().copied());
+    String::from_utf8(command.output().unwrap().stderr).unwrap()
+}
+
+#[test]
+fn command_uses_the_proxy_and_names_it_without_its_password() {
+    let (proxy, requests) = listen();
+    let url = format!("me:secret@{proxy}");
+    let error = run("https://api.invalid:6443", &json!({}), &[("https_proxy", &url), ("NO_PROXY", ",other,")]);
+    assert!(error.contains(&proxy.to_string()) && !error.contains("secret"), "{error}");
+    let head = requests.recv().unwrap();
+    assert!(head.starts_with("connect api.invalid:6443 ") && head.contains("proxy-authorization: basic "), "{head}");
+}
+
+#[test]
+fn exec_plugin_runs_once_and_its_token_is_sent() {
+    let (server, requests) = listen();
+    let script = r#"echo Password: >&2; echo '{"status": {"token": "from-plugin"}}'"#;
+    let user = json!({"exec": {"command": "/bin/sh", "args": ["-c", script]}});
+    let error = run(&format!("http://{server}"), &user, &[]);
+    assert_eq!(error.matches("Password:").count(), 1, "{error}");
+    assert!(error.contains(&server.to_string()), "{error}");
+    let head = requests.recv().unwrap();
+    assert!(head.contains("authorization: bearer from-plugin"), "{head}");
+}
