@@ -27,9 +27,22 @@ const OUT_OF_DESCRIPTORS: Duration = Duration::from_millis(200);
 
 /// The listening sockets: one for each address. "All addresses" means one for each family. So a failure of one affects no other.
 pub(crate) fn sockets_of(listener: &crate::Listener) -> Vec<SocketAddr> {
-    let all = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
-    let addresses = if listener.addresses.is_empty() { &all[..] } else { &listener.addresses };
-    addresses.iter().map(|address| SocketAddr::new(*address, listener.port)).collect()
+    let mut addresses = listener.addresses.clone();
+    if addresses.is_empty() {
+        addresses.push(Ipv4Addr::UNSPECIFIED.into());
+        if kernel_has_ipv6() {
+            addresses.push(Ipv6Addr::UNSPECIFIED.into());
+        }
+    }
+    addresses.into_iter().map(|address| SocketAddr::new(address, listener.port)).collect()
+}
+
+/// True if the kernel has IPv6 sockets. It has none after a boot with `ipv6.disable=1`.
+fn kernel_has_ipv6() -> bool {
+    match Socket::new(Domain::IPV6, Type::STREAM, None) {
+        Ok(_) => true,
+        Err(error) => error.raw_os_error() != Some(libc::EAFNOSUPPORT),
+    }
 }
 
 pub(crate) async fn listen(
@@ -67,6 +80,9 @@ fn describe(error: &io::Error, address: SocketAddr) -> String {
         ErrorKind::AddrInUse => format!("another process on this node listens on {address}"),
         ErrorKind::AddrNotAvailable => format!("this node does not have the address {}", address.ip()),
         ErrorKind::PermissionDenied => format!("no permission to listen on port {}", address.port()),
+        _ if error.raw_os_error() == Some(libc::EAFNOSUPPORT) => {
+            format!("this node has no IPv6: remove {} from spec.listenAddresses", address.ip())
+        }
         _ => format!("cannot listen on {address}: {error}"),
     }
 }
@@ -156,4 +172,22 @@ fn set_keys(listener: &TcpListener, is_v6: bool, set: &Keys, wanted: &Keys) -> K
         }
     }
     Arc::new(now)
+}
+
+#[cfg(test)]
+#[path = "../../telemetry/tests/admin/without_ipv6.rs"]
+mod without_ipv6;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_default_socket_opens_on_a_node_without_ipv6() {
+        without_ipv6::run(async {
+            let sockets = sockets_of(&crate::Listener { port: 0, addresses: Vec::new() });
+            assert_eq!(sockets, [SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0))]);
+            open(sockets[0]).unwrap();
+        });
+    }
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::future::{IntoFuture, poll_fn};
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::task::Poll;
@@ -17,7 +17,7 @@ use axum::routing::get;
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
-use tokio::net::{TcpListener, UnixListener};
+use tokio::net::{TcpListener, TcpSocket, UnixListener};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -29,6 +29,9 @@ const FINISH: Duration = Duration::from_secs(2);
 /// The TCP port holds at most this many connections. Chosen: more than a site has scrapers, and few of the 1,024 files that a process may
 /// open by default.
 pub const MAX_CONNECTIONS: usize = 32;
+
+/// Connections that the kernel queues before they are accepted. The value is that of `TcpListener::bind`.
+const BACKLOG: u32 = 128;
 
 /// A connection to the TCP port ends after this time. It is the default `scrape_timeout` of Prometheus.
 const CONNECTION_TIME: Duration = Duration::from_secs(10);
@@ -67,7 +70,7 @@ enum Listener {
 impl AdminServer {
     /// Must be called inside a tokio runtime.
     pub async fn bind_tcp(address: SocketAddr) -> Result<Self, BindError> {
-        let listener = TcpListener::bind(address).await.map_err(|source| BindError::Tcp { address, source })?;
+        let listener = listen(address).await.map_err(|source| BindError::Tcp { address, source })?;
         Ok(Self { listener: Listener::Tcp(listener) })
     }
 
@@ -108,6 +111,25 @@ impl AdminServer {
             }
         }
     }
+}
+
+/// As in Go, `[::]` means all addresses of the families that the kernel has.
+async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    if address.ip() != Ipv6Addr::UNSPECIFIED {
+        return TcpListener::bind(address).await;
+    }
+    let socket = match TcpSocket::new_v6() {
+        // The kernel was booted with `ipv6.disable=1`.
+        Err(error) if error.raw_os_error() == Some(libc::EAFNOSUPPORT) => {
+            return TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await;
+        }
+        opened => opened?,
+    };
+    // The sysctl `net.ipv6.bindv6only` would keep IPv4 clients out.
+    socket2::SockRef::from(&socket).set_only_v6(false)?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
 }
 
 fn is_socket(path: &Path) -> bool {

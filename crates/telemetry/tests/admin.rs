@@ -1,6 +1,9 @@
 //! Tests of the admin server with its users: the kubelet's exec probe, Prometheus, and a second process on the node.
 #![expect(clippy::unwrap_used, reason = "a failed step is a failed test")]
 
+#[path = "admin/without_ipv6.rs"]
+mod without_ipv6;
+
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -240,4 +243,17 @@ async fn waiting_for_the_port_ends_with_the_process() {
     let waiting = serve_when_free(address, Duration::from_secs(3600), router(&Readiness::new()), shutdown.clone());
     shutdown.cancel();
     waiting.await;
+}
+
+async fn ipv4_client_reads_metrics() {
+    let server = AdminServer::bind_tcp("[::]:0".parse().unwrap()).await.unwrap();
+    let address = SocketAddr::from(([127, 0, 0, 1], server.local_addr().unwrap().port()));
+    let _serving = start(server, &Readiness::new());
+    assert!(fetched(address, "/metrics").await.starts_with("HTTP/1.1 200"));
+}
+
+#[tokio::test]
+async fn default_address_serves_ipv4_with_and_without_ipv6() {
+    ipv4_client_reads_metrics().await;
+    without_ipv6::run(ipv4_client_reads_metrics());
 }
