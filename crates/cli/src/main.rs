@@ -8,6 +8,8 @@ mod crds;
 mod doctor;
 mod explain;
 mod facts;
+#[cfg(target_os = "linux")]
+mod in_pods;
 #[cfg(test)]
 mod metrics_page;
 mod migrate;
@@ -22,13 +24,9 @@ mod report;
 mod status;
 mod table;
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
-use ironlb_telemetry::Endpoint;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio_util::sync::CancellationToken;
 
 /// The first 12 digits of the commit, or `unknown`. From `build.rs`.
 const COMMIT: &str = env!("IRONLB_COMMIT");
@@ -43,10 +41,9 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Assign addresses to Services (the Deployment ironlb-controller).
-    Controller(ironlb_controller::Args),
-    /// Announce addresses from this node (the DaemonSet ironlb-speaker).
-    Speaker(ironlb_speaker::Args),
+    #[cfg(target_os = "linux")]
+    #[command(flatten)]
+    InPod(in_pods::Command),
     /// Why a Service has its addresses, or none.
     #[command(subcommand)]
     Explain(explain::Command),
@@ -72,15 +69,6 @@ enum Command {
     /// The custom resource definitions.
     #[command(subcommand)]
     Crds(crds::Command),
-    /// Ask an ironlb process for its state. The exit code is 0 if the answer is yes.
-    Probe {
-        /// The probe: whether the process is alive, or whether it is ready.
-        #[arg(value_enum)]
-        endpoint: Endpoint,
-        /// The process's unix socket.
-        #[arg(long, default_value = ironlb_telemetry::ADMIN_SOCKET)]
-        admin_socket: PathBuf,
-    },
 }
 
 fn main() -> ExitCode {
@@ -92,12 +80,8 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> anyhow::Result<ExitCode> {
     let done = match command {
-        // Without a runtime, because a probe runs every few seconds on every node.
-        Command::Probe { endpoint, admin_socket } => Ok(ironlb_telemetry::probe(&admin_socket, endpoint)?),
-        Command::Controller(args) => {
-            runtime()?.block_on(async { ironlb_controller::run(args, COMMIT, shutdown()?).await })
-        }
-        Command::Speaker(args) => runtime()?.block_on(async { ironlb_speaker::run(args, COMMIT, shutdown()?).await }),
+        #[cfg(target_os = "linux")]
+        Command::InPod(command) => in_pods::run(command),
         Command::Explain(command) => runtime()?.block_on(explain::run(command)),
         Command::Status(args) => return runtime()?.block_on(status::run(args)),
         Command::Doctor(args) => return runtime()?.block_on(doctor::run(args)),
@@ -118,27 +102,6 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
 /// Two worker threads, so that one blocked thread does not stop the process. More would only cost memory.
 fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
     Ok(tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?)
-}
-
-/// The first SIGTERM or SIGINT cancels the token, the second ends the process at once.
-fn shutdown() -> anyhow::Result<CancellationToken> {
-    let token = CancellationToken::new();
-    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-    let asked = token.clone();
-    tokio::spawn(async move {
-        for turn in 0.. {
-            tokio::select! {
-                _ = terminate.recv() => (),
-                _ = interrupt.recv() => (),
-            }
-            if turn > 0 {
-                // The code of a process that ended by SIGINT: the shell's 128 + 2.
-                std::process::exit(130);
-            }
-            asked.cancel();
-        }
-    });
-    Ok(token)
 }
 
 #[cfg(test)]

@@ -35,11 +35,11 @@ fn is_plugin(name: &OsStr) -> bool {
 }
 
 fn command() -> clap::Command {
-    let mut command = Cli::command().name("kubectl-ironlb").bin_name("kubectl ironlb");
-    for name in IN_PODS {
-        command = command.mut_subcommand(name, |command| command.hide(true));
-    }
-    command
+    Cli::command().name("kubectl-ironlb").bin_name("kubectl ironlb").mut_subcommands(hide_if_for_pods)
+}
+
+fn hide_if_for_pods(command: clap::Command) -> clap::Command {
+    if IN_PODS.contains(&command.get_name()) { command.hide(true) } else { command }
 }
 
 /// The commands, flags or values that complete the last word.

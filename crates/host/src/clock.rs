@@ -5,14 +5,19 @@ use std::time::Duration;
 use ironlb_model::{Timestamp, WallTime};
 use nix::time::{ClockId, clock_gettime};
 
+#[cfg(target_os = "linux")]
+const SINCE_BOOT: ClockId = ClockId::CLOCK_BOOTTIME;
+/// On macOS, this clock continues while the machine sleeps.
+#[cfg(not(target_os = "linux"))]
+const SINCE_BOOT: ClockId = ClockId::CLOCK_MONOTONIC;
+
 /// The time since the machine started (`CLOCK_BOOTTIME`). It continues while the machine is suspended, so a suspended node finds its
 /// deadlines expired.
 #[must_use]
 pub fn now() -> Timestamp {
     // The call fails only for an unknown clock, and Linux has had this one since 2.6.39. The largest value is the safe answer: all
     // deadlines are over.
-    clock_gettime(ClockId::CLOCK_BOOTTIME)
-        .map_or(Timestamp::from_nanos(u64::MAX), |time| Timestamp::ZERO + Duration::from(time))
+    clock_gettime(SINCE_BOOT).map_or(Timestamp::from_nanos(u64::MAX), |time| Timestamp::ZERO + Duration::from(time))
 }
 
 /// The time in seconds since 1970, for objects.

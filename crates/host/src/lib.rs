@@ -2,18 +2,26 @@
 //!
 //! The crates that do IO share this crate, because they must not use each other. This crate decides nothing and does not change the
 //! kernel's tables. The unsafe code is in `raw.rs`.
+//!
+//! The kubectl plugin also runs on macOS, so the commands may use only the modules that are not limited to Linux.
 
 #![deny(unsafe_code)]
 
+mod addresses;
 pub mod backoff;
 pub mod clock;
 pub mod cpu_share;
 mod incarnation;
+#[cfg(target_os = "linux")]
 pub mod interfaces;
+#[cfg(target_os = "linux")]
 mod raw;
+#[cfg(target_os = "linux")]
 pub mod route;
+#[cfg(target_os = "linux")]
 pub mod thread;
 
+pub use addresses::own_addresses;
 pub use backoff::Backoff;
 pub use cpu_share::CpuShare;
 pub use incarnation::incarnation;

@@ -18,7 +18,8 @@ const AT_ONCE: usize = 50;
 
 pub(super) async fn test(facts: &Facts) -> (Vec<Finding>, Test) {
     let (mut targets, without_tcp) = connection_targets(&facts.snapshot, &facts.installation);
-    let own = own_addresses().await;
+    // Without the addresses of this host, a failure counts as unknown.
+    let own = ironlb_host::own_addresses().unwrap_or_default();
     if let Some(place) = place_in_cluster(&facts.snapshot, &own) {
         return (Vec::new(), Test::Inside { place });
     }
@@ -28,13 +29,6 @@ pub(super) async fn test(facts: &Facts) -> (Vec<Finding>, Test) {
     let connected = attempts.iter().filter(|attempt| attempt.outcome == Outcome::Works).count();
     let test = Test::Done { tried: attempts.len(), connected, without_tcp, over_limit };
     (connection_findings(&facts.snapshot, &attempts, &own), test)
-}
-
-/// Empty if the interfaces cannot be read. A failure then counts as unknown.
-async fn own_addresses() -> Vec<Prefix> {
-    let Ok((interfaces, _task)) = ironlb_host::interfaces::follow().await else { return Vec::new() };
-    let interfaces = interfaces.borrow();
-    interfaces.by_name.values().filter(|one| one.up).flat_map(|one| &one.prefixes).copied().collect()
 }
 
 /// Inside the cluster, kube-proxy handles a connection before it reaches the network. So it proves nothing there.

@@ -1,0 +1,58 @@
+//! The commands that run in the pods of ironlb. They exist only on Linux.
+
+use std::path::PathBuf;
+
+use ironlb_telemetry::Endpoint;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
+
+use crate::{COMMIT, runtime};
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// Assign addresses to Services (the Deployment ironlb-controller).
+    Controller(ironlb_controller::Args),
+    /// Announce addresses from this node (the DaemonSet ironlb-speaker).
+    Speaker(ironlb_speaker::Args),
+    /// Ask an ironlb process for its state. The exit code is 0 if the answer is yes.
+    Probe {
+        /// The probe: whether the process is alive, or whether it is ready.
+        #[arg(value_enum)]
+        endpoint: Endpoint,
+        /// The process's unix socket.
+        #[arg(long, default_value = ironlb_telemetry::ADMIN_SOCKET)]
+        admin_socket: PathBuf,
+    },
+}
+
+pub(crate) fn run(command: Command) -> anyhow::Result<()> {
+    match command {
+        // Without a runtime, because a probe runs every few seconds on every node.
+        Command::Probe { endpoint, admin_socket } => Ok(ironlb_telemetry::probe(&admin_socket, endpoint)?),
+        Command::Controller(args) => {
+            runtime()?.block_on(async { ironlb_controller::run(args, COMMIT, shutdown()?).await })
+        }
+        Command::Speaker(args) => runtime()?.block_on(async { ironlb_speaker::run(args, COMMIT, shutdown()?).await }),
+    }
+}
+
+/// The first SIGTERM or SIGINT cancels the token, the second ends the process at once.
+fn shutdown() -> anyhow::Result<CancellationToken> {
+    let token = CancellationToken::new();
+    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let asked = token.clone();
+    tokio::spawn(async move {
+        for turn in 0.. {
+            tokio::select! {
+                _ = terminate.recv() => (),
+                _ = interrupt.recv() => (),
+            }
+            if turn > 0 {
+                // The code of a process that ended by SIGINT: the shell's 128 + 2.
+                std::process::exit(130);
+            }
+            asked.cancel();
+        }
+    });
+    Ok(token)
+}
