@@ -2,7 +2,7 @@
 # release.sh check|pack|publish: the steps of a release. CONTRIBUTING.md says how to make one.
 #
 #   check    fails unless the checkout is exactly the tag of its version, and CHANGELOG.md has this version
-#   pack     writes the files of the release to DIST, from the files of `make image`
+#   pack     writes the files of the release to DIST, from the files of `make image` and of macos-plugin.sh
 #   publish  pushes and signs image and chart, and creates the release on GitHub with the files in DIST. Compiles nothing.
 #
 # GitHub sets GITHUB_REPOSITORY (owner/name) and GITHUB_ACTOR. `publish` also needs GH_TOKEN. REGISTRY is ghcr.io by default.
@@ -19,6 +19,7 @@ registry=${REGISTRY:-ghcr.io}
 image=$registry/${repository,,}
 docs=https://github.com/$repository/blob/v$version/docs
 files=(ironlb.tar ironlb.yaml "ironlb-$version.tgz" kubectl-ironlb-linux-{amd64,arm64}.tar.gz)
+macos_files=(kubectl-ironlb-darwin-{amd64,arm64}.tar.gz)
 
 changes() { awk -v version="$version" '/^## / { inside = ($2 == version); next } inside' CHANGELOG.md; }
 
@@ -73,6 +74,13 @@ pack() {
         tar --create --gzip --owner=0 --group=0 --numeric-owner --file "$dist/kubectl-ironlb-linux-$architecture.tar.gz" \
             LICENSE --directory "${plugin%/*}" kubectl-ironlb
     done
+    if [[ -e image/${macos_files[0]} ]]; then
+        cp "${macos_files[@]/#/image/}" "$dist/"
+        files+=("${macos_files[@]}")
+    else
+        # A trial on Linux needs no Mac.
+        echo 'release: image/ has no plugin for macOS (scripts/macos-plugin.sh), so these files cannot be published' >&2
+    fi
     notes >"$dist/NOTES.md"
     (cd "$dist" && sha256sum "${files[@]}" | tee SHA256SUMS)
 }
@@ -84,6 +92,8 @@ publish() {
     local ours published pushed
     PATH=$(scripts/programs.sh helm cosign):$PATH
     (cd "$dist" && sha256sum --check --quiet SHA256SUMS)
+    grep -qF "${macos_files[0]}" "$dist/SHA256SUMS" || fail 'the plugin for macOS is missing: put the files of scripts/macos-plugin.sh into image/, and run make release'
+    files+=("${macos_files[@]}")
 
     # One login for skopeo, Helm and cosign. It ends with this script.
     export DOCKER_CONFIG=$work REGISTRY_AUTH_FILE=$work/config.json HELM_REGISTRY_CONFIG=$work/config.json

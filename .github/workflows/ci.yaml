@@ -56,3 +56,14 @@ jobs:
           persist-credentials: false
       - run: docker build --tag ironlb .
       - run: docker run --rm ironlb --version | grep -F "(commit ${GITHUB_SHA:0:12})"
+
+  macos:
+    name: Plugin for macOS
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: make toolchain
+      - run: cargo test --locked --package ironlb --test workstation

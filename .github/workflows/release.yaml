@@ -17,9 +17,32 @@ jobs:
     permissions:
       contents: read
 
-  # The build scripts of dependencies run here, so this job can neither publish nor sign.
+  # The build scripts of dependencies run in the next two jobs, so these can neither publish nor sign.
+  macos:
+    name: Plugin for macOS
+    runs-on: macos-15
+    timeout-minutes: 90
+    permissions:
+      contents: read
+    outputs:
+      artifact: ${{ steps.upload.outputs.artifact-id }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: make toolchain
+      - run: scripts/macos-plugin.sh
+      - run: image/darwin-arm64/kubectl-ironlb --help
+      - id: upload
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: macos
+          path: image/kubectl-ironlb-darwin-*.tar.gz
+          if-no-files-found: error
+
   build:
     name: Build
+    needs: macos
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     permissions:
@@ -31,6 +54,11 @@ jobs:
         with:
           persist-credentials: false
       - run: make release-check toolchain
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          artifact-ids: ${{ needs.macos.outputs.artifact }}
+          path: image
+          merge-multiple: true
       # As root, because make installs the cross compiler. sudo removes every variable that is not named here.
       - run: sudo env "HOME=$HOME" "PATH=$PATH" "GITHUB_REPOSITORY=$GITHUB_REPOSITORY" make release
       - id: upload
