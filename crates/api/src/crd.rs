@@ -27,6 +27,9 @@ pub const STORED_VERSION: &str = "v1alpha2";
 /// OpenELB's older version, which stays served.
 pub const OLD_VERSION: &str = "v1alpha1";
 
+/// The first minor version of Kubernetes that accepts `isIP` and `isCIDR` in a new CRD. `scripts/manifests.sh` has the same number.
+const RULES_SINCE: u32 = 31;
+
 /// The four CRDs: Eip, BgpConf, BgpPeer, Speaker.
 #[must_use]
 pub fn crds() -> Vec<CustomResourceDefinition> {
@@ -36,6 +39,30 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         with_old_version(finish(with_optional_spec(BgpPeer::crd()))),
         finish(Speaker::crd()),
     ]
+}
+
+/// The CRDs for an API server with this `gitVersion`, such as `v1.23.17+k3s1`. An unknown version gets the rules.
+#[must_use]
+pub fn crds_for(kubernetes: &str) -> Vec<CustomResourceDefinition> {
+    let mut crds = crds();
+    if minor_version(kubernetes).is_some_and(|minor| minor < RULES_SINCE) {
+        crds.iter_mut().for_each(remove_rules);
+    }
+    crds
+}
+
+fn minor_version(kubernetes: &str) -> Option<u32> {
+    kubernetes.strip_prefix("v1.")?.split('.').next()?.parse().ok()
+}
+
+fn remove_rules(crd: &mut CustomResourceDefinition) {
+    for root in crd.spec.versions.iter_mut().filter_map(root_schema) {
+        for rule in RULES {
+            if let Some(property) = property_at(root, rule.path) {
+                property.x_kubernetes_validations = None;
+            }
+        }
+    }
 }
 
 /// Which [`CRD_VERSION`] a CRD was made with; `None` for OpenELB's own.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use ironlb_api::crd::{CRD_VERSION, crd_version, crds, is_newer_than_ours};
+use ironlb_api::crd::{CRD_VERSION, crd_version, crds_for, is_newer_than_ours};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
@@ -81,7 +81,8 @@ pub enum CrdError {
 pub async fn apply_crds(client: &Client, mut report: impl FnMut(&CrdLine)) -> Result<Vec<CrdLine>, CrdError> {
     let api: Api<CustomResourceDefinition> = Api::all(client.clone());
     let mut lines = Vec::new();
-    for crd in crds() {
+    let kubernetes = answered("the version of Kubernetes", client.apiserver_version()).await?;
+    for crd in crds_for(&kubernetes.git_version) {
         let name = crd.metadata.name.clone().unwrap_or_default();
         let outcome = apply(&api, &name, &crd).await?;
         established(&api, &name).await?;

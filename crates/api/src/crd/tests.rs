@@ -205,3 +205,13 @@ fn status_of_a_huge_node_fits_into_etcd_and_keeps_the_subnet_of_its_lan() {
     let last = status.interfaces.iter().flatten().find(|interface| interface.name == "vlan299").expect("it has a LAN");
     assert!(last.prefixes.iter().flatten().any(|prefix| prefix == "192.0.2.1/24"));
 }
+
+#[test]
+fn rules_are_left_out_only_before_kubernetes_1_31() {
+    for old in ["v1.23.6", "v1.30.14+k3s1"] {
+        assert!(!json!(crds_for(old)).to_string().contains("x-kubernetes-validations"), "{old}");
+    }
+    for other in ["v1.31.0-rc.1", "v1.100.0", "v2.0.0", "v0.0.0-master", ""] {
+        assert!(crds_for(other) == crds(), "{other}");
+    }
+}
