@@ -244,11 +244,8 @@ VALUES =
 export DIST = dist
 
 .PHONY: manifests release-check release publish
-manifests: ## write dist/ironlb.yaml for `kubectl apply -f`; IMAGE=name:tag, SET=value=1,other=2 and VALUES=file change it
-	@mkdir -p '$(DIST)'
-	@scripts/manifests.sh '$(IMAGE)' $(if $(VALUES),--values '$(VALUES)') $(if $(SET),--set '$(SET)') >'$(DIST)/.ironlb.yaml.new'
-	@mv '$(DIST)/.ironlb.yaml.new' '$(DIST)/ironlb.yaml'
-	@echo "$(DIST)/ironlb.yaml installs $$(awk '$$1 == "image:" { print $$2; exit }' '$(DIST)/ironlb.yaml')"
+manifests: ## write dist/ironlb.yaml for `kubectl apply -f`; IMAGE=name:tag, SET=value=1,other=2, VALUES=file and KUBERNETES=1.28 change it
+	@scripts/manifests.sh '$(DIST)' '$(IMAGE)' $(if $(VALUES),--values '$(VALUES)') $(if $(SET),--set '$(SET)')
 
 release-check:
 	@scripts/release.sh check

@@ -79,7 +79,31 @@ refuses() {
     fi
 }
 refuses passwordSecretRef render --set bgpPeers.router.spec.conf.authPassword=secret
-PATH=$(dirname "$helm"):$PATH refuses 'kubectl apply' scripts/manifests.sh ironlb:1 --set eips.pool.spec.address=192.0.2.1
+
+dist=$(mktemp -d)
+trap 'rm -rf "$dist"' EXIT
+manifests() { KUBERNETES=$1 PATH=$(dirname "$helm"):$PATH scripts/manifests.sh "$dist" ironlb:1 "${@:2}" >/dev/null; }
+refuses 'kubectl apply' manifests 1.31 --set eips.pool.spec.address=192.0.2.1
+
+# Before 1.30 the user must accept that the policies are missing. From 1.30 on, that value changes nothing.
+accept=allowMissingAdmissionPolicies=true
+refuses "$accept" render --kube-version 1.29.9
+refuses DenyServiceExternalIPs render --kube-version 1.29.9 --set "$accept,externalIPsPolicy.enabled=true"
+diff <(render) <(render --kube-version 1.30.0-eks.1 --set "$accept")
+
+# has COUNT PATTERN FILE: the manifest must have this number of such lines.
+has() {
+    [[ $(grep -c "$2" "$dist/$3") == "$1" ]] || { echo "$3 does not have $1 lines with $2: $(sed -n 2p "$dist/$3")" >&2 && exit 1; }
+}
+manifests ''
+has 1 'needs Kubernetes 1.31' ironlb.yaml
+has "$(cat crds/*.yaml | grep -c optionalOldSelf)" optionalOldSelf ironlb.yaml
+manifests v1.30.2+k3s1
+has 0 'x-kubernetes-validations\|oldSelf' ironlb.yaml
+has 4 '^kind: ValidatingAdmissionPolicy$' ironlb.yaml
+manifests 1.23 --set "$accept"
+has 0 '^kind: \(ValidatingAdmissionPolicy\|CustomResourceDefinition\|Namespace\)' ironlb.yaml
+has "$(cat crds/*.yaml | grep -c ' type: ')" ' type: ' ironlb-crds.yaml
 
 # Without an image, Helm must stop with an error that says what to do.
 refuses '--set image.repository=' render --set image.repository=

@@ -1,12 +1,4 @@
-# The objects that scripts/manifests.sh adds between the CRDs and the chart.
-apiVersion: v1
-kind: Namespace
-metadata:
-  name: ironlb-system
-  labels:
-    # The speakers use the node's network.
-    pod-security.kubernetes.io/enforce: privileged
----
+# The objects that scripts/manifests.sh adds between the namespace and the chart.
 # kubectl works in the order of the file. So this policy still exists when `kubectl delete -f` reaches the CRDs and the namespace.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -38,6 +38,7 @@ helm install ironlb oci://$image/charts/ironlb --version $version \\
 To change the range later, use \`helm upgrade\`. An upgrade reverts changes that you make to this pool with kubectl.
 
 Read [Install ironlb]($docs/install.md) first if your cluster enforces Pod Security Standards, as Talos does, or has another load balancer.
+The chart needs Kubernetes 1.23 or later, and [one more value]($docs/install.md#kubernetes-123-to-130) before 1.30. The file \`ironlb.yaml\` needs 1.31.
 
 ## Changes
 END
@@ -56,7 +57,7 @@ pack() {
     PATH=$(scripts/programs.sh helm):$PATH
     mkdir -p "$dist"
     cp image/ironlb.tar "$dist/"
-    scripts/manifests.sh "$image:$version" >"$dist/ironlb.yaml"
+    KUBERNETES=1.31 scripts/manifests.sh "$dist" "$image:$version"
 
     # The published chart knows its image.
     cp -r charts/ironlb "$work/chart"

@@ -5,5 +5,5 @@ type: application
 # Binary, image and chart have the same version. `make check` compares them.
 version: 0.1.0
 appVersion: "0.1.0"
-kubeVersion: ">=1.31.0-0"
+kubeVersion: ">=1.23.0-0"
 keywords: [loadbalancer, bare-metal, arp, layer2, openelb]

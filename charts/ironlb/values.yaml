@@ -52,6 +52,10 @@ crds:
 # read them. BgpPeers are not included, because they may contain passwords.
 aggregateToView: true
 
+# Required on Kubernetes 1.23 to 1.29: installs ironlb without the admission policies that limit its tokens. docs/security.md says what is
+# lost. From 1.30 on, this value has no effect.
+allowMissingAdmissionPolicies: false
+
 # An admission policy that refuses new entries in spec.externalIPs of Services. Enable it in a cluster with tenants: with such an entry, a
 # tenant can take the traffic for any address (CVE-2020-8554). Entries that exist stay.
 externalIPsPolicy:
@@ -89,10 +93,11 @@ controller:
     requests: {cpu: 20m, memory: 32Mi}
   # The labels of the nodes on which the controller and the hooks may run.
   nodeSelector: {kubernetes.io/os: linux}
-  # The taints that the controller and the hooks tolerate.
+  # The taints that the controller and the hooks tolerate. kubeadm sets the last one before Kubernetes 1.25.
   tolerations:
     - {key: CriticalAddonsOnly, operator: Exists}
     - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
+    - {key: node-role.kubernetes.io/master, operator: Exists, effect: NoSchedule}
   # If empty: the replicas run on different nodes if possible.
   affinity: {}
   # More annotations of the pods.

@@ -10,6 +10,7 @@ commonAnnotations: {common-annotation: "1"}
 loadBalancerClass: [example.org/mine, metallb]
 serviceSelection: all
 otherLoadBalancerNamespaces: [load-balancers]
+allowMissingAdmissionPolicies: true
 externalIPsPolicy: {enabled: true, namespaces: [ingress]}
 networkPolicy:
   enabled: true

@@ -23,6 +23,26 @@ ironlb has no public image yet. Build the image and set its name:
      or with the name in your registry.
 {{ end }}
 
+{{/* "true" if the cluster has ValidatingAdmissionPolicies. Otherwise nothing, or an error if the user has not accepted that. */}}
+{{- define "ironlb.hasAdmissionPolicies" -}}
+{{- if semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version -}}
+true
+{{- else if not .Values.allowMissingAdmissionPolicies }}
+{{- fail (include "ironlb.noAdmissionPolicies" .) }}
+{{- end }}
+{{- end }}
+
+{{/* The error message for a cluster without admission policies. */}}
+{{- define "ironlb.noAdmissionPolicies" }}
+
+Kubernetes {{ .Capabilities.KubeVersion.Version }} has no admission policies: they need 1.30. ironlb works without them, but an attacker
+who controls one node can do more harm. docs/security.md says what is lost. To accept this, set the value:
+
+  allowMissingAdmissionPolicies=true
+
+Use --set with Helm, or SET= with make manifests.
+{{ end }}
+
 {{/* Labels and annotations of every object. Call with (dict "root" $ "component" "controller"), and indent by 2. The keys
      "labels" and "annotations" add more. The chart's own labels win over these, and these over the common ones. */}}
 {{- define "ironlb.metadata" -}}

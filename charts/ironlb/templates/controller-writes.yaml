@@ -1,3 +1,4 @@
+{{- if include "ironlb.hasAdmissionPolicies" . }}
 {{- $labels := dict "root" $ "component" "policy" }}
 # Limits the controller's token to the changes that the controller makes. RBAC grants whole objects: with an owner that does not exist, a
 # patch deletes its object, and a Secret of another type gets the token of any ServiceAccount. docs/design/chart.md has the rules as a table.
@@ -166,3 +167,4 @@ metadata:
 spec:
   policyName: controller-writes.ironlb.io
   validationActions: [Deny]
+{{- end }}

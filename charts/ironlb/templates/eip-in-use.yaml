@@ -1,3 +1,4 @@
+{{- if include "ironlb.hasAdmissionPolicies" . }}
 {{- $labels := dict "root" $ "component" "policy" }}
 # Warns a user who deletes an Eip while Services have addresses from it. The API server still deletes the Eip, and the Services
 # keep their addresses.
@@ -38,3 +39,4 @@ metadata:
 spec:
   policyName: eip-in-use.ironlb.io
   validationActions: [Warn, Audit]
+{{- end }}

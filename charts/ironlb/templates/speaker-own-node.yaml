@@ -1,3 +1,4 @@
+{{- if include "ironlb.hasAdmissionPolicies" . }}
 {{- $labels := dict "root" $ "component" "policy" }}
 # Limits each speaker to the objects of its own node: its Speaker, its Lease, and its key in the statuses of BgpConf and BgpPeers.
 # The API server takes the node's name from the token of the speaker's pod.
@@ -44,7 +45,7 @@ spec:
     - expression: variables.node != ''
       reason: Forbidden
       message: >-
-        this token of ServiceAccount ironlb-speaker names no node: use the token of a speaker's pod. On Kubernetes 1.31 the
+        this token of ServiceAccount ironlb-speaker names no node: use the token of a speaker's pod. Before Kubernetes 1.32 the
         API server needs the feature gate ServiceAccountTokenPodNodeInfo, which is on by default
     - expression: request.resource.resource != 'speakers' || request.name == variables.node
       reason: Forbidden
@@ -81,3 +82,4 @@ metadata:
 spec:
   policyName: speaker-own-node.ironlb.io
   validationActions: [Deny]
+{{- end }}
