@@ -158,11 +158,22 @@ test-interop: prerequisites-lab ## BGP and BFD with FRR, BIRD, GoBGP and OpenBGP
 
 SCENARIO_PROGRAMS = $(patsubst tests/e2e/tests/%.rs,--test %,$(wildcard tests/e2e/tests/*.rs))
 
+# Most other tests need admission policies or CEL rules.
+ifeq ($(KUBERNETES),1.23)
+ONLY = quick-start take-over
+endif
+
 test-e2e: lab-bin monitoring-bin lab-images ## only the scenarios; ONLY=text runs those with text in their name
-	@$(PART) 'scenarios in the lab' scripts/with-lab.sh $(if $(ONLY),scripts/cargo-test.sh --workspace $(SCENARIO_PROGRAMS) -- $(ONLY),scripts/parallel_tests.py tests/e2e)
+ifeq ($(ONLY),)
+	@$(PART) 'scenarios in the lab' scripts/with-lab.sh scripts/parallel_tests.py tests/e2e
+else
+	@for text in $(ONLY); do \
+	    $(PART) "scenarios in the lab: $$text" scripts/with-lab.sh scripts/cargo-test.sh --workspace $(SCENARIO_PROGRAMS) -- $$text; \
+	done
+endif
 
 .PHONY: lab-bin monitoring-bin lab-images
-lab-bin: ## download Kubernetes, etcd and Helm for the lab; KUBERNETES=1.31 or 1.36 chooses another version
+lab-bin: ## download Kubernetes, etcd and Helm for the lab; KUBERNETES=1.23, 1.31 or 1.36 chooses another version
 	@$(PART) 'Kubernetes, etcd and Helm' scripts/programs.sh kubernetes etcd helm
 
 monitoring-bin:

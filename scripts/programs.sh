@@ -19,6 +19,9 @@ kubernetes-1.34 kubernetes-client-1.34.3-h6950dcc_0.conda 1d64241b9bc5bd65130945
 kubernetes-1.31 kubernetes-server-1.31.4-h6d84b8b_0.conda ff4ff75dcfa1b8642d89129c31eca5b10898364553d1e4a8815766a5e8a636f8 kube-apiserver kube-controller-manager kube-scheduler
 kubernetes-1.31 kubernetes-node-1.31.4-h6d84b8b_0.conda   9e274292d2ea18eafc4901e1343a4efd36bb8ed441d2cdd24498a3ec4d421006 kubelet kube-proxy
 kubernetes-1.31 kubernetes-client-1.31.4-h6d84b8b_0.conda 88cc0f8eec6115f9139d5d30ebad3f3e1c67480bb327ace3e45e1853258b5a56 kubectl
+kubernetes-1.23 kubernetes-server-1.23.6-h77c71de_0.tar.bz2 deaecd2b04e94991ce6a327d77f3de584e75df4266534a2714321ca26c3575aa kube-apiserver kube-controller-manager kube-scheduler
+kubernetes-1.23 kubernetes-node-1.23.6-h77c71de_0.tar.bz2   1ff0f058dc3cb67b0db55fdd16e6ce885d744507fbb88f73f5fb67dcff734a39 kubelet kube-proxy
+kubernetes-1.23 kubernetes-client-1.24.3-h889fc20_0.tar.bz2 6614135bec4d21c1c8749774345b15cda1c3ec8bb0e54eed15880d674e21d067 kubectl
 etcd            etcd-3.4.16-ha8f183a_0.tar.bz2            0ecaf7feef2caa0eb0d9f7fb5054c40a54d269167020ec870f8697617361e8a4 etcd
 helm            kubernetes-helm-4.2.0-h519d9b9_0.conda    3ffe57d53a8e727ac8c896efad0c2cd334bda2aa9d79332a0b63beccbbff693b helm
 actionlint      actionlint-1.7.12-h8bc977c_0.conda        1fff5ee0d83045ef90104ca83f52b4c44feb4ab2036fc7903fe9733f50721209 actionlint

@@ -309,8 +309,11 @@ impl<'a> TestNamespace<'a> {
         })
         .await?;
         let label = format!("{SCENARIO}={}", self.namespace);
-        let kinds = "bgpconfs,bgppeers,validatingadmissionpolicies,validatingadmissionpolicybindings";
-        self.cluster.site.kubectl(&["delete", kinds, "-l", &label, "--ignore-not-found"]).await?;
+        let mut kinds = "bgpconfs,bgppeers".to_owned();
+        if self.cluster.site.minor_version()? >= 30 {
+            kinds.push_str(",validatingadmissionpolicies,validatingadmissionpolicybindings");
+        }
+        self.cluster.site.kubectl(&["delete", &kinds, "-l", &label, "--ignore-not-found"]).await?;
         for namespace in &namespaces {
             Api::<Namespace>::all(client.clone()).delete(namespace, &DeleteParams::background()).await?;
         }

@@ -36,7 +36,10 @@ pub const IMAGE: &str = "image.repository=localhost/ironlb/ironlb";
 pub async fn helm(cluster: &TestCluster, action: &str, more: &[&str]) -> Result<String> {
     let chart = checkout("charts/ironlb").canonicalize().context("charts/ironlb")?;
     let chart = chart.to_str().context("a path that is not text")?;
-    let options = ["--namespace", NAMESPACE, "--create-namespace", "--set", IMAGE, "--wait", "--timeout=10m"];
+    let mut options = vec!["--namespace", NAMESPACE, "--create-namespace", "--set", IMAGE, "--wait", "--timeout=10m"];
+    if cluster.site.minor_version()? < 30 {
+        options.extend(["--set", "allowMissingAdmissionPolicies=true"]);
+    }
     cluster.site.helm(&[&[action, RELEASE, chart], options.as_slice(), more].concat()).await
 }
 

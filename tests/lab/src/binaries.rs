@@ -41,8 +41,11 @@ impl Binaries {
 
     /// The minor version of Kubernetes: 34 for 1.34.3.
     pub(crate) fn minor_version(&self) -> Result<u32> {
-        let output = Command::new(self.path("kubectl")).args(["version", "--client"]).output().context("kubectl")?;
+        let output = Command::new(self.path("kubelet")).arg("--version").output().context("kubelet")?;
         let text = String::from_utf8_lossy(&output.stdout);
-        text.split('.').nth(1).and_then(|minor| minor.parse().ok()).with_context(|| format!("kubectl version: {text}"))
+        text.split('.')
+            .nth(1)
+            .and_then(|minor| minor.parse().ok())
+            .with_context(|| format!("kubelet --version: {text}"))
     }
 }

@@ -64,11 +64,13 @@ impl Node {
                 "kubelet",
                 format!(
                     "--config {directory}/kubelet.json --kubeconfig {pki}/{name}.conf
-                     --hostname-override {name} --node-ip {},{}",
-                    address.v4, address.v6
+                     --hostname-override {name} --node-ip {},{} {}",
+                    address.v4,
+                    address.v6,
+                    config::old_kubelet_arguments(minor_version)
                 ),
             ),
-            proxy: program("kube-proxy", config::proxy_arguments(spec, address, &pki)),
+            proxy: program("kube-proxy", config::proxy_arguments(spec, address, &pki, minor_version)),
             address: address.clone(),
             hosts: hosts.to_vec(),
             binaries: binaries.clone(),

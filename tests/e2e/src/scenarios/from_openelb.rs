@@ -201,7 +201,11 @@ async fn create_state(ns: &TestNamespace<'_>) -> Result<()> {
     })
     .await?;
     for version in ["0.5", "0.6"] {
-        let state = fixture(&format!("state-{version}.yaml"))?;
+        let mut state = fixture(&format!("state-{version}.yaml"))?;
+        // An older API server does not have this field.
+        if site.minor_version()? < 30 {
+            state = state.replace(", ipMode: VIP", "");
+        }
         site.apply(&state).await?;
         site.kubectl_with(&["replace", "--subresource=status", "-f", "-"], &with_status(&state)).await?;
     }

@@ -71,7 +71,9 @@ async fn is_reported(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
     let service = ns.get_service("web").await?;
     let status = service.status.as_ref().and_then(|status| status.load_balancer.as_ref());
     let mode = status.and_then(|status| status.ingress.as_ref()?.first()?.ip_mode.clone());
-    ensure!(mode.as_deref() == Some("VIP"), "ipMode is {mode:?}");
+    // An API server before 1.30 drops this field.
+    let wanted = if ns.cluster().site.minor_version()? < 30 { None } else { Some("VIP") };
+    ensure!(mode.as_deref() == wanted, "ipMode is {mode:?}");
     ensure!(service.labels().get(label::EIP).map(String::as_str) == Some(EIP), "labels are {:?}", service.labels());
     ensure!(service.finalizers().is_empty(), "a finalizer was put on the Service: {:?}", service.finalizers());
 

@@ -101,8 +101,8 @@ fn kubelet(address: &Address, minor_version: u32) -> Result<String> {
         // The disk belongs to the whole machine. The kubelet must not delete images: the lab cannot pull them again.
         "evictionHard": {},
         "imageGCHighThresholdPercent": 100,
-        // kube-proxy writes these chains.
-        "makeIPTablesUtilChains": false,
+        // kube-proxy writes these chains, except in 1.23.
+        "makeIPTablesUtilChains": minor_version == 23,
         "volumePluginDir": "/var/lib/kubelet/volume-plugins",
     });
     // Scenarios kill containers again and again. By default the delay before a restart grows to 5 min. 1.31 has no such setting.
@@ -113,11 +113,21 @@ fn kubelet(address: &Address, minor_version: u32) -> Result<String> {
     Ok(serde_json::to_string_pretty(&config)?)
 }
 
+/// Settings that the kubelet of 1.23 does not read from its file. Without them, it looks for Docker.
+pub(super) fn old_kubelet_arguments(minor_version: u32) -> &'static str {
+    if minor_version > 23 {
+        return "";
+    }
+    "--container-runtime remote --container-runtime-endpoint unix:///run/containerd/containerd.sock
+     --feature-gates LocalStorageCapacityIsolation=false"
+}
+
 /// The arguments of kube-proxy. In a namespace it cannot change the machine's connection tracking limits.
-pub(super) fn proxy_arguments(spec: &SiteSpec, address: &Address, pki: &str) -> String {
+pub(super) fn proxy_arguments(spec: &SiteSpec, address: &Address, pki: &str, minor_version: u32) -> String {
     let mode = match spec.proxy_mode {
-        ProxyMode::Nftables => "nftables",
-        ProxyMode::Iptables => "iptables",
+        // An older kube-proxy has no nftables mode, or only behind a feature gate.
+        ProxyMode::Nftables if minor_version >= 31 => "nftables",
+        ProxyMode::Nftables | ProxyMode::Iptables => "iptables",
     };
     format!(
         "--kubeconfig {pki}/proxy.conf --hostname-override {} --proxy-mode {mode}

@@ -51,6 +51,11 @@ impl Site {
         self.run(vec!["/bin/bash".to_owned(), "-euc".to_owned(), script], String::new()).await
     }
 
+    /// The minor version of Kubernetes: 34 for 1.34.3.
+    pub fn minor_version(&self) -> Result<u32> {
+        self.binaries.minor_version()
+    }
+
     /// Applies manifests.
     pub async fn apply(&self, manifests: &str) -> Result<String> {
         self.kubectl_with(&["apply", "-f", "-"], manifests).await
