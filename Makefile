@@ -126,6 +126,11 @@ SCRIPT_TESTS = $(if $(filter 1/%,$(SHARD)),test-chart test-monitoring test-image
 TEST_PROGRAMS = scripts/with-lab.sh scripts/parallel_tests.py --shard $(SHARD)
 
 .PHONY: test test-rest test-all test-unit test-chart test-monitoring test-image-writer test-lab test-interop test-e2e
+ifeq ($(KUBERNETES),1.23)
+# Most other tests need admission policies or CEL rules.
+ONLY = quick-start take-over
+test test-rest test-all: test-e2e
+else
 test: machine lab-bin $(SCRIPT_TESTS) lab-images ## the tests without a site, and one site with allocation, failover, a drain and BGP
 	@$(PART) 'tests without a site, and the main paths' $(TEST_PROGRAMS) --suite short
 
@@ -135,6 +140,7 @@ test-rest: machine lab-bin monitoring-bin lab-images ## what `make test` leaves 
 # Not `test test-rest`, because the short tests can run while the sites wait.
 test-all: machine lab-bin monitoring-bin $(SCRIPT_TESTS) lab-images ## every test
 	@$(PART) 'all test programs' $(TEST_PROGRAMS)
+endif
 
 test-image-writer:
 	@$(PART) 'image writer' python3 scripts/test_oci_image.py
@@ -157,11 +163,6 @@ test-interop: prerequisites-lab ## BGP and BFD with FRR, BIRD, GoBGP and OpenBGP
 	@$(PART) 'BGP and BFD with other routers' scripts/cargo-test.sh --workspace --test matrix
 
 SCENARIO_PROGRAMS = $(patsubst tests/e2e/tests/%.rs,--test %,$(wildcard tests/e2e/tests/*.rs))
-
-# Most other tests need admission policies or CEL rules.
-ifeq ($(KUBERNETES),1.23)
-ONLY = quick-start take-over
-endif
 
 test-e2e: lab-bin monitoring-bin lab-images ## only the scenarios; ONLY=text runs those with text in their name
 ifeq ($(ONLY),)
