@@ -48,7 +48,7 @@ SLOTS = min(max(PROCESSORS, 2), 4)
 # The programs that start only an API server. With a low priority on a busy machine, that server ends requests with a timeout.
 API_SERVERS = ["lagging", "real"]
 
-# An attribute such as `#[test]`, `#[tokio::test]` or `#[cfg(test)]`.
+# An attribute such as `#[test]`, `#[tokio::test]`, `#[cfg(test)]` or `#[path = "../tests/a.rs"]`.
 TEST_ATTRIBUTE = re.compile(r"#!?\[[^\]]*test")
 MODULE = re.compile(r"\bmod \w+;")
 
