@@ -192,7 +192,8 @@ async fn local(ns: &TestNamespace<'_>) -> Result<()> {
             route.next_hops.iter().find(hop).map_or(0, |hop| hop.weight)
         };
         let (first, second) = (weight(one), weight(two));
-        ensure!(second > 0 && first == second * wanted[0] / wanted[1], "{first} to {second}");
+        // FRR 10 scales the largest weight to 254, and rounds the others down.
+        ensure!(second > 0 && second == first * wanted[1] / wanted[0], "{first} to {second}");
         Ok(Some(()))
     })
     .await?;
