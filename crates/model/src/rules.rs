@@ -44,8 +44,8 @@ impl Hop {
     pub const MAX_NODES: u8 = 16;
 }
 
-/// Two packets that show whether a forwarded packet reaches another node. One imitates a forwarded packet. The other is the control, a
-/// plain packet between the two nodes.
+/// Packets that show whether a forwarded packet reaches another node. One imitates a forwarded packet. The others are controls, with the
+/// node's own source address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PathProbe {
     /// The index of the interface on which the packets leave.

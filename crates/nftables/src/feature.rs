@@ -9,7 +9,6 @@ use ironlb_model::{Hop, IpFamily, Port, Rejected, Rules, Transport, successor};
 use netlink_packet_netfilter::nftables::InetHookNumber::{Forward, LocalOut, PostRouting, PreRouting};
 use netlink_packet_netfilter::nftables::Operator::GreaterThan;
 
-use crate::path_probe::foreign_source;
 use crate::rule::Field::{
     self, CtDestination, CtProtocol, CtState, CtStatus, Destination, IcmpCode, IcmpType, InInterface, OutInterface,
     Protocol, Source, SourceNetwork, Ttl,
@@ -139,7 +138,7 @@ fn forward(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     // kube-proxy's NAT applies only to an entry that is not confirmed yet. A vip without a ring needs this rule too.
     let reset_stale = || tcp(family).has(CtState, NEW).has(CtStatus, CONFIRMED).lacks(CtStatus, DNAT).goto("sources");
     // A probe between nodes leaves like a forwarded packet. The other speaker reads it from a packet socket, and nothing may answer it.
-    let path_probe = rule().is(Ttl, 1).is(Protocol, TCP).source_is(foreign_source(family));
+    let path_probe = rule().is(Ttl, 1).is(Protocol, TCP).source_port_is(PROBE_PORT);
     table.chain("vip", None, [path_probe.clone().drop(), received].into_iter().chain(unknown).chain([reset_stale()]));
 
     // A probe takes the path of a forwarded packet through the firewall, and ends before the interface.

@@ -1,7 +1,8 @@
 //! Sends and receives the packets of a [`PathProbe`].
 //!
 //! The imitated packet is a TCP segment without SYN from a foreign address to a port of the vip, so filters treat it like a forwarded one.
-//! The control is a UDP datagram between the nodes. Both have TTL 1, the source port 9, and a [`ProbeTag`] as their payload.
+//! There are two controls, because a firewall may pass only one: the same segment from the node's own address, and a UDP datagram between
+//! the nodes. All packets have TTL 1, the source port 9, and a [`ProbeTag`] as their payload.
 
 use std::io::{self, Read as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -28,39 +29,41 @@ const TCP_HEADER: usize = 20;
 const UDP_HEADER: usize = 8;
 const TAG: usize = 9;
 
-/// The packets of one round. Each path has two in each direction, and a VLAN on a bond shows a packet three times.
-const MAX_PACKETS: usize = SpeakerReport::MAX_PATHS * 12;
+/// The packets of one round. Each path has three in each direction, and a VLAN on a bond shows a packet three times.
+const MAX_PACKETS: usize = SpeakerReport::MAX_PATHS * 18;
 
 /// In bytes. A packet needs up to 2 KiB, and the kernel doubles this value (socket(7)).
 const RECEIVE_BUFFER: usize = MAX_PACKETS * 1024;
 
 /// An address that no host has: the dummy address of RFC 7600, or one of the discard prefix of RFC 6666.
-pub(crate) fn foreign_source(family: IpFamily) -> IpAddr {
+fn foreign_source(family: IpFamily) -> IpAddr {
     by_family(family, Ipv4Addr::new(192, 0, 0, 8).into(), Ipv6Addr::new(0x100, 0, 0, 0, 0, 0, 0, 1).into())
 }
 
-/// Sends both packets through the firewall of this node. The kernel resolves the neighbor, with its own address as the ARP sender.
+/// Sends the packets through the firewall of this node. The kernel resolves the neighbor, with its own address as the ARP sender.
 ///
 /// # Errors
-/// The process lacks `NET_RAW`, the interface is down, or a firewall drops the control. The check then has no result.
+/// The process lacks `NET_RAW`, or the interface is down. The check then has no result.
 pub fn send_probe(probe: &PathProbe) -> io::Result<()> {
-    let (imitation, control) = imitation(probe).zip(control(probe)).ok_or(io::ErrorKind::InvalidInput)?;
     // With `IPPROTO_RAW`, this address is only the next hop. The packet has its own destination (raw(7)).
     let neighbor = SocketAddr::new(probe.to, 0);
     let socket = Socket::new(Domain::for_address(neighbor), Type::RAW.nonblocking(), Some(libc::IPPROTO_RAW.into()))?;
     // Linux has one option for both families.
     socket.bind_device_by_index_v4(NonZeroU32::new(probe.interface))?;
-    // If the firewall drops the first packet, the control must show that.
-    if let Err(error) = socket.send_to(&imitation, &neighbor.into())
-        && error.raw_os_error() != Some(libc::EPERM)
-    {
-        return Err(error);
+    let imitation = tcp_packet(probe, foreign_source(IpFamily::of(probe.to)));
+    for packet in [imitation, tcp_packet(probe, probe.from), udp_packet(probe)] {
+        // If the firewall of this node drops one packet, the others must show that.
+        if let Err(error) = socket.send_to(&packet.ok_or(io::ErrorKind::InvalidInput)?, &neighbor.into())
+            && error.raw_os_error() != Some(libc::EPERM)
+        {
+            return Err(error);
+        }
     }
-    socket.send_to(&control, &neighbor.into()).map(drop)
+    Ok(())
 }
 
-fn imitation(probe: &PathProbe) -> Option<Vec<u8>> {
-    let (from, to) = (foreign_source(IpFamily::of(probe.to)), probe.target.ip());
+fn tcp_packet(probe: &PathProbe, from: IpAddr) -> Option<Vec<u8>> {
+    let to = probe.target.ip();
     let mut tcp = MutableTcpPacket::owned(vec![0; TCP_HEADER + TAG])?;
     tcp.set_source(PROBE_PORT);
     tcp.set_destination(probe.target.port());
@@ -74,7 +77,7 @@ fn imitation(probe: &PathProbe) -> Option<Vec<u8>> {
     ip_packet(from, to, IpNextHeaderProtocols::Tcp, tcp.packet())
 }
 
-fn control(probe: &PathProbe) -> Option<Vec<u8>> {
+fn udp_packet(probe: &PathProbe) -> Option<Vec<u8>> {
     let mut udp = MutableUdpPacket::owned(vec![0; UDP_HEADER + TAG])?;
     udp.set_source(PROBE_PORT);
     udp.set_destination(PROBE_PORT);
@@ -184,13 +187,21 @@ fn instruction(code: u32, skip_if_true: u8, skip_if_false: u8, value: u32) -> So
 }
 
 fn parse(packet: &[u8]) -> Option<ProbeTag> {
-    let (protocol, segment) = match packet.first()? >> 4 {
-        4 => (Ipv4Packet::new(packet)?.get_next_level_protocol(), packet.get(IPV4_HEADER..)?),
-        6 => (Ipv6Packet::new(packet)?.get_next_header(), packet.get(IPV6_HEADER..)?),
-        _ => return None,
-    };
-    let is_control = protocol == IpNextHeaderProtocols::Udp;
-    let payload = segment.get(if is_control { UDP_HEADER } else { TCP_HEADER }..)?;
-    let [path @ .., round] = *payload.first_chunk::<TAG>()?;
-    Some(ProbeTag { path: u64::from_be_bytes(path), round, is_control })
+    match packet.first()? >> 4 {
+        4 => {
+            let ip = Ipv4Packet::new(packet)?;
+            parse_tag(ip.get_source().into(), ip.get_next_level_protocol(), packet.get(IPV4_HEADER..)?)
+        }
+        6 => {
+            let ip = Ipv6Packet::new(packet)?;
+            parse_tag(ip.get_source().into(), ip.get_next_header(), packet.get(IPV6_HEADER..)?)
+        }
+        _ => None,
+    }
+}
+
+fn parse_tag(source: IpAddr, protocol: IpNextHeaderProtocol, segment: &[u8]) -> Option<ProbeTag> {
+    let header = if protocol == IpNextHeaderProtocols::Udp { UDP_HEADER } else { TCP_HEADER };
+    let [path @ .., round] = *segment.get(header..)?.first_chunk::<TAG>()?;
+    Some(ProbeTag { path: u64::from_be_bytes(path), round, is_control: source != foreign_source(IpFamily::of(source)) })
 }

@@ -110,8 +110,8 @@ impl Rule {
         self.load(&[Field::Port]).test(Operator::Equal, port.to_be_bytes().into())
     }
 
-    pub(crate) fn source_is(self, address: IpAddr) -> Self {
-        self.load(&[Field::Source]).test(Operator::Equal, octets(address))
+    pub(crate) fn source_port_is(self, port: u16) -> Self {
+        self.load(&[Field::SourcePort]).test(Operator::Equal, port.to_be_bytes().into())
     }
 
     /// Applies a named counter or conntrack timeout.

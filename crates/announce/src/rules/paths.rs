@@ -29,6 +29,9 @@ const LISTENING_ROUNDS: u8 = 30;
 /// A path is blocked if the controls of this many rounds arrive alone. Chosen: a few lost frames reset no connection.
 const LOST_PROBES: u8 = 3;
 
+/// Chosen: a Service whose ports are all closed in a firewall leaves half of the rounds to other Services.
+const PORTS_OF_ONE_VIP: usize = 4;
+
 /// The failures that this node has found, and those in the current reports. An expired report does not count, because its speaker cannot
 /// check again.
 pub(crate) fn blocked_paths<'a>(
@@ -233,16 +236,17 @@ fn group<'a>(vips: impl Iterator<Item = &'a Vip<'a>>, rings: &Rings<'_>) -> BTre
     let mut groups = BTreeMap::new();
     for vip in vips {
         let Some(eip) = vip.eip.as_deref() else { continue };
-        let mut ports = vip.served.iter().flat_map(|(service, _)| &service.ports);
-        let Some(port) = ports.find(|port| port.transport == Transport::Tcp) else { continue };
+        let ports = vip.served.iter().flat_map(|(service, _)| &service.ports);
+        let ports = ports.filter(|port| port.transport == Transport::Tcp);
         for (nic, _) in rings.lans_of(vip) {
             let group =
                 groups.entry((&eip.name, nic.index)).or_insert(VipGroup { eip, first: vip, targets: Vec::new() });
-            if group.targets.len() < usize::from(LOST_PROBES) {
-                group.targets.push(SocketAddr::new(vip.address, port.number));
-            }
+            let room = usize::from(SENDING_ROUNDS) - group.targets.len();
+            let ports = ports.clone().take(room.min(PORTS_OF_ONE_VIP));
+            group.targets.extend(ports.map(|port| SocketAddr::new(vip.address, port.number)));
         }
     }
+    groups.retain(|_, group| !group.targets.is_empty());
     groups
 }
 

@@ -1,6 +1,8 @@
 use std::sync::Arc;
 
-use ironlb_model::{Announcement, Asn, BgpConf, BgpPeer, LocalBgpConfig, Peering, Port, Service, Timestamp, Transport};
+use ironlb_model::{
+    Announcement, Asn, BgpConf, BgpPeer, BlockedPath, LocalBgpConfig, Peering, Port, Service, Timestamp, Transport,
+};
 
 use super::*;
 use crate::site::{
@@ -66,9 +68,13 @@ impl Node0 {
     }
 
     fn plan(&self) -> RulePlan {
+        self.inputs(&self.step()).plan()
+    }
+
+    fn inputs<'a>(&'a self, step: &'a Step) -> RuleInputs<'a> {
         let Self { site: ref snapshot, ref view, is_current, proxy, ref probes } = *self;
-        let (step, interfaces) = (&self.step(), &view.interfaces);
-        RuleInputs { snapshot, is_current, step, report: &step.announcements.report, interfaces, proxy, probes }.plan()
+        let interfaces = &view.interfaces;
+        RuleInputs { snapshot, is_current, step, report: &step.announcements.report, interfaces, proxy, probes }
     }
 
     fn rules(&self) -> Rules {
@@ -130,8 +136,15 @@ fn the_connections_of_a_dead_owner_are_reset() {
 
 #[test]
 fn a_cordoned_owner_hands_over_only_if_forwarding_is_known_to_work() {
-    let rows: [(Change, bool); 9] = [
+    fn block(node: &mut Node0, sender: u32, address: IpAddr) {
+        let eip = node.site.eips.keys().next().unwrap().clone();
+        node.report(1 - sender).blocked_paths.insert(BlockedPath { eip, node: node_name(sender), address });
+    }
+    let rows: [(Change, bool); 12] = [
         (|_| (), true),
+        (|node| block(node, 1, node_address(1)), false),
+        (|node| block(node, 0, node_address(0)), false),
+        (|node| block(node, 1, ip("fd00::1")), true),
         (|node| node.view.forwards.clear(), false),
         (|node| node.report(1).forwards = [IpFamily::V6].into(), false),
         (|node| node.report(1).kube_proxy = Some(false), false),
@@ -147,6 +160,24 @@ fn a_cordoned_owner_hands_over_only_if_forwarding_is_known_to_work() {
         change(&mut node);
         assert_eq!(node.step().announcements.layer2.is_empty(), moves, "row {row}");
     }
+}
+
+#[test]
+fn each_eip_with_a_tcp_port_is_probed_on_several_ports() {
+    let mut node = Node0::layer2(2);
+    edit_service(&mut node.site, "s0", |service| {
+        service.ports.insert(Port { transport: Transport::Tcp, number: 22 });
+    });
+    for (name, address, transport) in [("tcp", "172.30.0.1", Transport::Tcp), ("udp", "172.31.0.1", Transport::Udp)] {
+        node.site.eips.insert(name.into(), Arc::new(eip(name, &format!("{address}/32"))));
+        let ports = [Port { transport, number: 53 }].into();
+        put_service(&mut node.site, Service { ports, ..service(name, &[ip(address)]) });
+    }
+    let mut checks = PathChecks::default();
+    checks.update(&node.inputs(&node.step()), &[(node_name(1), Timestamp::ZERO)].into());
+    let probes = (0..2).flat_map(|_| checks.next_round(Timestamp::ZERO));
+    let targets: BTreeSet<_> = probes.map(|probe| (probe.target.ip(), probe.target.port())).collect();
+    assert_eq!(targets, [(vip(0), 22), (vip(0), 80), (ip("172.30.0.1"), 53)].into());
 }
 
 #[test]

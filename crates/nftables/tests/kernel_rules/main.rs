@@ -81,9 +81,11 @@ fn only_the_control_of_a_path_probe_passes_a_filter_that_drops_forwarded_packets
             chain c { type filter hook forward priority 0; arp saddr ip != 10.0.0.0/24 drop; }
         }'");
         let foreign = format!("meta l4proto tcp {ip} saddr != {from} drop");
+        let foreign_and_udp = format!("{foreign}; meta l4proto udp drop");
         let rows = [
             (&site.client, "bridge", "forward", "tcp dport != 80 drop", true),
             (&site.client, "bridge", "forward", &foreign, false),
+            (&site.client, "bridge", "forward", &foreign_and_udp, false),
             (&site.client, "bridge", "forward", "tcp flags & syn == 0 drop", false),
             (site.node(3), "inet", "output", &foreign, false),
             (site.node(1), "inet", "prerouting", &foreign, true),
