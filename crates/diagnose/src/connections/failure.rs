@@ -7,6 +7,8 @@ use ironlb_model::{Eip, Prefix, Reason, ReportedInterface, Snapshot, SpeakerRepo
 use super::{Attempt, Outcome, is_on_link, shared_subnet};
 
 const SECOND_NETWORK: &str = "docs/layer2.md#addresses-on-a-second-network";
+const NODE_FIREWALL: &str = "check that the nodes' firewall allows forwarding";
+const FILTERS: &str = "look for a firewall rule that matches the address, or for a filter on the LAN: a hypervisor's anti-spoofing, Wi-Fi or ARP inspection";
 
 /// A failed attempt, and all evidence about it.
 pub(super) struct Failure<'a> {
@@ -34,7 +36,10 @@ impl Failure<'_> {
             let cause = "look for a firewall that rejects the address, or for another host that uses it";
             return (Reason::AddressUnreachable, cause.to_owned());
         }
-        (Reason::ServiceUnreachable, "probably no process listens on the targetPort".to_owned())
+        (
+            Reason::ServiceUnreachable,
+            "probably no process listens on the targetPort, or else a firewall rejects the port".to_owned(),
+        )
     }
 
     /// A firewall that has not seen the SYN-ACK drops all later packets of the client.
@@ -66,10 +71,16 @@ impl Failure<'_> {
             }
             return (Reason::ServiceUnreachable, "another port of the address works".to_owned());
         }
-        let mut causes = self.cause_on_path();
-        if !self.attempt.node_port.as_ref().is_some_and(Outcome::is_answer) {
+        let mut causes = match self.cause_on_path() {
+            Some(cause) if self.has_node_port_answered() => cause,
+            Some(cause) => format!("{cause}; then {NODE_FIREWALL}"),
+            None if self.has_node_port_answered() => FILTERS.to_owned(),
+            // Only this cause explains both failures.
+            None => format!("{NODE_FIREWALL}; then {FILTERS}"),
+        };
+        if !self.has_node_port_answered() {
             // Firewalls often close the node ports. So the pods are neither suspected first nor ruled out.
-            causes.push_str("; then check NetworkPolicies, and that the nodes' firewall allows forwarding");
+            causes.push_str("; then check NetworkPolicies");
         }
         if !self.has_route_to_cluster() {
             return (Reason::ConnectionNotVerified, format!("check the routes to the nodes and back; {causes}"));
@@ -77,30 +88,32 @@ impl Failure<'_> {
         (Reason::AddressUnreachable, causes)
     }
 
-    /// Why packets may not reach the node, or replies may not come back.
-    fn cause_on_path(&self) -> String {
+    /// Why packets may not reach the node, or replies may not come back. `None` if the objects show no cause.
+    fn cause_on_path(&self) -> Option<String> {
         if let Some(node) = self.snapshot.node_with(self.vip(), self.eip(), false) {
-            return format!("node {} has the address itself, so look for a firewall rule that matches it", node.name);
+            return Some(format!(
+                "node {} has the address itself, so look for a firewall rule that matches it",
+                node.name
+            ));
         }
         if self.is_on_link() && self.eip().is_some_and(|eip| !eip.in_layer2()) {
-            return "this machine is in the address's subnet and needs Layer 2, but the Eip uses only BGP".to_owned();
+            return Some(
+                "this machine is in the address's subnet and needs Layer 2, but the Eip uses only BGP".to_owned(),
+            );
         }
         if self.uses_bgp() {
-            return "check that the router has accepted the BGP route, that this machine uses that router, and that no firewall drops \
-                    the address".to_owned();
+            return Some("check that the router has accepted the BGP route, that this machine uses that router, and that no firewall drops \
+                    the address".to_owned());
         }
         if let Some((report, interface)) = self.owner()
             && !is_on_link(&interface.prefixes, self.vip())
         {
-            return format!(
+            return Some(format!(
                 "the address is in no subnet of {} on node {}, so correct the Eip or add routes ({SECOND_NETWORK})",
                 interface.name, report.node
-            );
+            ));
         }
-        if let Some(cause) = self.replies_on_other_interface() {
-            return cause;
-        }
-        "look for a firewall rule that matches the address, or for a filter on the LAN: a hypervisor's anti-spoofing, Wi-Fi or ARP inspection".to_owned()
+        self.replies_on_other_interface()
     }
 
     /// The cause if this machine is behind a router, and the Layer 2 owner has its default route on another interface.
@@ -145,8 +158,15 @@ impl Failure<'_> {
     fn is_allowed_source(&self) -> bool {
         let service = self.snapshot.services.get(&self.attempt.target.service);
         let Some(ranges) = service.and_then(|service| service.source_ranges.as_deref()) else { return true };
+        if ranges.iter().any(|range| range.prefix_len() == 0 && range.contains(&self.vip())) {
+            return true;
+        }
         let mut sources = self.own.iter().filter(|own| is_on_link(&[**own], self.vip()));
         sources.any(|own| ranges.iter().any(|range| range.contains(&own.addr())))
+    }
+
+    fn has_node_port_answered(&self) -> bool {
+        self.attempt.node_port.as_ref().is_some_and(Outcome::is_answer)
     }
 
     fn works_on_other_port(&self) -> bool {

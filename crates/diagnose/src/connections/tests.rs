@@ -129,6 +129,7 @@ fn silence_is_no_error_if_source_ranges_may_exclude_this_machine() {
         (ON_LINK, "10.0.0.128/25", ConnectionNotVerified),
         (ON_LINK, "10.0.0.0/25", AddressUnreachable),
         (BESIDE_NODE, "192.0.2.0/24", ConnectionNotVerified),
+        (FAR, "0.0.0.0/0", AddressUnreachable),
     ] {
         let mut site = site().0;
         Arc::make_mut(site.services.values_mut().next().unwrap()).source_ranges = Some([range.parse().unwrap()].into());
