@@ -60,3 +60,10 @@ fn exec_plugin_runs_once_and_its_token_is_sent() {
     let head = requests.recv().unwrap();
     assert!(head.contains("authorization: bearer from-plugin"), "{head}");
 }
+
+#[test]
+fn missing_exec_plugin_is_named_with_its_install_hint() {
+    let user = json!({"exec": {"command": "no-such-login", "installHint": "brew install login"}});
+    let error = run("https://api.invalid:6443", &user, &[]);
+    assert!(error.contains("no-such-login") && error.contains("brew install login"), "{error}");
+}

@@ -13,7 +13,7 @@ use hyper_util::client::legacy::connect::{Connect, Connection, HttpConnector};
 use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::TokioExecutor;
 use kube::client::middleware::AuthLayer;
-use kube::client::{Body, ConfigExt};
+use kube::client::{AuthError, Body, ConfigExt};
 use kube::config::{InClusterError, KubeconfigError};
 use kube::core::Status;
 use kube::runtime::watcher;
@@ -58,6 +58,8 @@ pub enum ConnectError {
         "{setting} is invalid: use an http, https or socks5 URL, and percent-encode special characters in its password"
     )]
     Proxy { setting: &'static str },
+    #[error("cannot start {command}, the exec plugin of the kubeconfig: {error}. {hint}")]
+    ExecPlugin { command: String, error: std::io::Error, hint: String },
     #[error("the credentials for the API server cannot be used")]
     Unusable(#[source] kube::Error),
 }
@@ -167,11 +169,20 @@ impl Clients {
     /// Finds the credentials and creates the clients. Sends no request.
     pub async fn connect(source: &Source) -> Result<Self, ConnectError> {
         let (config, proxy) = kubeconfig::find(source)?;
+        let plugin = config.auth_info.exec.clone();
         let clients = match proxy {
             Some(proxy) => Self::through_proxy(config, &proxy),
             None => Self::over(config, tcp_connector()),
         };
-        clients.map_err(ConnectError::Unusable)
+        clients.map_err(|error| match (error, plugin) {
+            // The error of kube does not name the program.
+            (kube::Error::Auth(AuthError::AuthExecStart(error)), Some(plugin)) => ConnectError::ExecPlugin {
+                command: plugin.command.unwrap_or_default(),
+                error,
+                hint: plugin.install_hint.unwrap_or_else(|| "Install it, or add its directory to PATH.".to_owned()),
+            },
+            (error, _) => ConnectError::Unusable(error),
+        })
     }
 
     fn through_proxy(config: Config, proxy: &Intercept) -> kube::Result<Self> {

@@ -55,7 +55,7 @@ fn load(source: &Source) -> Result<(Config, Cluster), KubeconfigError> {
     let server = cluster.server.as_ref().ok_or(KubeconfigError::MissingClusterUrl)?;
     let mut config = Config::new(server.parse().map_err(KubeconfigError::ParseClusterUrl)?);
     config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or(false);
-    config.tls_server_name.clone_from(&cluster.tls_server_name);
+    config.tls_server_name = cluster.tls_server_name.clone().filter(|name| !name.is_empty());
     if let Some(namespace) = context.namespace {
         config.default_namespace = namespace;
     }
