@@ -143,7 +143,7 @@ test-all: machine lab-bin monitoring-bin $(SCRIPT_TESTS) lab-images ## every tes
 endif
 
 test-image-writer:
-	@$(PART) 'image writer' python3 scripts/test_oci_image.py
+	@$(PART) 'image writer' python3 -B scripts/test_oci_image.py
 
 # Some unit tests use the lab's API server.
 test-unit: prerequisites-build lab-bin ## all tests that need no lab site
