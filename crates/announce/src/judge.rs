@@ -401,7 +401,7 @@ impl<'a> EipRules<'a> {
         let mut subnets = self.subnets_with(vip).chain(of_family.map(|(_, nodes)| nodes));
         let successors = subnets.find(|nodes| cordoned.contains(owner) && nodes.contains(owner))?.both(healthy)?;
         // Any of these nodes can take an offered vip, so one that cannot forward keeps the vip in place. A filter at the owner
-        // counts too, because an owner that sees the cordon late misses the probes of the others.
+        // counts too, because the packets of earlier owners pass through it.
         let blocked = candidates.blocked.get(&(&self.eip.name, IpFamily::of(vip)));
         if blocked.is_some_and(|blocked| blocked.contains(owner) || blocked.both(&successors).is_some()) {
             return None;

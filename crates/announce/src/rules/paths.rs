@@ -8,8 +8,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use ironlb_model::{
-    BlockedPath, Eip, EipName, IpFamily, NodeName, PathProbe, ProbeTag, Snapshot, SpeakerReport, Timestamp, Transport,
-    fnv,
+    BlockedPath, Eip, EipName, IpFamily, NamespaceName, NodeName, PathProbe, ProbeTag, Snapshot, SpeakerReport,
+    Timestamp, Transport, fnv,
 };
 
 use super::RuleInputs;
@@ -28,9 +28,6 @@ const LISTENING_ROUNDS: u8 = 30;
 
 /// A path is blocked if the controls of this many rounds arrive alone. Chosen: a few lost frames reset no connection.
 const LOST_PROBES: u8 = 3;
-
-/// Chosen: a Service whose ports are all closed in a firewall leaves half of the rounds to other Services.
-const PORTS_OF_ONE_VIP: usize = 4;
 
 /// The failures that this node has found, and those in the current reports. An expired report does not count, because its speaker cannot
 /// check again.
@@ -86,13 +83,17 @@ struct Check {
     /// The rounds whose control has arrived. No counter, because a bond or a bridge shows each packet twice.
     controls: BTreeSet<u8>,
     has_passed: bool,
+    has_failed_at_neighbor: bool,
 }
 
 impl Check {
-    /// True if the neighbor sends probes, and only the controls arrive. The rounds of this node count too, so that forged controls
-    /// cannot overtake the first real probe.
     fn has_failed(&self) -> bool {
-        !self.has_passed && self.rounds > LOST_PROBES && self.controls.len() >= usize::from(LOST_PROBES)
+        // The first rounds give no failure, so that forged controls cannot overtake the first real probe.
+        if self.has_passed || self.rounds <= LOST_PROBES {
+            return false;
+        }
+        // A node that sees the request late misses the controls. Then the other direction is the best evidence.
+        self.controls.len() >= usize::from(LOST_PROBES) || self.has_failed_at_neighbor
     }
 }
 
@@ -117,6 +118,9 @@ impl PathChecks {
 
     /// Starts the checks for new requests. `requests` has the time of the last request of each node.
     pub fn update(&mut self, inputs: &RuleInputs<'_>, requests: &BTreeMap<NodeName, Timestamp>) {
+        for check in self.running.values_mut() {
+            check.has_failed_at_neighbor = check.path.has_failed_at_neighbor(inputs);
+        }
         // A new speaker continues with the results of the last one.
         let blocked = self.blocked.get_or_insert_with(|| inputs.report.blocked_paths.clone());
         let requested: BTreeSet<&NodeName> =
@@ -134,11 +138,15 @@ impl PathChecks {
         self.had_failures = blocked_paths(inputs.snapshot, blocked).next().is_some();
         for path in paths {
             let is_requested = requested.contains(&inputs.report.node) || requested.contains(&path.neighbor);
+            let has_failed_at_neighbor = path.has_failed_at_neighbor(inputs);
             // An old failure between two other nodes would otherwise prevent each later move.
-            let has_failed = blocked.contains(&path.failure()) || path.has_failed_at_neighbor(inputs);
+            let has_failed = blocked.contains(&path.failure()) || has_failed_at_neighbor;
             if path.has_rules && (is_requested || has_failed) && self.running.len() < SpeakerReport::MAX_PATHS {
                 let id = path.id(path.neighbor_address, path.own_address);
-                self.running.insert(id, Check { path, rounds: 0, controls: BTreeSet::new(), has_passed: false });
+                self.running.insert(
+                    id,
+                    Check { path, rounds: 0, controls: BTreeSet::new(), has_passed: false, has_failed_at_neighbor },
+                );
             }
         }
     }
@@ -197,7 +205,17 @@ impl PathChecks {
 struct VipGroup<'a> {
     eip: &'a Eip,
     first: &'a Vip<'a>,
-    targets: Vec<SocketAddr>,
+    /// The vips with their TCP ports. Nodes forward only TCP.
+    targets: BTreeMap<&'a NamespaceName, Vec<SocketAddr>>,
+}
+
+impl VipGroup<'_> {
+    /// At most one target for each round. The namespaces take turns, so that a tenant cannot fail the check with ports that a firewall closes.
+    fn targets_in_turn(&self) -> Vec<SocketAddr> {
+        let rounds = usize::from(SENDING_ROUNDS);
+        let turns = (0..rounds).flat_map(|turn| self.targets.values().filter_map(move |targets| targets.get(turn)));
+        turns.take(rounds).copied().collect()
+    }
 }
 
 /// All paths on which this node may forward or receive packets. They are sorted by neighbor, so that a limit leaves out no Eip.
@@ -207,8 +225,9 @@ fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
     for family in IpFamily::ALL {
         let rings = Rings::new(inputs, &external, family);
         let of_family = vips.iter().filter(|vip| IpFamily::of(vip.address) == family);
-        for ((_, interface), VipGroup { eip, first, targets }) in group(of_family, &rings) {
-            let lan = rings.lans_of(first).filter(|(nic, _)| nic.index == interface);
+        for ((_, interface), group) in group(of_family, &rings) {
+            let (eip, targets) = (group.eip, group.targets_in_turn());
+            let lan = rings.lans_of(group.first).filter(|(nic, _)| nic.index == interface);
             for (neighbor, member) in lan.flat_map(|(_, members)| members) {
                 if may_be_in_ring(inputs.snapshot, &inputs.report.node, eip)
                     && may_be_in_ring(inputs.snapshot, neighbor, eip)
@@ -231,19 +250,23 @@ fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
     paths
 }
 
-/// Groups the vips by Eip and interface index. Vips without a TCP port are left out, because nodes forward only TCP.
+/// Groups the vips by Eip and interface index. Vips without a TCP port are left out.
 fn group<'a>(vips: impl Iterator<Item = &'a Vip<'a>>, rings: &Rings<'_>) -> BTreeMap<(&'a EipName, u32), VipGroup<'a>> {
     let mut groups = BTreeMap::new();
     for vip in vips {
         let Some(eip) = vip.eip.as_deref() else { continue };
-        let ports = vip.served.iter().flat_map(|(service, _)| &service.ports);
-        let ports = ports.filter(|port| port.transport == Transport::Tcp);
         for (nic, _) in rings.lans_of(vip) {
             let group =
-                groups.entry((&eip.name, nic.index)).or_insert(VipGroup { eip, first: vip, targets: Vec::new() });
-            let room = usize::from(SENDING_ROUNDS) - group.targets.len();
-            let ports = ports.clone().take(room.min(PORTS_OF_ONE_VIP));
-            group.targets.extend(ports.map(|port| SocketAddr::new(vip.address, port.number)));
+                groups.entry((&eip.name, nic.index)).or_insert(VipGroup { eip, first: vip, targets: BTreeMap::new() });
+            for (service, _) in &vip.served {
+                for port in service.ports.iter().filter(|port| port.transport == Transport::Tcp) {
+                    group
+                        .targets
+                        .entry(&service.id.namespace)
+                        .or_default()
+                        .push(SocketAddr::new(vip.address, port.number));
+                }
+            }
         }
     }
     groups.retain(|_, group| !group.targets.is_empty());

@@ -1,7 +1,8 @@
 use std::sync::Arc;
 
 use ironlb_model::{
-    Announcement, Asn, BgpConf, BgpPeer, BlockedPath, LocalBgpConfig, Peering, Port, Service, Timestamp, Transport,
+    Announcement, Asn, BgpConf, BgpPeer, BlockedPath, LocalBgpConfig, Peering, Port, Service, ServiceId, Timestamp,
+    Transport,
 };
 
 use super::*;
@@ -163,7 +164,7 @@ fn a_cordoned_owner_hands_over_only_if_forwarding_is_known_to_work() {
 }
 
 #[test]
-fn each_eip_with_a_tcp_port_is_probed_on_several_ports() {
+fn each_eip_with_a_tcp_port_is_probed_on_several_ports_and_namespaces_take_turns() {
     let mut node = Node0::layer2(2);
     edit_service(&mut node.site, "s0", |service| {
         service.ports.insert(Port { transport: Transport::Tcp, number: 22 });
@@ -173,11 +174,16 @@ fn each_eip_with_a_tcp_port_is_probed_on_several_ports() {
         let ports = [Port { transport, number: 53 }].into();
         put_service(&mut node.site, Service { ports, ..service(name, &[ip(address)]) });
     }
+    let ports = (1..20).map(|number| Port { transport: Transport::Tcp, number }).collect();
+    put_service(
+        &mut node.site,
+        Service { id: ServiceId::new("a-tenant", "many"), ports, ..service("many", &[vip(1)]) },
+    );
     let mut checks = PathChecks::default();
     checks.update(&node.inputs(&node.step()), &[(node_name(1), Timestamp::ZERO)].into());
-    let probes = (0..2).flat_map(|_| checks.next_round(Timestamp::ZERO));
+    let probes = (0..4).flat_map(|_| checks.next_round(Timestamp::ZERO));
     let targets: BTreeSet<_> = probes.map(|probe| (probe.target.ip(), probe.target.port())).collect();
-    assert_eq!(targets, [(vip(0), 22), (vip(0), 80), (ip("172.30.0.1"), 53)].into());
+    assert_eq!(targets, [(vip(0), 22), (vip(0), 80), (vip(1), 1), (vip(1), 2), (ip("172.30.0.1"), 53)].into());
 }
 
 #[test]

@@ -254,3 +254,17 @@ fn a_speaker_that_exits_during_the_check_leaves_no_route_of_its_drained_node() {
     cluster.run(8000);
     assert!(cluster.node(0).routes.paths.is_empty() && !cluster.is_running(0));
 }
+
+#[test]
+fn an_owner_that_sees_the_request_after_the_probes_of_its_neighbors_still_finds_the_filter() {
+    for is_drained in [false, true] {
+        let mut cluster = started(3, 1);
+        let old = owner(&cluster);
+        filter_sources(&mut cluster, true);
+        cluster.fault(Fault::ApiServer(old, false));
+        cluster.fault(if is_drained { Fault::Drain(old, true) } else { Fault::Cordon(old, true) });
+        cluster.fault_after(6000, Fault::ApiServer(old, true));
+        cluster.run(15_000);
+        assert_eq!((owner(&cluster) != old, path(&cluster).len()), (is_drained, 1));
+    }
+}
