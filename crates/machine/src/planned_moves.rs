@@ -32,12 +32,18 @@ impl PlannedMoves {
         now: Timestamp,
     ) {
         self.wait.take_if(|wait| passed_request >= Some(wait.since) || now >= wait.since + PathChecks::LONGEST_WAIT);
+        // The user has undone the change.
+        self.wait.take_if(|wait| snapshot.nodes.get(own).is_none_or(|node| has_same_requests(&wait.before, node)));
+        let has_blocked_paths =
+            snapshot.speakers.values().any(|report| report.ready && !report.blocked_paths.is_empty());
         for (name, before) in std::mem::replace(&mut self.nodes, snapshot.nodes.clone()) {
             let Some(node) = snapshot.nodes.get(&name) else {
                 self.requests.remove(&name);
                 continue;
             };
-            if !is_request(&before, node) {
+            // With BGP, a node that returns moves connections too. An old failure would reset them although the filter is gone.
+            let returns = before.is_out_of_rotation() && !node.is_out_of_rotation();
+            if !(is_request(&before, node) || (returns && has_blocked_paths)) {
                 continue;
             }
             // A second request does not extend the wait.
@@ -46,7 +52,7 @@ impl PlannedMoves {
             }
             self.requests.insert(name, now);
         }
-        if !snapshot.nodes.get(own).is_some_and(|node| can_wait(node)) {
+        if snapshot.nodes.get(own).is_some_and(|node| is_about_to_stop(node)) {
             self.wait = None;
         }
     }
@@ -83,7 +89,10 @@ fn is_request(before: &Node, node: &Node) -> bool {
         || !node.takes.is_subset(&before.takes)
 }
 
-/// True if the node should hand over, and is not about to stop.
-fn can_wait(node: &Node) -> bool {
-    node.is_out_of_rotation() && matches!(node.drain, None | Some(DrainCause::Annotation))
+fn has_same_requests(before: &Node, node: &Node) -> bool {
+    node.cordoned == before.cordoned && node.excluded == before.excluded && node.drain == before.drain
+}
+
+fn is_about_to_stop(node: &Node) -> bool {
+    node.drain.is_some_and(|cause| cause != DrainCause::Annotation)
 }

@@ -69,8 +69,8 @@ pub(crate) enum MissingRules {
     BlockedByFirewall,
     #[error(
         "packets that node {} forwards for Eip {} did not reach this node, so a cordon moves no Layer 2 address of this Eip, and other moves \
-         reset connections; let the hypervisor, switch or firewall pass any source address between the nodes, then uncordon and cordon a node \
-         to check again; status.forwarding.blockedPaths lists all such paths",
+         reset connections; let the hypervisor, switch or firewall pass any source address between the nodes (the check uses 192.0.0.8 and \
+         100::1), then cordon or uncordon a node to check again; status.forwarding.blockedPaths lists all such paths",
         .0.node, .0.eip
     )]
     BlockedByNetwork(BlockedPath),

@@ -214,13 +214,7 @@ fn only_a_request_sends_probes_and_their_number_is_bounded() {
     filter_sources(&mut cluster, true);
     cluster.run(MINUTE);
     assert_eq!(sent_probes(&cluster), 0);
-    for fault in [
-        Fault::Cordon(0, true),
-        Fault::Start(0),
-        Fault::Power(1, false),
-        Fault::Power(1, true),
-        Fault::Cordon(0, false),
-    ] {
+    for fault in [Fault::Cordon(0, true), Fault::Start(0), Fault::Power(1, false), Fault::Power(1, true)] {
         cluster.fault(fault);
         cluster.run(2 * MINUTE);
         // Three neighbors, two directions, and eight rounds.
@@ -267,4 +261,19 @@ fn an_owner_that_sees_the_request_after_the_probes_of_its_neighbors_still_finds_
         cluster.run(15_000);
         assert_eq!((owner(&cluster) != old, path(&cluster).len()), (is_drained, 1));
     }
+}
+
+#[test]
+fn after_the_filter_is_removed_all_nodes_forward_before_a_bgp_node_returns() {
+    let mut cluster = started_with_bgp(3, 1);
+    filter_sources(&mut cluster, true);
+    cluster.fault(Fault::Cordon(0, true));
+    cluster.run(MINUTE);
+    filter_sources(&mut cluster, false);
+    cluster.fault(Fault::Cordon(0, false));
+    for _ in 0..100 {
+        cluster.run(50);
+        assert!(cluster.node(0).routes.paths.is_empty() || cluster.path(vip(0), 0) == [0, 1, 2, 0]);
+    }
+    assert!(!cluster.node(0).routes.paths.is_empty());
 }
