@@ -67,3 +67,10 @@ fn missing_exec_plugin_is_named_with_its_install_hint() {
     let error = run("https://api.invalid:6443", &user, &[]);
     assert!(error.contains("no-such-login") && error.contains("brew install login"), "{error}");
 }
+
+#[test]
+fn server_without_a_scheme_uses_https() {
+    let (proxy, _requests) = listen();
+    let error = run("api.invalid:6443", &json!({}), &[("HTTPS_PROXY", &proxy.to_string())]);
+    assert!(error.contains("https://api.invalid:6443"), "{error}");
+}

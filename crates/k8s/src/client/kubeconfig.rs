@@ -53,6 +53,8 @@ fn load(source: &Source) -> Result<(Config, Cluster), KubeconfigError> {
         named.and_then(|named| named.cluster).ok_or(KubeconfigError::LoadClusterOfContext(context.cluster))?;
 
     let server = cluster.server.as_ref().ok_or(KubeconfigError::MissingClusterUrl)?;
+    // kube panics for a URL without a scheme.
+    let server = if server.contains("://") { server.clone() } else { format!("https://{server}") };
     let mut config = Config::new(server.parse().map_err(KubeconfigError::ParseClusterUrl)?);
     config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or(false);
     config.tls_server_name = cluster.tls_server_name.clone().filter(|name| !name.is_empty());
