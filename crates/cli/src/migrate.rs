@@ -269,7 +269,7 @@ mod tests {
             );
             let notes = Notes::default();
             let objects = documents::objects(&[documents::File { path: "f.yaml".into(), text }], None, &notes);
-            write(&convert(&objects, None, &notes), None, &directory).unwrap();
+            _ = write(&convert(&objects, None, &notes), None, &directory).unwrap();
             directory.join(render::SECRETS).exists()
         };
         let found = [has_script(", password: x"), has_script("")];
