@@ -7,4 +7,4 @@ metadata:
 spec:
   address: 192.168.0.81-192.168.0.90
   protocol: layer2
-  alsoBgp: true
+  bgp: {enabled: true}

@@ -125,7 +125,12 @@ fn of_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr) -> Option<
     let is_on_subnet = prefixes.filter(|prefix| is_subnet(prefix)).any(|prefix| prefix.contains(&vip));
     let also_bgp = holder.condition(ANNOUNCED).is_some_and(|condition| condition.reason == Reason::Layer2AndBgp);
     let announcement = if is_on_subnet || also_bgp { Announcement::Layer2 } else { Announcement::Bgp };
-    Some(Eip { name: holder.eip_label.clone().unwrap_or_default(), announcement, also_bgp, ..Eip::default() })
+    Some(Eip {
+        name: holder.eip_label.clone().unwrap_or_default(),
+        announcement,
+        bgp_enabled: also_bgp.then_some(true),
+        ..Eip::default()
+    })
 }
 
 #[cfg(test)]
@@ -136,7 +141,7 @@ mod tests {
     #[test]
     fn only_enforce_probes_a_new_vip() {
         for (detection, is_new) in
-            [(ConflictDetection::Enforce, true), (ConflictDetection::Warn, false), (ConflictDetection::Off, false)]
+            [(ConflictDetection::Enforce, true), (ConflictDetection::Warn, false), (ConflictDetection::Disabled, false)]
         {
             let mut site = site(1, 1);
             edit_service(&mut site, "s0", |service| service.record.unannounced = [vip(0)].into());

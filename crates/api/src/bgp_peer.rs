@@ -64,9 +64,9 @@ pub struct BgpPeerSpec {
     /// A Secret in ironlb's namespace with the password (TCP MD5). With it, `conf.authPassword` has no effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password_secret_ref: Option<PasswordSecretRef>,
-    /// Refuse packets that came over more hops than this (GTSM, RFC 5082); 1 is a directly connected peer.
+    /// TTL security (GTSM, RFC 5082): refuse packets from hosts that are further away than the router.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub ttl_security: Option<i64>,
+    pub ttl_security: Option<TtlSecurity>,
     /// The node's address for the connection. Default: the kernel chooses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_address: Option<String>,
@@ -158,6 +158,15 @@ pub struct EbgpMultihop {
     /// The TTL. Default: 255.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub multihop_ttl: Option<i64>,
+}
+
+/// The Generalized TTL Security Mechanism (RFC 5082).
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TtlSecurity {
+    /// The distance to the router. 1 is a directly connected router.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hops: Option<i64>,
 }
 
 /// Timers, one level up from the values.
@@ -286,19 +295,19 @@ pub struct MpGracefulRestartConfig {
     pub enabled: Option<bool>,
 }
 
-/// Bidirectional forwarding detection (RFC 5880); intervals in milliseconds.
+/// Bidirectional forwarding detection (RFC 5880).
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Bfd {
     /// True: use BFD.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// The shortest interval between packets of the router, in milliseconds (`RequiredMinRxInterval`). Default: 300.
+    /// The shortest interval between packets of the router (`RequiredMinRxInterval`). Default: 300.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub receive_interval: Option<i64>,
-    /// The shortest interval between packets of the node, in milliseconds (`DesiredMinTxInterval`). Default: 300.
+    pub receive_interval_milliseconds: Option<i64>,
+    /// The shortest interval between packets of the node (`DesiredMinTxInterval`). Default: 300.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub transmit_interval: Option<i64>,
+    pub transmit_interval_milliseconds: Option<i64>,
     /// The number of missing packets that ends the session (`DetectMult`). Default: 3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detect_multiplier: Option<i64>,

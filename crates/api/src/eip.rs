@@ -62,9 +62,6 @@ pub struct EipSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace_selector: Option<BTreeMap<String, String>>,
 
-    /// True: with protocol `layer2` or `vip`, the nodes also advertise the addresses by BGP. Default: false.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub also_bgp: Option<bool>,
     /// Addresses that no Service gets, in the format of `address`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exclude: Option<Vec<String>>,
@@ -106,7 +103,7 @@ pub struct EipSpec {
     /// Settings for `layer2` and `vip`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub layer2: Option<EipLayer2>,
-    /// Settings for `bgp` and `alsoBgp`.
+    /// Settings for BGP.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bgp: Option<EipBgp>,
 }
@@ -147,7 +144,7 @@ pub struct EipLayer2 {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interfaces: Option<Vec<String>>,
     /// What happens if another host uses an address. `Enforce` (default): no further Service gets the address. `Warn`: ironlb only reports
-    /// the conflict. `Off`: ironlb does not report it.
+    /// the conflict. `Disabled`: ironlb does not report it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub conflict_detection: Option<String>,
 }
@@ -156,6 +153,9 @@ pub struct EipLayer2 {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EipBgp {
+    /// True: the nodes advertise the addresses by BGP, also with protocol `layer2` or `vip`. Default: true only with protocol `bgp`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
     /// Prefix length of the IPv4 routes. Default: 32.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub aggregation_length: Option<i64>,

@@ -63,7 +63,7 @@ pub(crate) static CLUSTER: &[Metric<Overview>] = &[
     Metric::gauge(
         "ironlb_addresses_unannounced",
         &["eip", "service_namespace", "reason"],
-        "Addresses that no node announces or that get no answer, by the reason of the condition `ironlb.io/Announced`. With `alsoBgp`, one failed protocol is enough.",
+        "Addresses that no node announces or that get no answer, by the reason of the condition `ironlb.io/Announced`. With `bgp.enabled`, one failed protocol is enough.",
         |all, series| of_addresses(all, series, ConditionStatus::False),
     ),
     Metric::gauge(

@@ -71,7 +71,7 @@ pub fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipPro
         }
     }
     for (address, conflict) in &overlay.conflicts {
-        let detects = |eip: &EipIndex| pools.eip(*eip).conflict_detection != ConflictDetection::Off;
+        let detects = |eip: &EipIndex| pools.eip(*eip).conflict_detection != ConflictDetection::Disabled;
         if let Some(eip) = pools.spanning(*address).filter(detects) {
             facts.entry(eip).or_default().conflicts.push((*address, conflict));
         }

@@ -104,7 +104,10 @@ pub(crate) fn bfd(spec: &Field<'_>) -> Value {
         }
     }
     let mut bfd = json!({"enabled": true});
-    for name in ["receiveInterval", "transmitInterval", "detectMultiplier", "minimumTtl"] {
+    for name in ["receiveInterval", "transmitInterval"] {
+        bfd[format!("{name}Milliseconds")] = json!(spec.get(name).number());
+    }
+    for name in ["detectMultiplier", "minimumTtl"] {
         bfd[name] = json!(spec.get(name).number());
     }
     bfd

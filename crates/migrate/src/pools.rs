@@ -245,16 +245,16 @@ fn announce(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
         }
     }
     let bgp_nodes = node_selector(pool.bgp.iter().flat_map(|one| one.nodes.clone()).collect(), &main.spec);
+    eip["bgp"] = routes(main, pool, around);
     if pool.layer2.is_empty() {
         eip["nodeSelector"] = bgp_nodes;
     } else {
-        eip["alsoBgp"] = true.into();
+        eip["bgp"]["enabled"] = true.into();
         if eip["nodeSelector"] != bgp_nodes {
             let text = format!("Eip {} has one nodeSelector: the nodes for Layer 2 also advertise by BGP", pool.name);
             main.spec.get("nodeSelectors").lose(&text);
         }
     }
-    eip["bgp"] = routes(main, pool, around);
 }
 
 /// The interfaces of all advertisements. Empty if one of them allows all interfaces.

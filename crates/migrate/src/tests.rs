@@ -89,7 +89,7 @@ fn advertisements_become_fields_of_the_eip() {
         ),
         (&["L2Advertisement l {ipAddressPoolSelectors: [{matchLabels: {is: p}}]}"], "protocol: layer2", &[]),
         (&["L2Advertisement l {}", "BGPAdvertisement b {}"], "protocol: layer2", &[]),
-        (&["L2Advertisement l {}", "BGPAdvertisement b {}", PEER], "protocol: layer2, alsoBgp: true", &[]),
+        (&["L2Advertisement l {}", "BGPAdvertisement b {}", PEER], "protocol: layer2, bgp: {enabled: true}", &[]),
         (&["L2Advertisement l {interfaces: [e0]}", "L2Advertisement m {}"], "protocol: layer2", &[]),
         (
             &["L2Advertisement l {interfaces: [e0], nodeSelectors: [{matchLabels: {r: x}}, {matchLabels: {r: z}}]}"],
@@ -111,7 +111,7 @@ fn advertisements_become_fields_of_the_eip() {
         ),
         (
             &["L2Advertisement l {}", "BGPAdvertisement b {nodeSelectors: [{matchLabels: {a: x}}]}", PEER],
-            "protocol: layer2, alsoBgp: true",
+            "protocol: layer2, bgp: {enabled: true}",
             &["b spec.nodeSelectors"],
         ),
         (
@@ -310,7 +310,7 @@ fn peers_keep_the_defaults_of_their_mode() {
             "bfdProfile: f, ebgpMultiHop: true",
             &[
                 HOLD,
-                "ebgpMultihop: {enabled: true}, bfd: {enabled: true, multihop: true, receiveInterval: 50, minimumTtl: 250}",
+                "ebgpMultihop: {enabled: true}, bfd: {enabled: true, multihop: true, receiveIntervalMilliseconds: 50, minimumTtl: 250}",
             ],
             &[],
         ),

@@ -67,7 +67,7 @@ pub enum ConflictDetection {
     /// ironlb reports the conflict.
     Warn,
     /// ironlb ignores the conflict.
-    Off,
+    Disabled,
 }
 
 /// The Services for which addresses are reserved.
@@ -164,8 +164,8 @@ pub struct Eip {
     pub span: Pool,
     /// `protocol`.
     pub announcement: Announcement,
-    /// `alsoBgp`. Ask [`Eip::in_layer2`] and [`Eip::in_bgp`] how the addresses are announced.
-    pub also_bgp: bool,
+    /// `bgp.enabled`. Ask [`Eip::in_layer2`] and [`Eip::in_bgp`] how the addresses are announced.
+    pub bgp_enabled: Option<bool>,
     /// `interface`.
     pub interface: InterfaceChoice,
     /// `layer2.interfaces`.
@@ -231,7 +231,7 @@ impl Eip {
     /// True if the nodes advertise the addresses to routers.
     #[must_use]
     pub fn in_bgp(&self) -> bool {
-        self.announcement == Announcement::Bgp || self.also_bgp
+        self.bgp_enabled.unwrap_or(self.announcement == Announcement::Bgp)
     }
 
     /// True if the addresses are announced in Layer 2 and by BGP.
@@ -246,7 +246,7 @@ impl Eip {
         if protocol == Announcement::Bgp { self.in_bgp() } else { self.announcement == protocol }
     }
 
-    /// The protocols for people: `layer2`, or `layer2+bgp` with `alsoBgp`.
+    /// The protocols for people: `layer2`, or `layer2+bgp` with `bgp.enabled`.
     #[must_use]
     pub fn protocols(&self) -> String {
         format!("{}{}", self.announcement, if self.in_both() { "+bgp" } else { "" })

@@ -93,7 +93,7 @@ static WORKER: &[Metric<OfWorker>] = &[
     Metric::gauge(
         "ironlb_speaker_vips_withheld",
         &["reason"],
-        "Addresses that this node does not announce. Most reasons are normal, such as `OtherNodePreferred`. With `alsoBgp`, only Layer 2 counts.",
+        "Addresses that this node does not announce. Most reasons are normal, such as `OtherNodePreferred`. With `bgp.enabled`, only Layer 2 counts.",
         |own, series| own.withheld.iter().for_each(|(reason, count)| series.add(&[reason], *count)),
     ),
 ];

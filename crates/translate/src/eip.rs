@@ -45,7 +45,7 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
             Some(Protocol::Layer2) => Announcement::Layer2,
             Some(Protocol::Vip) => Announcement::Vip,
         },
-        also_bgp: also_bgp(spec, &mut problems),
+        bgp_enabled: bgp_enabled(spec, &mut problems),
         interface: interface_choice(spec.interface.as_deref().unwrap_or_default(), &mut problems),
         interfaces: interface_names(layer2.and_then(|l| l.interfaces.as_deref()).unwrap_or_default(), &mut problems),
         conflict_detection: conflict_detection(layer2.and_then(|l| l.conflict_detection.as_deref()), &mut problems),
@@ -73,15 +73,13 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
     (read, problems.issues)
 }
 
-/// `bgp` is the default protocol, so a user who wants both may forget `protocol`.
-fn also_bgp(spec: &api::EipSpec, problems: &mut Problems) -> bool {
-    let is_set = spec.also_bgp.unwrap_or(false);
-    if is_set && matches!(spec.protocol, None | Some(Protocol::Bgp)) {
-        let message =
-            "it has no effect with protocol bgp, which is the default: for Layer 2 and BGP, set spec.protocol: layer2";
-        problems.add("spec.alsoBgp", IssueReason::Ignored, message.to_owned());
-    }
-    is_set
+/// A user who adds settings for BGP to a Layer 2 Eip may forget the switch.
+fn bgp_enabled(spec: &api::EipSpec, problems: &mut Problems) -> Option<bool> {
+    let bgp = spec.bgp.as_ref()?;
+    let is_layer2 = matches!(spec.protocol, Some(Protocol::Layer2 | Protocol::Vip));
+    let is_forgotten = is_layer2 && bgp.enabled.is_none() && *bgp != api::EipBgp::default();
+    problems.without_effect("spec.bgp", is_forgotten, "for Layer 2 and BGP, set spec.bgp.enabled: true");
+    bgp.enabled
 }
 
 /// A range may contain the address of a node by accident, so only single addresses count.
@@ -195,9 +193,9 @@ fn conflict_detection(text: Option<&str>, problems: &mut Problems) -> ConflictDe
     match text {
         None | Some("" | "Enforce") => ConflictDetection::Enforce,
         Some("Warn") => ConflictDetection::Warn,
-        Some("Off") => ConflictDetection::Off,
+        Some("Disabled") => ConflictDetection::Disabled,
         Some(other) => {
-            let message = format!("{} is treated as Enforce: write Enforce, Warn or Off", quoted(other));
+            let message = format!("{} is treated as Enforce: write Enforce, Warn or Disabled", quoted(other));
             problems.invalid("spec.layer2.conflictDetection", message);
             ConflictDetection::Enforce
         }

@@ -132,7 +132,7 @@ pub fn peer(router: Ipv4Addr, protection: Protection, bfd_ms: u32) -> Value {
         "timers": {"config": {"holdTime": HOLD_TIME.to_string(), "connectRetry": "1"}},
         "gracefulRestart": {"enabled": protection.graceful, "restartTime": 30},
         "bfd": {
-            "enabled": protection.bfd, "receiveInterval": bfd_ms, "transmitInterval": bfd_ms,
+            "enabled": protection.bfd, "receiveIntervalMilliseconds": bfd_ms, "transmitIntervalMilliseconds": bfd_ms,
             "detectMultiplier": bfd_multiplier(bfd_ms), "strict": protection.strict,
         },
     })

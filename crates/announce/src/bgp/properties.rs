@@ -189,7 +189,7 @@ proptest! {
             let protocols = [(Announcement::Layer2, true), (Announcement::Layer2, false), (Announcement::Bgp, false)];
             let [both, layer2, bgp] = protocols.map(|protocols| {
                 let mut snapshot = fabric.snapshot.clone();
-                edit_eip(&mut snapshot, |eip| (eip.announcement, eip.also_bgp) = protocols);
+                edit_eip(&mut snapshot, |eip| (eip.announcement, eip.bgp_enabled) = (protocols.0, protocols.1.then_some(true)));
                 step(&snapshot, &view, &mut fabric.memory.clone(), NOW).announcements
             });
             prop_assert_eq!((both.layer2, both.candidacies, both.withheld), (layer2.layer2, layer2.candidacies, layer2.withheld));

@@ -69,7 +69,7 @@ prop_compose! {
             snapshot.speakers.insert(node_name(n), Arc::new(reported));
         }
         edit_eip(&mut snapshot, |eip| {
-            eip.also_bgp = also_bgp;
+            eip.bgp_enabled = also_bgp.then_some(true);
             eip.node_selector = selects.then(|| Selector::labels([("rack".to_owned(), "0".to_owned())].into()));
             eip.interface = if choice == 2 { InterfaceChoice::Named("eth0".into()) } else { InterfaceChoice::BySubnet };
         });

@@ -372,9 +372,9 @@ fn problems_of_eips_are_found() {
         (json!({"Eip routed": {"spec": {"interface": "eth9"}}}), ""),
         (json!({"BgpPeer leaf": null}), "Error NoBgpPeer"),
         (json!({"Eip routed": {"spec": {"bgp": {"peers": ["other"]}}}}), "Error NoBgpPeer"),
-        (json!({"Eip lan": {"spec": {"alsoBgp": true}}, "Service web": null}), ""),
+        (json!({"Eip lan": {"spec": {"bgp": {"enabled": true}}}, "Service web": null}), ""),
         (
-            json!({"Eip lan": {"spec": {"alsoBgp": true, "bgp": {"peers": ["other"]}}}, "Service web": null}),
+            json!({"Eip lan": {"spec": {"bgp": {"enabled": true, "peers": ["other"]}}}, "Service web": null}),
             "Error NoBgpPeer",
         ),
         (on_node("Speaker n1"), ""),

@@ -83,9 +83,9 @@ fn check_on_two_lans(rows: &[Row]) {
     }
 }
 
-/// With `alsoBgp`: n1 answers, and n2 advertises.
+/// With `bgp.enabled`: n1 answers, and n2 advertises.
 fn in_both(site: &mut Snapshot, answers: bool, advertises: bool) {
-    the_eip(site).also_bgp = true;
+    the_eip(site).bgp_enabled = Some(true);
     report(site, "n2").bgp.established = [("leaf".to_owned(), [IpFamily::V4].into())].into();
     report(site, "n2").bgp.advertised.extend(advertises.then(|| ip("10.0.0.1")));
     report(site, "n1").owned.extend(answers.then(|| (ip("10.0.0.1"), "eth1".into())));

@@ -35,7 +35,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         }
         let mut peers = snapshot.bgp_peers.values().filter(|peer| peer.peering.is_some());
         if eip.in_bgp() && ironlb.has(&[Part::BgpPeers]) && !peers.any(|peer| eip.routes.allows(&peer.name)) {
-            let field = if eip.in_layer2() { "spec.alsoBgp" } else { "the protocol bgp" };
+            let field = if eip.in_layer2() { "spec.bgp.enabled" } else { "the protocol bgp" };
             found.add(Reason::NoBgpPeer, &object, format!("it has {field}, and no BgpPeer gets its routes"));
         } else if !snapshot.speakers.is_empty() {
             placement(eip, &lans, found);

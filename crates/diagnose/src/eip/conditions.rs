@@ -179,7 +179,7 @@ fn conflict_message(detection: ConflictDetection, conflicts: &[(IpAddr, &Address
             ": find that host by its MAC address, or put the address into spec.exclude; a Service that has the address \
              keeps it, and no other Service gets it until no node has heard the host for a while"
         }
-        ConflictDetection::Warn | ConflictDetection::Off => {
+        ConflictDetection::Warn | ConflictDetection::Disabled => {
             ": find that host by its MAC address, or put the address into spec.exclude; ironlb gives out the address anyway \
              (spec.layer2.conflictDetection)"
         }

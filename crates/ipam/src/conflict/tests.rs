@@ -85,14 +85,14 @@ type Row = (&'static str, ConflictDetection, Vec<Service>, &'static [&'static st
 
 #[test]
 fn no_new_service_gets_a_claimed_address_if_the_eip_enforces_that() {
-    use ConflictDetection::{Enforce, Off, Warn};
+    use ConflictDetection::{Disabled, Enforce, Warn};
     let wants = || service("n/b").requested(&["10.0.0.1"]);
     let lost = || service("n/b").with(|s| s.record = record(&["10.0.0.1"]));
     let holder = || service("n/a").holds(&["10.0.0.1"]).ports(&[443]);
     let rows: [Row; 9] = [
         ("any address", Enforce, vec![service("n/b")], &["10.0.0.2"], &[]),
         ("any address, warned", Warn, vec![service("n/b")], &["10.0.0.1"], &[]),
-        ("any address, off", Off, vec![service("n/b")], &["10.0.0.1"], &[]),
+        ("any address, off", Disabled, vec![service("n/b")], &["10.0.0.1"], &[]),
         ("a request", Enforce, vec![wants()], &[], &["InConflict"]),
         ("a request, warned", Warn, vec![wants()], &["10.0.0.1"], &[]),
         ("a request to share", Enforce, vec![holder(), wants()], &[], &["InConflict"]),

@@ -30,8 +30,11 @@ const STEP: u64 = 250;
 fn cluster(seed: u64, bug: Bug) -> Cluster {
     let mut random = Random(SplitMix64::new(seed));
     let mut site = site::site(random.one_of(&[2, 3, 3, 4]), 0);
-    let eip =
-        |name, prefix, announcement| Eip { announcement, also_bgp: seed.is_multiple_of(3), ..site::eip(name, prefix) };
+    let eip = |name, prefix, announcement| Eip {
+        announcement,
+        bgp_enabled: seed.is_multiple_of(3).then_some(true),
+        ..site::eip(name, prefix)
+    };
     let eips = [
         eip("cluster", "10.0.0.0/30", Announcement::Layer2),
         eip("front", "192.168.9.0/30", Announcement::Layer2),

@@ -158,7 +158,7 @@ reasons! {
         DiscardRouteMissing: Error, "Packets for unused addresses of an aggregate loop between nodes and routers.",
             "Add a discard route on each node.", "bgp.md#discard-routes";
         BgpEipInNodeSubnet: Warning, "The Eip uses only BGP and is in the subnet of the nodes. Clients in this subnet send ARP or NDP requests, and no node answers.",
-            "Set `spec.protocol: layer2` and `spec.alsoBgp: true`, or use a range outside the subnet.", "troubleshooting.md#a-bgp-pool-in-the-subnet-of-the-nodes";
+            "Set `spec.protocol: layer2` and `spec.bgp.enabled: true`, or use a range outside the subnet.", "troubleshooting.md#a-bgp-pool-in-the-subnet-of-the-nodes";
         BfdDisabled: Warning, "Without BFD, a router sends connections to a dead node until the hold time ends.",
             "Set `spec.bfd.enabled: true` in the BgpPeer, and enable BFD on the router. Or lower `spec.timers.config.holdTime` to 9 seconds.";
         GracefulRestartDisabled: Warning, "Without graceful restart, each restart of a speaker changes the routes, and open connections can break.",

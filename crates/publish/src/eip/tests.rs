@@ -349,7 +349,7 @@ fn only_addresses_that_ironlb_keeps_are_in_use() {
 
 #[test]
 fn conflict_names_the_address_and_the_host() {
-    use ironlb_model::ConflictDetection::{Enforce, Off, Warn};
+    use ironlb_model::ConflictDetection::{Disabled, Enforce, Warn};
     let message = |pool: Eip, addresses: &[&str]| {
         let conflict = AddressConflict { mac: mac(0xee), node: "n1".into() };
         let conflicts = ips(addresses).into_iter().map(|address| (address, conflict.clone())).collect();
@@ -369,7 +369,7 @@ fn conflict_names_the_address_and_the_host() {
     );
     let said = message(with(Warn), &["10.0.0.1"]).unwrap();
     assert!(said.starts_with(head) && said.contains("ironlb gives out the address anyway"), "{said}");
-    assert_eq!(message(with(Off), &["10.0.0.1"]), None);
+    assert_eq!(message(with(Disabled), &["10.0.0.1"]), None);
     assert_eq!(message(with(Enforce), &["10.0.0.3"]), None, "the address is in no Eip");
     let said = message(eip("a", "10.0.0.0/24"), &["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.5"]).unwrap();
     assert!(said.contains("10.0.0.3 is claimed") && said.contains("; and 2 more addresses: find"), "{said}");

@@ -265,7 +265,7 @@ fn changed_announcement_causes_an_event() {
 
 #[test]
 fn with_both_protocols_a_new_owner_causes_an_event_and_a_new_route_does_not() {
-    let mut held = snapshot(&[pool().with(|eip| eip.also_bgp = true)], &[service("n/s").holds(&["10.0.0.1"])]);
+    let mut held = snapshot(&[pool().with(|eip| eip.bgp_enabled = Some(true))], &[service("n/s").holds(&["10.0.0.1"])]);
     let mut events = |owner: &str, advertising: &[&str]| {
         for node in ["n1", "n2"] {
             add_speaker(&mut held, node, if node == owner { &[("10.0.0.1", "eth0")] } else { &[] }, &[]);

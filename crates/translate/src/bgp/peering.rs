@@ -175,19 +175,16 @@ fn distance(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Distance {
         let ttl = multihop.multihop_ttl.filter(|ttl| *ttl != 0);
         problems.number("spec.ebgpMultihop.multihopTtl", ttl, 1..=u8::MAX, "ironlb uses 255").unwrap_or(u8::MAX)
     });
-    let hops = spec.ttl_security.filter(|hops| *hops != 0);
-    let hops = problems.number("spec.ttlSecurity", hops, 1..=254, "ironlb uses 1 (a neighbour on the same link)");
-    match (spec.ttl_security.filter(|hops| *hops != 0), ttl) {
-        (Some(_), multihop) => {
-            if multihop.is_some() {
-                let message = "ironlb uses spec.ttlSecurity, which also sets the TTL: remove one of them".to_owned();
-                problems.add("spec.ebgpMultihop", IssueReason::Ignored, message);
-            }
-            Distance::Security(hops.unwrap_or(1))
-        }
-        (None, Some(ttl)) => Distance::Ttl(ttl),
-        (None, None) => Distance::Default,
+    let Some(security) = &spec.ttl_security else {
+        return ttl.map_or(Distance::Default, Distance::Ttl);
+    };
+    if ttl.is_some() {
+        let message = "ironlb uses spec.ttlSecurity, which also sets the TTL: remove one of them".to_owned();
+        problems.add("spec.ebgpMultihop", IssueReason::Ignored, message);
     }
+    let hops =
+        problems.number("spec.ttlSecurity.hops", security.hops, 1..=254, "ironlb uses 1 (a neighbor on the same link)");
+    Distance::Security(hops.unwrap_or(1))
 }
 
 fn timers(given: Option<&api::bgp_peer::Timers>, problems: &mut Problems) -> SessionTimers {
@@ -300,8 +297,8 @@ fn bfd(given: Option<&api::bgp_peer::Bfd>, problems: &mut Problems) -> Option<Bf
         let read = problems.number(field, number, 1..=LONGEST, &format!("ironlb uses {INTERVAL} ms"));
         Duration::from_millis(read.unwrap_or(INTERVAL))
     };
-    let receive_interval = interval("spec.bfd.receiveInterval", given.receive_interval);
-    let transmit_interval = interval("spec.bfd.transmitInterval", given.transmit_interval);
+    let receive_interval = interval("spec.bfd.receiveIntervalMilliseconds", given.receive_interval_milliseconds);
+    let transmit_interval = interval("spec.bfd.transmitIntervalMilliseconds", given.transmit_interval_milliseconds);
     let multiplier =
         problems.number("spec.bfd.detectMultiplier", given.detect_multiplier, 1..=u8::MAX, "ironlb uses 3");
     let ttl = problems.number("spec.bfd.minimumTtl", given.minimum_ttl, 1..=u8::MAX, &format!("ironlb uses {MIN_TTL}"));

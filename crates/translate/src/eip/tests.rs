@@ -35,7 +35,7 @@ fn an_eip_of_openelb_is_read() {
             pool: span.clone(),
             span,
             announcement: Announcement::Layer2,
-            also_bgp: false,
+            bgp_enabled: None,
             interface: InterfaceChoice::Named("eth0".into()),
             interfaces: vec![],
             conflict_detection: ConflictDetection::Enforce,
@@ -86,11 +86,16 @@ fn every_field_of_ironlb_is_read() {
 }
 
 #[test]
-fn also_bgp_needs_a_protocol_of_layer2() {
-    for (protocol, protocols, issues) in
-        [(Some("layer2"), "layer2+bgp", 0), (Some("vip"), "vip+bgp", 0), (None, "bgp", 1)]
-    {
-        let (read, found) = read(json!({"address": "192.0.2.1", "protocol": protocol, "alsoBgp": true}));
+fn bgp_is_enabled_by_the_protocol_or_by_its_field() {
+    for (protocol, bgp, protocols, issues) in [
+        (Some("layer2"), json!({"enabled": true}), "layer2+bgp", 0),
+        (Some("vip"), json!({"enabled": true}), "vip+bgp", 0),
+        (Some("layer2"), json!({"enabled": false, "med": 1}), "layer2", 0),
+        (Some("layer2"), json!({"med": 1}), "layer2", 1),
+        (None, json!({"enabled": true}), "bgp", 0),
+        (None, json!({"med": 1}), "bgp", 0),
+    ] {
+        let (read, found) = read(json!({"address": "192.0.2.1", "protocol": protocol, "bgp": bgp}));
         assert_eq!((read.protocols().as_str(), found.len()), (protocols, issues), "{found:?}");
     }
 }
@@ -119,7 +124,7 @@ fn an_invalid_field_is_reported_and_gives_no_address_away() {
     for (word, want, problems) in [
         ("", ConflictDetection::Enforce, 0),
         ("Enforce", ConflictDetection::Enforce, 0),
-        ("Off", ConflictDetection::Off, 0),
+        ("Disabled", ConflictDetection::Disabled, 0),
         ("warn", ConflictDetection::Enforce, 1),
     ] {
         let (read, issues) = read(json!({"address": "192.0.2.1", "layer2": {"conflictDetection": word}}));

@@ -71,8 +71,8 @@ async fn measure(sandbox: &Sandbox) -> Result<bool> {
     site.apply(&[
         eip("ipv4", "192.168.0.100-192.168.0.149", "Enforce"),
         eip("ipv6", "fd00::1:0/120", "Enforce"),
-        eip("unprobed", "192.168.0.150-192.168.0.199", "Off"),
-        eip("many", "172.20.64.0/18", "Off"),
+        eip("unprobed", "192.168.0.150-192.168.0.199", "Disabled"),
+        eip("many", "172.20.64.0/18", "Disabled"),
     ])?;
     let ten = (0..5).flat_map(|n| {
         [service(&format!("four-{n}"), "ipv4", &["IPv4"], None), service(&format!("six-{n}"), "ipv6", &["IPv6"], None)]

@@ -108,7 +108,8 @@ async fn check_finds_mistakes(guide: &Guide<'_>) -> Result<()> {
         "spec": {"conf": {"peerAs": 65000, "neighborAddress": "192.0.2.1"}},
     });
     guide.ns.apply(&peer.to_string()).await?;
-    let also_bgp = |value| format!(r#"kubectl patch eip reserve --type=merge -p '{{"spec": {{"alsoBgp": {value}}}}}'"#);
+    let also_bgp =
+        |value| format!(r#"kubectl patch eip reserve --type=merge -p '{{"spec": {{"bgp": {{"enabled": {value}}}}}}}'"#);
     guide.run(&also_bgp("true")).await?;
     fails_with("no node has a session with BgpPeer silent").await?;
     guide.run(&format!("{}\nkubectl delete bgppeer silent", also_bgp("null"))).await.map(drop)

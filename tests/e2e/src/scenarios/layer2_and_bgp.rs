@@ -1,4 +1,4 @@
-//! The example with `alsoBgp`: clients on the LAN and behind routers on the same LAN, while each protocol goes and comes back.
+//! The example with `bgp.enabled`: clients on the LAN and behind routers on the same LAN, while each protocol goes and comes back.
 
 use std::net::Ipv4Addr;
 
@@ -56,12 +56,12 @@ async fn without_bgp(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
     let node = owner::of(ns.cluster(), vip).await?;
     let answers = format!("node {} answers", node.name());
     let client = web::probe(ns, "lan", (vip, 80)).await?;
-    patch(ns, json!({"alsoBgp": null})).await?;
+    patch(ns, json!({"bgp": null})).await?;
     fabric::wait_for_next_hops(ns, vip, &[]).await?;
     shows(ns, "True", "Layer2", &[&answers]).await?;
-    patch(ns, json!({"alsoBgp": true, "bgp": {"peers": ["missing"]}})).await?;
+    patch(ns, json!({"bgp": {"enabled": true, "peers": ["missing"]}})).await?;
     shows(ns, "False", "NoBgpPeer", &[&answers, "BGP: no node"]).await?;
-    patch(ns, json!({"bgp": null})).await?;
+    patch(ns, json!({"bgp": {"peers": null}})).await?;
     has_both(ns, vip, &ALL).await?;
     owner::stays_with(ns.cluster(), vip, node).await?;
     let report = web::stop(client).await?;
@@ -71,10 +71,10 @@ async fn without_bgp(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
 
 async fn without_layer2(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
     let client = fabric::probe(ns, ns.cluster().site.router(1), vip, "routed").await?;
-    patch(ns, json!({"protocol": "bgp", "alsoBgp": null})).await?;
+    patch(ns, json!({"protocol": "bgp", "bgp": null})).await?;
     owner::no_answer(ns.cluster(), vip).await?;
     shows(ns, "True", "Bgp", &["advertised by 3 nodes"]).await?;
-    patch(ns, json!({"protocol": "layer2", "alsoBgp": true, "interface": "missing0"})).await?;
+    patch(ns, json!({"protocol": "layer2", "bgp": {"enabled": true}, "interface": "missing0"})).await?;
     shows(ns, "False", "InterfaceNotFound", &["Layer 2: no node", "advertised by 3 nodes"]).await?;
     patch(ns, json!({"interface": null})).await?;
     has_both(ns, vip, &ALL).await?;

@@ -1,4 +1,4 @@
-//! Eips with `alsoBgp`.
+//! Eips with `bgp.enabled`.
 
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{ADDRESS_ASSIGNED, Condition, ConditionStatus, InterfaceChoice, MacAddr, Service};
@@ -9,7 +9,7 @@ use crate::site::interfaces;
 /// Two nodes and one Service.
 fn both() -> Snapshot {
     let mut site = bgp_site(2, 1);
-    edit_eip(&mut site, |eip| (eip.announcement, eip.also_bgp) = (Announcement::Layer2, true));
+    edit_eip(&mut site, |eip| (eip.announcement, eip.bgp_enabled) = (Announcement::Layer2, Some(true)));
     site
 }
 

@@ -145,7 +145,7 @@ fn node_with_the_endpoint_is_named_if_no_node_announces() {
 #[test]
 fn with_both_protocols_the_owner_does_not_hide_why_nodes_do_not_advertise() {
     let mut site = site();
-    edit_eip(&mut site, |eip| (eip.announcement, eip.also_bgp) = (Announcement::Layer2, true));
+    edit_eip(&mut site, |eip| (eip.announcement, eip.bgp_enabled) = (Announcement::Layer2, Some(true)));
     edit_report(&mut site, "n2", |report| {
         report.owned = [(ip("10.0.0.1"), "eth0".into())].into();
         report.bgp.established.clear();

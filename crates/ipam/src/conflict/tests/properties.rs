@@ -25,7 +25,7 @@ fn any_cluster() -> impl Strategy<Value = (Snapshot, Overlay)> {
             for (eip, detection) in snapshot.eips.values_mut().zip(detections) {
                 Arc::make_mut(eip).conflict_detection = match detection {
                     0 => ConflictDetection::Warn,
-                    1 => ConflictDetection::Off,
+                    1 => ConflictDetection::Disabled,
                     _ => ConflictDetection::Enforce,
                 };
             }

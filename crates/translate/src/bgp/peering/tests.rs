@@ -52,7 +52,7 @@ fn every_field_is_read() {
             {"config": {"family": {"afi": "AFI_IP6"}}, "mpGracefulRestart": {"config": {"enabled": false}}},
         ],
         "nodeSelector": {"matchLabels": {"rack": "a"}},
-        "bfd": {"enabled": true, "receiveInterval": 50, "transmitInterval": 60, "detectMultiplier": 5, "multihop": true, "strict": true},
+        "bfd": {"enabled": true, "receiveIntervalMilliseconds": 50, "transmitIntervalMilliseconds": 60, "detectMultiplier": 5, "multihop": true, "strict": true},
         "sourceAddress": "192.0.2.9", "nextHopSelf": true,
     })));
     let read = read.unwrap();
@@ -114,8 +114,8 @@ fn an_invalid_field_is_reported() {
         (json!({"sourceAddress": "2001:db8::1"}), "spec.sourceAddress", false),
         (json!({"sourceAddress": "eth0"}), "spec.sourceAddress", false),
         (json!({"ebgpMultihop": {"enabled": true, "multihopTtl": 256}}), "spec.ebgpMultihop.multihopTtl", true),
-        (json!({"ebgpMultihop": {"enabled": true}, "ttlSecurity": 1}), "spec.ebgpMultihop", true),
-        (json!({"ttlSecurity": 300}), "spec.ttlSecurity", true),
+        (json!({"ebgpMultihop": {"enabled": true}, "ttlSecurity": {"hops": 1}}), "spec.ebgpMultihop", true),
+        (json!({"ttlSecurity": {"hops": 300}}), "spec.ttlSecurity.hops", true),
         (json!({"timers": {"config": {"holdTime": "2"}}}), "spec.timers.config.holdTime", true),
         (json!({"timers": {"config": {"holdTime": "90s"}}}), "spec.timers.config.holdTime", true),
         (json!({"timers": {"config": {"connectRetry": "0"}}}), "spec.timers.config.connectRetry", true),
@@ -131,7 +131,11 @@ fn an_invalid_field_is_reported() {
             true,
         ),
         (json!({"nodeSelector": {"matchExpressions": [{"key": "a", "operator": "Near"}]}}), "spec.nodeSelector", true),
-        (json!({"bfd": {"enabled": true, "receiveInterval": 0}}), "spec.bfd.receiveInterval", true),
+        (
+            json!({"bfd": {"enabled": true, "receiveIntervalMilliseconds": 0}}),
+            "spec.bfd.receiveIntervalMilliseconds",
+            true,
+        ),
         (json!({"bfd": {"enabled": true, "detectMultiplier": 256}}), "spec.bfd.detectMultiplier", true),
         (json!({"bfd": {"enabled": true, "minimumTtl": 0}}), "spec.bfd.minimumTtl", true),
     ] {
@@ -139,7 +143,8 @@ fn an_invalid_field_is_reported() {
         assert_eq!(problems, [field], "{further}");
         assert_eq!(read.is_some(), runs, "{further}");
     }
-    let (hold, security) = (with(json!({"timers": {"config": {"holdTime": "2"}}})), with(json!({"ttlSecurity": 300})));
+    let (hold, security) =
+        (with(json!({"timers": {"config": {"holdTime": "2"}}})), with(json!({"ttlSecurity": {"hops": 300}})));
     assert_eq!(read(hold).0.unwrap().timers.hold_time, seconds(3));
     assert_eq!(read(security).0.unwrap().distance, Distance::Security(1), "a strict setting stays strict");
 }
@@ -232,8 +237,8 @@ fn descriptions_in_the_crd_name_the_defaults() {
         ("ebgpMultihop.multihopTtl", ttl.to_string()),
         ("gracefulRestart.restartTime", read.graceful_restart.unwrap().restart_time.as_secs().to_string()),
         ("addPaths.sendMax", read.families[&IpFamily::V4].add_path_send.to_string()),
-        ("bfd.receiveInterval", bfd.receive_interval.as_millis().to_string()),
-        ("bfd.transmitInterval", bfd.transmit_interval.as_millis().to_string()),
+        ("bfd.receiveIntervalMilliseconds", bfd.receive_interval.as_millis().to_string()),
+        ("bfd.transmitIntervalMilliseconds", bfd.transmit_interval.as_millis().to_string()),
         ("bfd.detectMultiplier", bfd.detect_multiplier.to_string()),
         ("bfd.minimumTtl", bfd.multihop_min_ttl.unwrap().to_string()),
         ("passwordSecretRef.key", key.to_string()),
