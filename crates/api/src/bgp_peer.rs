@@ -50,10 +50,10 @@ pub struct BgpPeerSpec {
     /// Graceful restart (RFC 4724) for this session. Default: that of the BgpConf.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub graceful_restart: Option<GracefulRestart>,
-    /// The address families. Default: the family of the router's address, and ADD-PATH with 10 paths.
+    /// The address families. Default: the family of the router's address.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub afi_safis: Option<Vec<AfiSafi>>,
-    /// The nodes that have this session. Default: all.
+    /// The nodes that have this session. Only they get traffic from the router, unless `sendMax` is above 1. Default: all.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub node_selector: Option<LabelSelector>,
@@ -70,9 +70,6 @@ pub struct BgpPeerSpec {
     /// The node's address for the connection. Default: the kernel chooses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_address: Option<String>,
-    /// True: the node advertises only itself as next hop, and no paths to other nodes.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub next_hop_self: Option<bool>,
 }
 
 /// The peer itself.
@@ -143,7 +140,7 @@ pub struct PeerConfigV1alpha1 {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AddPathsV1alpha1 {
-    /// The number of paths for one prefix in v1alpha1. Default: 10.
+    /// The number of paths for one prefix in v1alpha1. Default: 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub send_max: Option<i64>,
 }
@@ -269,7 +266,7 @@ pub struct AddPaths {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AddPathsConfig {
-    /// How many paths to send for one prefix. Default: 1.
+    /// How many paths to send for one prefix. Above 1, a node also advertises nodes outside `nodeSelector` as next hops. Default: 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub send_max: Option<i64>,
     /// Accepted and without effect: no routes of the peer's are used.

@@ -191,8 +191,6 @@ pub(crate) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
         "nodeSelector": nodes,
         "passwordSecretRef": {"name": peer.password().map(|(name, _)| name)},
         "bfd": bfd,
-        // Otherwise ironlb also advertises paths to the nodes without this session.
-        "nextHopSelf": (!nodes.is_null()).then_some(true),
     })
 }
 

@@ -301,7 +301,7 @@ fn peers_keep_the_defaults_of_their_mode() {
             "frr",
             "0.15.2",
             "nodeSelectors: [{matchLabels: {a: x}}]",
-            &[HOLD, "nodeSelector: {matchLabels: {a: x}}, nextHopSelf: true"],
+            &[HOLD, "nodeSelector: {matchLabels: {a: x}}"],
             &[],
         ),
         (

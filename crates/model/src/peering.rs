@@ -96,8 +96,6 @@ pub struct Peering {
     pub bfd: Option<BfdSettings>,
     /// `sourceAddress`.
     pub source_address: Option<IpAddr>,
-    /// `nextHopSelf`.
-    pub next_hop_self: bool,
     /// `conf.removePrivateAs` and `conf.replacePeerAs`.
     pub as_path: AsPathSettings,
 }
@@ -122,7 +120,6 @@ impl Peering {
             node_selector: None,
             bfd: None,
             source_address: None,
-            next_hop_self: false,
             as_path: AsPathSettings::default(),
         }
     }
@@ -263,8 +260,8 @@ pub struct FamilySettings {
 }
 
 impl FamilySettings {
-    /// OpenELB's default for a peer that lists no families.
-    pub const UNLISTED: Self = Self { add_path_send: 10, without_restart: false };
+    /// For a peer that lists no families. OpenELB sends 10 paths, which gives traffic to the nodes that `nodeSelector` excludes.
+    pub const UNLISTED: Self = Self { add_path_send: 1, without_restart: false };
 }
 
 /// Changes to the AS path of a route to an external peer, after the policy. Our own AS number always stays.

@@ -128,7 +128,7 @@ impl BgpPlan {
             if has_next_hop(family, peering, node) {
                 add(0, NextHop::Own, route.weight);
             }
-            if !peering.next_hop_self {
+            if settings.add_path_send > 1 {
                 let others = route.others.intersection(&session.unselected).map(|name| snapshot.nodes.get(name));
                 let others = others.filter_map(|node| address(node.map(Arc::as_ref), family));
                 for next_hop in others.take(usize::from(settings.add_path_send).saturating_sub(1)) {

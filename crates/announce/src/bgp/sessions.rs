@@ -22,7 +22,7 @@ pub struct SessionSpec {
     pub families: BTreeMap<IpFamily, FamilySettings>,
     /// From the BgpPeer, or else from the BgpConf.
     pub graceful_restart: Option<GracefulRestart>,
-    /// The nodes that the BgpPeer does not select. They have no session with the peer, so nodes with a session advertise paths to them.
+    /// The nodes that the BgpPeer does not select. With `sendMax` above 1, the nodes with a session advertise paths to them.
     pub unselected: BTreeSet<NodeName>,
 }
 

@@ -522,9 +522,9 @@ fn a_weight_counts_a_pod_once() {
     assert_eq!(routes_for_leaf(&snapshot)[0].1.link_bandwidth, Some(250_000));
 }
 
-/// `addPathSend` limits the number of these paths. None leads to a node that has a session with the peer.
+/// `sendMax` limits the number of these paths. None leads to a node that has a session with the peer.
 #[test]
-fn node_with_a_session_advertises_paths_to_nodes_without_one() {
+fn paths_to_nodes_without_a_session_need_send_max() {
     let mut snapshot = bgp_site(3, 1);
     let by_others = |snapshot: &Snapshot| -> BTreeSet<IpAddr> {
         let routes = routes_for_leaf(snapshot);
@@ -537,12 +537,12 @@ fn node_with_a_session_advertises_paths_to_nodes_without_one() {
     let edge = Selector::labels([("edge".to_owned(), "yes".to_owned())].into());
     let only_one = Peering { node_selector: Some(edge), ..peering("192.0.2.254", 65001) };
     put_peer(&mut snapshot, "leaf1", only_one.clone());
-    assert_eq!(by_others(&snapshot), [ip("10.255.0.2"), ip("10.255.0.3")].into());
-    let two = [(IpFamily::V4, FamilySettings { add_path_send: 2, ..FamilySettings::default() })].into();
-    put_peer(&mut snapshot, "leaf1", Peering { families: two, ..only_one.clone() });
-    assert_eq!(by_others(&snapshot), [ip("10.255.0.2")].into());
-    put_peer(&mut snapshot, "leaf1", Peering { next_hop_self: true, ..only_one });
-    assert_eq!(by_others(&snapshot), [].into());
+    assert_eq!(by_others(&snapshot), [].into(), "the selector keeps traffic off the other nodes");
+    for (add_path_send, others) in [(1, &[][..]), (2, &["10.255.0.2"]), (10, &["10.255.0.2", "10.255.0.3"])] {
+        let families = [(IpFamily::V4, FamilySettings { add_path_send, ..FamilySettings::default() })].into();
+        put_peer(&mut snapshot, "leaf1", Peering { families, ..only_one.clone() });
+        assert_eq!(by_others(&snapshot), others.iter().map(|other| ip(other)).collect());
+    }
 }
 
 #[test]

@@ -71,7 +71,6 @@ pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Optio
         node_selector,
         bfd,
         source_address: source_address.ok()?,
-        next_hop_self: spec.next_hop_self.unwrap_or(false),
         as_path,
     })
 }

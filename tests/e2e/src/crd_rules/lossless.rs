@@ -23,7 +23,7 @@ async fn keeps_everything(server: &Server, report: &mut Report, kind: &str) -> a
     let field = match kind {
         "Eip" => "disable",
         "BgpConf" => "useMultiplePaths",
-        _ => "nextHopSelf",
+        _ => "usingPortForward",
     };
 
     done(server.create(&old, &old.object(NAME, &wanted["spec"])).await?)?;

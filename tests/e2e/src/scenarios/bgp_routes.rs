@@ -404,7 +404,7 @@ async fn check_discards(ns: &TestNamespace<'_>) -> Result<()> {
     outcome
 }
 
-/// The session of one node carries the next hops of all nodes.
+/// The session of one node carries the next hops of all nodes, but only with `sendMax`.
 async fn on_behalf(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> {
     let site = &ns.cluster().site;
     let (frr, first) = (site.router(1), site.node(1));
@@ -421,5 +421,8 @@ async fn on_behalf(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> {
     ns.apply(&fabric::object(ns, "BgpPeer", &fabric::peer_name(ns, frr), spec)).await?;
     frr.established(first.ipv4()).await?;
     let vip = vip(ns, "behalf", "172.22.8.4", json!({}), "").await?;
-    fabric::wait_for_next_hops(ns, vip, nodes).await
+    fabric::wait_for_next_hops(ns, vip, nodes).await?;
+    let defaults = json!({"spec": {"afiSafis": null}}).to_string();
+    site.kubectl(&["patch", "bgppeer", &fabric::peer_name(ns, frr), "--type=merge", "--patch", &defaults]).await?;
+    fabric::wait_for_next_hops(ns, vip, &[first.name()]).await
 }

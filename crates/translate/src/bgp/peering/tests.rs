@@ -33,7 +33,7 @@ fn the_smallest_peer_has_openelbs_defaults() {
     assert_eq!(problems, [""; 0]);
     assert_eq!(read, Peering::new(Neighbor::Address("192.0.2.1".parse().unwrap()), Asn::new(65001).unwrap()));
     assert_eq!((read.local_asn, read.port), (None, 179));
-    assert_eq!(read.families, [(IpFamily::V4, FamilySettings { add_path_send: 10, without_restart: false })].into());
+    assert_eq!(read.families, [(IpFamily::V4, FamilySettings { add_path_send: 1, without_restart: false })].into());
     assert_eq!((read.timers.hold_time, read.timers.connect_retry), (seconds(90), seconds(5)));
     assert_eq!((read.distance, read.passive, read.admin_down, read.bfd), (Distance::Default, false, false, None));
     assert!(read.node_selector.is_none() && read.graceful_restart.is_none() && read.password.is_none());
@@ -53,12 +53,12 @@ fn every_field_is_read() {
         ],
         "nodeSelector": {"matchLabels": {"rack": "a"}},
         "bfd": {"enabled": true, "receiveIntervalMilliseconds": 50, "transmitIntervalMilliseconds": 60, "detectMultiplier": 5, "multihop": true, "strict": true},
-        "sourceAddress": "192.0.2.9", "nextHopSelf": true,
+        "sourceAddress": "192.0.2.9",
     })));
     let read = read.unwrap();
     assert_eq!(problems, ["spec.conf.authPassword"], "a Secret is the better place");
     assert_eq!((read.local_asn, read.admin_down, read.passive, read.port), (Asn::new(65100), true, true, 17900));
-    assert_eq!((read.distance, read.next_hop_self), (Distance::Ttl(5), true));
+    assert_eq!(read.distance, Distance::Ttl(5));
     let timers = read.timers;
     assert_eq!((timers.connect_retry, timers.hold_time, timers.keepalive), (seconds(5), seconds(9), Some(seconds(3))));
     assert_eq!(read.graceful_restart.unwrap().restart_time, seconds(30));
