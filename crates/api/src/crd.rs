@@ -2,7 +2,7 @@
 //!
 //! This module adds [`CRD_VERSION`] and the columns to each derived CRD. It also makes four changes:
 //! - It removes every `nullable`, so that `null` counts as absent. Templates write `null` for an empty value.
-//! - It adds the rules.
+//! - It adds the rules and the limits.
 //! - It adds `v1alpha1` to OpenELB's kinds, with the same schema and status subresource. With a smaller schema, each write in `v1alpha1`
 //!   would remove the newer fields.
 //! - It makes `spec` optional if no field of `spec` is required. The default is the empty object.
@@ -13,9 +13,9 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 };
 use kube::CustomResourceExt;
 
-use crate::columns;
 use crate::rules::{RULES, Versions};
 use crate::{BgpConf, BgpPeer, Eip, Speaker};
+use crate::{columns, limits};
 use ironlb_model::well_known::annotation;
 
 /// The version of the CRDs. Add 1 in each release that changes a schema or a rule. ironlb never replaces a CRD by an older one.
@@ -77,7 +77,7 @@ pub fn is_newer_than_ours(installed: &CustomResourceDefinition) -> bool {
     crd_version(installed).is_some_and(|installed| installed > CRD_VERSION)
 }
 
-/// Stamps, cleans, and adds columns and rules.
+/// Stamps, cleans, and adds columns, limits and rules.
 fn finish(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     crd.metadata
         .annotations
@@ -92,6 +92,11 @@ fn finish(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
         version.additional_printer_columns = Some(columns::of(&kind));
         if let Some(root) = root_schema(version) {
             strip_nullable(root);
+            for (path, limit) in limits::of(&kind) {
+                if let Some(field) = limits::field(root, path) {
+                    limit.add_to(field);
+                }
+            }
             for rule in RULES.iter().filter(|rule| rule.kind == kind) {
                 if let Some(property) = property_at(root, rule.path) {
                     property.x_kubernetes_validations.get_or_insert_default().push(rule.to_validation());

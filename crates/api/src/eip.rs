@@ -40,6 +40,7 @@ pub struct EipSpec {
     pub address: String,
     /// How the addresses are announced: `bgp` (when absent), `layer2` or `vip`.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("default" = "bgp"))]
     pub protocol: Option<Protocol>,
     /// The network interface that answers for the addresses. When absent: the one whose subnet contains the address.
     /// A name or alternative name, or `can_reach:<address>` for the interface of each node's route to that address. For
@@ -87,7 +88,7 @@ pub struct EipSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enforce_selectors: Option<bool>,
     /// Which Services may share an address: those of one namespace (`Namespace`, also when absent), of all namespaces (`Cluster`), or none
-    /// (`Never`). In every case each of them requests the address, and no two use the same port.
+    /// (`Never`). They request the address or have the same sharing key, and no two use the same port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sharing: Option<String>,
     /// Addresses for certain Services, also while these Services do not exist.

@@ -4,13 +4,14 @@
 //!   versions `v1alpha1` and `v1alpha2` in one schema, and our optional additions.
 //! - [`Speaker`] of group `ironlb.io` is what each node's speaker reports.
 //! - [`crds()`] gives the four CRDs; the files under `crds/` are its output (`cargo run -p ironlb-api --example crds -- crds/`).
-//! - [`names`] holds annotations, labels, finalizers, condition types and Event reasons.
+//! - [`names`] holds annotations, labels, finalizers and condition types.
 //!
 //! This crate does not interpret fields. Crate `translate` reads addresses, selectors and the two spellings of a field.
 //!
 //! Invariants:
 //! - Both served versions of a kind have the same schema, so that neither loses fields of the other.
-//! - The CRDs refuse only the objects that OpenELB's webhook refused ([`rules`]). `translate` reports all other mistakes as issues.
+//! - In OpenELB's fields, the CRDs refuse only what its webhook refused ([`rules`]). ironlb's own fields have limits (`limits.rs`).
+//!   `translate` reports all other mistakes as issues.
 //! - Every field is optional in Rust, except `spec.address` of an Eip. So ironlb can read objects that an older CRD has stored.
 //!
 //! Start reading at [`eip`], then [`rules`] and [`crd`].
@@ -21,6 +22,7 @@ pub mod bgp_peer;
 mod columns;
 pub mod crd;
 pub mod eip;
+mod limits;
 pub mod rules;
 pub mod speaker;
 

@@ -1,7 +1,7 @@
 //! The rules in CEL by which the API server refuses objects.
 //!
-//! The rules refuse the same objects as OpenELB's webhook. The schema itself limits only AS numbers ([`crate::Asn`]), the protocol and the
-//! length of `address`.
+//! The rules refuse the same objects as OpenELB's webhook. Of OpenELB's fields, the schema itself limits only AS numbers ([`crate::Asn`]),
+//! the protocol and the length of `address`.
 //!
 //! If possible, a rule belongs to a single field. A rule accepts a field that did not change. So users can still edit and
 //! delete an object that is older than the rule.

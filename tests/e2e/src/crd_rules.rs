@@ -2,6 +2,7 @@
 //!
 //! - `rows`: the rejection table. Each spec is created, and replaces another one, in both served versions. The API server must refuse
 //!   it with exactly the message in the row.
+//! - `own_fields`: the API server refuses an invalid value in each of ironlb's own fields, and names the field.
 //! - `lossless`: no request through `v1alpha1` loses a field.
 //! - `stored_before`: the status of objects that are older than a rule can still be patched, and such objects can be deleted.
 //! - `shown`: the columns of `kubectl get`, and a `Speaker` through server-side apply.
@@ -14,6 +15,7 @@ mod bgp_rows;
 mod crds;
 mod eip_rows;
 mod lossless;
+mod own_fields;
 mod rows;
 mod samples;
 mod server;
@@ -38,6 +40,7 @@ pub async fn run(client: Client) -> anyhow::Result<()> {
 
 async fn on_copies(server: &Server, report: &mut Report) -> anyhow::Result<()> {
     rows::run(server, report).await?;
+    own_fields::run(server, report).await?;
     lossless::run(server, report).await?;
     shown::run(server, report).await?;
     stored_before::run(server, report).await

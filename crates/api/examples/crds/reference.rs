@@ -12,7 +12,7 @@ const HEAD: &str = "\
 [Eip](#eip), [BgpConf](#bgpconf), [BgpPeer](#bgppeer), [Speaker](#speaker). No object has a namespace. `kubectl explain eip.spec` shows the
 same texts. [Concepts](concepts.md) has the annotations of Services and Nodes.
 
-A `label selector` and `conditions` have the usual fields of Kubernetes. [Troubleshooting](troubleshooting.md) explains each condition.
+A `label selector` and `conditions` have the usual fields of Kubernetes. [Concepts](concepts.md#conditions) explains each condition.
 ";
 
 /// The beginning of the description of a field that exists only for OpenELB's manifests.
@@ -87,9 +87,11 @@ fn type_of(schema: &Value) -> String {
     } else if let Some(items) = schema.get("items") {
         format!("list of {}s", type_of(items))
     } else if let Some(values) = schema.get("additionalProperties") {
-        format!("map of {}s", type_of(values))
+        format!("map of {}s", values["type"].as_str().unwrap_or("value"))
     } else if let Some(choices) = schema["enum"].as_array() {
         choices.iter().filter_map(Value::as_str).map(|choice| format!("`{choice}`")).collect::<Vec<_>>().join(", ")
+    } else if let Some((least, most)) = schema["minimum"].as_f64().zip(schema["maximum"].as_f64()) {
+        format!("integer, {least} to {most}")
     } else if schema["format"] == "date-time" {
         "time".to_owned()
     } else {

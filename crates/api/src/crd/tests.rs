@@ -36,7 +36,21 @@ fn no_schema_is_nullable_or_has_a_format_kubectl_does_not_know() {
         let format = schema.get("format").and_then(Value::as_str);
         assert!(matches!(format, None | Some("int64" | "date-time")), "{version} {path} has format {format:?}");
         assert!(schema.get("type").is_some(), "{version} {path} has no type");
-        assert_eq!(schema.get("anyOf").or(schema.get("oneOf")), None, "{version} {path}");
+        // In a structural schema, an alternative only restricts values.
+        let alternatives = ["anyOf", "oneOf"].into_iter().filter_map(|key| schema[key].as_array()).flatten();
+        for alternative in alternatives {
+            assert!(alternative["required"].is_array() && alternative["type"].is_null(), "{version} {path}");
+        }
+    }
+}
+
+#[test]
+fn every_limit_has_its_field() {
+    for mut crd in crds() {
+        let root = root_schema(&mut crd.spec.versions[0]).expect("a schema");
+        for (path, _) in limits::of(&crd.spec.names.kind) {
+            assert!(limits::field(root, path).is_some(), "{path}");
+        }
     }
 }
 

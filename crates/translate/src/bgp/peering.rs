@@ -291,6 +291,7 @@ fn bfd(given: Option<&api::bgp_peer::Bfd>, problems: &mut Problems) -> Option<Bf
     const LONGEST: u64 = 60_000;
     /// The default of FRR.
     const MIN_TTL: u8 = 254;
+    problems.without_effect("spec.bfd", given?.enabled.is_none(), "set spec.bfd.enabled: true");
     let given = given.filter(|bfd| bfd.enabled == Some(true))?;
     let mut interval = |field: &str, number: Option<i64>| {
         let read = problems.number(field, number, 1..=LONGEST, &format!("ironlb uses {INTERVAL} ms"));

@@ -154,13 +154,5 @@ fn others() -> Vec<Row> {
         row("every field", In::Both, samples::full("Eip")["spec"].clone(), Expect::Accept),
         row("the unused field usingKnownIPs", In::Both, with("usingKnownIPs", json!(true)), Expect::Accept),
         row("a negative priority", In::Both, with("priority", json!(-5)), Expect::Accept),
-        row("a malformed exclude, which becomes a condition", In::Both, with("exclude", json!(["x"])), Expect::Accept),
-        row("an unknown sharing, which becomes a condition", In::Both, with("sharing", json!("Some")), Expect::Accept),
-        row(
-            "an unknown conflict detection, which becomes a condition",
-            In::Both,
-            with("layer2", json!({"conflictDetection": "Maybe"})),
-            Expect::Accept,
-        ),
     ]
 }

@@ -121,7 +121,7 @@ async fn nulls_count_as_absent(server: &Server, report: &mut Report) -> anyhow::
         *value = Value::Null;
     }
     let stored = done(server.create(&of, &of.object("nulls", &spec)).await?)?;
-    let wanted = json!({"address": spec["address"]});
+    let wanted = json!({"address": spec["address"], "protocol": "bgp"});
     let outcome = if stored["spec"] == wanted { Ok(()) } else { Err(difference(&wanted, &stored["spec"])) };
     report.check("Eip v1alpha2: nulls are not stored", outcome);
     Ok(())

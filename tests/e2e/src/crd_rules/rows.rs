@@ -62,7 +62,7 @@ fn all() -> Vec<Row> {
 }
 
 /// The first spec for updates.
-fn base(kind: &str) -> Value {
+pub(super) fn base(kind: &str) -> Value {
     match kind {
         "Eip" => eip_rows::base(),
         "BgpConf" => bgp_rows::conf_base(),

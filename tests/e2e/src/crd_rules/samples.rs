@@ -24,6 +24,9 @@ fn value_of(schema: &Value, path: &str, number: &mut u32) -> Value {
     if let Some(value) = particular(path) {
         return value;
     }
+    if let Some(first) = schema["enum"].get(0) {
+        return first.clone();
+    }
     *number += 1;
     match schema["type"].as_str() {
         Some("object") if schema["properties"].is_object() => schema["properties"]
@@ -50,6 +53,13 @@ fn particular(path: &str) -> Option<Value> {
         ".spec.interface" => Some(json!("eth0")),
         ".spec.routerId" => Some(json!("192.0.2.1")),
         ".spec.conf.neighborAddress" => Some(json!("192.0.2.2")),
+        ".spec.sourceAddress" | ".spec.exclude[]" => Some(json!("192.0.2.3")),
+        ".spec.bgp.communities[]" => Some(json!("64496:1")),
+        ".spec.bgp.largeCommunities[]" => Some(json!("64496:1:2")),
+        ".spec.reservations" => Some(json!([
+            {"address": "192.0.2.4", "namespace": "shop", "name": "web"},
+            {"address": "192.0.2.5", "serviceSelector": {"matchLabels": {"app": "web"}}},
+        ])),
         _ => None,
     }
 }
