@@ -249,20 +249,6 @@ impl Cause {
             _ => matches!(self, Self::WaitingForEip { .. }),
         }
     }
-
-    /// True if the allocation failed before an Eip was chosen. OpenELB has another Event for these cases.
-    #[must_use]
-    pub fn is_choice_of_eip(&self) -> bool {
-        matches!(
-            self,
-            Self::NoEip { .. }
-                | Self::NoEipForProtocol { .. }
-                | Self::EipNotFound { .. }
-                | Self::WaitingForEip { .. }
-                | Self::RequestUnreadable { .. }
-                | Self::RequestOutsideEveryEip { .. }
-        )
-    }
 }
 
 /// The annotation that names an Eip, for messages.

@@ -194,7 +194,7 @@ mod tests {
             object,
             uid: "u".to_owned(),
             kind: EventType::Warning,
-            reason: "AssignIPFailed",
+            reason: "NoFreeAddress",
             message: message.to_owned(),
         }
     }
@@ -209,7 +209,7 @@ mod tests {
             (about.kind.as_deref(), about.name.as_deref(), about.uid.as_deref()),
             (Some("Service"), Some("web"), Some("u"))
         );
-        assert_eq!((event.type_.as_deref(), event.action.as_deref()), (Some("Warning"), Some("AssignIPFailed")));
+        assert_eq!((event.type_.as_deref(), event.action.as_deref()), (Some("Warning"), Some("NoFreeAddress")));
         assert!(event.metadata.name.unwrap().starts_with("web."));
     }
 

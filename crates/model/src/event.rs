@@ -20,7 +20,7 @@ pub struct Event {
     pub uid: String,
     /// The type.
     pub kind: EventType,
-    /// The reason, such as `AssignIP`.
+    /// The name of a [`Reason`](crate::Reason).
     pub reason: &'static str,
     /// The message.
     pub message: String,

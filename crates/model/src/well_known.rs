@@ -1,4 +1,4 @@
-//! Names on Kubernetes objects: annotations, labels, taints, finalizers, condition types and Event reasons.
+//! Names on Kubernetes objects: annotations, labels, taints, finalizers and condition types.
 //!
 //! OpenELB uses some texts twice, as an annotation and as a label. The modules keep them apart.
 
@@ -100,24 +100,6 @@ pub mod condition {
     pub const ACCEPTED: &str = "Accepted";
     /// Of a BgpPeer: every selected node has its session.
     pub const ESTABLISHED: &str = "Established";
-}
-
-/// The names of Events that follow an action, most as in OpenELB. Other Events have the name of a [`Reason`](crate::Reason).
-pub mod event {
-    /// Normal, on an Eip: ironlb now manages the addresses that OpenELB allocated.
-    pub const TAKEN_OVER: &str = "TakenOver";
-    /// Normal, on a Service: it got an address.
-    pub const ASSIGN_IP: &str = "AssignIP";
-    /// Warning, on a Service: it got no address.
-    pub const ASSIGN_IP_FAILED: &str = "AssignIPFailed";
-    /// Normal, on a Service: its address was released.
-    pub const RELEASE_IP: &str = "ReleaseIP";
-    /// Warning, on a Service: no Eip fits.
-    pub const CONSTRUCT_REQUEST: &str = "ConstructRequest";
-    /// Warning, on a Service: its status could not be written.
-    pub const UPDATE_SERVICE_STATUS: &str = "UpdateServiceStatus";
-    /// On a Service: its address is announced, or (Warning) is not.
-    pub const SET_BALANCER: &str = "SetBalancer";
 }
 
 /// Names of OpenELB's objects. ironlb does not take over while one of them exists. OpenELB's chart adds the release name to

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ironlb_diagnose::{EipProjection, counted};
 use ironlb_model::well_known::condition::READY;
-use ironlb_model::well_known::event;
 use ironlb_model::{
     Condition, ConditionStatus, EipPatch, EipStatusText, Event, EventType, IpFamily, ObjectRef, Reason, ServiceId,
     TimedCondition,
@@ -57,7 +56,7 @@ pub(crate) fn events(wanted: &EipProjection<'_>) -> Vec<Event> {
             counted(wanted.usage, "address"),
             counted(holders.len(), "Service")
         );
-        events.push(event(EventType::Normal, event::TAKEN_OVER, message));
+        events.push(event(EventType::Normal, Reason::TakenOver.name(), message));
     }
     let wanted = |kind: Reason| wanted.conditions.iter().find(|c| c.kind == kind);
     if let Some(conflict) = wanted(Reason::AddressConflict).filter(|conflict| !eip.status.conditions.contains(conflict))

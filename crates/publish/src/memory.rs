@@ -22,7 +22,6 @@ use unserved::Unserved;
 use crate::action::ActionId;
 use crate::in_flight::{InFlight, Write, WriteState, version_of};
 use crate::sessions::KnownSessions;
-use ironlb_model::well_known::event;
 
 /// Time limits that the controller uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -315,7 +314,7 @@ impl Memory {
                 object: object.clone(),
                 uid: uid.clone(),
                 kind: EventType::Warning,
-                reason: event::UPDATE_SERVICE_STATUS,
+                reason: Reason::StatusNotWritten.name(),
                 message: format!("the status could not be written and is tried again: {message}"),
             });
         }

@@ -3,7 +3,6 @@
 use ironlb_diagnose::{Announcers, BGP_PART, condition, service_conditions};
 use ironlb_ipam::{Cause, Verdict};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN};
-use ironlb_model::well_known::event;
 use ironlb_model::{
     Change, Condition, ConditionStatus, EipName, Event, EventType, IngressAddress, ObjectRef, Reason, Record, Service,
     ServicePatch, ShortVec,
@@ -96,59 +95,55 @@ pub(crate) fn patch_service(
 
 /// An Event for each address that the Service gets or releases. Other Events follow the change of a condition.
 fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> Vec<Event> {
-    let event_of = |kind, reason, message| Event {
+    let mut events = Vec::new();
+    for address in &verdict.released {
+        events.push(event(service, EventType::Normal, Reason::Released, format!("released address {address}")));
+    }
+    for vip in verdict.vips.iter().filter(|vip| vip.is_new) {
+        events.push(event(service, EventType::Normal, Reason::Assigned, format!("assigned address {}", vip.address)));
+    }
+    if let Some(assigned) = changed(service, wanted, ADDRESS_ASSIGNED) {
+        if !verdict.unmet.is_empty() {
+            events.push(event(service, EventType::Warning, verdict.reason(), assigned.message.clone()));
+        }
+        // The condition stays `True`, so a user would not look at it.
+        for note in &verdict.notes {
+            if matches!(note, Cause::VipInExternalIps { .. } | Cause::NotSelected { .. }) {
+                events.push(event(service, EventType::Warning, note.reason(), note.to_string()));
+            }
+        }
+    }
+    if let Some(announced) = changed(service, wanted, ANNOUNCED)
+        && let Some(kind) = announcement_event(service.condition(ANNOUNCED), announced)
+    {
+        events.push(event(service, kind, Reason::named(&announced.reason), announced.message.clone()));
+    }
+    events
+}
+
+fn event(service: &Service, kind: EventType, reason: Reason, message: String) -> Event {
+    Event {
         object: ObjectRef::Service(service.id.clone()),
         uid: service.uid.clone(),
         kind,
-        reason,
+        reason: reason.name(),
         message,
-    };
-    let mut events = Vec::new();
-    for address in &verdict.released {
-        events.push(event_of(EventType::Normal, event::RELEASE_IP, format!("success to release ip: {address}")));
     }
-    for vip in verdict.vips.iter().filter(|vip| vip.is_new) {
-        events.push(event_of(EventType::Normal, event::ASSIGN_IP, format!("success to assign ip: {}", vip.address)));
+}
+
+/// The wanted condition of this type, if the Service shows another one.
+fn changed<'a>(service: &Service, wanted: &'a ServiceProjection, kind: &str) -> Option<&'a Condition> {
+    wanted.conditions.iter().find(|one| one.kind == kind && service.condition(kind) != Some(one))
+}
+
+/// The type of the Event after this change of `ironlb.io/Announced`. `None` if the change needs no Event.
+fn announcement_event(before: Option<&Condition>, now: &Condition) -> Option<EventType> {
+    match now.status {
+        ConditionStatus::True if differs_only_in_routes(before, now) => None,
+        ConditionStatus::True => Some(EventType::Normal),
+        ConditionStatus::Unknown if now.reason != Reason::SpeakerNotReady => None,
+        ConditionStatus::False | ConditionStatus::Unknown => needs_event(before, now).then_some(EventType::Warning),
     }
-    let changed = |kind: &str| -> Option<&Condition> {
-        wanted.conditions.iter().find(|c| c.kind == kind).filter(|c| service.condition(kind) != Some(c))
-    };
-    if let Some(assigned) = changed(ADDRESS_ASSIGNED)
-        && let Some(reason) = verdict.unmet.first()
-    {
-        let message = format!("{}: {}", assigned.reason, assigned.message);
-        if reason.is_choice_of_eip() {
-            let message = format!("failed to construct allocate request: {message}");
-            events.push(event_of(EventType::Warning, event::CONSTRUCT_REQUEST, message));
-        } else {
-            events.push(event_of(EventType::Warning, event::ASSIGN_IP_FAILED, message));
-        }
-    }
-    // The condition stays `True`, so a user would not look at it.
-    let notes =
-        verdict.notes.iter().filter(|note| matches!(note, Cause::VipInExternalIps { .. } | Cause::NotSelected { .. }));
-    for note in notes.filter(|_| changed(ADDRESS_ASSIGNED).is_some()) {
-        events.push(event_of(EventType::Warning, note.reason().name(), note.to_string()));
-    }
-    if let Some(announced) = changed(ANNOUNCED) {
-        let message = announced.message.clone();
-        match announced.status {
-            ConditionStatus::True if differs_only_in_routes(service.condition(ANNOUNCED), announced) => {}
-            ConditionStatus::True => events.push(event_of(EventType::Normal, event::SET_BALANCER, message)),
-            ConditionStatus::Unknown if announced.reason != Reason::SpeakerNotReady => {}
-            ConditionStatus::False | ConditionStatus::Unknown
-                if needs_event(service.condition(ANNOUNCED), announced) =>
-            {
-                events.push(event_of(
-                    EventType::Warning,
-                    event::SET_BALANCER,
-                    format!("{}: {message}", announced.reason),
-                ));
-            }
-            ConditionStatus::False | ConditionStatus::Unknown => {}
-        }
-    }
-    events
 }
 
 /// True if only the nodes or routers of BGP have changed. With many nodes they change often, so that needs no Event.

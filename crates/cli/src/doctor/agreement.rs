@@ -128,8 +128,9 @@ fn views_agree(
 
         let mut warnings = events.iter().filter(|event| event.object == object && event.kind == EventType::Warning);
         let reasons = [assigned].into_iter().chain(announced).map(|shown| shown.reason.as_str());
+        // A note of the condition has an Event with its own reason.
         let is_named = |event: &Event| {
-            reasons.clone().any(|reason| event.message.contains(reason)) || event.reason != "SetBalancer"
+            reasons.clone().any(|reason| event.reason == reason) || assigned.message.contains(&event.message)
         };
         check(warnings.all(is_named), || format!("Events {id}: {events:?}"))?;
     }

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ironlb_api::{Speaker, SpeakerStatus};
-use ironlb_model::well_known::event;
-use ironlb_model::{Missing, NodeName, Part, PodState, ServiceDetails, ServiceId, SpeakerSet};
+use ironlb_model::{Missing, NodeName, Part, PodState, Reason, ServiceDetails, ServiceId, SpeakerSet};
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::api::events::v1::Event;
@@ -73,7 +72,7 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
 
 async fn refusals(client: &Client) -> BTreeMap<ServiceId, String> {
     // One page is enough, because a finding shows only a few messages.
-    let refused = ListParams::default().fields(&format!("reason={}", event::UPDATE_SERVICE_STATUS)).limit(200);
+    let refused = ListParams::default().fields(&format!("reason={}", Reason::StatusNotWritten)).limit(200);
     let mut events =
         answered(Api::<Event>::all(client.clone()).list(&refused)).await.map(|list| list.items).unwrap_or_default();
     events.sort_by_key(|event| event.metadata.creation_timestamp.clone());

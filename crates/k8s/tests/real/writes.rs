@@ -290,7 +290,7 @@ async fn events_are_written() -> Result<()> {
             object,
             uid: "00000000-0000-0000-0000-000000000001".to_owned(),
             kind: EventType::Warning,
-            reason: "AssignIPFailed",
+            reason: "NoFreeAddress",
             message: message.to_owned(),
         });
     };
@@ -304,7 +304,7 @@ async fn events_are_written() -> Result<()> {
         .await?;
 
     let api: Api<Event> = Api::namespaced(clients.ordinary.clone(), "default");
-    let params = ListParams::default().fields("reason=AssignIPFailed,reportingController=ironlb-controller");
+    let params = ListParams::default().fields("reason=NoFreeAddress,reportingController=ironlb-controller");
     let mut reported: Vec<Value> = Vec::new();
     for event in api.list(&params).await?.items {
         let about = event.regarding.context("an object")?;

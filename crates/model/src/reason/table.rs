@@ -178,10 +178,12 @@ reasons! {
             "Find the host by its MAC address and give it another address, or add the address to `spec.exclude`. The reason ends five minutes later.", "eip.md#an-address-that-another-host-uses";
         AddressOutsideSubnet: Warning, "The Layer 2 address is in no subnet of a node, so clients need a route to it.",
             "If clients do not reach it, correct `spec.address` or `spec.interface` of the Eip, or give the router a route to this LAN.", "layer2.md#addresses-on-a-second-network";
+        TakenOver: Info, "ironlb now manages the addresses that OpenELB allocated. Only Events have this reason.", "";
         ServedAsLayer2: Info, "The Eip has the protocol `vip`, which ironlb serves as Layer 2.", "";
     }
     "The address of a Service" {
         Assigned: Info, "The Service has its address.", "";
+        Released: Info, "The Service no longer has the address. Only Events have this reason.", "";
         Shared: Info, "The Service shares its address with another Service.", "";
         OptInAnnotation: Info, "The condition `ironlb.io/OptedIn` records the annotation `lb.kubesphere.io/v1alpha1`, so that ironlb notices its change.", "";
         NotServed: Error, "The Service seems to be meant for ironlb, but its class or annotation does not select ironlb.",

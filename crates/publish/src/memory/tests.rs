@@ -111,7 +111,7 @@ fn refused_write_is_retried_with_back_off_and_one_event() {
     assert!(waits[0] >= Duration::from_millis(200) && waits[0] <= Duration::from_millis(300), "{waits:?}");
     assert!(waits.windows(2).all(|pair| pair[0] <= pair[1]), "{waits:?}");
     assert_eq!(waits[11], Duration::from_mins(1));
-    assert_eq!(events, ["UpdateServiceStatus"], "one Event for equal messages");
+    assert_eq!(events, ["StatusNotWritten"], "one Event for equal messages");
     let (object, retry) = cluster.memory.retries().next().expect("counted");
     assert_eq!(
         (object.to_string().as_str(), retry.attempts, retry.message.as_str()),
@@ -120,7 +120,7 @@ fn refused_write_is_retried_with_back_off_and_one_event() {
 
     let id = cluster.patch(at).expect("due");
     cluster.answer(id, refused("denied by another policy"), at);
-    assert_eq!(cluster.events(at), ["UpdateServiceStatus"], "another message causes another Event");
+    assert_eq!(cluster.events(at), ["StatusNotWritten"], "another message causes another Event");
     at += 60_000;
     let id = cluster.patch(at).expect("due");
     cluster.answer(id, written(9), at);
@@ -187,13 +187,13 @@ fn write_without_answer_causes_its_event_when_the_watch_shows_it() {
         *s = patched(s, &patch, ironlb_model::WallTime(1));
         s.version = ResourceVersion(2);
     });
-    assert!(cluster.events(2).contains(&"AssignIP"));
+    assert!(cluster.events(2).contains(&"Assigned"));
 
     let mut cluster = TestCluster::new();
     let id = cluster.patch(0).expect("an address");
     cluster.answer(id, no_answer(), 1);
     cluster.show(|s| s.version = ResourceVersion(2));
-    assert!(!cluster.events(2).contains(&"AssignIP"), "the write did not succeed");
+    assert!(!cluster.events(2).contains(&"Assigned"), "the write did not succeed");
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn write_without_answer_causes_its_event_after_the_term() {
         s.version = ResourceVersion(2);
     });
     let (events, is_waiting) = cluster.memory.late_events(&cluster.snapshot);
-    assert!(events.iter().any(|event| event.reason == "AssignIP") && !is_waiting, "{events:?}");
+    assert!(events.iter().any(|event| event.reason == "Assigned") && !is_waiting, "{events:?}");
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn events_come_after_the_write() {
     let id = cluster.patch(0).expect("an address");
     assert!(cluster.events(1).is_empty());
     cluster.answer(id, written(7), 2);
-    assert_eq!(cluster.events(3), ["AssignIP", "SetBalancer"]);
+    assert_eq!(cluster.events(3), ["Assigned", "SpeakerNotReady"]);
     assert!(cluster.events(4).is_empty());
 }
 

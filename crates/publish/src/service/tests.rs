@@ -162,8 +162,8 @@ fn one_patch_writes_everything() {
     assert_eq!(patch.record.unwrap().addresses, record(&["10.0.0.1"]).addresses);
     assert!(patch.remove_finalizer);
     assert_eq!(patch.conditions.len(), 3);
-    assert_eq!(events[0], "Normal AssignIP: success to assign ip: 10.0.0.1");
-    assert!(events[1].starts_with("Warning SetBalancer: SpeakerNotReady: no speaker reports"), "{events:?}");
+    assert_eq!(events[0], "Normal Assigned: assigned address 10.0.0.1");
+    assert!(events[1].starts_with("Warning SpeakerNotReady: no speaker reports"), "{events:?}");
     assert_eq!(patch_of(&snapshot(&[pool()], &[after(&fresh)])), None);
 }
 
@@ -192,17 +192,11 @@ fn vip_in_external_ips_of_another_service_causes_one_event() {
 #[test]
 fn refusal_causes_one_event() {
     for (one, want) in [
-        (
-            service("n/s").eip("none"),
-            "Warning ConstructRequest: failed to construct allocate request: EipNotFound: Eip none does not",
-        ),
-        (
-            service("n/s").requested(&["10.9.9.9"]),
-            "Warning ConstructRequest: failed to construct allocate request: RequestedAddressNotInEip",
-        ),
+        (service("n/s").eip("none"), "Warning EipNotFound: Eip none does not"),
+        (service("n/s").requested(&["10.9.9.9"]), "Warning RequestedAddressNotInEip"),
         (
             service("n/s").requested(&["10.0.0.9"]).eip("a"),
-            "Warning AssignIPFailed: RequestedAddressNotInEip: the requested address 10.0.0.9 is not in",
+            "Warning RequestedAddressNotInEip: the requested address 10.0.0.9 is not in",
         ),
     ] {
         let refused = snapshot(&[pool()], &[one]);
@@ -218,10 +212,7 @@ fn new_request_causes_events_for_both_addresses() {
     add_speaker(&mut held, "n1", &[], &[]);
     let (patch, events) = patch_of(&held).unwrap();
     assert_eq!(patch.ingress, Some(vec![IngressAddress::Ip(ip("10.0.0.2"))]));
-    assert_eq!(
-        events,
-        ["Normal ReleaseIP: success to release ip: 10.0.0.1", "Normal AssignIP: success to assign ip: 10.0.0.2"]
-    );
+    assert_eq!(events, ["Normal Released: released address 10.0.0.1", "Normal Assigned: assigned address 10.0.0.2"]);
 }
 
 #[test]
@@ -246,16 +237,12 @@ fn changed_announcement_causes_an_event() {
         held.services.insert(service.id.clone(), std::sync::Arc::new(service));
         events
     };
-    assert_eq!(
-        show(&[], &[]),
-        ["Normal AssignIP: success to assign ip: 10.0.0.1"],
-        "`NotYetAnnounced` causes no Event"
-    );
-    assert_eq!(show(&[("10.0.0.1", "eth0")], &[]), ["Normal SetBalancer: node n1 answers on eth0"]);
+    assert_eq!(show(&[], &[]), ["Normal Assigned: assigned address 10.0.0.1"], "`NotYetAnnounced` causes no Event");
+    assert_eq!(show(&[("10.0.0.1", "eth0")], &[]), ["Normal Layer2: node n1 answers on eth0"]);
     assert_eq!(show(&[("10.0.0.1", "eth0")], &[]), ["nothing"]);
-    assert_eq!(show(&[("10.0.0.1", "eth1")], &[]), ["Normal SetBalancer: node n1 answers on eth1"]);
+    assert_eq!(show(&[("10.0.0.1", "eth1")], &[]), ["Normal Layer2: node n1 answers on eth1"]);
     let events = show(&[], &[("10.0.0.1", "NoReadyEndpoint", "none is ready")]);
-    assert_eq!(events, ["Warning SetBalancer: NoReadyEndpoint: no node announces it (n1: none is ready)"]);
+    assert_eq!(events, ["Warning Unrecognized: no node announces it (n1: none is ready)"]);
     assert_eq!(
         show(&[], &[("10.0.0.1", "NoReadyEndpoint", "none of 3 is ready")]),
         Vec::<String>::new(),
@@ -291,7 +278,7 @@ fn only_services_that_were_ours_are_cleared() {
         patch.conditions.iter().all(|write| matches!(write, ConditionWrite::Remove { .. }))
             && patch.conditions.len() == 3
     );
-    assert_eq!(events, ["Normal ReleaseIP: success to release ip: 10.0.0.1"]);
+    assert_eq!(events, ["Normal Released: released address 10.0.0.1"]);
     let never = service("n/s").with(|s| s.opt_in = OptIn::Absent);
     assert_eq!(patch_of(&snapshot(&[pool()], &[never])), None);
 }

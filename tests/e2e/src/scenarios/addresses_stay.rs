@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail, ensure};
 use ironlb_api::Eip;
-use ironlb_api::names::{annotation, event, label};
+use ironlb_api::names::{annotation, label};
 use ironlb_lab::wait_for;
 use kube::ResourceExt;
 use kube::api::{Api, Patch, PatchParams};
@@ -172,7 +172,7 @@ async fn impossible_requests(ns: &TestNamespace<'_>, holders: &[Row]) -> Result<
         ),
     ];
     row::apply_and_check(ns, &impossible).await?;
-    ns.event("three", event::ASSIGN_IP_FAILED).await?;
+    ns.event("three", "AddressTaken").await?;
     row::apply_and_check(ns, holders).await
 }
 
@@ -180,6 +180,6 @@ async fn impossible_requests(ns: &TestNamespace<'_>, holders: &[Row]) -> Result<
 async fn possible_request(ns: &TestNamespace<'_>) -> Result<()> {
     let mover = row("four").requests("10.204.1.3");
     row::apply_and_check(ns, &[mover.gets("10.204.1.3")]).await?;
-    ns.event("four", event::RELEASE_IP).await?;
+    ns.event("four", "Released").await?;
     row::apply_and_check(ns, &[row("next").gets("10.204.1.0")]).await
 }

@@ -27,10 +27,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let dropped = ns.condition("web", condition::ANNOUNCED, "False").await?;
     ensure!(dropped.reason == "NoArpReply", "{dropped:?}");
     ns.print(&dropped.message);
-    wait_for(PATIENCE, "an Event about the missing answers", || async {
-        Ok(ns.event("web", "SetBalancer").await?.contains("NoArpReply").then_some(()))
-    })
-    .await?;
+    ns.event("web", "NoArpReply").await?;
     cluster.site.heal()?;
     ns.condition("web", condition::ANNOUNCED, "True").await?;
 

@@ -72,8 +72,8 @@ async fn no_node_selected(ns: &TestNamespace<'_>) -> Result<()> {
     ns.apply(&crate::manifests::service("nowhere", &ns.prefixed("nowhere"), "")).await?;
     wait_for(PATIENCE, "the reason and its Event", || async {
         let condition = ns.condition("nowhere", condition::ANNOUNCED, "False").await?;
-        let events = ns.event("nowhere", ironlb_api::names::event::SET_BALANCER).await?;
-        Ok((condition.reason == "NodeNotSelected" && events.contains("NodeNotSelected")).then_some(()))
+        ns.event("nowhere", "NodeNotSelected").await?;
+        Ok((condition.reason == "NodeNotSelected").then_some(()))
     })
     .await
 }

@@ -160,5 +160,5 @@ async fn report(ns: &TestNamespace<'_>) -> Result<()> {
     let left_out = read("left-out.txt").await?;
     ensure!(left_out.is_empty(), "an administrator's report lacks {left_out}");
     contains(&read("logs/ironlb-speaker-*").await?, &[&ns.prefixed("r1")])?;
-    contains(&read("objects/events-of-controller.json").await?, &["AssignIP"])
+    contains(&read("objects/events-of-controller.json").await?, &["Assigned"])
 }

@@ -1,7 +1,7 @@
 //! Services that ironlb no longer serves.
 
 use anyhow::Result;
-use ironlb_api::names::{annotation, event};
+use ironlb_api::names::annotation;
 use ironlb_lab::wait_for;
 use serde_json::json;
 
@@ -50,7 +50,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ns.kubectl(&["delete", "service", "e-deleted"]).await?;
     row::check(ns, &left).await?;
     for name in &NAMES[..4] {
-        ns.event(name, event::RELEASE_IP).await?;
+        ns.event(name, "Released").await?;
     }
     wait_for(PATIENCE, "the Eip to list only the new Services", || async {
         let used = ns.eip_status(&eip).await?.used.unwrap_or_default();

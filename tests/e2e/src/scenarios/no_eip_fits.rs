@@ -1,7 +1,7 @@
 //! A Service without a matching Eip, or with a full one. It shows the reason, and gets an address later.
 
 use anyhow::{Result, ensure};
-use ironlb_api::names::{condition, event};
+use ironlb_api::names::condition;
 
 use crate::manifests;
 use crate::namespace::TestNamespace;
@@ -22,8 +22,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let eip = ns.name();
     ns.service("first").await?;
     let message = format!("Eip {eip} does not exist; create it, or correct annotation {WANTED_EIP}");
-    let note = format!("failed to construct allocate request: EipNotFound: {message}");
-    pending(ns, "first", ("EipNotFound", &message), (event::CONSTRUCT_REQUEST, &note)).await?;
+    pending(ns, "first", "EipNotFound", &message).await?;
 
     // The Eip has one address.
     ns.eip(1).await?;
@@ -33,8 +32,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let message = format!(
         "no free address: 1 of 1 in use in Eip {eip}; enlarge spec.address, or delete a Service that has one of the addresses"
     );
-    let note = format!("NoFreeAddress: {message}");
-    pending(ns, "second", ("NoFreeAddress", &message), (event::ASSIGN_IP_FAILED, &note)).await?;
+    pending(ns, "second", "NoFreeAddress", &message).await?;
     ns.kubectl(&["delete", "service", "first"]).await?;
     ensure!(ns.address_of("second").await? == vip, "second did not get the released address");
 
@@ -44,26 +42,19 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let message = format!(
         "the requested address {requested} is not in Eip {eip}; request an address of this Eip, or name another Eip in annotation {WANTED_EIP}"
     );
-    let note = format!("RequestedAddressNotInEip: {message}");
-    pending(ns, "third", ("RequestedAddressNotInEip", &message), (event::ASSIGN_IP_FAILED, &note)).await?;
+    pending(ns, "third", "RequestedAddressNotInEip", &message).await?;
     ns.eip_shows(eip, &[(vip, "second")]).await.map(drop)
 }
 
-/// Checks that the Service has no address. The condition has this reason and message. One Event has the reason `event`
-/// and the text `note`.
-async fn pending(
-    ns: &TestNamespace<'_>,
-    service: &str,
-    (reason, message): (&str, &str),
-    (event, note): (&str, &str),
-) -> Result<()> {
+/// Checks that the Service has no address. The condition and one Event have this reason and message.
+async fn pending(ns: &TestNamespace<'_>, service: &str, reason: &str, message: &str) -> Result<()> {
     let condition = ns.condition(service, condition::ADDRESS_ASSIGNED, "False").await?;
     ensure!(condition.reason == reason, "{service} should have the reason {reason}: {condition:?}");
     ensure!(condition.message == message, "the message should be {message:?}, not {:?}", condition.message);
     let addresses = ns.addresses(service).await?;
     ensure!(addresses.is_empty(), "{service} has {addresses:?}");
-    let found = ns.event(service, event).await?;
-    ensure!(found == note, "the Event should have {note:?}, not {found:?}");
+    let found = ns.event(service, reason).await?;
+    ensure!(found == message, "the Event should have {message:?}, not {found:?}");
     let listed = ns.kubectl(&["get", "service", service]).await?;
     ensure!(listed.contains("<pending>"), "kubectl get service:\n{listed}");
     Ok(())

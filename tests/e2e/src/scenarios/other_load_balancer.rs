@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use ironlb_api::names::event;
 use ironlb_lab::wait_for;
 use k8s_openapi::api::core::v1::Service;
 use kube::api::{Api, Patch, PatchParams};
@@ -68,7 +67,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ];
     row::apply_and_check(ns, &contended).await?;
     row::check(ns, &[theirs]).await?;
-    ns.event("emptied", event::ASSIGN_IP_FAILED).await?;
+    ns.event("emptied", "WritesReverted").await?;
 
     let names = ["theirs", "first-theirs", "first-ours", "emptied", "replaced"];
     let quiet = wait_for(PATIENCE, "3 s without a write", || async {

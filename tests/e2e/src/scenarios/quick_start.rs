@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use anyhow::{Context, Result, ensure};
-use ironlb_api::names::{condition, event, label};
+use ironlb_api::names::{condition, label};
 use ironlb_lab::Node;
 use kube::ResourceExt;
 use serde_json::json;
@@ -81,12 +81,9 @@ async fn is_reported(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
     ensure!((status.usage, status.pool_size) == (Some(1), Some(10)), "usage and size of the Eip: {status:?}");
     ensure!(status.occupied != Some(true), "an Eip with nine free addresses is not occupied");
 
-    ns.event("web", event::ASSIGN_IP).await?;
+    ns.event("web", "Assigned").await?;
     let described = ns.kubectl(&["describe", "service", "web"]).await?;
-    ensure!(
-        described.contains(event::ASSIGN_IP) && described.contains(&vip.to_string()),
-        "kubectl describe:\n{described}"
-    );
+    ensure!(described.contains("Assigned") && described.contains(&vip.to_string()), "kubectl describe:\n{described}");
     let listed = ns.cluster().site.kubectl(&["get", "eip", EIP]).await?;
     ensure!(listed.contains("layer2") && listed.contains("192.168.0.91-192.168.0.100"), "kubectl get eip:\n{listed}");
     Ok(())

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use ironlb_api::names::event;
 use ironlb_lab::wait_for;
 
 use crate::cluster::PATIENCE;
@@ -76,7 +75,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
             number + 2
         );
     }
-    ns.event("refused", event::UPDATE_SERVICE_STATUS).await?;
+    ns.event("refused", "StatusNotWritten").await?;
     let found = super::commands::exec(ns, "doctor", 1).await?;
     ensure!(found.contains("ERROR StatusNotWritten") && found.contains("refused by the test"), "{found}");
 

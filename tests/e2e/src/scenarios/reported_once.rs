@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use ironlb_api::names::event;
 use ironlb_lab::wait_for;
 use k8s_openapi::api::core::v1::{Event, Service};
 use kube::api::{Api, ListParams, Patch, PatchParams};
@@ -24,6 +23,9 @@ pub const SCENARIO: Scenario = Scenario {
 
 /// How many other changes happen. Chosen: a controller that reports a state in each run would create as many Events.
 const ROUNDS: usize = 8;
+
+/// The reasons of Events about a Service that has an address and no pod.
+const OF_ANNOUNCEMENTS: [&str; 3] = ["NoEndpoints", "NotAnnounced", "SpeakerNotReady"];
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let eip = ns.prefixed("pool");
@@ -50,15 +52,14 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let expected = |events: &[(&str, &str)]| -> BTreeMap<String, usize> {
         events.iter().map(|(about, reason)| (format!("{about} {reason}"), 1)).collect()
     };
-    let once =
-        [("given", event::ASSIGN_IP), ("refused", event::ASSIGN_IP_FAILED), ("missing", event::CONSTRUCT_REQUEST)];
+    let once = [("given", "Assigned"), ("refused", "NoFreeAddress"), ("missing", "EipNotFound")];
     events_are(ns, &["given", "refused", "missing"], &expected(&once)).await?;
     ns.eip_shows(&eip, &[([10, 209, 0, 0].into(), "given"), ([10, 209, 0, 1].into(), "other")]).await?;
     shown(ns, &eip).await?;
 
     ns.kubectl(&["annotate", "--overwrite", "service", "given", "lb.kubesphere.io/v1alpha1=another"]).await?;
     row::check(ns, &[from("refused").gets("10.209.0.0")]).await?;
-    let later = [("given", event::RELEASE_IP), ("refused", event::ASSIGN_IP)];
+    let later = [("given", "Released"), ("refused", "Assigned")];
     events_are(ns, &["given", "refused", "missing"], &expected(&[&once[..], &later].concat())).await
 }
 
@@ -70,7 +71,7 @@ async fn events_are(ns: &TestNamespace<'_>, about: &[&str], wanted: &BTreeMap<St
         let mut found: BTreeMap<String, usize> = BTreeMap::new();
         for event in api.list(&ListParams::default().fields(row::EVENTS_OF_IRONLB)).await? {
             let (name, reason) = (event.involved_object.name.unwrap_or_default(), event.reason.unwrap_or_default());
-            if about.contains(&name.as_str()) && reason != event::SET_BALANCER {
+            if about.contains(&name.as_str()) && !OF_ANNOUNCEMENTS.contains(&reason.as_str()) {
                 let times = event.count.filter(|count| *count > 0).unwrap_or(1);
                 *found.entry(format!("{name} {reason}")).or_default() += usize::try_from(times)?;
             }
@@ -96,11 +97,11 @@ async fn shown(ns: &TestNamespace<'_>, eip: &str) -> Result<()> {
     ensure!(value("AGE").is_some(), "no age:\n{table}");
 
     let described = ns.kubectl(&["describe", "service", "given"]).await?;
-    for text in ["LoadBalancer Ingress:", "10.209.0.0 (VIP)", "AssignIP", "success to assign ip: 10.209.0.0"] {
+    for text in ["LoadBalancer Ingress:", "10.209.0.0 (VIP)", "Assigned", "assigned address 10.209.0.0"] {
         ensure!(described.contains(text), "kubectl describe service does not show {text:?}:\n{described}");
     }
     let described = ns.kubectl(&["describe", "service", "refused"]).await?;
-    for text in ["AssignIPFailed", "NoFreeAddress", "2 of 2 in use", "enlarge spec.address"] {
+    for text in ["NoFreeAddress", "2 of 2 in use", "enlarge spec.address"] {
         ensure!(described.contains(text), "kubectl describe service does not show {text:?}:\n{described}");
     }
     let described = ns.kubectl(&["describe", "eip", eip]).await?;

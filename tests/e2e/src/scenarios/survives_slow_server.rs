@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ironlb_api::names::event;
 use ironlb_lab::wait_for;
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -181,7 +180,7 @@ spec:
     for name in [format!("throttled-{last}-39")].iter().chain(&waited) {
         ns.address_of(name).await?;
     }
-    let fields = format!("--field-selector=reason={}", event::UPDATE_SERVICE_STATUS);
+    let fields = "--field-selector=reason=StatusNotWritten";
     let events = ns.kubectl(&["get", "events", &fields, "-o=name"]).await?;
     ensure!(events.trim().is_empty(), "a Service has an Event although the API server was only busy");
     println!("    {count} answers of 429 before the limit ended");

@@ -1,7 +1,6 @@
 //! Services with one or two IP families, from one or two Eips, and a family that gets an Eip later.
 
 use anyhow::{Result, ensure};
-use ironlb_api::names::event;
 use serde_json::json;
 
 use crate::namespace::TestNamespace;
@@ -89,7 +88,7 @@ async fn changed_policy(ns: &TestNamespace<'_>, require: &Row, single: &Row) -> 
     let dropped = require.clone().families("SingleStack", &["IPv4"]).gets("10.202.0.0");
     let added = single.clone().families("RequireDualStack", FOUR_FIRST).gets("10.202.3.0,fd00:202:3::");
     row::apply_and_check(ns, &[dropped, added]).await?;
-    let event = ns.event("require", event::RELEASE_IP).await?;
+    let event = ns.event("require", "Released").await?;
     ensure!(event.contains("fd00:202::"), "the Event lacks the address: {event}");
     Ok(())
 }

@@ -124,7 +124,7 @@ impl Simulation {
             | Action::RemoveKeys { .. }
             | Action::DeleteSpeaker(_) => Err(format!("unexpected action: {action:?}")),
             Action::Emit(event) => {
-                if let Some(text) = event.message.strip_prefix("success to assign ip: ") {
+                if let Some(text) = event.message.strip_prefix("assigned address ") {
                     let ironlb_model::ObjectRef::Service(id) = &event.object else { return Err(format!("{event:?}")) };
                     let key = (id.clone(), ip(text));
                     *self.reported.entry(key.clone()).or_default() += 1;
