@@ -146,8 +146,9 @@ spec:
     - expression: >-
         variables.resource != 'speakers'
         || variables.statusAfter.?ready == optional.of(false)
+           && variables.statusAfter.?conditions.orValue([]).all(one, one.type == 'Ready' && one.status == 'False')
            && [variables.statusBefore, variables.statusAfter].all(status, status.all(field,
-                field in ['ready', 'expiredTime'] || variables.statusAfter[?field] == variables.statusBefore[?field]))
+                field in ['ready', 'expiredTime', 'conditions'] || variables.statusAfter[?field] == variables.statusBefore[?field]))
       reason: Forbidden
       message: the controller may only mark the report of a speaker as expired
     - expression: >-

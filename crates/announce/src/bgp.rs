@@ -30,7 +30,6 @@ pub(crate) use advertised::advertised;
 pub use identity::BgpIdentity;
 use sessions::RefusedPeer;
 pub use sessions::SessionSpec;
-pub(crate) use sessions::selects;
 
 /// Before this node withdraws a vip that other nodes advertise too, it advertises the vip for this time with GRACEFUL_SHUTDOWN and a local
 /// preference of 0 (RFC 8326). Chosen: within a second routers use another path, and packets on the old path have arrived.

@@ -35,7 +35,7 @@ const COLUMNS: &[Column] = &[
     // v1alpha1 calls the field `config`. The column shows the first spelling that is set.
     column("BgpPeer", "address", "string", ".spec['conf','config'].neighborAddress"),
     column("BgpPeer", "as", "integer", ".spec['conf','config'].peerAs"),
-    column("BgpPeer", "ready", "string", ".status.conditions[?(@.type=='Accepted')].status"),
+    column("BgpPeer", "ready", "string", READY),
     column("BgpPeer", "established", "string", ".status.conditions[?(@.type=='Established')].status"),
     column("BgpPeer", "age", "date", CREATED),
     column("Speaker", "ready", "boolean", ".status.ready"),

@@ -122,7 +122,7 @@ pub struct SpeakerStatus {
     /// When this was written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_time: Option<Time>,
-    /// Conditions.
+    /// `Ready`, and a condition for each problem of the node.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     #[schemars(extend("maxItems" = MAX_CONDITIONS))]

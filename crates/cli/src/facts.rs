@@ -3,6 +3,7 @@
 use ironlb_diagnose::{Installation, SessionDetails, SpeakerDetails};
 use ironlb_k8s::Clients;
 use ironlb_k8s::once::{Details, EndpointsOf, SpeakerStatuses, leader, read_cluster, read_details};
+use ironlb_model::well_known::condition::READY;
 use ironlb_model::{Missing, Part, Snapshot};
 use jiff::Timestamp;
 
@@ -51,7 +52,11 @@ impl Facts {
     ) -> Self {
         let Details { statuses, daemon_set, pods, services, refusals } = details;
         let speakers = statuses.iter().map(|(node, status)| {
-            let problems = status.conditions.iter().flatten().filter(|condition| condition.status == "True");
+            let problems = status
+                .conditions
+                .iter()
+                .flatten()
+                .filter(|condition| condition.status == "True" && condition.type_ != READY);
             let mut listeners = status.bgp.iter().flat_map(|bgp| bgp.listeners.iter().flatten());
             let details = SpeakerDetails {
                 problems: problems.map(|condition| (condition.type_.clone(), condition.message.clone())).collect(),

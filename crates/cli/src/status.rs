@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use ironlb_diagnose::{ServiceState, named, service_states};
-use ironlb_model::well_known::condition::READY;
+use ironlb_model::well_known::condition::{ACCEPTED, READY};
 use ironlb_model::{
     Condition, ConditionStatus, Eip, InterfaceName, Leader, Missing, NodeName, Part, Reason, Severity, Snapshot,
     SpeakerReport,
@@ -285,7 +285,8 @@ fn conditions(eip: &Eip) -> String {
     if shown.is_empty() {
         return "the controller has not written it yet".to_owned();
     }
-    let needs_attention = |c: &&Condition| (c.kind == READY) == (c.status != ConditionStatus::True);
+    let needs_attention =
+        |c: &&Condition| c.kind != ACCEPTED && (c.kind == READY) == (c.status != ConditionStatus::True);
     let unusual: Vec<String> =
         shown.iter().filter(needs_attention).map(|c| format!("{}={}", c.kind, c.status.as_str())).collect();
     if unusual.is_empty() { READY.to_owned() } else { unusual.join(", ") }

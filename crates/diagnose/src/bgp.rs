@@ -3,18 +3,23 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use ironlb_model::well_known::condition::{ACCEPTED, ESTABLISHED, READY};
+use ironlb_model::well_known::condition::{ACCEPTED, ESTABLISHED};
 use ironlb_model::{
-    BgpConf, BgpPeer, Condition, ConditionStatus, Issue, IssueReason, NodeName, ObjectRef, Reason, Snapshot,
+    BgpConf, BgpPeer, Condition, ConditionStatus, Issue, IssueReason, LocalBgpConfig, NodeName, ObjectRef, Peering,
+    Reason, Snapshot,
 };
 
 use crate::announcers::is_condition_reason;
-use crate::condition::{condition, issue_conditions};
+use crate::causes::Found;
+use crate::condition::{check_fields, condition, issue_conditions, ready};
 use crate::text::{MAX_NAMED, counted};
 
 /// Why the session of a node with an expired report does not count.
 const EXPIRED: &str =
     "its speaker has exited or cannot reach the API server; if the node is to have no speaker, delete its Speaker";
+
+const NO_CONF: &str = "there is no BgpConf named default with an AS number";
+const NOT_REPORTED: &str = "no node that it selects has reported a session yet";
 
 /// The sessions with one BgpPeer, by node. The error says why a session is down.
 #[must_use]
@@ -44,7 +49,42 @@ pub fn peer_conditions(snapshot: &Snapshot, peer: &BgpPeer) -> Vec<Condition> {
     let object = ObjectRef::BgpPeer(peer.name.clone());
     let established = peer.peering.as_ref().map(|_| established(snapshot, &peer.name));
     let accepted = accepted(snapshot, &object, established.is_some());
-    [accepted].into_iter().chain(established).chain(issues(snapshot, &object)).collect()
+    let issues = issues(snapshot, &object);
+    let state = match &peer.peering {
+        Some(peering) => check_fields(&issues).and_then(|()| use_by_nodes(snapshot, &peer.name, peering)),
+        None => Err((Reason::named(&accepted.reason), accepted.message.clone())),
+    };
+    [accepted, ready(state)].into_iter().chain(established).chain(issues).collect()
+}
+
+/// Fails unless a node tries to have this session. The state of the session does not count, because tools such as Flux would stop
+/// while a router is down.
+fn use_by_nodes(snapshot: &Snapshot, peer: &str, peering: &Peering) -> Result<String, Found> {
+    if !is_bgp_configured(snapshot) {
+        return Err((Reason::BgpNotConfigured, NO_CONF.to_owned()));
+    }
+    let selected: Vec<_> = snapshot.nodes.values().filter(|node| peering.selects(node)).collect();
+    if selected.is_empty() && peering.node_selector.is_some() {
+        return Err((Reason::NoBgpPeer, "spec.nodeSelector matches no node; correct it, or label a node".to_owned()));
+    }
+    let mut problem = (Reason::NoBgpPeer, NOT_REPORTED.to_owned());
+    for report in selected.iter().filter_map(|node| snapshot.speakers.get(&node.name)).filter(|report| report.ready) {
+        if let Some(reason) = report.bgp.refused.get(peer) {
+            let why = report.bgp.down.get(peer).cloned().flatten().unwrap_or_default();
+            problem = (Reason::named(reason), format!("no node uses it ({}: {why})", report.node));
+        } else if report.bgp.established.contains_key(peer) || report.bgp.down.contains_key(peer) {
+            return Ok("nodes use this BgpPeer; the condition Established reports their sessions".to_owned());
+        }
+    }
+    Err(problem)
+}
+
+fn is_bgp_configured(snapshot: &Snapshot) -> bool {
+    snapshot.bgp_confs.values().filter_map(|conf| conf.local_config.as_ref()).any(has_as_number)
+}
+
+fn has_as_number(own: &LocalBgpConfig) -> bool {
+    own.asn.is_some() || own.as_per_rack.as_ref().is_some_and(|racks| !racks.is_empty())
 }
 
 fn issues(snapshot: &Snapshot, object: &ObjectRef) -> Vec<Condition> {
@@ -78,17 +118,10 @@ fn established(snapshot: &Snapshot, peer: &str) -> Condition {
     let more = down.len() - texts.len();
     let rest = if more > 0 { format!("; and {}", counted(more, "more node")) } else { String::new() };
     let (status, reason, message) = match (up, sessions.len()) {
-        (_, 0) => {
-            let is_on = snapshot.bgp_confs.values().any(|conf| {
-                conf.local_config.as_ref().is_some_and(|own| own.asn.is_some() || own.as_per_rack.is_some())
-            });
-            let (reason, why) = if is_on {
-                (Reason::NoBgpPeer.name(), "no node that it selects has reported a session yet")
-            } else {
-                (Reason::BgpNotConfigured.name(), "there is no BgpConf named default with an AS number")
-            };
-            (ConditionStatus::False, reason, why.to_owned())
+        (_, 0) if is_bgp_configured(snapshot) => {
+            (ConditionStatus::False, Reason::NoBgpPeer.name(), NOT_REPORTED.to_owned())
         }
+        (_, 0) => (ConditionStatus::False, Reason::BgpNotConfigured.name(), NO_CONF.to_owned()),
         (up, all) if up == all => (ConditionStatus::True, Reason::Established.name(), of),
         (0, _) => {
             // If no node can have a session, the speakers' reason is the reason.
@@ -119,31 +152,34 @@ fn refusal<'a>(
 #[must_use]
 pub fn conf_conditions(snapshot: &Snapshot, conf: &BgpConf) -> Vec<Condition> {
     let object = ObjectRef::BgpConf(conf.name.clone());
-    let Some(own) = &conf.local_config else { return issues(snapshot, &object) };
-    let (status, reason, message) = if own.asn.is_none() && own.as_per_rack.as_ref().is_none_or(BTreeMap::is_empty) {
-        (
-            ConditionStatus::False,
-            Reason::BgpNotConfigured.name(),
-            "BGP is off: there is no AS number in spec.as".to_owned(),
-        )
-    } else if let Some((id, nodes)) = clash(snapshot, conf) {
-        let named: Vec<&str> = nodes.iter().take(MAX_NAMED).map(|node| node.as_str()).collect();
-        let more = if nodes.len() > named.len() { ", ..." } else { "" };
-        let remedy = if own.router_id.is_some() {
-            "leave out spec.routerId, and each node uses its own address"
-        } else {
-            "give each node its own InternalIP"
-        };
-        let nodes = counted(nodes.len(), "node");
-        let message = format!("{nodes} have the BGP identifier {id} ({}{more}): {remedy}", named.join(", "));
-        (ConditionStatus::False, Reason::DuplicateRouterId.name(), message)
-    } else {
-        (ConditionStatus::True, Reason::Ready.name(), "the nodes use this BgpConf".to_owned())
+    let accepted = accepted(snapshot, &object, conf.local_config.is_some());
+    let issues = issues(snapshot, &object);
+    let state = match &conf.local_config {
+        Some(own) => check_identity(snapshot, conf, own).and_then(|()| check_fields(&issues)),
+        None => Err((Reason::named(&accepted.reason), accepted.message.clone())),
     };
-    [accepted(snapshot, &object, true), condition(READY, status, reason, message)]
-        .into_iter()
-        .chain(issues(snapshot, &object))
-        .collect()
+    let ready = ready(state.map(|()| "the nodes use this BgpConf".to_owned()));
+    [accepted, ready].into_iter().chain(issues).collect()
+}
+
+/// Fails unless the nodes have an AS number, and each has its own router ID.
+pub(crate) fn check_identity(snapshot: &Snapshot, conf: &BgpConf, own: &LocalBgpConfig) -> Result<(), Found> {
+    if !has_as_number(own) {
+        return Err((Reason::BgpNotConfigured, "BGP is off: there is no AS number in spec.as".to_owned()));
+    }
+    let Some((id, nodes)) = clash(snapshot, conf) else { return Ok(()) };
+    let named: Vec<&str> = nodes.iter().take(MAX_NAMED).map(|node| node.as_str()).collect();
+    let more = if nodes.len() > named.len() { ", ..." } else { "" };
+    let fix = if own.router_id.is_some() {
+        "leave out spec.routerId, and each node uses its own address"
+    } else {
+        "give each node its own InternalIP"
+    };
+    let nodes = counted(nodes.len(), "node");
+    Err((
+        Reason::DuplicateRouterId,
+        format!("{nodes} have the BGP identifier {id} ({}{more}): {fix}", named.join(", ")),
+    ))
 }
 
 /// The first BGP identifier that several nodes have.

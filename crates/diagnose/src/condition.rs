@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ironlb_model::well_known::condition::ACCEPTED;
+use ironlb_model::well_known::condition::{ACCEPTED, READY};
 use ironlb_model::{Condition, ConditionStatus, Issue, ObjectRef, Reason};
 
 use crate::text::escaped;
@@ -16,6 +16,22 @@ pub fn condition(kind: &str, status: ConditionStatus, reason: &str, message: Str
     let is_plain = message.bytes().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(&byte));
     let message = if is_plain { message } else { escaped(&message) };
     Condition { kind: kind.into(), status, reason: reason.into(), message: cut(message) }
+}
+
+/// The condition `Ready`, from what works or from the first problem.
+pub(crate) fn ready(state: Result<String, (Reason, String)>) -> Condition {
+    match state {
+        Ok(message) => condition(READY, ConditionStatus::True, Reason::Ready.name(), message),
+        Err((reason, message)) => condition(READY, ConditionStatus::False, reason.name(), message),
+    }
+}
+
+/// Fails if these conditions report an invalid field. Such an object is not Ready, even if ironlb uses its other fields.
+pub(crate) fn check_fields(issues: &[Condition]) -> Result<(), (Reason, String)> {
+    match issues.iter().find(|issue| issue.kind == Reason::InvalidField) {
+        Some(invalid) => Err((Reason::InvalidField, invalid.message.clone())),
+        None => Ok(()),
+    }
 }
 
 fn cut(mut message: String) -> String {

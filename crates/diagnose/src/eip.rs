@@ -4,6 +4,7 @@
 
 mod capacity;
 mod conditions;
+pub(crate) mod ready;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -91,7 +92,7 @@ pub fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipPro
             let issues = issues.remove(&ObjectRef::Eip(eip.name.clone())).unwrap_or_default();
             let looping = looping_message(eip, &looping);
             let facts = Facts { looping, issues, ..facts.remove(&index).unwrap_or_default() };
-            project(&pools, &reserved, index, used, &first_defaults, facts)
+            project(snapshot, &pools, &reserved, index, used, &first_defaults, facts)
         })
         .collect();
     all.sort_by(|a, b| a.eip.name.cmp(&b.eip.name));
@@ -99,6 +100,7 @@ pub fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipPro
 }
 
 fn project<'a>(
+    snapshot: &Snapshot,
     pools: &AllocatablePools<'a>,
     reserved: &Reserved<'a>,
     index: EipIndex,
@@ -113,7 +115,7 @@ fn project<'a>(
     let pool_size = eip.pool.size().saturating_sub(in_use.size());
     let inside = addresses.iter().filter(|address| eip.pool.contains(**address) && !in_use.contains(**address)).count();
     let capacities = Capacity::all(eip, pools.pool(index), reserved.open(pools, index), &addresses);
-    let mut conditions = conditions(pools, &capacities, index, &addresses, first_defaults, &facts);
+    let mut conditions = conditions(snapshot, pools, &capacities, index, &addresses, first_defaults, &facts);
     let conflicts = facts.conflicts.len();
     if cut(&mut used) {
         let message = format!(

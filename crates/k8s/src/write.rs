@@ -13,7 +13,7 @@ use std::net::IpAddr;
 use ironlb_api as api;
 use ironlb_api::names::{annotation, finalizer};
 use ironlb_host::clock::wall_time;
-use ironlb_model::{EipPatch, NodeName, ObjectPatch, ObjectRef, ResourceVersion, ServicePatch};
+use ironlb_model::{EipPatch, NodeName, ObjectPatch, ObjectRef, Reason, ResourceVersion, ServicePatch};
 use k8s_openapi::api::core::v1::{Node, Service};
 use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::core::PartialObjectMeta;
@@ -128,10 +128,18 @@ impl Writer {
         }
     }
 
-    /// Marks the report of `node` as expired. The rest stays, because a speaker that has only lost the API server still uses its key and its
-    /// addresses. A speaker that is back replaces the whole status.
+    /// Marks the report of `node` as expired, and replaces its conditions. The rest stays, because a speaker that has only lost the API
+    /// server still uses its key and its addresses. A speaker that is back replaces the whole status.
     pub async fn expire_speaker(&self, node: &NodeName) -> Outcome {
-        let mark = serde_json::json!({"status": {"ready": false, "expiredTime": crate::time::api_time(wall_time())}});
+        let now = crate::time::api_time(wall_time());
+        let not_ready = serde_json::json!({
+            "type": api::names::condition::READY,
+            "status": "False",
+            "reason": Reason::SpeakerNotReady.name(),
+            "message": "the speaker has exited or cannot reach the API server; check the node and the speaker's pod",
+            "lastTransitionTime": now,
+        });
+        let mark = serde_json::json!({"status": {"ready": false, "expiredTime": now, "conditions": [not_ready]}});
         let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
         let speakers = kube::core::Request::new(api::Speaker::url_path(&(), None));
         let request = speakers.patch_subresource("status", node.as_str(), &params, &Patch::Merge(mark));

@@ -28,6 +28,8 @@ pub struct BgpConf {
     pub conditions: Vec<Condition>,
     /// When each condition last changed its status, by type. A write replaces the whole list and must repeat these times.
     pub condition_times: BTreeMap<String, WallTime>,
+    /// True if the conditions are those of an earlier generation. `kubectl wait` ignores such conditions.
+    pub has_outdated_conditions: bool,
 }
 
 /// A BgpPeer.
@@ -51,4 +53,6 @@ pub struct BgpPeer {
     pub conditions: Vec<Condition>,
     /// When each condition last changed its status, by type. A write replaces the whole list and must repeat these times.
     pub condition_times: BTreeMap<String, WallTime>,
+    /// True if the conditions are those of an earlier generation. `kubectl wait` ignores such conditions.
+    pub has_outdated_conditions: bool,
 }

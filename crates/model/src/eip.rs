@@ -139,6 +139,8 @@ pub struct EipStatus {
     pub conditions: Vec<Condition>,
     /// When each condition last changed its status, by type. A write replaces the whole list and must repeat these times.
     pub condition_times: BTreeMap<String, WallTime>,
+    /// True if the conditions are those of an earlier generation. `kubectl wait` ignores such conditions.
+    pub has_outdated_conditions: bool,
 }
 
 /// The fields of an Eip that ironlb uses.

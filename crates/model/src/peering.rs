@@ -124,6 +124,12 @@ impl Peering {
         }
     }
 
+    /// True if this node should have the session.
+    #[must_use]
+    pub fn selects(&self, node: &Node) -> bool {
+        self.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
+    }
+
     /// True if the router is a program on this node. Then the address of the connection may be one that only this node can use.
     #[must_use]
     pub fn is_on(&self, node: Option<&Node>) -> bool {

@@ -1,6 +1,6 @@
 //! Which Eip an address belongs to.
 //!
-//! Several Eips may list the same address. The address then belongs to the first Eip in this order: Eips that are Ready, Eips
+//! Several Eips may list the same address. The address then belongs to the first Eip in this order: Eips that are Accepted, Eips
 //! without condition `EipOverlap` (so the owner does not change), older Eips, names.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
 use crate::address::{predecessor, successor};
-use crate::well_known::condition::READY;
+use crate::well_known::condition::ACCEPTED;
 use crate::{AddressRange, ConditionStatus, Eip, Reason, ServiceId, Snapshot};
 
 /// An Eip, as an index into [`Pools`]. The Eip with the lower index comes first.
@@ -49,7 +49,7 @@ impl<'a> Pools<'a> {
         let mut eips: Vec<&Arc<Eip>> = snapshot.eips.values().collect();
         eips.sort_by_cached_key(|eip| {
             let is = |kind| eip.status.conditions.iter().any(|c| c.kind == kind && c.status == ConditionStatus::True);
-            (!is(READY), is(Reason::EipOverlap.name()), eip.created, &eip.name)
+            (!is(ACCEPTED), is(Reason::EipOverlap.name()), eip.created, &eip.name)
         });
         let by_name = eips.iter().enumerate().map(|(i, eip)| (eip.name.as_str(), EipIndex(i))).collect();
         let (segments, overlaps) = divide(&eips);

@@ -53,3 +53,20 @@ impl Severity {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A later version reads these names from objects that this version wrote. A rename would move or withdraw addresses in an upgrade.
+    #[test]
+    fn names_that_ironlb_reads_back_never_change() {
+        let of_eips = "EipOverlap AddressConflict";
+        let of_services = "Assigned Shared SharingNotAllowed ConflictingRequests AddressNotInEip WritesReverted WaitingForEip OnNode Layer2AndBgp";
+        let of_speakers = "NoArpReply MultipleResponders PortConflict ApiServerUnreachable BgpNotConfigured NoBgpPeer BgpSessionDown \
+                           AddressFamilyNotEnabled RejectedByPolicy NodeNotSelected NodeNotOnSubnet InterfaceNotFound";
+        for name in [of_eips, of_services, of_speakers].into_iter().flat_map(str::split_whitespace) {
+            assert_eq!(Reason::named(name).name(), name);
+        }
+    }
+}

@@ -94,9 +94,9 @@ pub mod condition {
     pub const ANNOUNCED: &str = "ironlb.io/Announced";
     /// Of a Service with [the opt-in annotation](super::annotation::OPT_IN): whether its value selected ironlb at the last write.
     pub const OPTED_IN: &str = "ironlb.io/OptedIn";
-    /// Of an Eip or BgpConf: it is valid and in use.
+    /// Of an Eip, BgpConf, BgpPeer or Speaker: it works. Only users read this condition, because it changes with other objects.
     pub const READY: &str = "Ready";
-    /// Of a BgpConf or BgpPeer: its fields are valid.
+    /// Of an Eip, BgpConf or BgpPeer: ironlb uses the object, perhaps without some invalid fields.
     pub const ACCEPTED: &str = "Accepted";
     /// Of a BgpPeer: every selected node has its session.
     pub const ESTABLISHED: &str = "Established";

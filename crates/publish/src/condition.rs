@@ -20,22 +20,24 @@ pub(crate) fn changes(shown: &[Condition], wanted: &[Condition], anew: &[&str]) 
     set.chain(gone.map(|c| ConditionWrite::Remove { kind: c.kind.to_string() })).collect()
 }
 
-/// The whole list of conditions after `wanted` replaces ironlb's own. `None` if nothing changes.
+/// True if ironlb's own conditions are exactly `wanted`.
+pub(crate) fn are_shown(shown: &[Condition], wanted: &[Condition]) -> bool {
+    let own = shown.iter().filter(|c| is_own_condition(&c.kind));
+    own.count() == wanted.len() && wanted.iter().all(|w| shown.contains(w))
+}
+
+/// The whole list of conditions after `wanted` replaces ironlb's own.
 pub(crate) fn replacement(
     shown: &[Condition],
     times: &BTreeMap<String, WallTime>,
     wanted: &[Condition],
-) -> Option<Vec<TimedCondition>> {
+) -> Vec<TimedCondition> {
     let others = shown.iter().filter(|c| !is_own_condition(&c.kind));
-    let now = shown.iter().filter(|c| is_own_condition(&c.kind));
-    if now.count() == wanted.len() && wanted.iter().all(|w| shown.contains(w)) {
-        return None;
-    }
     let since = |c: &Condition| {
         let is_same = shown.iter().any(|s| s.kind == c.kind && s.status == c.status);
         times.get(c.kind.as_str()).copied().filter(|_| is_same)
     };
-    Some(wanted.iter().chain(others).map(|c| TimedCondition { condition: c.clone(), since: since(c) }).collect())
+    wanted.iter().chain(others).map(|c| TimedCondition { condition: c.clone(), since: since(c) }).collect()
 }
 
 #[cfg(test)]

@@ -3,32 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ironlb_diagnose::{EipProjection, counted};
-use ironlb_model::well_known::condition::READY;
+use ironlb_model::well_known::condition::ACCEPTED;
 use ironlb_model::{
-    Condition, ConditionStatus, EipPatch, EipStatusText, Event, EventType, IpFamily, ObjectRef, Reason, ServiceId,
-    TimedCondition,
+    ConditionStatus, EipPatch, EipStatusText, Event, EventType, IpFamily, ObjectRef, Reason, ServiceId,
 };
 
-use crate::condition::replacement;
+use crate::condition::{are_shown, replacement};
 
 /// The patch after which the Eip shows `wanted`. `None` if nothing changes.
 pub(crate) fn patch(wanted: &EipProjection<'_>) -> Option<EipPatch> {
     let shown = &wanted.eip.status;
     let status = text(wanted);
-    let conditions = replacement(&shown.conditions, &shown.condition_times, &wanted.conditions);
     let is_same = (shown.occupied, shown.usage, shown.pool_size) == (status.occupied, status.usage, status.pool_size)
         && shown.first_ip == status.first_ip
         && shown.last_ip == status.last_ip
         && (shown.v4, shown.ready, shown.has_unreadable_used) == (status.v4, status.ready, false)
         && shown.used.iter().flat_map(|(a, ids)| ids.iter().map(|id| (*a, id))).eq(wanted.used.iter().copied());
-    if is_same && conditions.is_none() {
+    if is_same && !shown.has_outdated_conditions && are_shown(&shown.conditions, &wanted.conditions) {
         return None;
     }
-    let conditions = conditions.unwrap_or_else(|| {
-        // No condition changes. The patch still lists all conditions, because it replaces the whole status.
-        let since = |c: &Condition| shown.condition_times.get(c.kind.as_str()).copied();
-        shown.conditions.iter().map(|c| TimedCondition { condition: c.clone(), since: since(c) }).collect()
-    });
+    let conditions = replacement(&shown.conditions, &shown.condition_times, &wanted.conditions);
     Some(EipPatch {
         eip: wanted.eip.name.clone(),
         version: wanted.eip.version,
@@ -80,7 +74,7 @@ fn text(wanted: &EipProjection<'_>) -> EipStatusText {
         first_ip: first.map(|a| a.to_string()),
         last_ip: last.map(|a| a.to_string()),
         v4: first.is_some_and(|a| IpFamily::of(a) == IpFamily::V4),
-        ready: wanted.conditions.iter().any(|c| c.kind == READY && c.status == ConditionStatus::True),
+        ready: wanted.conditions.iter().any(|c| c.kind == ACCEPTED && c.status == ConditionStatus::True),
         used: BTreeMap::new(),
         conditions: Vec::new(),
     }

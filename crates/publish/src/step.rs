@@ -8,7 +8,7 @@ use ironlb_ipam::{Overlay, Plan, ServiceVerdict, plan};
 use ironlb_model::{NodeName, ObjectPatch, ObjectRef, ResourceVersion, ServiceId, Snapshot, Timestamp, WallTime};
 
 use crate::action::{Action, Planned};
-use crate::condition::replacement;
+use crate::condition::{are_shown, replacement};
 use crate::eip;
 use crate::in_flight::Write;
 use crate::memory::{Aim, Memory};
@@ -140,7 +140,7 @@ impl DueWrites<'_> {
                 self.note_failure(&object);
             }
             if let Some(patch) = patch.filter(|_| self.may_write_eip_status(&projection)) {
-                let aim = Aim::new("PatchEip", &(&eip.uid, &patch.status));
+                let aim = Aim::new("PatchEip", &(&eip.uid, eip.generation, &patch.status));
                 if self.may_write(&object) && !self.is_undone(&object, || aim) {
                     self.memory.delay_eip_status(projection.name(), self.now + interval(projection.bytes()));
                     let conditions = patch.status.conditions.iter().map(|timed| timed.condition.clone()).collect();
@@ -171,14 +171,16 @@ impl DueWrites<'_> {
         let confs = self.snapshot.bgp_confs.values().map(|conf| {
             let object = ObjectRef::BgpConf(conf.name.clone());
             let wanted = conf_conditions(self.snapshot, conf);
-            let conditions = replacement(&conf.conditions, &conf.condition_times, &wanted);
+            let is_due = conf.has_outdated_conditions || !are_shown(&conf.conditions, &wanted);
+            let conditions = is_due.then(|| replacement(&conf.conditions, &conf.condition_times, &wanted));
             let nodes: BTreeSet<NodeName> = conf.nodes.keys().filter(|node| removed.contains(*node)).cloned().collect();
             (object, conf.version, conf.generation, conditions, nodes, conf.has_openelb_finalizer)
         });
         let peers = self.snapshot.bgp_peers.values().map(|peer| {
             let object = ObjectRef::BgpPeer(peer.name.clone());
             let wanted = peer_conditions(self.snapshot, peer);
-            let conditions = replacement(&peer.conditions, &peer.condition_times, &wanted);
+            let is_due = peer.has_outdated_conditions || !are_shown(&peer.conditions, &wanted);
+            let conditions = is_due.then(|| replacement(&peer.conditions, &peer.condition_times, &wanted));
             let nodes = &peer.nodes & &removed;
             (object, peer.version, peer.generation, conditions, nodes, peer.has_openelb_finalizer)
         });
@@ -206,7 +208,8 @@ impl DueWrites<'_> {
         let aim = match &action {
             Action::PatchObject(patch) => {
                 let conditions = patch.conditions.iter().map(|timed| &timed.condition);
-                Aim::new(kind, &conditions.filter(|condition| is_own_condition(&condition.kind)).collect::<Vec<_>>())
+                let own: Vec<_> = conditions.filter(|condition| is_own_condition(&condition.kind)).collect();
+                Aim::new(kind, &(patch.generation, own))
             }
             Action::RemoveKeys { nodes, .. } => Aim::new(kind, nodes),
             _ => Aim::new(kind, &()),

@@ -7,6 +7,7 @@ use ironlb_api::{
 };
 use ironlb_k8s::hello_key::NoKey;
 use ironlb_machine::{Report, Staleness};
+use ironlb_model::well_known::condition::READY;
 use ironlb_model::{Carrier, InterfaceName, MacAddr, NodeName, Reason, ReportedConflict, SpeakerReport, WallTime};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -29,9 +30,24 @@ pub(crate) struct SpeakerFacts {
     pub(crate) receives_forwarded: bool,
     pub(crate) bgp: BgpFacts,
     pub(crate) incarnation: String,
+    pub(crate) started: WallTime,
 }
 
 impl SpeakerFacts {
+    fn ready(&self) -> Condition {
+        let (status, reason, message) = if self.report.shared.ready {
+            ("True", Reason::Ready, "the speaker runs; other conditions report problems of the node")
+        } else {
+            ("False", Reason::SpeakerNotReady, "the speaker is starting or exiting")
+        };
+        Condition {
+            type_: READY.to_owned(),
+            status: status.to_owned(),
+            ..problem(reason, message.to_owned(), &self.started)
+        }
+    }
+
+    /// The conditions about problems.
     pub(crate) fn conditions(&self) -> Vec<Condition> {
         let conditions = [
             self.report.staleness.map(stale),
@@ -60,7 +76,7 @@ impl SpeakerFacts {
             since: report.taken.get(vip).map(|taken| ironlb_k8s::time::api_time(taken.since)),
             cause: report.taken.get(vip).and_then(|taken| taken.cause.clone()),
         };
-        let conditions = self.conditions();
+        let conditions = [self.ready()].into_iter().chain(self.conditions()).collect();
         let draining = report.recently_owned.iter().filter(|vip| !report.owned.contains_key(vip));
         SpeakerStatus {
             version: Some(version.to_owned()),
@@ -91,7 +107,7 @@ impl SpeakerFacts {
             conflicts: Some(report.conflicts.iter().map(conflict).collect()),
             drain: drain.map(|drain| drain.to_string()),
             observed_time: Some(ironlb_k8s::time::api_time(now)),
-            conditions: Some(conditions).filter(|conditions| !conditions.is_empty()),
+            conditions: Some(conditions),
         }
     }
 }

@@ -264,6 +264,7 @@ impl Worker {
             missing_key: no_key.map(|cause| (cause, self.started)),
             bgp,
             incarnation: incarnation.clone(),
+            started: self.started,
         };
         metrics.report(Some((&step.announcements, &facts)));
         wanted.push((Target::Speaker, Content::Speaker(Box::new(facts))));

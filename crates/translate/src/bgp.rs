@@ -39,6 +39,7 @@ pub fn bgp_conf(object: &api::BgpConf) -> (BgpConf, Vec<Issue>) {
         nodes: object.status.iter().filter_map(|s| s.nodes_conf_status.as_ref()).flatten().map(node_of_conf).collect(),
         conditions: metadata::conditions(conditions, |_| true),
         condition_times: metadata::condition_times(conditions),
+        has_outdated_conditions: metadata::are_outdated(conditions, meta),
     };
     (read, problems.issues)
 }
@@ -61,6 +62,7 @@ pub fn bgp_peer(object: &api::BgpPeer) -> (BgpPeer, Vec<Issue>) {
         nodes: nodes_of_peer(object),
         conditions: metadata::conditions(conditions, |_| true),
         condition_times: metadata::condition_times(conditions),
+        has_outdated_conditions: metadata::are_outdated(conditions, meta),
     };
     (read, problems.issues)
 }

@@ -67,7 +67,7 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
         reuse_delay: reuse_delay(spec.reuse_delay.as_deref(), &mut problems),
         withholds: unreadable || unreadable_too,
         has_openelb_finalizer: metadata::has_finalizer(meta, finalizer::EIP),
-        status: status(object.status.as_ref()),
+        status: status(object),
         name,
     };
     (read, problems.issues)
@@ -209,8 +209,8 @@ fn sorted(mut holders: Vec<ServiceId>) -> Box<[ServiceId]> {
     holders.into()
 }
 
-fn status(given: Option<&api::EipStatus>) -> EipStatus {
-    let Some(given) = given else { return EipStatus::default() };
+fn status(object: &api::Eip) -> EipStatus {
+    let Some(given) = &object.status else { return EipStatus::default() };
     let mut used: BTreeMap<IpAddr, Vec<ServiceId>> = BTreeMap::new();
     let mut has_unreadable_used = false;
     for (address, holders) in given.used.iter().flatten() {
@@ -238,6 +238,7 @@ fn status(given: Option<&api::EipStatus>) -> EipStatus {
         used: used.into_iter().map(|(address, holders)| (address, sorted(holders))).collect(),
         has_unreadable_used,
         conditions: metadata::conditions(given.conditions.as_deref(), |_| true),
+        has_outdated_conditions: metadata::are_outdated(given.conditions.as_deref(), &object.metadata),
         condition_times: metadata::condition_times(given.conditions.as_deref()),
     }
 }

@@ -54,6 +54,12 @@ pub(crate) fn condition_times(given: Option<&[meta::Condition]>) -> BTreeMap<Str
     given.unwrap_or_default().iter().map(time).collect()
 }
 
+/// True if the spec has changed since the controller wrote these conditions.
+pub(crate) fn are_outdated(given: Option<&[meta::Condition]>, metadata: &meta::ObjectMeta) -> bool {
+    let ready = given.unwrap_or_default().iter().find(|one| one.type_ == ironlb_api::names::condition::READY);
+    ready.is_some_and(|ready| ready.observed_generation != metadata.generation)
+}
+
 fn condition(given: &meta::Condition) -> Condition {
     Condition {
         kind: given.type_.as_str().into(),

@@ -146,6 +146,7 @@ pub fn settled(mut snapshot: Snapshot) -> Snapshot {
                             used: patch.status.used.iter().filter_map(|(k, v)| used_entry(k, v)).collect(),
                             has_unreadable_used: false,
                             conditions: patch.status.conditions.into_iter().map(|timed| timed.condition).collect(),
+                            has_outdated_conditions: false,
                             condition_times: BTreeMap::new(),
                         };
                     }

@@ -335,6 +335,7 @@ pub fn patched_eip(eip: &Eip, patch: &EipPatch) -> Eip {
         used: text.used.iter().map(|(address, text)| (ip(address), holders(text))).collect(),
         has_unreadable_used: false,
         conditions: text.conditions.iter().map(|c| c.condition.clone()).collect(),
+        has_outdated_conditions: false,
         condition_times: text
             .conditions
             .iter()
@@ -346,7 +347,7 @@ pub fn patched_eip(eip: &Eip, patch: &EipPatch) -> Eip {
 
 /// The condition of an Eip to which ironlb has written.
 pub fn ready() -> Condition {
-    Condition { kind: "Ready".into(), status: ConditionStatus::True, reason: "Ready".into(), message: String::new() }
+    Condition { kind: "Accepted".into(), status: ConditionStatus::True, reason: "Ready".into(), message: String::new() }
 }
 
 /// The Service with condition `ironlb.io/AddressAssigned` True for this reason since this time.

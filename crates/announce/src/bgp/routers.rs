@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ironlb_model::{BgpPeer, Eip, IpFamily, Neighbor, Snapshot};
 
 use super::identity::has_next_hop;
-use super::sessions::{SessionSpec, selects};
+use super::sessions::SessionSpec;
 use crate::LocalView;
 use crate::candidates::Candidates;
 use crate::node_set::NodeSet;
@@ -36,7 +36,7 @@ impl<'a> Routers<'a> {
             let report = snapshot.speakers.get(candidate.name).filter(|report| report.ready && !report.bgp.booting);
             for (peer, families) in report.into_iter().flat_map(|report| &report.bgp.established) {
                 let peering = snapshot.bgp_peers.get(peer).and_then(|peer| peer.peering.as_ref());
-                let Some(peering) = peering.filter(|peering| selects(peering, candidate.node)) else { continue };
+                let Some(peering) = peering.filter(|peering| peering.selects(candidate.node)) else { continue };
                 for family in families.iter().filter(|f| has_next_hop(**f, peering, Some(candidate.node))) {
                     others.entry((peer, *family)).or_insert_with(|| candidates.none()).insert(n);
                 }

@@ -5,9 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{
-    Asn, BgpPeer, FamilySettings, GracefulRestart, IpFamily, Node, NodeName, Peering, Reason, Snapshot,
-};
+use ironlb_model::{Asn, BgpPeer, FamilySettings, GracefulRestart, IpFamily, NodeName, Peering, Reason, Snapshot};
 
 use super::identity::{BgpIdentity, default_conf};
 use crate::LocalView;
@@ -108,7 +106,7 @@ pub(super) fn sessions(
         return (sessions, refused);
     };
     for (name, peer) in &snapshot.bgp_peers {
-        let Some(peering) = peer.peering.as_ref().filter(|peering| selects(peering, node)) else { continue };
+        let Some(peering) = peer.peering.as_ref().filter(|peering| peering.selects(node)) else { continue };
         let local_asn = peering.local_asn.unwrap_or(own.asn);
         let has_same = |other: &SessionSpec| other.peering().is_some_and(|other| other.neighbor == peering.neighbor);
         let same = sessions.iter().find(|(_, other)| has_same(other)).map(|(name, _)| name.clone());
@@ -129,7 +127,7 @@ pub(super) fn sessions(
             local_asn,
             families,
             graceful_restart: peering.graceful_restart.or(conf.graceful_restart),
-            unselected: snapshot.nodes.values().filter(|n| !selects(peering, n)).map(|n| n.name.clone()).collect(),
+            unselected: snapshot.nodes.values().filter(|n| !peering.selects(n)).map(|n| n.name.clone()).collect(),
         };
         sessions.insert(name.clone(), session);
     }
@@ -145,8 +143,4 @@ pub(super) fn awaited(snapshot: &Snapshot) -> Option<IpAddr> {
     let ours = snapshot.services.values().filter(|service| !service.deleting && snapshot.settings.serves(service));
     let mut foreign = ours.filter(|service| !service.is_assigned()).flat_map(|service| service.addresses());
     foreign.find(|address| eips.clone().any(|eip| eip.pool.contains(*address)))
-}
-
-pub(crate) fn selects(peering: &Peering, node: &Node) -> bool {
-    peering.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
 }

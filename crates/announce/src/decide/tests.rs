@@ -423,9 +423,9 @@ fn first_of_overlapping_eips_counts() {
     younger.created = WallTime(1_800_000_000);
     site.eips.insert("a-younger".into(), younger.into());
     assert_eq!(decide_at(0, 1, &site).layer2.get(&vip(0)).unwrap().eip.as_str(), "pool");
-    let ready = |status| Condition { kind: "Ready".into(), status, reason: "".into(), message: String::new() };
+    let accepted = |status| Condition { kind: "Accepted".into(), status, reason: "".into(), message: String::new() };
     let younger = Arc::make_mut(site.eips.get_mut(&"a-younger".into()).unwrap());
-    younger.status.conditions.push(ready(ConditionStatus::True));
+    younger.status.conditions.push(accepted(ConditionStatus::True));
     assert_eq!(decide_at(0, 1, &site).layer2.get(&vip(0)).unwrap().eip.as_str(), "a-younger");
 }
 

@@ -11,7 +11,6 @@ use ironlb_model::{
 };
 
 use super::{RuleInputs, RulePlan, blocked_paths};
-use crate::bgp;
 use crate::judge::selects;
 use crate::vips::{Served, Vip};
 
@@ -170,12 +169,7 @@ impl<'a> Rings<'a> {
 }
 
 fn has_peer(inputs: &RuleInputs<'_>, node: &Node) -> bool {
-    inputs
-        .snapshot
-        .bgp_peers
-        .values()
-        .filter_map(|peer| peer.peering.as_ref())
-        .any(|peering| bgp::selects(peering, node))
+    inputs.snapshot.bgp_peers.values().filter_map(|peer| peer.peering.as_ref()).any(|peering| peering.selects(node))
 }
 
 /// True if the node sends all connections to pods of its own, without masquerading. Such a pod can continue a connection whose conntrack

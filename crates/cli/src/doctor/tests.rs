@@ -307,7 +307,6 @@ fn the_newest_error_of_a_session_chooses_its_hint() {
             "peerAs",
         ),
         ("connection refused; before that: received Bad Peer AS", "start BGP"),
-        ("there is no Secret ironlb-bgp in namespace ironlb-system", "passwordSecretRef"),
         ("hold timer expired", "load of the router"),
         ("the speaker has exited", "next speaker pod"),
     ] {

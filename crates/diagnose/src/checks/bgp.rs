@@ -1,21 +1,17 @@
 //! Checks of the BgpConf, the BgpPeers and the sessions.
 
-use ironlb_model::well_known::condition::{ESTABLISHED, READY};
+use ironlb_model::well_known::condition::ESTABLISHED;
 use ironlb_model::{Distance, Neighbor, ObjectRef, Part, Peering, Reason, Snapshot, SpeakerReport};
 
-use crate::bgp::{conf_conditions, peer_conditions};
+use crate::bgp::{check_identity, peer_conditions};
 use crate::finding::{Findings, Installation, SessionDetails};
 
 /// Up to this hold time, the user has done what a router without BFD allows. It is the hold time of FRR's profile `datacenter`.
 const SHORT_HOLD_SECONDS: u64 = 9;
 
 /// Words in the error of a session, in lower case, and the likely fix. The first match counts.
-const HINTS: [(&str, &str); 6] = [
+const HINTS: [(&str, &str); 5] = [
     ("speaker has exited", "wait for the next speaker pod on this node"),
-    (
-        "secret",
-        "create the Secret of spec.passwordSecretRef in ironlb's namespace, and list it in the chart value speaker.passwordSecrets",
-    ),
     ("peer as", "set spec.conf.peerAs to the AS number of the router, and let the router expect that of the BgpConf"),
     ("identifier", "give each node and the router its own router ID: remove spec.routerId from the BgpConf"),
     ("refuse", "start BGP on the router, and check the address and the port in the BgpPeer"),
@@ -32,7 +28,12 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         let is_known =
             snapshot.issues.iter().any(|issue| issue.object == object && issue.reason.reason() == Reason::InvalidField);
         let shown = conf.conditions.iter().filter(|shown| shown.kind == Reason::InvalidField && !is_known);
-        for condition in conf_conditions(snapshot, conf).iter().filter(|one| one.kind == READY).chain(shown) {
+        if let Some(own) = &conf.local_config
+            && let Err((reason, message)) = check_identity(snapshot, conf, own)
+        {
+            found.add(reason, &object, message);
+        }
+        for condition in shown {
             found.add_condition(&object, condition);
         }
     }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use ironlb_model::well_known::condition::READY;
-use ironlb_model::{AddressRange, Eip, InterfaceName, ObjectRef, Part, PoolSize, Prefix, Reason, Snapshot, subnets};
+use ironlb_model::well_known::condition::{ACCEPTED, READY};
+use ironlb_model::{AddressRange, Eip, ObjectRef, Part, PoolSize, Prefix, Reason, Snapshot, subnets};
 
 use crate::eip::project_eips;
+use crate::eip::ready::{check_interface, check_peers};
 use crate::finding::{Findings, Installation};
 use crate::service::visible_overlay;
-use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     if snapshot.eips.is_empty() && ironlb.has(&[Part::Eips]) {
@@ -24,7 +24,11 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
             found.add(Reason::StatusNotWritten, &object, "");
         }
         let is_full_by_design = projection.capacities.iter().all(|one| one.free > 0 || one.is_full_by_design);
-        for condition in projection.conditions.iter().filter(|one| one.kind != READY) {
+        for condition in projection.conditions.iter().filter(|one| one.kind != ACCEPTED) {
+            // Each other reason why an Eip is not Ready has its own condition or check.
+            if condition.kind == READY && condition.reason != Reason::NodeNotSelected {
+                continue;
+            }
             if condition.kind != Reason::Exhausted || !is_full_by_design {
                 found.add_condition(&object, condition);
             }
@@ -33,15 +37,15 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         if on_nodes(snapshot, eip, found) == eip.pool.size() {
             continue;
         }
-        let mut peers = snapshot.bgp_peers.values().filter(|peer| peer.peering.is_some());
-        if eip.in_bgp() && ironlb.has(&[Part::BgpPeers]) && !peers.any(|peer| eip.routes.allows(&peer.name)) {
-            let field = if eip.in_layer2() { "spec.bgp.enabled" } else { "the protocol bgp" };
-            found.add(Reason::NoBgpPeer, &object, format!("it has {field}, and no BgpPeer gets its routes"));
+        if ironlb.has(&[Part::BgpPeers])
+            && let Err((reason, message)) = check_peers(snapshot, eip)
+        {
+            found.add(reason, &object, message);
         } else if !snapshot.speakers.is_empty() {
             placement(eip, &lans, found);
         }
-        if eip.in_layer2() && !snapshot.speakers.is_empty() {
-            without_interface(snapshot, eip, found);
+        if let Err((reason, message)) = check_interface(snapshot, eip) {
+            found.add(reason, &object, message);
         }
     }
 }
@@ -62,17 +66,6 @@ fn on_nodes(snapshot: &Snapshot, eip: &Eip, found: &mut Findings) -> PoolSize {
         }
     }
     count
-}
-
-fn without_interface(snapshot: &Snapshot, eip: &Eip, found: &mut Findings) {
-    let names: &[InterfaceName] = eip.named_interfaces();
-    let reported = snapshot.speakers.values().flat_map(|report| &report.interfaces);
-    let exists =
-        reported.flat_map(|one| one.alternative_names.iter().chain([&one.name])).any(|one| names.contains(one));
-    // The annotation of a node overrides the Eip.
-    if !names.is_empty() && !exists && snapshot.nodes.values().all(|node| node.layer2_interface.is_none()) {
-        found.add(Reason::InterfaceNotFound, object(eip), format!("no node has {}", named(names.iter())));
-    }
 }
 
 /// Layer 2 is for addresses on a LAN of the nodes, and BGP for the others.

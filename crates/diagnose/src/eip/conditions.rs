@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_ipam::{AddressConflict, AllocatablePools};
-use ironlb_model::well_known::condition::READY;
 use ironlb_model::{
     Announcement, Condition, ConditionStatus, ConflictDetection, Eip, EipIndex, IpFamily, NodeName, Pool, Prefix,
     Reason, ServiceId, Snapshot,
 };
 
 use super::capacity::Capacity;
-use crate::condition::{add_problem, condition};
+use super::ready::{accepted, readiness};
+use crate::condition::{add_problem, condition, ready};
 use crate::text::{MAX_NAMED, counted, named};
 
 /// Facts for the conditions of an Eip, except its usage.
@@ -31,6 +31,7 @@ pub(super) struct Facts<'a, 'c> {
 
 /// The conditions without `facts.issues`. `used` has the addresses that Services hold.
 pub(super) fn conditions(
+    snapshot: &Snapshot,
     pools: &AllocatablePools<'_>,
     capacities: &[Capacity],
     index: EipIndex,
@@ -39,8 +40,8 @@ pub(super) fn conditions(
     facts: &Facts<'_, '_>,
 ) -> Vec<Condition> {
     let eip = pools.eip(index);
-    let ready = ready(eip, &facts.issues, unavailable(pools, &pools.in_use(index)));
-    let mut conditions = vec![ready, exhausted(pools.pool(index), capacities)];
+    let ready = ready(readiness(snapshot, pools, index, &facts.issues));
+    let mut conditions = vec![accepted(eip), ready, exhausted(pools.pool(index), capacities)];
     let mut add = |reason, message| add_problem(&mut conditions, reason, message);
     if let [first, more @ ..] = pools.overlaps(index) {
         let more =
@@ -112,37 +113,6 @@ fn wide_aggregates(eip: &Eip) -> Option<String> {
     });
     let wide: Vec<String> = wide.collect();
     (!wide.is_empty()).then(|| wide.join("; "))
-}
-
-/// A text with the first address of the Eip that no Service can get.
-fn unavailable(pools: &AllocatablePools<'_>, in_use: &Pool) -> Option<String> {
-    let first = in_use.first()?;
-    let by = pools.user(first)?;
-    let more = if in_use.size() > 1 { format!(" and {} more", in_use.size() - 1) } else { String::new() };
-    Some(format!("; no Service gets {first} ({by}){more}"))
-}
-
-fn ready(eip: &Eip, issues: &[Condition], unavailable: Option<String>) -> Condition {
-    let ready = |status, reason: &str, message: String| condition(READY, status, reason, message);
-    if eip.span.ranges().is_empty() {
-        let why =
-            issues.first().map_or_else(|| "spec.address has no address".to_owned(), |issue| issue.message.clone());
-        return ready(ConditionStatus::False, Reason::InvalidField.name(), why);
-    }
-    if eip.deleting {
-        let message = "it is being deleted and gives out no new addresses; Services keep the addresses that they have";
-        return ready(ConditionStatus::True, Reason::EipUnavailable.name(), message.to_owned());
-    }
-    if eip.disabled {
-        let message = "spec.disable is set: it gives out no new addresses; Services keep the addresses that they have";
-        return ready(ConditionStatus::True, Reason::EipUnavailable.name(), message.to_owned());
-    }
-    if eip.withholds {
-        let message = "it gives out no address until spec.exclude and spec.reservations are valid; Services keep the addresses that they have";
-        return ready(ConditionStatus::True, Reason::EipUnavailable.name(), message.to_owned());
-    }
-    let message = format!("spec.address {} is valid{}", eip.address_text, unavailable.unwrap_or_default());
-    ready(ConditionStatus::True, Reason::Ready.name(), message)
 }
 
 /// Whether the Eip has a free address of each family. `pool` has the addresses that the Eip can allocate.

@@ -63,17 +63,18 @@ fn first_and_last_addresses_do_not_overflow() {
 }
 
 #[test]
-fn ready_eip_comes_first_and_overlapping_eip_comes_last() {
+fn accepted_eip_comes_first_and_overlapping_eip_comes_last_whether_ready_or_not() {
     let condition = |kind: &&str| Condition { kind: (*kind).into(), ..ready() };
     let with_conditions = |name: &str, kinds: &[&str]| {
         eip(name, "10.0.0.1").with(|e| e.status.conditions = kinds.iter().map(condition).collect())
     };
     for (a, b, want) in [
         (with_conditions("a", &[]), with_conditions("b", &[]), "a"),
-        (with_conditions("a", &[]), with_conditions("b", &["Ready"]), "b"),
-        (with_conditions("a", &["Ready", "EipOverlap"]), with_conditions("b", &["Ready"]), "b"),
-        (with_conditions("a", &["Ready"]), with_conditions("b", &["Ready", "EipOverlap"]), "a"),
-        (with_conditions("a", &["Ready", "EipOverlap"]), with_conditions("b", &["Ready", "EipOverlap"]), "a"),
+        (with_conditions("a", &["Accepted"]), with_conditions("b", &["Accepted", "Ready"]), "a"),
+        (with_conditions("a", &[]), with_conditions("b", &["Accepted"]), "b"),
+        (with_conditions("a", &["Accepted", "EipOverlap"]), with_conditions("b", &["Accepted"]), "b"),
+        (with_conditions("a", &["Accepted"]), with_conditions("b", &["Accepted", "EipOverlap"]), "a"),
+        (with_conditions("a", &["Accepted", "EipOverlap"]), with_conditions("b", &["Accepted", "EipOverlap"]), "a"),
     ] {
         assert_eq!(owners(&[a, b], &["10.0.0.1"]), [Some(want.to_owned())]);
     }

@@ -88,7 +88,7 @@ reasons! {
             "Do what the message says, or use the command of that version.";
     }
     "Fields of objects" {
-        Ready: Info, "The object is valid and in use.", "";
+        Ready: Info, "The object is valid, and works.", "";
         InvalidField: Error, "A field has an invalid value, or ironlb cannot read the object.", "Correct the field as the message says.";
         FieldIgnored: Warning, "A field, an annotation or the whole object has no effect.", "Correct or remove it as the message says.";
         StatusTruncated: Warning, "A status is too small to list all addresses. Its counters are exact.",
@@ -145,6 +145,8 @@ reasons! {
         DuplicateNeighbor: Error, "Two BgpPeers have the same neighbor on one node.", "Delete one of them, or let their `spec.nodeSelector` select different nodes.";
         DuplicateRouterId: Error, "Several nodes have one router ID, so routers may refuse their sessions or use only one of their routes.",
             "Remove `spec.routerId` from the BgpConf, and give each node its own InternalIP.";
+        BgpPasswordMissing: Error, "The speaker cannot read a valid password for the session, so it does not connect.",
+            "Create the Secret of `spec.passwordSecretRef` in ironlb's namespace, and list it in the chart value `speaker.passwordSecrets`.", "bgp.md#passwords";
         BgpSessionDown: Error, "A BGP session is not established.",
             "Check that the router is up and lists each node as a neighbor, that both sides have the same password, and that no firewall drops TCP port 179. A router in another subnet needs `spec.ebgpMultihop` in the BgpPeer. A router with TTL security (GTSM) needs `spec.ttlSecurity`.",
             "troubleshooting.md#bgp-has-no-session-or-no-route";
@@ -197,7 +199,7 @@ reasons! {
         NoMatchingEip: Error, "No Eip has the address, or fits the namespace, labels, protocol and IP family of the Service.",
             "Create an Eip that fits, or name one in the annotation `eip.openelb.kubesphere.io/v1alpha2`.", "eip.md#which-pool-a-service-gets-its-address-from";
         EipNotFound: Error, "The Eip that the Service names does not exist.", "Create the Eip, or correct the annotation.";
-        EipUnavailable: Error, "The Eip gives out no new address, because it is disabled, is being deleted, or has an invalid field.",
+        EipUnavailable: Error, "The Eip gives out no new address, because it is disabled, is being deleted, has an invalid field, or has no usable address.",
             "Correct the Eip as its conditions say, or use another Eip.";
         WaitingForEip: Error, "The Service was restored from a backup, and waits for five minutes for an Eip with its old address.",
             "Create the Eip. To get another address now, remove the annotation `ironlb.io/allocation`.", "eip.md#restoring-a-backup";

@@ -41,10 +41,11 @@ fn replaced_list_keeps_times_and_conditions_of_other_writers() {
     let times: BTreeMap<String, WallTime> =
         ["Ready", "Theirs", "Exhausted"].map(|kind| (kind.to_owned(), WallTime(7))).into();
     let wanted = [shows("Ready", ConditionStatus::True, "Other"), shows("EipOverlap", ConditionStatus::True, "R")];
-    let written = replacement(&shown, &times, &wanted).unwrap();
+    let written = replacement(&shown, &times, &wanted);
     let brief: Vec<_> = written.iter().map(|c| (c.condition.kind.as_str(), c.since)).collect();
     assert_eq!(brief, [("Ready", Some(WallTime(7))), ("EipOverlap", None), ("Theirs", Some(WallTime(7)))]);
-    assert_eq!(replacement(&shown, &times, &[shown[2].clone(), shown[0].clone()]), None, "the order does not matter");
+    assert!(!are_shown(&shown, &wanted));
+    assert!(are_shown(&shown, &[shown[2].clone(), shown[0].clone()]), "the order does not matter");
     let flipped = [shows("Ready", ConditionStatus::False, "R"), shown[2].clone()];
-    assert_eq!(replacement(&shown, &times, &flipped).unwrap()[0].since, None);
+    assert_eq!(replacement(&shown, &times, &flipped)[0].since, None);
 }

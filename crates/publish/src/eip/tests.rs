@@ -15,11 +15,11 @@ fn written(snapshot: &Snapshot, name: &str) -> Option<EipStatusText> {
         .map(|patch| patch.status)
 }
 
-/// The conditions of an Eip, as "type status reason".
+/// The conditions of an Eip after `Accepted`, as "type status reason".
 fn conditions_of(snapshot: &Snapshot, name: &str) -> Vec<String> {
     let all = project_eips(snapshot, &Overlay::default());
     let one = all.iter().find(|u| u.name().as_str() == name).expect("there");
-    one.conditions.iter().map(|c| format!("{} {} {}", c.kind, c.status.as_str(), c.reason)).collect()
+    one.conditions.iter().skip(1).map(|c| format!("{} {} {}", c.kind, c.status.as_str(), c.reason)).collect()
 }
 
 /// The snapshot with the status written. Its conditions have the time 1.
@@ -61,7 +61,14 @@ fn change_of_one_condition_keeps_the_times_of_the_others() {
     let status = written(&full, "a").unwrap();
     assert!(status.occupied);
     let since: Vec<_> = status.conditions.iter().map(|c| (c.condition.kind.as_str(), c.since)).collect();
-    assert_eq!(since, [("Ready", Some(ironlb_model::WallTime(1))), ("Exhausted", None)]);
+    assert_eq!(
+        since,
+        [
+            ("Accepted", Some(ironlb_model::WallTime(1))),
+            ("Ready", Some(ironlb_model::WallTime(1))),
+            ("Exhausted", None)
+        ]
+    );
 }
 
 #[test]
@@ -128,8 +135,8 @@ fn each_fault_is_a_condition() {
     all("overlaps", &["Ready True Ready", free, "EipOverlap True EipOverlap"]);
     all("second", &["Ready True Ready", free, "FieldIgnored True FieldIgnored"]);
     all("bad", &["Ready False InvalidField", "Exhausted True Exhausted", "InvalidField True InvalidField"]);
-    all("off", &["Ready True EipUnavailable", free]);
-    all("going", &["Ready True EipUnavailable", free]);
+    all("off", &["Ready True Ready", free]);
+    all("going", &["Ready False EipUnavailable", free]);
     all("vip", &["Ready True Ready", free, "ServedAsLayer2 True ServedAsLayer2"]);
     all("shrunk", &["Ready True Ready", free, "AddressNotInEip True AddressNotInEip"]);
     let message = |name: &str, kind: &str| {
@@ -144,6 +151,34 @@ fn each_fault_is_a_condition() {
         1,
         "the status still lists the address, because only it shows from which Eip the address came"
     );
+}
+
+#[test]
+fn eip_that_cannot_work_is_not_ready_and_stays_accepted() {
+    let pool = || eip("pool", "10.0.1.1");
+    let invalid = Issue {
+        object: ObjectRef::Eip("invalid".into()),
+        field: "spec.sharing".to_owned(),
+        reason: IssueReason::InvalidField,
+        message: String::new(),
+    };
+    for (one, ready) in [
+        (pool(), "True Ready"),
+        (eip("invalid", "10.0.1.1"), "False InvalidField"),
+        (eip("same", "10.0.0.1"), "False EipOverlap"),
+        (pool().with(|e| e.pool = Default::default()), "False EipUnavailable"),
+        (pool().with(|e| e.announcement = Announcement::Bgp), "False NoBgpPeer"),
+        (pool().with(|e| e.interfaces = vec!["missing0".into()]), "False InterfaceNotFound"),
+        (pool().with(|e| e.node_selector = Some(ironlb_model::Selector::never())), "False NodeNotSelected"),
+    ] {
+        let mut site = snapshot(&[eip("full", "10.0.0.1"), one.clone()], &[service("n/s").holds(&["10.0.0.1"])]);
+        add_speaker(&mut site, "n1", &[], &[]);
+        site.issues.push(invalid.clone());
+        assert_eq!(conditions_of(&site, "full")[0], "Ready True Ready");
+        assert_eq!(conditions_of(&site, one.name.as_str())[0], format!("Ready {ready}"));
+        let accepted = written(&site, one.name.as_str()).unwrap().conditions.remove(0).condition;
+        assert_eq!((accepted.kind.as_str(), accepted.status), ("Accepted", ConditionStatus::True), "{ready}");
+    }
 }
 
 #[test]
@@ -172,7 +207,7 @@ fn weights_without_effect_are_reported() {
     let of = |name: &str, address: &str, policy| service(name).holds(&[address]).with(|s| s.traffic_policy = policy);
     let local = of("n/local", "10.0.0.1", TrafficPolicy::Local);
     let conditions_with = |services: &[Service]| conditions_of(&snapshot(std::slice::from_ref(&pool), services), "a");
-    let well = ["Ready True Ready", "Exhausted False Ready"];
+    let well = ["Ready False NoBgpPeer", "Exhausted False Ready"];
     assert_eq!(conditions_with(std::slice::from_ref(&local)), well);
     let all = [local, of("n/one", "10.0.0.2", TrafficPolicy::Cluster), of("n/two", "10.0.0.3", TrafficPolicy::Cluster)];
     assert_eq!(conditions_with(&all), [well[0], well[1], "FieldIgnored True FieldIgnored"]);
@@ -189,7 +224,7 @@ fn old_condition_is_removed_and_conditions_of_others_stay() {
     let pool = eip("a", "10.0.0.1").with(|e| e.status.conditions = vec![stale, theirs]);
     let kinds: Vec<_> =
         written(&snapshot(&[pool], &[]), "a").unwrap().conditions.into_iter().map(|c| c.condition.kind).collect();
-    assert_eq!(kinds, ["Ready", "Exhausted", "example.org/Mark"]);
+    assert_eq!(kinds, ["Accepted", "Ready", "Exhausted", "example.org/Mark"]);
 }
 
 #[test]

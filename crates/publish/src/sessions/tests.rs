@@ -97,6 +97,24 @@ fn condition_counts_established_sessions_and_names_the_others() {
 }
 
 #[test]
+fn peer_is_ready_while_a_node_uses_it_even_without_a_session() {
+    let ready = |site: &Snapshot| {
+        let all = peer_conditions(site, &site.bgp_peers["leaf"]);
+        all.iter().find(|one| one.kind == "Ready").map(|one| format!("{} {}", one.status.as_str(), one.reason)).unwrap()
+    };
+    assert_eq!(ready(&site(&[])), "False NoBgpPeer");
+    let mut site = site(&[("n1", Err("no answer")), ("n2", Err("no answer"))]);
+    for node in ["n1", "n2"] {
+        assert_eq!(ready(&site), "True Ready");
+        let report = Arc::make_mut(site.speakers.get_mut(&NodeName::from(node)).unwrap());
+        report.bgp.refused.insert("leaf".to_owned(), "BgpPasswordMissing".to_owned());
+    }
+    assert_eq!(ready(&site), "False BgpPasswordMissing");
+    site.bgp_confs.clear();
+    assert_eq!(ready(&site), "False BgpNotConfigured");
+}
+
+#[test]
 fn peer_without_possible_session_shows_the_reason() {
     let refuse = |site: &mut Snapshot, node: &str, reason: &str| {
         let report = Arc::make_mut(site.speakers.get_mut(&NodeName::from(node)).unwrap());

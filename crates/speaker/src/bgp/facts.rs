@@ -18,7 +18,9 @@ use ironlb_bgp_proto::codec::MessageKind;
 use ironlb_bgp_proto::{Down, DownReason, State};
 use ironlb_host::clock;
 use ironlb_k8s::time::api_time;
-use ironlb_model::{Asn, BgpReport, IpFamily, Peering, Timestamp, WallTime};
+use ironlb_model::{Asn, BgpReport, IpFamily, Peering, Reason, Timestamp, WallTime};
+
+pub(super) const EXITED: &str = "the speaker has exited";
 
 #[derive(Debug, Clone)]
 pub(crate) struct BgpFacts {
@@ -117,6 +119,8 @@ impl BgpFacts {
             Some((name.clone(), facts))
         });
         let reasons = plan.refused.iter().map(|(name, refused)| (name.clone(), refused.reason.to_string()));
+        // `translate` has ruled out the other errors of a configuration.
+        let without_password = unmet.iter().filter(|(_, error)| *error != EXITED);
         Self {
             own,
             peers: sessions.chain(refused).collect(),
@@ -125,6 +129,7 @@ impl BgpFacts {
                 .refused
                 .iter()
                 .map(|(name, refused)| (name.clone(), refused.reason.reason().name()))
+                .chain(without_password.map(|(name, _)| (name.clone(), Reason::BgpPasswordMissing.name())))
                 .collect(),
             status,
         }

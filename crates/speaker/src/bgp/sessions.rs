@@ -105,7 +105,7 @@ impl BgpSessions {
     /// Starts to end all sessions; the returned future completes that. The next [`BgpSessions::apply`] opens them again.
     pub(crate) fn leave(&mut self, leave: Leave) -> impl Future<Output = ()> + Send + use<> {
         // The speaker's last report is valid until its Lease expires. Without this reason, `doctor` would blame the router.
-        self.unmet.extend(self.setup.sessions.keys().map(|name| (name.clone(), "the speaker has exited".to_owned())));
+        self.unmet.extend(self.setup.sessions.keys().map(|name| (name.clone(), super::facts::EXITED.to_owned())));
         (self.setup, self.routes) = Default::default();
         self.bgp.leave(leave)
     }

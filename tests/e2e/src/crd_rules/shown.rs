@@ -57,7 +57,7 @@ async fn bgp_peer_columns(server: &Server, report: &mut Report) -> anyhow::Resul
         let of = crds::copy("BgpPeer", version);
         for (field_name, spec) in &field_names {
             done(server.apply(&of, &of.object("shown", spec)).await?)?;
-            let conditions = [condition("Accepted", "True"), condition("Established", "False")];
+            let conditions = [condition("Ready", "True"), condition("Established", "False")];
             done(server.merge_status(&of, "shown", &json!({"status": {"conditions": conditions}})).await?)?;
             let table = done(server.table(&of).await?)?;
             let columns = ["address", "as", "ready", "established", "age"];

@@ -197,6 +197,29 @@ async fn is_reported(ns: &TestNamespace<'_>) -> Result<()> {
     Ok(())
 }
 
+/// `kubectl wait` ignores the conditions of an earlier generation, so the specs first change in a way that no condition shows.
+async fn all_kinds_are_ready(ns: &TestNamespace<'_>) -> Result<()> {
+    let eip = ns
+        .kubectl(&[
+            "get",
+            "service",
+            "web-bgp",
+            r"-o=jsonpath={.metadata.labels.eip\.openelb\.kubesphere\.io/v1alpha2}",
+        ])
+        .await?;
+    let changes = [
+        (format!("eip/{eip}"), json!({"priority": 1})),
+        ("bgpconf/default".to_owned(), json!({"useMultiplePaths": false})),
+        (format!("bgppeer/{}", ns.prefixed("unreachable")), json!({"usingPortForward": false})),
+    ];
+    let timeout = format!("--timeout={}s", PATIENCE.as_secs());
+    for (object, spec) in changes {
+        ns.kubectl(&["patch", &object, "--type=merge", "--patch", &json!({"spec": spec}).to_string()]).await?;
+        ns.kubectl(&["wait", "--for=condition=Ready", &timeout, &object]).await?;
+    }
+    ns.kubectl(&["wait", "--for=condition=Ready", &timeout, "speaker/n1"]).await.map(drop)
+}
+
 /// Checks that ironlb writes no BGP object without a change. Each node has one session, and one router that it cannot
 /// reach. Counters and connection attempts are no changes.
 async fn writes_nothing(ns: &TestNamespace<'_>) -> Result<()> {
@@ -213,6 +236,7 @@ async fn writes_nothing(ns: &TestNamespace<'_>) -> Result<()> {
         Ok(Some(()))
     })
     .await?;
+    all_kinds_are_ready(ns).await?;
     let quiet = if cluster.scale.everything { 12 * QUIET } else { QUIET };
     let mut before = versions(cluster).await?;
     // Earlier writes may still follow: a speaker writes at most every 2 s.

@@ -181,7 +181,7 @@ spec:
         ns.address_of(name).await?;
     }
     let fields = "--field-selector=reason=StatusNotWritten";
-    let events = ns.kubectl(&["get", "events", &fields, "-o=name"]).await?;
+    let events = ns.kubectl(&["get", "events", fields, "-o=name"]).await?;
     ensure!(events.trim().is_empty(), "a Service has an Event although the API server was only busy");
     println!("    {count} answers of 429 before the limit ended");
     // Without back-off, 80 Services would cause a write every second each.

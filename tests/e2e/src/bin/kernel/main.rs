@@ -361,7 +361,10 @@ async fn nothing_is_reported(ns: &TestNamespace<'_>) -> Result<()> {
     ns.condition("web", condition::ANNOUNCED, "True").await?;
     wait_for(PATIENCE, "Speakers without a warning", || async {
         let conditions = owner::speakers(ns.cluster()).await?.into_values().filter_map(|status| status.conditions);
-        let warnings: Vec<_> = conditions.flatten().filter(|condition| condition.status == "True").collect();
+        let warnings: Vec<_> = conditions
+            .flatten()
+            .filter(|condition| condition.status == "True" && condition.type_ != condition::READY)
+            .collect();
         ensure!(warnings.is_empty(), "{warnings:?}");
         Ok(Some(()))
     })

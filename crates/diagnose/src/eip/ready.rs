@@ -1,0 +1,106 @@
+//! Whether an Eip works: it has addresses, and the configuration lets nodes announce them.
+//!
+//! Failed nodes and routers do not count, because tools such as Flux stop at an object that is not Ready.
+
+use ironlb_ipam::AllocatablePools;
+use ironlb_model::well_known::condition::ACCEPTED;
+use ironlb_model::{Condition, ConditionStatus, Eip, EipIndex, PoolSize, Reason, Snapshot};
+
+use crate::causes::Found;
+use crate::condition::{check_fields, condition};
+use crate::obstacle::is_selected;
+use crate::text::named;
+
+/// [`Pools`](ironlb_model::Pools) orders overlapping Eips by this condition. So it must depend on nothing but `spec.address`.
+pub(super) fn accepted(eip: &Eip) -> Condition {
+    if eip.span.is_empty() {
+        return condition(ACCEPTED, ConditionStatus::False, Reason::InvalidField.name(), NO_ADDRESS.to_owned());
+    }
+    condition(ACCEPTED, ConditionStatus::True, Reason::Ready.name(), "ironlb manages its addresses".to_owned())
+}
+
+const NO_ADDRESS: &str = "spec.address has no valid address";
+
+/// The message of the condition `Ready`, or why the Eip is not Ready.
+pub(super) fn readiness(
+    snapshot: &Snapshot,
+    pools: &AllocatablePools<'_>,
+    index: EipIndex,
+    issues: &[Condition],
+) -> Result<String, Found> {
+    const NO_NEW_ADDRESS: &str = "it gives out no new addresses; Services keep the addresses that they have";
+    let eip = pools.eip(index);
+    check_fields(issues)?;
+    if eip.span.is_empty() {
+        return Err((Reason::InvalidField, NO_ADDRESS.to_owned()));
+    }
+    if eip.deleting {
+        return Err((Reason::EipUnavailable, format!("it is being deleted, so {NO_NEW_ADDRESS}")));
+    }
+    if eip.disabled {
+        return Ok(format!("spec.disable is set, so {NO_NEW_ADDRESS}"));
+    }
+    let unavailable = unavailable(pools, index).unwrap_or_default();
+    if pools.pool(index).is_empty() {
+        let reason = if pools.overlaps(index).is_empty() { Reason::EipUnavailable } else { Reason::EipOverlap };
+        let message = "each of its addresses is excluded, belongs to another Eip, or is used by the network";
+        return Err((reason, format!("{message}{unavailable}; change spec.address")));
+    }
+    // An address of a node needs neither an interface nor a router.
+    let on_nodes =
+        eip.node_addresses.iter().filter(|address| snapshot.node_with(**address, Some(eip), false).is_some());
+    if PoolSize::try_from(on_nodes.count()).is_ok_and(|count| count < eip.pool.size()) {
+        check_nodes(snapshot, eip)?;
+        check_peers(snapshot, eip)?;
+        check_interface(snapshot, eip)?;
+    }
+    Ok(format!("spec.address {} is valid{unavailable}", eip.address_text))
+}
+
+/// A text with the first address of the Eip that no Service can get.
+fn unavailable(pools: &AllocatablePools<'_>, index: EipIndex) -> Option<String> {
+    let in_use = pools.in_use(index);
+    let first = in_use.first()?;
+    let by = pools.user(first)?;
+    let more = if in_use.size() > 1 { format!(" and {} more", in_use.size() - 1) } else { String::new() };
+    Some(format!("; no Service gets {first} ({by}){more}"))
+}
+
+fn check_nodes(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
+    if snapshot.nodes.is_empty() || snapshot.nodes.values().any(|node| is_selected(node, eip)) {
+        return Ok(());
+    }
+    Err((Reason::NodeNotSelected, "spec.nodeSelector matches no node; correct it, or label a node".to_owned()))
+}
+
+/// Fails if the Eip uses BGP, and no valid BgpPeer may get its routes.
+pub(crate) fn check_peers(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
+    let mut peers = snapshot.bgp_peers.values().filter(|peer| peer.peering.is_some());
+    if !eip.in_bgp() || peers.any(|peer| eip.routes.allows(&peer.name)) {
+        return Ok(());
+    }
+    let message = if eip.routes.peers.is_some() {
+        "spec.bgp.peers names no valid BgpPeer"
+    } else if eip.in_layer2() {
+        "it has spec.bgp.enabled, and no BgpPeer gets its routes; create one"
+    } else {
+        "it has the protocol bgp, and no BgpPeer gets its routes; create one, or set spec.protocol: layer2"
+    };
+    Err((Reason::NoBgpPeer, message.to_owned()))
+}
+
+/// Fails if the Eip names interfaces for Layer 2, and no node has one of them.
+pub(crate) fn check_interface(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
+    let names = eip.named_interfaces();
+    if !eip.in_layer2() || names.is_empty() || snapshot.speakers.is_empty() {
+        return Ok(());
+    }
+    let reported = snapshot.speakers.values().flat_map(|report| &report.interfaces);
+    let exists =
+        reported.flat_map(|one| one.alternative_names.iter().chain([&one.name])).any(|one| names.contains(one));
+    // The annotation of a node overrides the Eip.
+    if exists || snapshot.nodes.values().any(|node| node.layer2_interface.is_some()) {
+        return Ok(());
+    }
+    Err((Reason::InterfaceNotFound, format!("no node has the interface {}", named(names.iter()))))
+}
