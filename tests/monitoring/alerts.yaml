@@ -140,9 +140,9 @@ tests:
     interval: 30s
     input_series:
       - {series: 'ironlb_controller_leading', values: 1x30}
-      - {series: 'ironlb_speakers{speaker="n1", state="NotReady"}', values: 1x30}
-      - {series: 'ironlb_speakers{speaker="n2", state="Ready"}', values: 1x30}
-      - {series: 'ironlb_speakers{speaker="windows", state="Absent"}', values: 1x30}
+      - {series: 'ironlb_speaker_state{speaker="n1", state="NotReady"}', values: 1x30}
+      - {series: 'ironlb_speaker_state{speaker="n2", state="Ready"}', values: 1x30}
+      - {series: 'ironlb_speaker_state{speaker="windows", state="Absent"}', values: 1x30}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 5m
@@ -154,7 +154,7 @@ tests:
     interval: 30s
     input_series:
       - {series: 'ironlb_controller_leading', values: 1x30}
-      - {series: 'ironlb_speakers{speaker="n1", state="Absent"}', values: 1x30}
+      - {series: 'ironlb_speaker_state{speaker="n1", state="Absent"}', values: 1x30}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 5m
@@ -271,7 +271,7 @@ tests:
     interval: 30s
     input_series:
       - {series: 'ironlb_controller_leading', values: 1x30}
-      - {series: 'ironlb_speakers{speaker="n1", state="NotReady"}', values: 1x30}
+      - {series: 'ironlb_speaker_state{speaker="n1", state="NotReady"}', values: 1x30}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 2m

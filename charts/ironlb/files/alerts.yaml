@@ -132,7 +132,7 @@ groups:
             Node {{ $labels.speaker }} has two pods of the speaker. The new one probably does not start. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbupgradestuck
       - alert: IronlbNoSpeaker
-        expr: count by (cluster, namespace) (ironlb_speakers) unless count by (cluster, namespace) (ironlb_speakers{state="Ready"})
+        expr: count by (cluster, namespace) (ironlb_speaker_state) unless count by (cluster, namespace) (ironlb_speaker_state{state="Ready"})
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -142,7 +142,7 @@ groups:
           runbook_url: docs/troubleshooting.md#ironlbnospeaker
       # A node that never had a speaker may be left out on purpose.
       - alert: IronlbSpeakerMissing
-        expr: max by (cluster, namespace, speaker) (ironlb_speakers{state="NotReady"})
+        expr: max by (cluster, namespace, speaker) (ironlb_speaker_state{state="NotReady"})
         for: 3m
         labels: {severity: warning}
         annotations:

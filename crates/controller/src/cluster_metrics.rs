@@ -79,7 +79,7 @@ pub(crate) static CLUSTER: &[Metric<Overview>] = &[
         |all, series| all.problems.iter().for_each(|((kind, reason), n)| series.add(&[kind, reason], *n)),
     ),
     Metric::gauge(
-        "ironlb_speakers",
+        "ironlb_speaker_state",
         &["speaker", "state"],
         "1 for each node. `Ready`; `NotReady` if its speaker starts or its report has expired; `Absent` if no speaker has reported.",
         |all, series| all.speakers.iter().for_each(|(node, state)| series.add(&[node, &state.category()], 1)),

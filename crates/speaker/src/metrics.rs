@@ -87,11 +87,16 @@ static WORKER: &[Metric<OfWorker>] = &[
         "Speakers that this node hears on its LANs, with itself.",
         |own, series| series.add(&[], own.members),
     ),
-    Metric::gauge("ironlb_speaker_vips_answered", &[], "Addresses that this node owns in Layer 2.", |own, series| {
-        series.add(&[], own.owned);
-    }),
     Metric::gauge(
-        "ironlb_speaker_vips_withheld",
+        "ironlb_speaker_addresses_answered",
+        &[],
+        "Addresses that this node owns in Layer 2.",
+        |own, series| {
+            series.add(&[], own.owned);
+        },
+    ),
+    Metric::gauge(
+        "ironlb_speaker_addresses_withheld",
         &["reason"],
         "Addresses that this node does not announce. Most reasons are normal, such as `OtherNodePreferred`. With `bgp.enabled`, only Layer 2 counts.",
         |own, series| own.withheld.iter().for_each(|(reason, count)| series.add(&[reason], *count)),
@@ -117,7 +122,7 @@ fn of_interfaces(all: &Interfaces, series: &mut Series<'_>, value: fn(&Interface
 
 static INTERFACES: &[Metric<Interfaces>] = &[
     Metric::gauge(
-        "ironlb_speaker_arp_socket_open",
+        "ironlb_speaker_layer2_socket_open",
         &["interface"],
         "1 if the packet socket is open.",
         |all, series| {
@@ -125,19 +130,19 @@ static INTERFACES: &[Metric<Interfaces>] = &[
         },
     ),
     Metric::counter(
-        "ironlb_speaker_arp_frames_received_total",
+        "ironlb_speaker_layer2_frames_received_total",
         &["interface"],
         "ARP and NDP frames that passed the filter in the kernel.",
         |all, series| of_interfaces(all, series, |one| one.frames_received),
     ),
     Metric::counter(
-        "ironlb_speaker_arp_answered_total",
+        "ironlb_speaker_layer2_answered_total",
         &["interface"],
         "ARP requests and Neighbour Solicitations that were answered.",
         |all, series| of_interfaces(all, series, |one| one.answered),
     ),
     Metric::counter(
-        "ironlb_speaker_arp_ignored_total",
+        "ironlb_speaker_layer2_ignored_total",
         &["interface", "reason"],
         "ARP and NDP frames that were not answered.",
         |all, series| {
@@ -147,25 +152,25 @@ static INTERFACES: &[Metric<Interfaces>] = &[
         },
     ),
     Metric::counter(
-        "ironlb_speaker_arp_announcement_frames_total",
+        "ironlb_speaker_layer2_announcement_frames_total",
         &["interface"],
         "Frames of gratuitous ARP and unsolicited Neighbour Advertisements that were sent.",
         |all, series| of_interfaces(all, series, |one| one.announcement_frames),
     ),
     Metric::counter(
-        "ironlb_speaker_arp_foreign_claims_total",
+        "ironlb_speaker_layer2_foreign_claims_total",
         &["interface"],
         "Frames in which another host or node used an address of this node. At most one a second counts for each.",
         |all, series| of_interfaces(all, series, |one| one.foreign_claims),
     ),
     Metric::counter(
-        "ironlb_speaker_arp_observations_dropped_total",
+        "ironlb_speaker_layer2_observations_dropped_total",
         &["interface"],
         "Such frames that were dropped because the speaker was busy.",
         |all, series| of_interfaces(all, series, |one| one.observations_dropped),
     ),
     Metric::counter(
-        "ironlb_speaker_arp_send_failed_total",
+        "ironlb_speaker_layer2_send_failed_total",
         &["interface"],
         "Frames that the kernel refused to send.",
         |all, series| of_interfaces(all, series, |one| one.send_failed),

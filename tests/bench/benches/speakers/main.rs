@@ -132,7 +132,7 @@ async fn vips(site: &Site) -> Result<Vec<IpAddr>> {
         let found =
             site.server.kubectl(&["get", "services", "-o=jsonpath={.items[*].status.loadBalancer.ingress[*].ip}"])?;
         let found = found.split_whitespace().map(|vip| Ok(vip.parse()?)).collect::<Result<Vec<IpAddr>>>()?;
-        let answered = site.sum("ironlb_speaker_vips_answered", &[]).await?;
+        let answered = site.sum("ironlb_speaker_addresses_answered", &[]).await?;
         Ok((found.len() == 10 && answered >= 10).then_some(found))
     })
     .await
@@ -259,7 +259,7 @@ async fn memory_and_many_vips(site: &mut Site) -> Result<bool> {
         site.power_on(1).await?;
         let all = count as u64;
         wait_for(PATIENCE, "an answer for all vips", || async {
-            Ok((site.sum("ironlb_speaker_vips_answered", &[]).await? >= all).then_some(()))
+            Ok((site.sum("ironlb_speaker_addresses_answered", &[]).await? >= all).then_some(()))
         })
         .await?;
         // Statuses are still written.
