@@ -112,11 +112,11 @@ speaker:
   helloInterval: 100
   # If this number of a node's hellos is missing (3 to 50) and its kernel does not answer, other nodes take its addresses.
   helloMultiplier: 3
-  # What the node label node.kubernetes.io/exclude-from-external-load-balancers does. `prefer`: a node that gets the label hands its
+  # What the node label node.kubernetes.io/exclude-from-external-load-balancers does. `lastResort`: a node that gets the label hands its
   # addresses over. It takes an address only if no other node can. `strict`: it hands its addresses over and never
   # announces. `ignore`: the label has no effect.
   # kubeadm labels every control-plane node.
-  excludeLabel: prefer
+  excludeLabel: lastResort
   # After a boot, a node waits for the health check of kube-proxy and then for this number of seconds (0 to 600) before it advertises by BGP.
   # It waits only with addresses that other nodes advertise. Raise the value if your network plugin needs longer to forward traffic.
   bootDelay: 10

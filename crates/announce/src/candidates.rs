@@ -198,7 +198,7 @@ pub(crate) fn is_never_candidate(node: &Node, view: &LocalView) -> bool {
 }
 
 fn preference(node: &Node, exclude_label: ExcludeLabel, is_down: bool) -> Preference {
-    if node.excluded && exclude_label == ExcludeLabel::Prefer {
+    if node.excluded && exclude_label == ExcludeLabel::LastResort {
         Preference::Excluded
     } else if node.cordoned || is_down {
         Preference::Impaired

@@ -11,7 +11,7 @@ pub enum ExcludeLabel {
     /// A node with the label announces a vip only if no other node can. kubeadm puts the label on every control-plane node, and a cluster of
     /// one such node must work.
     #[default]
-    Prefer,
+    LastResort,
     /// A node with the label never announces.
     Strict,
     Ignore,

@@ -156,7 +156,7 @@ mod tests {
             (&["speaker", "--exclude-label=ignore"][..], 6),
             (&["--exclude-label", "ignore"], 6),
             (&["--exclude-label=strict"], 0),
-            (&["--exclude-label=prefer"], 0),
+            (&["--exclude-label=lastResort"], 0),
             (&[], 0),
         ] {
             let arguments: Vec<String> = arguments.iter().map(ToString::to_string).collect();

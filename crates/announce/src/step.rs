@@ -47,7 +47,7 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
 
 fn remember_exclusion(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory) {
     let Some(node) = snapshot.nodes.get(&view.node) else { return };
-    let is_excluded = node.excluded && view.exclude_label == ExcludeLabel::Prefer;
+    let is_excluded = node.excluded && view.exclude_label == ExcludeLabel::LastResort;
     if is_excluded && memory.was_included {
         memory.excluded_vips = memory.answering.keys().copied().collect();
     }

@@ -10,7 +10,8 @@ use ironlb_telemetry::TelemetryArgs;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ExcludeLabelArg {
     /// A node with the label announces only what no other node can. kubeadm labels every control-plane node.
-    Prefer,
+    #[value(name = "lastResort")]
+    LastResort,
     /// A node with the label never announces.
     Strict,
     /// The label has no effect.
@@ -20,7 +21,7 @@ pub enum ExcludeLabelArg {
 impl From<ExcludeLabelArg> for ExcludeLabel {
     fn from(argument: ExcludeLabelArg) -> Self {
         match argument {
-            ExcludeLabelArg::Prefer => Self::Prefer,
+            ExcludeLabelArg::LastResort => Self::LastResort,
             ExcludeLabelArg::Strict => Self::Strict,
             ExcludeLabelArg::Ignore => Self::Ignore,
         }
@@ -64,7 +65,7 @@ pub struct Args {
     pub announce_refresh: u32,
 
     /// What the node label `node.kubernetes.io/exclude-from-external-load-balancers` does. All speakers need the same value.
-    #[arg(long, value_enum, default_value = "prefer")]
+    #[arg(long, value_enum, default_value = "lastResort")]
     pub exclude_label: ExcludeLabelArg,
 
     /// After a boot, the seconds between the first passed health check of kube-proxy and the first BGP routes. A node waits only with addresses

@@ -67,7 +67,7 @@ prop_compose! {
             edit_service(&mut snapshot, "both", |service| service.traffic_policy = TrafficPolicy::Local);
             put_both(&mut snapshot, &on);
         }
-        let exclude_label = if ignores_label { ExcludeLabel::Ignore } else { ExcludeLabel::Prefer };
+        let exclude_label = if ignores_label { ExcludeLabel::Ignore } else { ExcludeLabel::LastResort };
         let view = |n| LocalView {
             candidates: (0..NODES).map(node_name).collect(),
             exclude_label,

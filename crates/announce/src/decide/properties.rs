@@ -86,7 +86,7 @@ prop_compose! {
             alive.iter().zip(0..).filter(|(alive, _)| **alive).map(|(_, n)| node_name(n)).collect();
         let owners: BTreeMap<IpAddr, NodeName> = owners.into_iter().map(|(v, n)| (vip(v), node_name(n))).collect();
         let owners: BTreeMap<IpAddr, NodeName> = owners.into_iter().filter(|(_, n)| candidates.contains(n)).collect();
-        let exclude_label = [ExcludeLabel::Prefer, ExcludeLabel::Strict, ExcludeLabel::Ignore][usize::from(exclude)];
+        let exclude_label = [ExcludeLabel::LastResort, ExcludeLabel::Strict, ExcludeLabel::Ignore][usize::from(exclude)];
         let views = (0..nodes)
             .filter(|n| candidates.contains(&node_name(*n)))
             .map(|n| {

@@ -209,8 +209,8 @@ fn a_node_whose_kube_proxy_does_not_answer_is_preferred_less() {
 #[test]
 fn exclude_label_has_the_effect_of_the_flag() {
     for (setting, all_excluded, want) in [
-        (ExcludeLabel::Prefer, false, 1),
-        (ExcludeLabel::Prefer, true, 2),
+        (ExcludeLabel::LastResort, false, 1),
+        (ExcludeLabel::LastResort, true, 2),
         (ExcludeLabel::Strict, false, 1),
         (ExcludeLabel::Strict, true, 0),
         (ExcludeLabel::Ignore, false, 2),

@@ -259,8 +259,8 @@ fn the_exclude_label_counts_by_the_mode_of_the_speakers() {
     let mut master = worker.clone();
     master["metadata"]["labels"]["node-role.kubernetes.io/control-plane"] = "".into();
     for (patch, mode, want) in [
-        (json!({"Node n1": worker}), "prefer", "Warning NodeExcluded"),
-        (json!({"Node n1": master}), "prefer", ""),
+        (json!({"Node n1": worker}), "lastResort", "Warning NodeExcluded"),
+        (json!({"Node n1": master}), "lastResort", ""),
         (json!({"Node n1": master}), "strict", "Warning NodeExcluded"),
         (json!({"Node n1": master, "Node n2": worker}), "strict", "Error NodeNotSelected"),
         (json!({"Node n1": worker, "Node n2": worker}), "ignore", ""),

@@ -603,7 +603,7 @@ impl Cluster {
             node,
             pod: pod.unwrap_or(pid),
             is_broken,
-            machine: Speaker::new(config, ExcludeLabel::Prefer, boot, now),
+            machine: Speaker::new(config, ExcludeLabel::LastResort, boot, now),
             is_running: true,
             is_stopped: false,
             is_stalled: false,

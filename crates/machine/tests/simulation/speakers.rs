@@ -82,7 +82,7 @@ fn eth0() -> InterfaceName {
 
 impl Lan {
     fn new(nodes: u32, timing: Timing, snapshot: &Snapshot) -> Self {
-        Self::with_label(nodes, timing, snapshot, ExcludeLabel::Prefer)
+        Self::with_label(nodes, timing, snapshot, ExcludeLabel::LastResort)
     }
 
     fn with_label(nodes: u32, timing: Timing, snapshot: &Snapshot, label: ExcludeLabel) -> Self {
@@ -217,7 +217,9 @@ fn a_node_sends_its_claim_before_it_answers_for_a_dead_node() {
 
 #[test]
 fn an_owner_that_gets_the_exclude_label_hands_over_without_a_gap() {
-    for (label, keeps) in [(ExcludeLabel::Prefer, false), (ExcludeLabel::Strict, false), (ExcludeLabel::Ignore, true)] {
+    for (label, keeps) in
+        [(ExcludeLabel::LastResort, false), (ExcludeLabel::Strict, false), (ExcludeLabel::Ignore, true)]
+    {
         let mut site = site(2, 1);
         let mut lan = Lan::with_label(2, Timing::default(), &site, label);
         lan.run(Duration::from_secs(3), |_| {});
@@ -300,7 +302,7 @@ fn only_a_hello_of_a_node_with_the_key_counts() {
         lan.run(Duration::from_secs(10), |_| {});
         assert_eq!(lan.answering(vip(0)), [0].into());
         // The other speaker has a better claim.
-        let mut other = Speaker::new(node, Timing::default(), ExcludeLabel::Prefer, "eth0 10.0.0.0 99", lan.now);
+        let mut other = Speaker::new(node, Timing::default(), ExcludeLabel::LastResort, "eth0 10.0.0.0 99", lan.now);
         other.handle_input(lan.now, Input::Keys(keys));
         for _ in 0..10 {
             lan.run(Duration::from_millis(50), |_| {});
@@ -367,7 +369,7 @@ fn a_report_lists_some_vips_and_counts_all() {
 #[test]
 fn the_kept_snapshot_counts_after_five_seconds_and_until_the_watches_have_one() {
     let mut lan = Lan::new(0, Timing::default(), &site(1, 0));
-    lan.speakers.push(Speaker::new(0, Timing::default(), ExcludeLabel::Prefer, "", lan.now));
+    lan.speakers.push(Speaker::new(0, Timing::default(), ExcludeLabel::LastResort, "", lan.now));
     let kept = Input::KeptSnapshot(Arc::new(site(1, 1)));
     let seen = |lan: &Lan| {
         let decision = lan.speakers[0].decision.as_ref()?;
