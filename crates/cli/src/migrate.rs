@@ -44,7 +44,7 @@ pub(crate) struct Args {
 
     /// The directory for the results. --check keeps the addresses from before the migration there.
     #[arg(long, value_name = "DIRECTORY", default_value = "from-metallb")]
-    to: PathBuf,
+    output_dir: PathBuf,
 
     /// Before the migration: whether an address or its sharing would change. After it: whether each address is the same and announced.
     #[arg(long)]
@@ -65,7 +65,7 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
         if let Some(namespace) = &args.namespace {
             objects = documents::of_namespace(objects, namespace, &notes);
         }
-        return write(&valid(convert(&objects, None, &notes))?, None, &args.to);
+        return write(&valid(convert(&objects, None, &notes))?, None, &args.output_dir);
     }
     let clients = args.connection.connect().await?;
     let client = clients.ordinary.clone();
@@ -78,8 +78,8 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
     let converted = convert_cluster(&args, &client, &speakers, &facts).await?;
     // After the migration, the addresses are not those from before it.
     let is_recorded = facts.has(&[Part::Services]) && is_before(&speakers, &facts);
-    let record = if is_recorded { Some(renewed(&args.to, &facts.snapshot, &converted)?) } else { None };
-    write(&converted, record.as_ref(), &args.to)
+    let record = if is_recorded { Some(renewed(&args.output_dir, &facts.snapshot, &converted)?) } else { None };
+    write(&converted, record.as_ref(), &args.output_dir)
 }
 
 /// True if ironlb has not taken over yet.
@@ -159,7 +159,10 @@ fn is_written(path: &Path) -> bool {
 fn save(directory: &Path, files: &[(&str, String)]) -> anyhow::Result<()> {
     for path in files.iter().map(|(name, _)| directory.join(name)) {
         if path.exists() && !is_written(&path) {
-            bail!("{} exists, and this command has not written it: choose another directory with --to", path.display());
+            bail!(
+                "{} exists, and this command has not written it: choose another directory with --output-dir",
+                path.display()
+            );
         }
     }
     let written = fs::create_dir_all(directory);
@@ -192,13 +195,13 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: Facts) -
     if let Some(missing) = facts.installation.missing.iter().find(|missing| is_needed(missing.part)) {
         bail!("{missing}");
     }
-    let (mut screen, path) = (Screen::default(), args.to.join(RECORD));
+    let (mut screen, path) = (Screen::default(), args.output_dir.join(RECORD));
     let controller =
         if is_before { None } else { input::running_controller(client, &facts.running.trusted().others).await? };
     let (interfaces, rows) = if is_before {
         let converted = convert_cluster(args, client, speakers, &facts).await?;
-        let record = renewed(&args.to, &facts.snapshot, &converted)?;
-        save(&args.to, &[(RECORD, record.text())])?;
+        let record = renewed(&args.output_dir, &facts.snapshot, &converted)?;
+        save(&args.output_dir, &[(RECORD, record.text())])?;
         let mut snapshot = facts.snapshot;
         let eips = if snapshot.eips.is_empty() { "converted from MetalLB's pools" } else { "as in the cluster" };
         // The flags of this command also change the settings.
@@ -211,9 +214,9 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: Facts) -
             .line(Tone::Plain, &format!("  {} keeps the addresses for the check after the migration", path.display()));
         (check::interfaces(&snapshot, is_installed), check::before(&record, snapshot))
     } else {
-        let Some(record) = recorded(&args.to)? else {
+        let Some(record) = recorded(&args.output_dir)? else {
             bail!(
-                "there is no {}, so the addresses before the migration are not known: give the same --to as then",
+                "there is no {}, so the addresses before the migration are not known: give the same --output-dir as then",
                 path.display()
             );
         };

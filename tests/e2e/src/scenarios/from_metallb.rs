@@ -93,7 +93,7 @@ async fn beside_metallb(ns: &TestNamespace<'_>) -> Result<()> {
 /// The last check names a controller of MetalLB that runs, and a BgpPeer with which no node has a session.
 async fn check_finds_mistakes(guide: &Guide<'_>) -> Result<()> {
     let fails_with = async |text: &str| {
-        let output = guide.run("ironlb migrate metallb --check --to moved || echo \"code $?\"").await?;
+        let output = guide.run("ironlb migrate metallb --check --output-dir moved || echo \"code $?\"").await?;
         ensure!(output.contains(text) && output.contains("code 3"), "{output}");
         Ok(())
     };
