@@ -31,13 +31,14 @@ Replace the address range with free addresses of your nodes' network. Each Servi
 
 \`\`\`sh
 helm install ironlb oci://$image/charts/ironlb --version $version \\
-    --namespace ironlb-system --create-namespace --wait --set serviceSelection=all \\
+    --namespace ironlb-system --create-namespace --wait \\
     --set eips.pool.spec.protocol=layer2 --set eips.pool.spec.address=192.168.0.91-192.168.0.100
 \`\`\`
 
 To change the range later, use \`helm upgrade\`. An upgrade reverts changes that you make to this pool with kubectl.
 
 Read [Install ironlb]($docs/install.md) first if your cluster enforces Pod Security Standards, as Talos does, or has another load balancer.
+If you use OpenELB, follow [its guide]($docs/migration-from-openelb.md): this command and \`ironlb.yaml\` would expose Services that never opted in.
 The chart needs Kubernetes 1.23 or later, and [one more value]($docs/install.md#kubernetes-123-to-130) before 1.30. The file \`ironlb.yaml\` needs 1.31.
 
 ## Changes

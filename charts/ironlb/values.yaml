@@ -25,7 +25,7 @@ loadBalancerClass: ironlb.io/ironlb
 # Which Services without a class ironlb serves. `annotated`: those with the annotation lb.kubesphere.io/v1alpha1: openelb. `all`: every
 # Service of type LoadBalancer. If another load balancer serves Services without a class, ironlb gives them no new address.
 # A change of this value or of the class takes no address from a Service.
-serviceSelection: annotated
+serviceSelection: all
 # The namespaces in which ironlb looks for OpenELB and other load balancers. It also looks in its own. List only namespaces in which
 # no tenant can create objects, and which no tenant can create.
 otherLoadBalancerNamespaces: [openelb-system, metallb-system, purelb, purelb-system, cilium, kube-system]

@@ -8,7 +8,7 @@ imagePullSecrets: [{name: mirror}]
 commonLabels: {common-label: "1", app.kubernetes.io/name: not-ironlb}
 commonAnnotations: {common-annotation: "1"}
 loadBalancerClass: [example.org/mine, metallb]
-serviceSelection: all
+serviceSelection: annotated
 otherLoadBalancerNamespaces: [load-balancers]
 allowMissingAdmissionPolicies: true
 externalIPsPolicy: {enabled: true, namespaces: [ingress]}

@@ -154,12 +154,12 @@ mod tests {
     #[test]
     fn the_settings_are_those_of_the_running_controller() {
         for (arguments, class, selection) in [
-            (&["controller"][..], "ironlb.io/ironlb", ServiceSelection::Annotated),
-            (&["controller", "--load-balancer-class=mine", "--not-known-yet"], "mine", ServiceSelection::Annotated),
+            (&["controller"][..], "ironlb.io/ironlb", ServiceSelection::All),
+            (&["controller", "--load-balancer-class=mine", "--not-known-yet"], "mine", ServiceSelection::All),
             (
-                &["controller", "--service-selection", "all", "--log-level", "info"],
+                &["controller", "--service-selection", "annotated", "--log-level", "info"],
                 "ironlb.io/ironlb",
-                ServiceSelection::All,
+                ServiceSelection::Annotated,
             ),
         ] {
             let running = connection().over(Ok(Some(controller(arguments))));
@@ -183,11 +183,18 @@ mod tests {
     }
 
     #[test]
+    fn chart_and_binary_serve_plain_services_by_default() {
+        assert_eq!(known(&[]).unwrap().settings(), Settings::default());
+        assert_eq!(Settings::default().service_selection, ServiceSelection::All);
+        assert!(include_str!("../../../charts/ironlb/values.yaml").contains("\nserviceSelection: all\n"));
+    }
+
+    #[test]
     fn flags_of_the_command_override_the_running_settings() {
-        let given = Connection { service_selection: Some(Selection::All), ..connection() };
+        let given = Connection { service_selection: Some(Selection::Annotated), ..connection() };
         let running = given.over(Ok(Some(controller(&["--load-balancer-class=mine"]))));
         assert_eq!(running.settings.load_balancer_class, "mine");
-        assert_eq!(running.settings.service_selection, ServiceSelection::All);
+        assert_eq!(running.settings.service_selection, ServiceSelection::Annotated);
         assert!(running.source.ends_with("except for the flags of this command"), "{}", running.source);
     }
 

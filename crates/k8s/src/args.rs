@@ -24,7 +24,7 @@ pub struct ClusterArgs {
     pub load_balancer_class: String,
 
     /// Which Services without a class and without the annotation ironlb serves.
-    #[arg(long, value_enum, default_value = "annotated")]
+    #[arg(long, value_enum, default_value = "all")]
     pub service_selection: Selection,
 
     /// The namespaces in which ironlb looks for OpenELB and other load balancers, besides its own. List none in which tenants create objects.

@@ -228,10 +228,9 @@ pub fn suppose(snapshot: &mut Snapshot, converted: &Converted, has_settings: boo
         snapshot.eips =
             eips.map(|eip| ironlb_translate::eip(&eip).0).map(|eip| (eip.name.clone(), Arc::new(eip))).collect();
     }
-    match &converted.class {
-        _ if has_settings => {}
-        Some(class) => snapshot.settings.load_balancer_class.clone_from(class),
-        None => snapshot.settings.service_selection = ServiceSelection::All,
+    if !has_settings && let Some(class) = &converted.class {
+        snapshot.settings.load_balancer_class.clone_from(class);
+        snapshot.settings.service_selection = ServiceSelection::Annotated;
     }
 }
 

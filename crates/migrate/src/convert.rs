@@ -290,9 +290,10 @@ fn values(installation: &Installation, namespace: &str, passwords: &BTreeMap<Str
         "otherLoadBalancerNamespaces": unless_empty([namespace].into_iter().chain(others)),
         "speaker": installation.speaker,
     });
-    match &installation.class {
-        Some(class) => values["loadBalancerClass"] = json!([LOAD_BALANCER_CLASS, class]),
-        None => values["serviceSelection"] = "all".into(),
+    if let Some(class) = &installation.class {
+        values["loadBalancerClass"] = json!([LOAD_BALANCER_CLASS, class]);
+        // This MetalLB ignores Services without a class, so the default would expose them.
+        values["serviceSelection"] = "annotated".into();
     }
     if !passwords.is_empty() {
         // The list replaces the chart's default.

@@ -431,10 +431,10 @@ address-pools:
 #[test]
 fn values_select_the_services_and_nodes_of_metallb() {
     for (line, wanted) in [
-        (speaker("", "0.15.2", &["--lb-class="]).as_str(), "{serviceSelection: all}"),
+        (speaker("", "0.15.2", &["--lb-class="]).as_str(), "{}"),
         (
             &speaker("", "0.15.2", &["--lb-class", "c", "--ignore-exclude-lb"]),
-            "{loadBalancerClass: [ironlb.io/ironlb, c], speaker: {excludeLabel: ignore}}",
+            "{loadBalancerClass: [ironlb.io/ironlb, c], serviceSelection: annotated, speaker: {excludeLabel: ignore}}",
         ),
     ] {
         let mut values = of_lines(&[POOL, line]).values;

@@ -7,9 +7,9 @@ use crate::{OptIn, Service};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum ServiceSelection {
     /// None (OpenELB's rule).
-    #[default]
     Annotated,
     /// All Services of type LoadBalancer.
+    #[default]
     All,
 }
 

@@ -106,7 +106,6 @@ pub fn nodes() -> SitePlan {
             foreign_annotations::SCENARIO,
             addresses_stay::SCENARIO,
             lost_status::SCENARIO,
-            leaving::SCENARIO,
             other_load_balancer::SCENARIO,
             limited_addresses::SCENARIO,
             reported_once::SCENARIO,
@@ -142,8 +141,8 @@ pub fn leaders() -> SitePlan {
     let mut scenarios = vec![api_server_stopped::SCENARIO, double_address::SCENARIO, slow_api_server::SCENARIO];
     scenarios.extend(leader_faults::SCENARIOS);
     scenarios.extend([
-        helm_upgrade::SCENARIO,
         first_address::SCENARIO,
+        helm_upgrade::SCENARIO,
         hello_key::SCENARIO,
         restart_without_api_server::SCENARIO,
         power_cut::WITHOUT_API_SERVER,
@@ -179,17 +178,18 @@ pub fn routers() -> SitePlan {
     }
 }
 
-/// Two nodes, kube-proxy in iptables mode.
+/// Two nodes, kube-proxy in iptables mode. The site migrates from OpenELB, so ironlb serves only Services that opt in.
 #[must_use]
 pub fn two_nodes() -> SitePlan {
     SitePlan {
         spec: SiteSpec::new(2).clients(2).proxy_mode(ProxyMode::Iptables),
-        values: &["otherLoadBalancerNamespaces={load-balancers,kube-system}"],
+        values: &["otherLoadBalancerNamespaces={load-balancers,kube-system}", from_openelb::VALUES],
         before: Some(from_openelb::SCENARIO),
         together: Vec::new(),
         scenarios: vec![
             Scenario { name: "quick-start-iptables", ..quick_start::SCENARIO },
             selection::SCENARIO,
+            leaving::SCENARIO,
             survives_slow_server::SCENARIO,
             with_metallb::SCENARIO,
             from_metallb::SCENARIO,

@@ -220,9 +220,10 @@ pub fn for_label(namespace: Option<&str>, key: &str, value: &str) -> Reservee {
     Reservee::Selected { namespace: namespace.map(Into::into), selector }
 }
 
-/// A snapshot with these objects.
+/// A snapshot with these objects. Only annotated Services are selected, so that a test can take a Service from ironlb by its annotation.
 pub fn snapshot(eips: &[Eip], services: &[Service]) -> Snapshot {
     let mut snapshot = Snapshot::default();
+    snapshot.settings.service_selection = ironlb_model::ServiceSelection::Annotated;
     for eip in eips {
         snapshot.eips.insert(eip.name.clone(), Arc::new(eip.clone()));
     }

@@ -125,6 +125,7 @@ fn service_that_is_not_ours_or_is_deleted_has_no_vip() {
         |s| s.ingress.clear(),
     ] {
         let mut site = site(1, 1);
+        site.settings.service_selection = ironlb_model::ServiceSelection::Annotated;
         edit_service(&mut site, "s0", change);
         let found = decide_at(0, 1, &site);
         assert!(found.layer2.is_empty() && found.withheld.is_empty());

@@ -543,7 +543,8 @@ fn stuck_service_that_ironlb_does_not_serve_is_a_warning() {
     ] {
         let ingress = address.map(|address| json!([{"ip": address}]));
         let other = json!({"spec": {"type": "LoadBalancer", "loadBalancerClass": class}, "status": {"loadBalancer": {"ingress": ingress}}});
-        let facts = facts(&json!({"Service other": other}));
+        let mut facts = facts(&json!({"Service other": other}));
+        facts.snapshot.settings.service_selection = ironlb_model::ServiceSelection::Annotated;
         assert_eq!(names(&facts), if advice.is_some() { "Warning ServiceIgnored" } else { "" }, "{other}");
         assert!(examine(&facts).text().to_string().contains(advice.unwrap_or_default()), "{other}");
     }

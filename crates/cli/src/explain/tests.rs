@@ -306,7 +306,10 @@ fn it_is_of_another_class() {
 #[test]
 fn it_did_not_opt_in() {
     let plain = web("", "", "").replace("lb.kubesphere.io/v1alpha1: openelb", "");
-    insta::assert_snapshot!(page(&objects(&[plain, default_eip("pool", "10.0.0.0/24")])));
+    let mut cluster = objects(&[plain, default_eip("pool", "10.0.0.0/24")]);
+    cluster.settings.service_selection = ironlb_model::ServiceSelection::Annotated;
+    let running = Running { settings: cluster.settings.clone(), ..running() };
+    insta::assert_snapshot!(page_with(&cluster, &running, &[]));
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn before_the_migration_each_change_is_named() {
         snapshot.other_load_balancers.push(metallb);
         let record = Record::default().renewed(&snapshot, None);
         assert_rows(&before(&record, snapshot.clone()), wanted);
-        snapshot.settings = ironlb_model::Settings::default();
+        snapshot.settings.service_selection = ironlb_model::ServiceSelection::Annotated;
         assert_rows(&before(&record, snapshot), &vec!["NOT SERVED"; wanted.len()]);
     }
 }

@@ -12,6 +12,10 @@ fn right() -> Settings {
     Settings { load_balancer_class: "mine".to_owned(), service_selection: ServiceSelection::All }
 }
 
+fn wrong() -> Settings {
+    Settings { service_selection: ServiceSelection::Annotated, ..Settings::default() }
+}
+
 fn plain(class: Option<&str>, opt_in: OptIn) -> Service {
     service("n/s").with(|s| (s.load_balancer_class, s.opt_in) = (class.map(str::to_owned), opt_in))
 }
@@ -43,9 +47,9 @@ fn service_keeps_its_address_and_says_that_it_is_not_selected() {
     for one in [plain(None, OptIn::Absent), half].into_iter().chain(of_class) {
         let mut now = served(one);
         let before = the_service(&mut now).clone();
-        assert!(install(&mut now, Settings::default()).contains(&"NotSelected"), "{before:?}");
+        assert!(install(&mut now, wrong()).contains(&"NotSelected"), "{before:?}");
         remove_marks(the_service(&mut now));
-        install(&mut now, Settings::default());
+        install(&mut now, wrong());
         let kept = the_service(&mut now).clone();
         assert_eq!((&kept.ingress, &kept.record.addresses), (&before.ingress, &before.record.addresses));
         assert!(kept.condition(ADDRESS_ASSIGNED).unwrap().message.contains("no longer select"));
@@ -58,10 +62,10 @@ fn service_keeps_its_address_and_says_that_it_is_not_selected() {
 #[test]
 fn opting_in_releases_no_address() {
     let mut now = served(plain(Some("mine"), OptIn::Absent));
-    install(&mut now, Settings::default());
+    install(&mut now, wrong());
     the_service(&mut now).opt_in = OptIn::Ours;
     let before = the_service(&mut now).ingress.clone();
-    install(&mut now, Settings::default());
+    install(&mut now, wrong());
     assert!(!before.is_empty() && the_service(&mut now).ingress == before);
 }
 
@@ -73,11 +77,11 @@ fn owner_releases_the_address_of_a_service_that_is_not_selected() {
         (Some("mine"), OptIn::Absent, OptIn::Other),
     ] {
         let mut now = served(plain(class, before));
-        install(&mut now, Settings::default());
+        install(&mut now, wrong());
         // As `kubectl replace` does.
         remove_marks(the_service(&mut now));
         the_service(&mut now).opt_in = after;
-        install(&mut now, Settings::default());
+        install(&mut now, wrong());
         let left = the_service(&mut now);
         assert!(left.ingress.is_empty() && left.conditions.is_empty(), "{left:?}");
     }
@@ -93,7 +97,7 @@ fn without_proof_in_the_status_ironlb_neither_serves_nor_releases() {
         ("of OpenELB 0.5", plain(None, OptIn::Absent).holds(&["10.0.0.5"]).with(|s| s.has_openelb_finalizer = true)),
     ] {
         let mut now = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], std::slice::from_ref(&one));
-        install(&mut now, Settings::default());
+        install(&mut now, wrong());
         let after = the_service(&mut now).clone();
         assert_eq!((&after.ingress, &after.record, after.conditions.len()), (&one.ingress, &one.record, 0), "{what}");
         assert!(!now.settings.serves(&after), "{what}");

@@ -29,7 +29,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let from = |name: &str, eip: &str| row(name).eip(&ns.prefixed(eip));
     let adopted = from("adopted", "pool");
     let named = from("named", "names");
-    let before = [adopted.clone().opt_in("").is_unchanged(), named.clone().opt_in("").is_unchanged()];
+    let before = [adopted.clone().opt_in("none").is_unchanged(), named.clone().opt_in("none").is_unchanged()];
     row::apply_and_check(ns, &before).await?;
     write_status(ns, "adopted", json!({"ip": own})).await?;
     write_status(ns, "named", json!({"hostname": "web.example.org"})).await?;

@@ -17,7 +17,7 @@ use crate::{owner, row};
 /// Near the end of its site, because it deletes the CRDs and installs ironlb again.
 pub const SCENARIO: Scenario = Scenario {
     name: "chart-objects",
-    shows: "one `helm install` with the values of docs/gitops.md gives a working load balancer; a misspelt field is named and changes nothing; an upgrade and a rollback change fields and delete no object; the hooks keep no permissions; an installation that forgets serviceSelection keeps and announces the address, until the documented hand-over; `helm uninstall` leaves the objects",
+    shows: "one `helm install` with the values of docs/gitops.md gives a working load balancer; a misspelt field is named and changes nothing; an upgrade and a rollback change fields and delete no object; the hooks keep no permissions; an installation with a narrower serviceSelection keeps and announces the address, until the documented hand-over; `helm uninstall` leaves the objects",
     first_address: 93,
     run: |ns| Box::pin(run(ns)),
 };
@@ -58,7 +58,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 
     release::uninstall(cluster).await?;
     objects_are(cluster, INSTALLED).await?;
-    // The default of `serviceSelection` does not select the Service.
+    // The site's `serviceSelection` does not select the Service.
     release::install(cluster).await?;
     row::check(ns, &[row::row("web").has(&vip.to_string(), "NotSelected", &["serviceSelection"])]).await?;
     ns.event("web", "NotSelected").await?;

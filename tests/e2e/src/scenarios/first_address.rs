@@ -9,7 +9,7 @@ use crate::release::{self, NAMESPACE, RELEASE};
 use crate::runner::Scenario;
 use crate::web;
 
-/// Near the end of its site, because it changes the release: the README installs with `serviceSelection=all`.
+/// Needs a release with the chart's defaults, as in the README.
 pub const SCENARIO: Scenario = Scenario {
     name: "first-address",
     shows: "one Eip and `kubectl create service loadbalancer`, without annotation, class or interface, give an address that answers",
@@ -23,10 +23,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &cluster.site;
     let readme = Page::read("README.md")?;
     ensure!(
-        readme.shell_after("### 3. Install ironlb")?.contains("--set serviceSelection=all"),
+        readme.shell_after("### 3. Install ironlb")?.trim_end().ends_with(release::IMAGE),
         "the README installs with other values"
     );
-    release::helm(cluster, "upgrade", &["--reuse-values", "--set", "serviceSelection=all"]).await?;
 
     let eip = readme.shell_after("## First address")?;
     let notes = site.helm(&["get", "notes", RELEASE, "--namespace", NAMESPACE]).await?;

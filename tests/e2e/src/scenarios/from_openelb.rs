@@ -38,6 +38,9 @@ const KINDS: &str = "eips.network.kubesphere.io,bgpconfs.network.kubesphere.io,b
 /// Layer 2 vips of both versions.
 const VIPS: [u8; 7] = [91, 92, 93, 101, 102, 104, 106];
 
+/// The chart values of the guide.
+pub const VALUES: &str = "serviceSelection=annotated";
+
 const EMPTY_OPENELB: [&str; 5] = ["create", "deployment", "openelb-controller", "--image=none", "--replicas=0"];
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
@@ -160,7 +163,9 @@ impl<'a> Guide<'a> {
     /// Section 2: the installation, the reports while both load balancers run, and a policy.
     async fn check_both(&self) -> Result<()> {
         let install = self.page.shell_after("## 2. Install ironlb")?;
-        let wanted = format!("helm install {RELEASE} charts/ironlb --namespace {NAMESPACE} --set {IMAGE}");
+        let wanted = format!(
+            "helm install {RELEASE} charts/ironlb --namespace {NAMESPACE} --set {IMAGE} \\\n    --set {VALUES}"
+        );
         ensure!(install.contains(&wanted), "the page installs with {install:?}, the scenarios with {wanted:?}");
         let behind = "ironlb is waiting for, run:";
         let output = self.shows(behind, &["OpenElbRunning", "WITHHELD"]).await?;

@@ -44,13 +44,15 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let mut capture = cluster.capture(&ns.record("lan"))?;
     let probe = cluster.probe(&ns.record("client"), vips[0])?;
 
+    // By default, ironlb serves every Service of type LoadBalancer, except those with another annotation.
+    let other = row("other").opt_in("metallb").eip(ns.name()).is_unchanged();
     let plain = row("plain").opt_in("").eip(ns.name());
-    row::apply_and_check(ns, &[plain.clone().is_unchanged()]).await?;
+    row::apply_and_check(ns, &[plain.gets(&ns.vip(2).to_string()), other]).await?;
 
     let (upgrading, ended) = mpsc::channel();
     let asker = cluster.site.netns(ASKER);
     let unanswered = tokio::task::spawn_blocking(move || longest_unanswered(&asker, vips[0], &ended));
-    release::upgrade(cluster, &["--set", "logLevel=debug,serviceSelection=all"]).await?;
+    release::upgrade(cluster, &["--set", "logLevel=debug,serviceSelection=annotated"]).await?;
     release::wait_until_ready(cluster).await?;
     drop(upgrading);
     ns.record_time("longest time without an ARP answer", unanswered.await??);
@@ -71,10 +73,10 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         let now = owner::wait_until_reported(cluster, vip, node).await?;
         ensure!(now == before, "the new speaker reports {now:?} instead of {before:?}");
     }
-    // With the other changed value, ironlb serves every Service of type LoadBalancer, except those with another
-    // annotation.
-    let other = row("other").opt_in("metallb").eip(ns.name()).is_unchanged();
-    row::apply_and_check(ns, &[plain.gets(&ns.vip(2).to_string()), other]).await?;
+    // Now a plain Service keeps its address, and a new one gets none.
+    row::apply_and_check(ns, &[row("late").opt_in("").eip(ns.name()).is_unchanged()]).await?;
+    ns.event("late", "NotServed").await?;
+    ensure!(ns.addresses("plain").await? == [ns.vip(2).to_string()], "the address of plain changed");
     rollback(ns, vips[0]).await
 }
 

@@ -41,7 +41,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let replaced = row("replaced").eip(&eip).requests("10.207.0.5");
 
     let before = [
-        first_theirs.clone().opt_in("").is_unchanged(),
+        first_theirs.clone().opt_in("none").is_unchanged(),
         first_ours.clone().gets("10.207.0.3"),
         emptied.clone().gets("10.207.0.4"),
         replaced.clone().gets("10.207.0.5"),

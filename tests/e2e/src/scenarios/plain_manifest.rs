@@ -22,8 +22,6 @@ pub const SCENARIO: Scenario = Scenario {
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const COMPONENTS: [&str; 2] = ["controller", "speaker"];
 
-const SERVE_ALL: &str = "serviceSelection=all";
-
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
     let site = &cluster.site;
@@ -32,11 +30,11 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     site.shell(&checkout(""), "kubectl delete -f crds").await?;
 
     let image = format!("localhost/ironlb/ironlb:{VERSION}");
-    site.apply(&manifest(cluster, &image, SERVE_ALL).await?).await?;
+    site.apply(&manifest(cluster, &image, "").await?).await?;
     release::wait_until_ready(cluster).await?;
     ns.eip(1).await?;
     ns.deploy_web(1).await?;
-    ns.service("web").await?;
+    ns.kubectl(&["create", "service", "loadbalancer", "web", "--tcp=80:8080"]).await?;
     let vip = ns.address_of("web").await?;
     release::wait_until_ready(cluster).await?;
     let node = owner::of(cluster, vip).await?;
@@ -46,7 +44,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     for node in site.nodes() {
         node.exec(&["ctr", "-n", "k8s.io", "image", "tag", "--force", &image, next]).await?;
     }
-    let second = manifest(cluster, next, SERVE_ALL).await?;
+    let second = manifest(cluster, next, "logLevel=debug").await?;
     let probe = web::probe(ns, "client", (vip, 80)).await?;
     site.apply(&second).await?;
     wait_for(PATIENCE, "every pod to have the new image", || async {

@@ -69,7 +69,7 @@ impl Simulation {
             services: BTreeMap::new(),
             eips: BTreeMap::new(),
             log: Vec::new(),
-            view: Snapshot::default(),
+            view: snapshot(&[], &[]),
             seen: 0,
             memory: Memory::new(Limits { request_timeout: TIMEOUT, conflict_counts: TIMEOUT }),
             outbox: VecDeque::new(),
