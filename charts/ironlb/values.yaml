@@ -160,9 +160,11 @@ speaker:
 
 # Prometheus and Grafana. docs/monitoring.md has the steps.
 monitoring:
-  # Metrics with a series for each address: its Service, its owner, its ARP counters. Set it to false if thousands of addresses are too
+  # Metrics with a series for each address: its Service and its owner. Set it to false if thousands of addresses are too
   # many for your Prometheus, or if other pods must not read the names of all Services.
   addressMetrics: true
+  # Also exports OpenELB's metric names, such as `session_up`, for its dashboards and alerts.
+  openelbMetrics: false
   # Puts prometheus.io/scrape and prometheus.io/port on the pods, for a Prometheus without the operator.
   scrapeAnnotations: false
   serviceMonitor:

@@ -48,6 +48,7 @@ speaker:
   podLabels: {tier: infra}
 monitoring:
   addressMetrics: false
+  openelbMetrics: true
   scrapeAnnotations: true
   serviceMonitor: {enabled: true, labels: {release: monitoring}, endpoint: {interval: 10s}}
   prometheusRule:

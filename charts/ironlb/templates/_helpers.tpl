@@ -77,6 +77,7 @@ app.kubernetes.io/component: {{ .component }}
 - --log-format={{ .Values.logFormat }}
 - --log-level={{ .Values.logLevel }}
 - --address-metrics={{ .Values.monitoring.addressMetrics }}
+- --openelb-metrics={{ .Values.monitoring.openelbMetrics }}
 - --load-balancer-class={{ join "," .Values.loadBalancerClass }}
 - --service-selection={{ .Values.serviceSelection }}
 {{- end }}

@@ -12,7 +12,8 @@ const HEAD: &str = "# Metrics
 <!-- `make metrics-page` generates this page from the code. -->
 
 [Monitoring](monitoring.md) says how Prometheus gets these metrics. [Reasons](reasons.md) explains each value of the label
-`reason`. A gauge by reason has no series while its count is 0. The value `monitoring.addressMetrics` switches off the metrics for each address.
+`reason`. The label `family` is `IPv4` or `IPv6`. A gauge by reason has no series while its count is 0.
+The value `monitoring.addressMetrics` switches off the metrics for each address.
 ";
 
 /// The heading, the first paragraph and the metrics of each section.
@@ -27,7 +28,11 @@ fn sections() -> [(&'static str, &'static str, Vec<Description>); 6] {
         ("The controller", "Each replica has these metrics.", controller),
         ("The speaker", "Each series of a speaker also has the label `speaker`, with the name of its node.", speaker),
         ("The controller and the speaker", "Both have these metrics.", both),
-        ("OpenELB's names: the controller", "For dashboards and alerts that were made for OpenELB.", old_cluster),
+        (
+            "OpenELB's names: the controller",
+            "The value `monitoring.openelbMetrics` adds these names and those of the speaker, for dashboards and alerts that were made for OpenELB.",
+            old_cluster,
+        ),
         (
             "OpenELB's names: the speaker",
             "The first three only grow, so `rate()` works. Their names allow no type `counter`.",

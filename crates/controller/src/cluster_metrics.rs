@@ -84,6 +84,9 @@ pub(crate) static CLUSTER: &[Metric<Overview>] = &[
         "1 for each node. `Ready`; `NotReady` if its speaker starts or its report has expired; `Absent` if no speaker has reported.",
         |all, series| all.speakers.iter().for_each(|(node, state)| series.add(&[node, &state.category()], 1)),
     ),
+];
+
+pub(crate) static OPENELB: &[Metric<Overview>] = &[
     Metric::gauge("addresses_total", &["eipName"], "The size of an Eip, in both families.", |all, series| {
         of_eips(all, series, |eip| eip.capacities.iter().map(|one| real(one.size)).sum());
     }),

@@ -8,15 +8,18 @@ use ironlb_diagnose::{Overview, overview};
 use ironlb_ipam::{Overlay, Plan};
 use ironlb_k8s::{Events, Stores};
 use ironlb_model::Snapshot;
-use ironlb_telemetry::{Description, Metric, Metrics, describe};
+use ironlb_telemetry::{Description, Metric, Metrics, TelemetryArgs, describe};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
-use crate::cluster_metrics::{ADDRESSES, CLUSTER};
+use crate::cluster_metrics::{ADDRESSES, CLUSTER, OPENELB};
 
 /// The metrics that only the controller has: first those of the leader about the cluster, then those of each replica.
 #[must_use]
 pub fn metrics() -> [Vec<Description>; 2] {
-    [[describe(CLUSTER), describe(ADDRESSES)].concat(), [describe(CONTROLLER), describe(EVENTS)].concat()]
+    [
+        [describe(CLUSTER), describe(ADDRESSES), describe(OPENELB)].concat(),
+        [describe(CONTROLLER), describe(EVENTS)].concat(),
+    ]
 }
 
 /// Computed at the first scrape after a decision, because there are far more decisions than scrapes.
@@ -84,8 +87,7 @@ static EVENTS: &[Metric<Events>] = &[Metric::counter(
 pub(crate) struct ControllerMetrics(Arc<Mutex<Counts>>);
 
 impl ControllerMetrics {
-    /// `of_addresses`: also the metrics with a series for each address.
-    pub(crate) fn add_to(metrics: &mut Metrics, events: Events, of_addresses: bool) -> Self {
+    pub(crate) fn add_to(metrics: &mut Metrics, events: Events, args: &TelemetryArgs) -> Self {
         let this = Self(Arc::new(Mutex::new(Counts {
             writes: BTreeMap::new(),
             retrying: 0,
@@ -99,9 +101,11 @@ impl ControllerMetrics {
         let shared = this.clone();
         metrics.add(CONTROLLER, move || shared.counts().clone());
         metrics.add(EVENTS, move || events.clone());
-        for table in std::iter::once(CLUSTER).chain(of_addresses.then_some(ADDRESSES)) {
-            let shared = this.clone();
-            metrics.add(table, move || shared.overview());
+        for (table, is_on) in [(CLUSTER, true), (ADDRESSES, args.address_metrics), (OPENELB, args.openelb_metrics)] {
+            if is_on {
+                let shared = this.clone();
+                metrics.add(table, move || shared.overview());
+            }
         }
         this
     }

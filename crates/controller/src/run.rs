@@ -48,7 +48,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     ironlb_k8s::hello_key::provide(clients.ordinary.clone(), &cluster.namespace, &mut tasks);
     let reporter = Reporter { controller: "ironlb-controller".to_owned(), instance: pod_name.clone() };
     let events = Events::start(&clients, reporter, &mut tasks);
-    let counted = ControllerMetrics::add_to(&mut metrics, events.clone(), telemetry.address_metrics);
+    let counted = ControllerMetrics::add_to(&mut metrics, events.clone(), &telemetry);
     let api = ApiUse::new(&clients, &stores);
     metrics.add(API_METRICS, move || api.clone());
     let liveness = Liveness::default();

@@ -13,7 +13,7 @@ impl IpFamily {
     /// Both families.
     pub const ALL: [Self; 2] = [Self::V4, Self::V6];
 
-    /// The name of the family's unicast routes in metrics, logs and statuses: `ipv4-unicast`.
+    /// The name of the family's unicast routes in logs and statuses: `ipv4-unicast`.
     #[must_use]
     pub const fn afi_safi_name(self) -> &'static str {
         match self {

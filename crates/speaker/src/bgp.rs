@@ -8,5 +8,5 @@ mod metrics;
 mod sessions;
 
 pub(crate) use self::facts::{BgpFacts, ClockPair, PeerKey};
-pub(crate) use self::metrics::BGP_METRICS;
+pub(crate) use self::metrics::{BGP_METRICS, OPENELB_BGP_METRICS};
 pub(crate) use self::sessions::BgpSessions;

@@ -10,18 +10,26 @@ use ironlb_announce::Announcements;
 use ironlb_layer2::{InterfaceMetrics, Layer2, VipMetrics};
 use ironlb_membership::Notice;
 use ironlb_model::{InterfaceName, NodeName};
-use ironlb_telemetry::{Description, Metric, Metrics, Series, describe};
+use ironlb_telemetry::{Description, Metric, Metrics, Series, TelemetryArgs, describe};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
-use crate::bgp::{BGP_METRICS, BgpSessions};
+use crate::bgp::{BGP_METRICS, BgpSessions, OPENELB_BGP_METRICS};
 use crate::rules::{NodeRules, Packets};
 use crate::status::SpeakerFacts;
 
 /// The metrics that only speakers have.
 #[must_use]
 pub fn metrics() -> Vec<Description> {
-    [describe(MACHINE), describe(WORKER), describe(RULES), describe(INTERFACES), describe(VIPS), describe(BGP_METRICS)]
-        .concat()
+    [
+        describe(MACHINE),
+        describe(WORKER),
+        describe(RULES),
+        describe(INTERFACES),
+        describe(VIPS),
+        describe(BGP_METRICS),
+        describe(OPENELB_BGP_METRICS),
+    ]
+    .concat()
 }
 
 /// What the loop of the machine counts. The worker never locks it, because the worker has a lower priority.
@@ -183,7 +191,7 @@ fn of_vips(all: &[VipMetrics], series: &mut Series<'_>, value: fn(&VipMetrics) -
     sums.into_iter().for_each(|(vip, sum)| series.add(&[&vip], sum));
 }
 
-/// The metrics with a series for each address. They are gauges, because OpenMetrics has no counter without `_total` in its name.
+/// OpenELB's metrics with a series for each address. They are gauges, because OpenMetrics has no counter without `_total` in its name.
 static VIPS: &[Metric<Vec<VipMetrics>>] = &[
     Metric::gauge(
         "requests_received",
@@ -210,14 +218,13 @@ pub(crate) struct SpeakerMetrics {
 }
 
 impl SpeakerMetrics {
-    /// `of_addresses`: also the metrics with a series for each address.
     pub(crate) fn add_to(
         metrics: &mut Metrics,
         node: &NodeName,
         layer2: &Arc<Layer2>,
         bgp: &BgpSessions,
         rules: &NodeRules,
-        of_addresses: bool,
+        args: &TelemetryArgs,
     ) -> Self {
         // From 5 ms to 10 s.
         let failovers = Histogram::new(exponential_buckets(0.005, 2.0, 12));
@@ -232,7 +239,11 @@ impl SpeakerMetrics {
         metrics.add(RULES, move || *packets.borrow());
         let (for_interfaces, for_vips) = (Arc::clone(layer2), Arc::clone(layer2));
         metrics.add(INTERFACES, move || for_interfaces.metrics());
-        if of_addresses {
+        if args.openelb_metrics {
+            let (worker, sessions) = (Arc::clone(&this.worker), bgp.metrics(node.clone()));
+            metrics.add(OPENELB_BGP_METRICS, move || sessions(locked(&worker).peers.clone()));
+        }
+        if args.openelb_metrics && args.address_metrics {
             metrics.add(VIPS, move || for_vips.vip_metrics());
         }
         this

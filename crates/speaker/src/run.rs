@@ -74,7 +74,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let seed = seed(&incarnation);
     let bgp = BgpSessions::start(seed, restarted);
     let rules = NodeRules::start(nftables, seed, layer2.interfaces(), &mut tasks)?;
-    let counted = SpeakerMetrics::add_to(&mut metrics, &node, &layer2, &bgp, &rules, telemetry.address_metrics);
+    let counted = SpeakerMetrics::add_to(&mut metrics, &node, &layer2, &bgp, &rules, &telemetry);
 
     let clients = Clients::connect(&cluster.source()).await?;
     let stores = Arc::new(Stores::start_on(

@@ -23,6 +23,10 @@ pub struct TelemetryArgs {
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub address_metrics: bool,
 
+    /// Whether /metrics also has OpenELB's metric names: true or false.
+    #[arg(long, default_value_t = false, action = clap::ArgAction::Set, value_name = "BOOL")]
+    pub openelb_metrics: bool,
+
     /// Unix socket for `ironlb probe`.
     #[arg(long, default_value = crate::ADMIN_SOCKET, value_name = "PATH")]
     pub admin_socket: PathBuf,

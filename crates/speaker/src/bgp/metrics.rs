@@ -105,7 +105,7 @@ pub(crate) static BGP_METRICS: &[Metric<Sessions>] = &[
         "Prefixes that the router has from this node.",
         |all, series| {
             for (peer, session) in &all.status.sessions {
-                session.advertised.iter().for_each(|(family, n)| series.add(&[peer, &family.afi_safi_name()], *n));
+                session.advertised.iter().for_each(|(family, n)| series.add(&[peer, family], *n));
             }
         },
     ),
@@ -115,7 +115,7 @@ pub(crate) static BGP_METRICS: &[Metric<Sessions>] = &[
         "Prefixes that the router advertises, counted up to 10,000. ironlb does not use them.",
         |all, series| {
             for (peer, session) in &all.status.sessions {
-                session.received.iter().for_each(|(family, n)| series.add(&[peer, &family.afi_safi_name()], *n));
+                session.received.iter().for_each(|(family, n)| series.add(&[peer, family], *n));
             }
         },
     ),
@@ -161,6 +161,9 @@ pub(crate) static BGP_METRICS: &[Metric<Sessions>] = &[
             with_bfd.for_each(|(peer, bfd)| series.add(&[peer], bfd.downs));
         },
     ),
+];
+
+pub(crate) static OPENELB_BGP_METRICS: &[Metric<Sessions>] = &[
     Metric::gauge(
         "session_up",
         &["peerIP", "nodeName"],

@@ -191,8 +191,9 @@ async fn is_reported(ns: &TestNamespace<'_>) -> Result<()> {
     for pod in release::pods(cluster, "speaker").await?.into_keys() {
         let metrics = release::metrics(cluster, &pod).await?;
         ensure!(metrics.sum("ironlb_speaker_bgp_session_up", &["peer=\"router\""]) > 0.0, "{}", metrics.text());
-        let alias = metrics.sum("session_up", &["peerIP=\"192.168.0.241\""]);
-        ensure!((alias - 5.0).abs() < f64::EPSILON, "OpenELB's number of Established is 5, not {alias}");
+        ensure!(!metrics.text().contains("peerIP="), "OpenELB's metrics are on by default: {}", metrics.text());
+        let advertised = metrics.sum("ironlb_speaker_bgp_prefixes_advertised", &["family=\"IPv4\""]);
+        ensure!(advertised > 0.0, "{}", metrics.text());
     }
     Ok(())
 }

@@ -39,7 +39,7 @@ const KINDS: &str = "eips.network.kubesphere.io,bgpconfs.network.kubesphere.io,b
 const VIPS: [u8; 7] = [91, 92, 93, 101, 102, 104, 106];
 
 /// The chart values of the guide.
-pub const VALUES: &str = "serviceSelection=annotated";
+pub const VALUES: &str = "serviceSelection=annotated,monitoring.openelbMetrics=true";
 
 const EMPTY_OPENELB: [&str; 5] = ["create", "deployment", "openelb-controller", "--image=none", "--replicas=0"];
 

@@ -26,8 +26,8 @@ pub const SCENARIO: Scenario = Scenario {
     run: |ns| Box::pin(run(ns)),
 };
 
-const VALUES: &str =
-    "monitoring.serviceMonitor.enabled=true,monitoring.prometheusRule.enabled=true,monitoring.dashboard.enabled=true";
+const VALUES: &str = "monitoring.serviceMonitor.enabled=true,monitoring.prometheusRule.enabled=true,monitoring.dashboard.enabled=true,\
+    monitoring.openelbMetrics=true";
 
 /// The panels that have no data in this scenario.
 const EMPTY_PANELS: [&str; 2] = ["Warnings of speakers", "Errors of the API server"];
@@ -84,7 +84,8 @@ async fn install(ns: &TestNamespace<'_>) -> Result<[Value; 3]> {
     let crds = format!("--filename={}/", programs.join("prometheus-operator").display());
     site.kubectl(&["apply", "--server-side", &crds]).await.context("make test-e2e downloads these CRDs")?;
     site.kubectl(&["wait", "--for=condition=Established", "--timeout=3m", &crds]).await?;
-    release::helm(ns.cluster(), "upgrade", &["--set", VALUES]).await?;
+    release::upgrade(ns.cluster(), &["--set", VALUES]).await?;
+    release::wait_until_ready(ns.cluster()).await?;
     // Helm accepts fields that a schema does not have.
     let manifest = site.helm(&["get", "manifest", RELEASE, "--namespace", NAMESPACE]).await?;
     site.kubectl_with(&["apply", "--dry-run=server", "--validate=strict", "--filename=-"], &manifest).await?;
