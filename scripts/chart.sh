@@ -111,7 +111,8 @@ refuses '--set image.repository=' render --set image.repository=
 # The schema must refuse values that are misspelt or out of range.
 for wrong in controler.replicas=1 'speaker.passwordSecrets={A/b}' serviceSelection=some speaker.helloMultiplier=2 image.pullPolicy=Sometimes \
     loadBalancerClass=Not/a/class controller.metricsAddress=7487 logFormat=xml image.digest=0123 eips.pool.address=192.0.2.1 \
-    eips.Pool.spec.address=192.0.2.1 bgpConf.labels.a=b; do
+    eips.Pool.spec.address=192.0.2.1 bgpConf.labels.a=b speaker.helloInterval={100,49ms,501ms} speaker.bootDelay={10,601s,11m} \
+    speaker.announceRefresh={60,60ms,25h} speaker.announceRate=0; do
     if render --set "$wrong" >/dev/null 2>&1; then
         echo "the schema accepts $wrong" >&2
         exit 1

@@ -10,7 +10,7 @@ grep '^cgroup2 /sys/fs/cgroup .*nsdelegate' /proc/mounts
 trap '"$lab" kubectl get pods,services,events --all-namespaces' ERR
 
 "$lab" helm install ironlb "$PWD/charts/ironlb" --namespace ironlb-system --create-namespace --wait --timeout 20m \
-    --set image.repository=localhost/ironlb/ironlb,controller.replicas=1,speaker.helloInterval=500,speaker.helloMultiplier=20
+    --set image.repository=localhost/ironlb/ironlb,controller.replicas=1,speaker.helloInterval=500ms,speaker.helloMultiplier=20
 sed 's|image: .*|image: localhost/ironlb/backend:1|; s/replicas: 2/replicas: 1/' examples/web.yaml >/tmp/web.yaml
 "$lab" kubectl apply -f /tmp/web.yaml -f "$PWD/examples/layer2/eip.yaml" -f "$PWD/examples/layer2/service-fixed-address.yaml"
 

@@ -108,18 +108,22 @@ controller:
   terminationGracePeriodSeconds: 15
 
 speaker:
-  # The time between two hellos of a speaker on a LAN, in milliseconds (50 to 500).
-  helloInterval: 100
+  # The time between two hellos of a speaker on a LAN, from 50ms to 500ms.
+  helloInterval: 100ms
   # If this number of a node's hellos is missing (3 to 50) and its kernel does not answer, other nodes take its addresses.
   helloMultiplier: 3
+  # The most addresses that a node announces in a second on each interface, in Layer 2. Lower it if a switch limits ARP.
+  announceRate: 500
+  # A node repeats its gratuitous ARP after this time, such as 30s, 5m or 1h, for routers that forget idle addresses. 0s is never.
+  announceRefresh: 0s
   # What the node label node.kubernetes.io/exclude-from-external-load-balancers does. `lastResort`: a node that gets the label hands its
   # addresses over. It takes an address only if no other node can. `strict`: it hands its addresses over and never
   # announces. `ignore`: the label has no effect.
   # kubeadm labels every control-plane node.
   excludeLabel: lastResort
-  # After a boot, a node waits for the health check of kube-proxy and then for this number of seconds (0 to 600) before it advertises by BGP.
+  # After a boot, a node waits for the health check of kube-proxy and then for this time (0s to 600s, or 1m to 10m) before it advertises by BGP.
   # It waits only with addresses that other nodes advertise. Raise the value if your network plugin needs longer to forward traffic.
-  bootDelay: 10
+  bootDelay: 10s
   # Address and port of /metrics for Prometheus. Empty: no metrics. The speaker uses the node's network, so this is a port of the node.
   # Every host can read it.
   metricsAddress: ":7487"

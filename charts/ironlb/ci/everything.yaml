@@ -25,7 +25,7 @@ bgpPeers:
 logFormat: text
 controller:
   replicas: 1
-  extraArgs: [--conflict-quarantine=60]
+  extraArgs: [--conflict-quarantine=60s]
   affinity:
     nodeAffinity:
       requiredDuringSchedulingIgnoredDuringExecution:
@@ -37,7 +37,9 @@ speaker:
   realtime: false
   nftables: false
   excludeLabel: strict
-  bootDelay: 30
+  bootDelay: 2m
+  announceRate: 100000
+  announceRefresh: 60s
   extraArgs: [--node-name=n1]
   affinity:
     nodeAffinity:

@@ -50,6 +50,8 @@ spec:
             - --metrics-address={{ .Values.speaker.metricsAddress }}
             - --hello-interval={{ .Values.speaker.helloInterval }}
             - --hello-multiplier={{ .Values.speaker.helloMultiplier }}
+            - --announce-rate={{ .Values.speaker.announceRate }}
+            - --announce-refresh={{ .Values.speaker.announceRefresh }}
             - --exclude-label={{ .Values.speaker.excludeLabel }}
             - --boot-delay={{ .Values.speaker.bootDelay }}
             - --nftables={{ .Values.speaker.nftables }}

@@ -14,7 +14,6 @@ use ironlb_model::{
     Condition, ConditionStatus, Eip, InterfaceName, Leader, Missing, NodeName, Part, Reason, Severity, Snapshot,
     SpeakerReport,
 };
-use jiff::SignedDuration;
 use tokio::time::Instant;
 
 use crate::cluster::{Connection, Running};
@@ -36,7 +35,7 @@ pub(crate) struct Args {
     wait: bool,
 
     /// The longest wait, such as 90s or 10m. With 0s the command looks once.
-    #[arg(long, default_value = "5m", requires = "wait", value_name = "TIME", value_parser = duration)]
+    #[arg(long, default_value = "5m", requires = "wait", value_name = "TIME", value_parser = ironlb_k8s::duration)]
     timeout: Duration,
 
     /// The output format.
@@ -45,11 +44,6 @@ pub(crate) struct Args {
 
     #[command(flatten)]
     connection: Connection,
-}
-
-fn duration(text: &str) -> Result<Duration, &'static str> {
-    let length = text.parse::<SignedDuration>().ok().and_then(|length| Duration::try_from(length).ok());
-    length.ok_or("write a number with its unit, such as 90s or 10m")
 }
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {

@@ -1,7 +1,8 @@
 //! The controller's flags.
 
-use ironlb_k8s::ClusterArgs;
-use ironlb_model::CONFLICT_COUNTS;
+use std::time::Duration;
+
+use ironlb_k8s::{ClusterArgs, duration};
 use ironlb_telemetry::TelemetryArgs;
 
 /// Assigns addresses to Services: one replica decides, the others wait.
@@ -15,9 +16,9 @@ pub struct Args {
     #[arg(long, env = "POD_NAME", default_value = "ironlb-controller")]
     pub pod_name: String,
 
-    /// For how many seconds no other Service gets an address, after a node last heard a host outside the cluster claim it.
-    #[arg(long, value_name = "SECONDS", default_value_t = CONFLICT_COUNTS.as_secs())]
-    pub conflict_quarantine: u64,
+    /// For how long no other Service gets an address, after a node last heard a host outside the cluster claim it.
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = duration)]
+    pub conflict_quarantine: Duration,
 
     /// Logs, metrics, probes.
     #[command(flatten)]

@@ -71,7 +71,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let context = Context {
         stores,
         settings: cluster.settings(),
-        conflict_quarantine: Duration::from_secs(conflict_quarantine),
+        conflict_quarantine,
         writer: Writer::new(clients.ordinary.clone()),
         events,
         throttle: clients.throttle.clone(),

@@ -1,9 +1,12 @@
-//! The flags that select the cluster and the Services of ironlb.
+//! The flags that select the cluster and the Services of ironlb, and the parser of all time flags.
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use ironlb_model::well_known::USUAL_NAMESPACES;
 use ironlb_model::{ServiceSelection, Settings};
+use jiff::SignedDuration;
 
 use crate::client::Source;
 use crate::stores::Scope;
@@ -64,4 +67,28 @@ impl ClusterArgs {
             },
         }
     }
+}
+
+/// Reads the value of a time flag.
+///
+/// # Errors
+/// The text has no unit, is negative, or has a fraction of a millisecond.
+pub fn duration(text: &str) -> Result<Duration, String> {
+    match text.parse::<SignedDuration>().and_then(Duration::try_from) {
+        Ok(length) if length.subsec_nanos().is_multiple_of(1_000_000) => Ok(length),
+        _ => Err("write a whole number with its unit, such as 100ms, 90s or 10m".to_owned()),
+    }
+}
+
+/// Reads the value of a time flag that has limits.
+///
+/// # Errors
+/// Those of [`duration`], or the time is outside the range.
+pub fn duration_within(text: &str, range: RangeInclusive<Duration>) -> Result<Duration, String> {
+    let length = duration(text)?;
+    if !range.contains(&length) {
+        let (shortest_time, longest_time) = range.into_inner();
+        return Err(format!("write a time from {shortest_time:?} to {longest_time:?}"));
+    }
+    Ok(length)
 }

@@ -44,7 +44,7 @@ mod utf8;
 mod watch;
 pub mod write;
 
-pub use args::{ClusterArgs, Selection};
+pub use args::{ClusterArgs, Selection, duration, duration_within};
 pub use client::{Clients, Source};
 pub use counters::WatchCounters;
 pub use election::Timing;

@@ -1,8 +1,9 @@
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use ironlb_announce::ExcludeLabel;
-use ironlb_k8s::ClusterArgs;
+use ironlb_k8s::{ClusterArgs, duration, duration_within};
 use ironlb_membership::Timing;
 use ironlb_telemetry::TelemetryArgs;
 
@@ -47,9 +48,9 @@ pub struct Args {
     #[arg(long, env = "POD_UID", value_name = "UID")]
     pub pod_uid: Option<String>,
 
-    /// The time between two hellos to the other speakers on a LAN, in milliseconds. All speakers need the same value.
-    #[arg(long, default_value_t = 100, value_name = "MILLISECONDS", value_parser = clap::value_parser!(u16).range(widened(Timing::INTERVALS)))]
-    pub hello_interval: u16,
+    /// The time between two hellos to the other speakers on a LAN, from 50ms to 500ms. All speakers need the same value.
+    #[arg(long, default_value = "100ms", value_name = "TIME", value_parser = hello_interval)]
+    pub hello_interval: Duration,
 
     /// The number of missing hellos after which other nodes can take the addresses of a node. All speakers need the same value.
     #[arg(long, default_value_t = 3, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(widened(Timing::MULTIPLIERS)))]
@@ -60,18 +61,18 @@ pub struct Args {
     #[arg(long, default_value_t = 500, value_name = "ADDRESSES", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub announce_rate: u32,
 
-    /// Announces each address again after this number of seconds, for routers that forget the address. 0 is never.
-    #[arg(long, default_value_t = 0, value_name = "SECONDS")]
-    pub announce_refresh: u32,
+    /// Announces each address again after this time, for routers that forget the address. 0s is never.
+    #[arg(long, default_value = "0s", value_name = "TIME", value_parser = announce_refresh)]
+    pub announce_refresh: Duration,
 
     /// What the node label `node.kubernetes.io/exclude-from-external-load-balancers` does. All speakers need the same value.
     #[arg(long, value_enum, default_value = "lastResort")]
     pub exclude_label: ExcludeLabelArg,
 
-    /// After a boot, the seconds between the first passed health check of kube-proxy and the first BGP routes. A node waits only with addresses
+    /// After a boot, the time between the first passed health check of kube-proxy and the first BGP routes. A node waits only with addresses
     /// that other nodes advertise.
-    #[arg(long, default_value_t = 10, value_name = "SECONDS", value_parser = clap::value_parser!(u16).range(..=600))]
-    pub boot_delay: u16,
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = boot_delay)]
+    pub boot_delay: Duration,
 
     /// Loads nftables rules for connection draining, SYN retry, ping and closed ports. Needs the capability NET_ADMIN.
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
@@ -85,6 +86,23 @@ pub struct Args {
     /// Logs, metrics, probes.
     #[command(flatten)]
     pub telemetry: TelemetryArgs,
+}
+
+fn hello_interval(text: &str) -> Result<Duration, String> {
+    let (shortest, longest) = Timing::INTERVALS.into_inner();
+    duration_within(text, Duration::from_millis(shortest.into())..=Duration::from_millis(longest.into()))
+}
+
+fn announce_refresh(text: &str) -> Result<Duration, String> {
+    if duration(text)?.is_zero() {
+        return Ok(Duration::ZERO);
+    }
+    // Chosen: a shorter time would flood the LAN, and routers keep an entry for some hours at most.
+    duration_within(text, Duration::from_secs(1)..=Duration::from_hours(24))
+}
+
+fn boot_delay(text: &str) -> Result<Duration, String> {
+    duration_within(text, Duration::ZERO..=Duration::from_mins(10))
 }
 
 fn widened(range: RangeInclusive<impl Into<i64>>) -> RangeInclusive<i64> {

@@ -98,7 +98,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let loops = liveness.clone();
     let lease =
         SpeakerLease::start(clients.ordinary.clone(), holder, move || loops.stuck_loops().is_empty(), &mut tasks);
-    let timing = Timing { interval: Duration::from_millis(hello_interval.into()), multiplier: hello_multiplier };
+    let timing = Timing { interval: hello_interval, multiplier: hello_multiplier };
     let config =
         ironlb_membership::Config { node: node.clone(), incarnation: seed, boot_time: clock::boot_time(), timing };
     let hello_keys = hello_key::follow(clients.ordinary.clone(), &cluster.namespace, &mut tasks);
@@ -132,7 +132,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         metrics: counted.clone(),
         pings: liveness.register("worker"),
     };
-    let boot = (!restarted).then(|| Boot::new(Duration::from_secs(boot_delay.into())));
+    let boot = (!restarted).then(|| Boot::new(boot_delay));
     let context = machine_loop::Context {
         machine: Speaker::new(config, exclude_label.into(), boot, clock::now()),
         hello_keys,
@@ -190,10 +190,10 @@ async fn ended_early(tasks: &mut JoinSet<&'static str>, shutdown: &CancellationT
 }
 
 /// The settings for Layer 2. A tenth of the vips of a second may follow each other without a pause, because small limiters hold few frames.
-fn layer2_config(announce_rate: u32, announce_refresh: u32) -> Config {
+fn layer2_config(announce_rate: u32, announce_refresh: Duration) -> Config {
     let mut config = Config::default();
     config.limits.announcements = Rate::new(announce_rate, announce_rate / 10);
-    config.limits.refresh = (announce_refresh > 0).then(|| Duration::from_secs(announce_refresh.into()));
+    config.limits.refresh = (!announce_refresh.is_zero()).then_some(announce_refresh);
     config
 }
 

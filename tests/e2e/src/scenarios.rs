@@ -88,9 +88,9 @@ pub fn main_paths() -> SitePlan {
 pub fn nodes() -> SitePlan {
     SitePlan {
         spec: SiteSpec::new(3).clients(2),
-        // How long an address conflict counts, in seconds. A scenario waits for its end. On a busy machine, the reports of
+        // How long an address conflict counts. A scenario waits for its end. On a busy machine, the reports of
         // speakers can be many seconds late, and the conflict must not end between two reports.
-        values: &["controller.extraArgs={--conflict-quarantine=60}"],
+        values: &["controller.extraArgs={--conflict-quarantine=60s}"],
         before: None,
         together: vec![
             // First, because it takes longest.

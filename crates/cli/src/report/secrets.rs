@@ -176,7 +176,7 @@ mod tests {
             }},
         });
         let pod = json!({"spec": {"containers": [
-            {"name": "speaker", "args": ["--hello-interval=100"], "env": [{"name": "HTTPS_PROXY", "value": "u:SECRET-env@proxy"}]},
+            {"name": "speaker", "args": ["--hello-interval=100ms"], "env": [{"name": "HTTPS_PROXY", "value": "u:SECRET-env@proxy"}]},
             {"name": "agent", "args": ["--token=SECRET-agent"]},
         ]}});
         // A tenant tries to remove the word `speaker` from the report.
@@ -202,7 +202,7 @@ mod tests {
         for kept in [
             "65001",
             "\"speaker\"",
-            "--hello-interval=100",
+            "--hello-interval=100ms",
             "HTTPS_PROXY",
             "192.0.2.7",
             "192.0.2.8",

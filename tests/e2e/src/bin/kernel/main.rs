@@ -22,7 +22,7 @@ use serde_json::json;
 use crate::guest::{Guest, NICS};
 
 const VALUES: &[&str] = &[
-    "speaker.helloInterval=500",
+    "speaker.helloInterval=500ms",
     "speaker.helloMultiplier=20",
     "controller.replicas=1",
     r"controller.nodeSelector.kubernetes\.io/hostname=n1",
