@@ -65,6 +65,7 @@ everything=$(render --values charts/ironlb/ci/everything.yaml)
 for text in ironlb:9.9.9@sha256:0123 '"as":4200000000' 'kind: SecurityContextConstraints'; do
     [[ $everything == *"$text"* ]] || { echo "with everything.yaml, the chart lacks $text" >&2 && exit 1; }
 done
+[[ $(grep -c KUBERNETES_SERVICE_HOST <<<"$everything") == "$(grep -c ' image: ' <<<"$everything")" ]] || { echo 'a container lacks extraEnv' >&2 && exit 1; }
 [[ $everything != *65532* ]] || { echo 'a pod has a fixed user, which OpenShift refuses' >&2 && exit 1; }
 
 controller=$(render --show-only templates/controller.yaml)
@@ -112,7 +113,7 @@ refuses '--set image.repository=' render --set image.repository=
 for wrong in controler.replicas=1 'speaker.passwordSecrets={A/b}' serviceSelection=some speaker.helloMultiplier=2 image.pullPolicy=Sometimes \
     loadBalancerClass=Not/a/class controller.metricsAddress=7487 logFormat=xml image.digest=0123 eips.pool.address=192.0.2.1 \
     eips.Pool.spec.address=192.0.2.1 bgpConf.labels.a=b speaker.helloInterval={100,49ms,501ms} speaker.bootDelay={10,601s,11m} \
-    speaker.announceRefresh={60,60ms,25h} speaker.announceRate=0; do
+    speaker.announceRefresh={60,60ms,25h} speaker.announceRate=0 speaker.stateDirectory={,null} speaker.nftables=false; do
     if render --set "$wrong" >/dev/null 2>&1; then
         echo "the schema accepts $wrong" >&2
         exit 1

@@ -66,6 +66,8 @@ pack() {
     sed -i -e '/^# You must set image.repository/s/You must set image.repository. The other/The/' \
         -e "/^  # Required: ironlb has no public image/,/^  repository:/c\\  repository: $image" \
         -e "s|^    docsUrl: docs$|    docsUrl: $docs|" "$work/chart/values.yaml"
+    sed -i -e "s|(\.\./\.\./docs/|($docs/|g" \
+        -e "s|charts/ironlb --set image.repository=[^ ]*|oci://$image/charts/ironlb --version $version|" "$work/chart/README.md"
     printf 'home: %s\nsources:\n  - %s\n' "https://github.com/$repository"{,} >>"$work/chart/Chart.yaml"
     helm package --destination "$dist" "$work/chart"
     [[ $(helm template "$dist/ironlb-$version.tgz") == *"image: $image:$version"$'\n'* ]] || fail "the chart does not use $image:$version"

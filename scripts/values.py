@@ -13,7 +13,8 @@ SOURCE, PAGE = "charts/ironlb/values.yaml", "docs/values.md"
 
 HEAD = f"""# The values of the chart
 
-`make values` writes this page from [values.yaml](../{SOURCE}). Helm refuses a value that is not listed here.
+`make values` writes this page from [values.yaml](../{SOURCE}). Helm refuses a value that is not listed here, except `global` and
+`enabled` of an umbrella chart.
 [Helm values, Argo CD and Flux](gitops.md) has examples.
 """
 

@@ -86,6 +86,8 @@ controller:
   metricsAddress: ":7487"
   # More arguments of the process.
   extraArgs: []
+  # More environment variables of the controller and the hooks, in the form of `env` in a container.
+  extraEnv: []
   # The PriorityClass of the pods.
   priorityClassName: system-cluster-critical
   # The resources of the controller and the hooks. No limits by default: a controller that is killed for memory allocates no addresses.
@@ -104,8 +106,6 @@ controller:
   podAnnotations: {}
   # More labels of the pods.
   podLabels: {}
-  # The time to stop. The default is enough for the leader to finish its writes and release the Lease.
-  terminationGracePeriodSeconds: 15
 
 speaker:
   # The time between two hellos of a speaker on a LAN, from 50ms to 500ms.
@@ -128,8 +128,7 @@ speaker:
   # Every host can read it.
   metricsAddress: ":7487"
   # A directory on the node. A speaker that restarts while the API server is down reads its last data there, and at an upgrade the old
-  # speaker hands over to the new one. Use a directory that is empty after a reboot. If this value is empty, neither is possible,
-  # and each new pod waits as after a boot.
+  # speaker hands over to the new one. Use a directory that is empty after a reboot.
   stateDirectory: /run/ironlb
   # The Secrets in the release's namespace that speakers may read, for `passwordSecretRef` of the BgpPeers. One Secret can have a key
   # for each peer. The only other Secret that speakers can read is ironlb-hello-key.
@@ -137,11 +136,14 @@ speaker:
   # The speaker gets the capability SYS_NICE and real-time priority. So its hellos, ARP answers and BFD packets are in time also on a busy
   # node. With `false`, a node that is out of CPU time can stop answering for a moment.
   realtime: true
-  # The speaker gets the capability NET_ADMIN and loads nftables rules. They keep open connections when an address moves, let clients retry
-  # the pods of a dead node, answer ping and reject closed ports. With `false`, each move resets the open connections.
-  nftables: true
+  nftables:
+    # The speaker gets the capability NET_ADMIN and loads nftables rules. They keep open connections when an address moves, let clients retry
+    # the pods of a dead node, answer ping and reject closed ports. With `false`, each move resets the open connections.
+    enabled: true
   # More arguments of the process.
   extraArgs: []
+  # More environment variables of the speaker, in the form of `env` in a container.
+  extraEnv: []
   # The PriorityClass of the pods.
   priorityClassName: system-node-critical
   # No limits by default: if a speaker is killed for memory, the node stops announcing addresses. On a busy node a higher CPU request
@@ -159,8 +161,6 @@ speaker:
   podAnnotations: {}
   # More labels of the pods.
   podLabels: {}
-  # The time to stop. The default is enough for other nodes to take over every address.
-  terminationGracePeriodSeconds: 30
 
 # Prometheus and Grafana. docs/monitoring.md has the steps.
 monitoring:

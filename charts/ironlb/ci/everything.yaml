@@ -1,4 +1,5 @@
 # Every value differs from its default, so that `make check` renders each branch of the templates.
+enabled: true
 image:
   repository: registry.example/mirror/ironlb
   tag: 9.9.9
@@ -26,6 +27,7 @@ logFormat: text
 controller:
   replicas: 1
   extraArgs: [--conflict-quarantine=60s]
+  extraEnv: [{name: KUBERNETES_SERVICE_HOST, value: 192.0.2.1}]
   affinity:
     nodeAffinity:
       requiredDuringSchedulingIgnoredDuringExecution:
@@ -35,12 +37,13 @@ controller:
   podLabels: {tier: infra}
 speaker:
   realtime: false
-  nftables: false
+  nftables: {enabled: false}
   excludeLabel: strict
   bootDelay: 2m
   announceRate: 100000
   announceRefresh: 60s
   extraArgs: [--node-name=n1]
+  extraEnv: [{name: KUBERNETES_SERVICE_HOST, value: 192.0.2.1}]
   affinity:
     nodeAffinity:
       requiredDuringSchedulingIgnoredDuringExecution:

@@ -4,4 +4,4 @@ crds: {apply: false}
 otherLoadBalancerNamespaces: []
 aggregateToView: false
 controller: {nodeSelector: {}, tolerations: []}
-speaker: {passwordSecrets: [], stateDirectory: "", nodeSelector: {}, tolerations: []}
+speaker: {passwordSecrets: [], nodeSelector: {}, tolerations: []}

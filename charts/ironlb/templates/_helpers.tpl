@@ -141,7 +141,7 @@ seccompProfile: {type: RuntimeDefault}
 
 {{/* The capabilities of the speaker. speaker.yaml says what each is for. */}}
 {{- define "ironlb.speakerCapabilities" -}}
-[NET_RAW, NET_BIND_SERVICE{{ if .Values.speaker.realtime }}, SYS_NICE{{ end }}{{ if .Values.speaker.nftables }}, NET_ADMIN{{ end }}]
+[NET_RAW, NET_BIND_SERVICE{{ if .Values.speaker.realtime }}, SYS_NICE{{ end }}{{ if .Values.speaker.nftables.enabled }}, NET_ADMIN{{ end }}]
 {{- end }}
 
 {{/* The NetworkPolicy of a component: it may connect to the API server. Call like ironlb.metadata. With the key "metricsPort", it

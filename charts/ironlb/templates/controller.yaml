@@ -36,7 +36,8 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       priorityClassName: {{ .Values.controller.priorityClassName }}
-      terminationGracePeriodSeconds: {{ .Values.controller.terminationGracePeriodSeconds }}
+      # Enough for the leader to finish its writes and release the Lease.
+      terminationGracePeriodSeconds: 15
       securityContext:
         {{- include "ironlb.unprivilegedPod" . | nindent 8 }}
       containers:
@@ -52,6 +53,9 @@ spec:
             {{- end }}
           env:
             {{- include "ironlb.podEnv" . | nindent 12 }}
+            {{- with .Values.controller.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           {{- include "ironlb.probes" . | nindent 10 }}
           resources:
             {{- toYaml .Values.controller.resources | nindent 12 }}

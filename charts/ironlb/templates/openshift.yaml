@@ -8,7 +8,7 @@ metadata:
 users: ["system:serviceaccount:{{ .Release.Namespace }}:ironlb-speaker"]
 priority: 0
 allowHostNetwork: true
-allowHostDirVolumePlugin: {{ not (empty .Values.speaker.stateDirectory) }}
+allowHostDirVolumePlugin: true
 allowHostIPC: false
 allowHostPID: false
 allowHostPorts: false
@@ -24,9 +24,7 @@ fsGroup: {type: RunAsAny}
 supplementalGroups: {type: RunAsAny}
 seLinuxContext:
   type: MustRunAs
-  {{- if .Values.speaker.stateDirectory }}
   # SELinux does not let an ordinary container write to a directory of the node.
   seLinuxOptions: {type: spc_t}
-  {{- end }}
-volumes: [emptyDir, projected{{ if .Values.speaker.stateDirectory }}, hostPath{{ end }}]
+volumes: [emptyDir, projected, hostPath]
 {{- end }}

@@ -37,7 +37,8 @@ spec:
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
       priorityClassName: {{ .Values.speaker.priorityClassName }}
-      terminationGracePeriodSeconds: {{ .Values.speaker.terminationGracePeriodSeconds }}
+      # Enough for other nodes to take over every address.
+      terminationGracePeriodSeconds: 30
       securityContext:
         seccompProfile: {type: RuntimeDefault}
       containers:
@@ -54,7 +55,7 @@ spec:
             - --announce-refresh={{ .Values.speaker.announceRefresh }}
             - --exclude-label={{ .Values.speaker.excludeLabel }}
             - --boot-delay={{ .Values.speaker.bootDelay }}
-            - --nftables={{ .Values.speaker.nftables }}
+            - --nftables={{ .Values.speaker.nftables.enabled }}
             {{- with .Values.speaker.extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -62,6 +63,9 @@ spec:
             {{- include "ironlb.podEnv" . | nindent 12 }}
             - name: POD_UID
               valueFrom: {fieldRef: {fieldPath: metadata.uid}}
+            {{- with .Values.speaker.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           {{- include "ironlb.probes" . | nindent 10 }}
           resources:
             {{- toYaml .Values.speaker.resources | nindent 12 }}
@@ -78,16 +82,12 @@ spec:
               add: {{ include "ironlb.speakerCapabilities" . }}
           volumeMounts:
             - {name: run, mountPath: /run/ironlb}
-            {{- with .Values.speaker.stateDirectory }}
             - {name: state, mountPath: /run/ironlb/state}
-            {{- end }}
       volumes:
         - name: run
           emptyDir: {}
-        {{- with .Values.speaker.stateDirectory }}
         - name: state
-          hostPath: {path: {{ . }}, type: DirectoryOrCreate}
-        {{- end }}
+          hostPath: {path: {{ quote .Values.speaker.stateDirectory }}, type: DirectoryOrCreate}
       {{- with .Values.speaker.nodeSelector }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}

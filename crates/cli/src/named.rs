@@ -276,9 +276,12 @@ fn chart_values_exist() -> Result<()> {
     let has = |path: &str| {
         path.split('.').try_fold(&values, |value, name| value.get(name).or(is_open(value).then_some(value))).is_some()
     };
-    // Helm refuses a default that the schema does not have. This is the other direction.
-    for (name, value) in
-        schema["properties"].as_object().context("properties")?.iter().filter(|(name, _)| *name != "global")
+    // Helm refuses a default that the schema does not have. This is the other direction. Only an umbrella chart sets the two exceptions.
+    for (name, value) in schema["properties"]
+        .as_object()
+        .context("properties")?
+        .iter()
+        .filter(|(name, _)| !["global", "enabled"].contains(&name.as_str()))
     {
         ensure!(has(name), "values.schema.json has {name}, and values.yaml has not");
         for inner in value["properties"].as_object().into_iter().flat_map(serde_json::Map::keys) {

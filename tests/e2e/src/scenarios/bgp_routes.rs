@@ -45,9 +45,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     outcome.and(set_nftables(ns, true).await)
 }
 
-/// Sets the chart value `speaker.nftables`, and waits until each node has the speaker's tables, or has none.
+/// Sets the chart value `speaker.nftables.enabled`, and waits until each node has the speaker's tables, or has none.
 async fn set_nftables(ns: &TestNamespace<'_>, is_on: bool) -> Result<()> {
-    let values = format!("speaker.nftables={is_on},speaker.podAnnotations.upgrade=nftables-{is_on}");
+    let values = format!("speaker.nftables.enabled={is_on},speaker.podAnnotations.upgrade=nftables-{is_on}");
     release::upgrade(ns.cluster(), &["--set", &values]).await?;
     for node in ns.cluster().site.nodes() {
         wait_for(PATIENCE, &format!("the tables of {} to follow {values}", node.name()), || async {
