@@ -23,7 +23,6 @@ EMPTY_NAMES = {"utils.rs", "util.rs", "helpers.rs", "helper.rs", "common.rs", "m
 DEBUG_NAMES = re.compile(r"[A-Z_]*(TIMEOUT|DELAY|RETRY)|\w+_(time|timeout|deadline|duration|period)|wait|delay|silent|limit|text|filter|shown")
 DEBUG_FILES = {
     "crates/bfd-proto/src/config.rs": "durations without a name",
-    "crates/cli/src/explain/json.rs": "the names of variants without fields",
     "crates/cli/src/report/secrets.rs": "a file for developers",
     "crates/k8s/src/client.rs": "a duration without a name",
     "crates/layer2-proto/src/packet.rs": "an implementation of Debug",

@@ -1,6 +1,5 @@
 //! `ironlb explain`: why a Service has its addresses, or none.
 
-pub(crate) mod json;
 mod next;
 mod text;
 mod words;
@@ -11,7 +10,7 @@ use ironlb_k8s::once::{EndpointsOf, read_cluster};
 use ironlb_model::{Missing, Part, ServiceId, Snapshot};
 
 use crate::cluster::{Connection, Running};
-use crate::output::Output;
+use crate::output::print;
 
 /// Explains a decision.
 #[derive(Debug, clap::Subcommand)]
@@ -31,10 +30,6 @@ pub(crate) struct ServiceArgs {
     /// The Service's namespace; without it that of the kubeconfig's context.
     #[arg(long, short, value_name = "NAMESPACE")]
     namespace: Option<String>,
-
-    /// The output format.
-    #[arg(long, short, value_enum, default_value = "text")]
-    output: Output,
 
     #[command(flatten)]
     connection: Connection,
@@ -75,7 +70,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
         bail!("{}", nothing_to_explain(&id, &view.snapshot, &missing, &clients.server));
     };
     let page = Page { explanation: &explanation, running: &running, missing: &missing };
-    Ok(args.output.print(|| text::render(&page), || json::render(&page))?)
+    Ok(print(&text::render(&page).coloured())?)
 }
 
 fn service_id(args: &ServiceArgs, default_namespace: &str) -> anyhow::Result<ServiceId> {

@@ -74,7 +74,7 @@ mod tests {
             ("explain ", "service"),
             ("status --wait --t", "--timeout"),
             ("doctor -o ", "text json"),
-            ("explain svc web --output j", "json"),
+            ("status --wait --output j", "json"),
             ("report --file ", ""),
         ] {
             assert_eq!(candidates(&line.split(' ').collect::<Vec<_>>()).join(" "), want, "{line}");

@@ -68,7 +68,7 @@ pub use reuse::Reuse;
 pub use selection::{NotOurs, check_ours, how_to_opt_in};
 pub use taken::{buggy_in, is_buggy};
 pub use trace::{AddressSearch, EipReport, Finding, LostAddress, Sought, trace};
-pub use verdict::{ServiceVerdict, Verdict, VerdictKind, Vip};
+pub use verdict::{ServiceVerdict, Verdict, Vip};
 
 #[cfg(test)]
 mod testing;

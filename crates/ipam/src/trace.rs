@@ -101,24 +101,6 @@ pub enum Finding {
     NotAsked,
 }
 
-impl Finding {
-    /// The name in `explain -o json`.
-    #[must_use]
-    pub fn category(&self) -> &'static str {
-        match self {
-            Self::Holds(_) => "Holds",
-            Self::Gives(_) => "Gives",
-            Self::Refused(cause) => cause.reason().name(),
-            Self::AfterGiver => "AfterGiver",
-            Self::AfterOffer(_) => "AfterOffer",
-            Self::WithoutRequest => "WithoutRequest",
-            Self::RequestIsIn(_) => "RequestIsIn",
-            Self::NotOffered(_) => "NotOffered",
-            Self::NotAsked => "NotAsked",
-        }
-    }
-}
-
 struct Trace<'s> {
     id: &'s ServiceId,
     settled: BTreeMap<IpFamily, AddressSearch>,

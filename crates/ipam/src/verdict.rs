@@ -30,7 +30,8 @@ pub struct Vip {
 
 /// The kind of decision on a Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum VerdictKind {
+#[cfg(test)]
+pub(crate) enum VerdictKind {
     /// The Service is not ours, and ironlb wrote nothing on it.
     NotOurs,
     /// The Service keeps its addresses.
@@ -41,20 +42,6 @@ pub enum VerdictKind {
     Release,
     /// The Service has no address, and the reasons say why.
     Pending,
-}
-
-impl VerdictKind {
-    /// The name in metric labels and in `explain`.
-    #[must_use]
-    pub fn category(self) -> &'static str {
-        match self {
-            Self::NotOurs => "NotOurs",
-            Self::Keep => "Keep",
-            Self::Assign => "Assign",
-            Self::Release => "Release",
-            Self::Pending => "Pending",
-        }
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,7 +78,8 @@ impl Verdict {
     }
 
     #[must_use]
-    pub fn kind(&self) -> VerdictKind {
+    #[cfg(test)]
+    pub(crate) fn kind(&self) -> VerdictKind {
         match self.ours {
             Err(_) if self.no_longer_ours => VerdictKind::Release,
             Err(_) => VerdictKind::NotOurs,

@@ -351,18 +351,6 @@ fn parts_that_may_not_be_read_are_left_out() {
 }
 
 #[test]
-fn json_output() {
-    let cluster = objects(&[
-        web("", ", loadBalancerIP: 10.0.0.300", HELD),
-        default_eip("pool", "10.0.0.0/24"),
-        eip("big", "::/0", ""),
-    ]);
-    let explanation = explain(&cluster, &ServiceId::new("shop", "web")).unwrap();
-    let page = Page { explanation: &explanation, running: &running(), missing: &[] };
-    insta::assert_snapshot!(serde_json::to_string_pretty(&json::render(&page)).unwrap());
-}
-
-#[test]
 fn the_namespace_is_in_the_name_or_in_a_flag() {
     let given = |line: &str| {
         use clap::Parser;
@@ -375,7 +363,7 @@ fn the_namespace_is_in_the_name_or_in_a_flag() {
     assert_eq!(given("shop/web"), Ok("shop/web".to_owned()));
     assert_eq!(given("web"), Ok("default/web".to_owned()));
     assert_eq!(given("web -n shop"), Ok("shop/web".to_owned()));
-    assert_eq!(given("shop/web --namespace shop -o json"), Ok("shop/web".to_owned()));
+    assert_eq!(given("shop/web --namespace shop"), Ok("shop/web".to_owned()));
     assert!(given("shop/web -n other").is_err_and(|message| message.contains("not in namespace other")));
     assert!(given("shop/web/8080").is_err_and(|message| message.contains("NAMESPACE/NAME")));
 }

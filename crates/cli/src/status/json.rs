@@ -1,11 +1,10 @@
 //! The JSON output. Fields may be added and never change their meaning. A part that the user may not read is null.
 
-use ironlb_model::{Eip, Leader, Missing, Part, Snapshot};
+use ironlb_model::{Condition, Eip, Leader, Missing, Part, Snapshot};
 use serde_json::{Value, json};
 
 use super::{Lacking, Served, by_node, lans, speaker_is};
 use crate::cluster::Running;
-use crate::explain::json::{condition, missing as left_out, texts};
 
 pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Value {
     let lacks = |part| missing.iter().any(|missing| missing.part == part);
@@ -81,4 +80,21 @@ fn eip(eip: &Eip) -> Value {
 
 fn lacking((service, reason, message): &Lacking) -> Value {
     json!({"service": service, "reason": reason, "message": message})
+}
+
+fn condition(condition: &Condition) -> Value {
+    json!({
+        "type": condition.kind,
+        "status": condition.status.as_str(),
+        "reason": condition.reason,
+        "message": condition.message,
+    })
+}
+
+fn left_out(missing: &Missing) -> Value {
+    json!({"permission": missing.part.permission(), "error": missing.error, "forbidden": missing.is_forbidden})
+}
+
+fn texts<T: ToString>(things: &[T]) -> Vec<String> {
+    things.iter().map(ToString::to_string).collect()
 }

@@ -22,7 +22,9 @@ fn results(snapshot: &Snapshot, id: &str) -> Vec<String> {
             Finding::Gives(address) => format!("Gives {address}"),
             Finding::AfterOffer(offer) => format!("AfterOffer {offer:?}"),
             Finding::NotOffered(why) => format!("{why:?}"),
-            other => other.category().to_owned(),
+            Finding::Refused(cause) => cause.reason().name().to_owned(),
+            Finding::RequestIsIn(_) => "RequestIsIn".to_owned(),
+            other => format!("{other:?}"),
         };
         format!("{} {offer} {}/{} {what}", report.eip.name, report.used, report.total)
     };

@@ -64,13 +64,6 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let others = plugin.explain(&[&format!("{namespace}/others")]).await?;
     contains(&others, &["no: its spec.loadBalancerClass is example.com/other, and ironlb serves ironlb.io/ironlb"])?;
 
-    let text = plugin.explain(&[&format!("{namespace}/waits"), "-o", "json"]).await?;
-    let page: Value = serde_json::from_str(&text).with_context(|| text.clone())?;
-    let eip = page["families"][0]["eips"].as_array().and_then(|eips| eips.iter().find(|eip| eip["name"] == pool));
-    let eip = eip.with_context(|| format!("Eip {pool} is missing: {page:#}"))?;
-    ensure!(eip["finding"] == "NoFreeAddress" && eip["used"] == 1 && eip["total"] == 1, "{eip:#}");
-    ensure!(page["verdict"] == "Pending" && page["unmet"][0]["reason"] == "NoFreeAddress", "{page:#}");
-
     let missing = plugin.explain(&[&format!("{namespace}/missing")]).await;
     let error = missing.err().context("a missing Service was explained")?.to_string();
     contains(&error, &[&format!("there is no Service {namespace}/missing"), &format!("{namespace}/held")])?;
