@@ -262,6 +262,8 @@ manifests: ## write dist/ironlb.yaml for `kubectl apply -f`; IMAGE=name:tag, SET
 release-check:
 	@scripts/release.sh check
 
+# The binary links to these pages.
+release: export IRONLB_DOCS = https://github.com/$(GITHUB_REPOSITORY)/blob/v$(VERSION)/docs
 release: release-check image ## on the tag of a version: write all files of the release to dist/
 	@$(PART) 'files of the release' scripts/release.sh pack
 

@@ -32,6 +32,8 @@ jobs:
           persist-credentials: false
       - run: make toolchain
       - run: scripts/macos-plugin.sh
+        env:
+          IRONLB_DOCS: https://github.com/${{ github.repository }}/blob/${{ github.ref_name }}/docs
       - run: image/darwin-arm64/kubectl-ironlb --help
       - id: upload
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0

@@ -19,6 +19,10 @@ pub(crate) struct Kubeconfig {
     /// The context in the kubeconfig; without it the current context.
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
+
+    /// ironlb's namespace, needed only if you may not search for it. The command covers the whole cluster in any case.
+    #[arg(long, short, value_name = "NAMESPACE")]
+    namespace: Option<String>,
 }
 
 impl Kubeconfig {
@@ -35,11 +39,11 @@ pub(crate) struct Connection {
     cluster: Kubeconfig,
 
     /// Answer as if the controller had this class; without it, the class of the running controller.
-    #[arg(long, value_name = "CLASS")]
+    #[arg(long, hide = true, value_name = "CLASS")]
     load_balancer_class: Option<String>,
 
     /// Answer as if the controller had this selection; without it, the selection of the running controller.
-    #[arg(long, value_enum)]
+    #[arg(long, hide = true, value_enum)]
     service_selection: Option<Selection>,
 }
 
@@ -66,13 +70,17 @@ impl Running {
 }
 
 impl Connection {
+    pub(crate) fn namespace(&self) -> Option<&str> {
+        self.cluster.namespace.as_deref()
+    }
+
     pub(crate) async fn connect(&self) -> anyhow::Result<Clients> {
         self.cluster.connect().await
     }
 
     /// The settings given on the command line, or else those of the running controller, or else the defaults.
     pub(crate) async fn settings(&self, client: &Client) -> Running {
-        self.over(once::controller(client).await)
+        self.over(once::controller(client, self.namespace()).await)
     }
 
     fn over(&self, found: Result<Option<Controller>, Missing>) -> Running {
@@ -142,7 +150,7 @@ mod tests {
     use ironlb_model::Part;
 
     fn connection() -> Connection {
-        let cluster = Kubeconfig { kubeconfig: None, context: None };
+        let cluster = Kubeconfig { kubeconfig: None, context: None, namespace: None };
         Connection { cluster, load_balancer_class: None, service_selection: None }
     }
 

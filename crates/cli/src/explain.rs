@@ -12,24 +12,15 @@ use ironlb_model::{Missing, Part, ServiceId, Snapshot};
 use crate::cluster::{Connection, Running};
 use crate::output::print;
 
-/// Explains a decision.
-#[derive(Debug, clap::Subcommand)]
-pub(crate) enum Command {
-    /// The decision on one Service: whether ironlb serves it, the result for each Eip, its address, and which nodes announce it.
-    #[command(visible_aliases = ["svc", "services"])]
-    Service(ServiceArgs),
-}
-
-/// Which Service to explain, and how to print the answer.
 #[derive(Debug, clap::Args)]
-pub(crate) struct ServiceArgs {
-    /// The Service, as NAMESPACE/NAME, or as NAME in the namespace of --namespace.
-    #[arg(value_name = "NAMESPACE/NAME")]
-    service: String,
+#[command(mut_arg("namespace", |flag| flag.help("The Service's namespace; without it that of the kubeconfig's context")))]
+pub(crate) struct Args {
+    /// service or svc, also with the name: svc/web.
+    #[arg(value_name = "TYPE[/NAME]")]
+    kind: String,
 
-    /// The Service's namespace; without it that of the kubeconfig's context.
-    #[arg(long, short, value_name = "NAMESPACE")]
-    namespace: Option<String>,
+    /// The Service, as NAME or as NAMESPACE/NAME.
+    name: Option<String>,
 
     #[command(flatten)]
     connection: Connection,
@@ -58,8 +49,7 @@ impl Page<'_> {
     }
 }
 
-pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
-    let Command::Service(args) = command;
+pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let clients = args.connection.connect().await?;
     let client = &clients.ordinary;
     let id = service_id(&args, client.default_namespace())?;
@@ -73,19 +63,27 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<()> {
     Ok(print(&text::render(&page).coloured())?)
 }
 
-fn service_id(args: &ServiceArgs, default_namespace: &str) -> anyhow::Result<ServiceId> {
-    match (args.service.contains('/'), &args.namespace) {
-        (false, namespace) => Ok(ServiceId::new(namespace.as_deref().unwrap_or(default_namespace), &args.service)),
-        (true, namespace) => match ServiceId::parse(&args.service) {
-            Some(id) if namespace.as_ref().is_none_or(|namespace| id.namespace.as_str() == namespace) => Ok(id),
-            Some(id) => {
-                bail!("{id} is not in namespace {}: leave --namespace out", namespace.as_deref().unwrap_or_default())
-            }
-            None => {
-                bail!("\"{}\" is no Service: write NAMESPACE/NAME, or NAME with --namespace NAMESPACE", args.service)
-            }
-        },
+fn service_id(args: &Args, default_namespace: &str) -> anyhow::Result<ServiceId> {
+    let kind_and_name = match &args.name {
+        Some(name) => Some((args.kind.as_str(), name.as_str())),
+        None => args.kind.split_once('/'),
+    };
+    let Some(("service" | "services" | "svc", name)) = kind_and_name else {
+        bail!("name a Service: write svc/NAME, service NAME, or service NAMESPACE/NAME");
+    };
+    let namespace = args.connection.namespace();
+    if !name.contains('/') {
+        return Ok(ServiceId::new(namespace.unwrap_or(default_namespace), name));
     }
+    let Some(id) = ServiceId::parse(name) else {
+        bail!("\"{name}\" is no Service: write NAMESPACE/NAME, or NAME with --namespace NAMESPACE");
+    };
+    if let Some(namespace) = namespace
+        && id.namespace.as_str() != namespace
+    {
+        bail!("{id} is not in namespace {namespace}: leave --namespace out");
+    }
+    Ok(id)
 }
 
 /// Why the Service cannot be explained. Names similar Services, if there are some.

@@ -11,10 +11,13 @@ use crate::{COMMIT, runtime};
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
     /// Assign addresses to Services (the Deployment ironlb-controller).
+    #[command(hide = true)]
     Controller(ironlb_controller::Args),
     /// Announce addresses from this node (the DaemonSet ironlb-speaker).
+    #[command(hide = true)]
     Speaker(ironlb_speaker::Args),
     /// Ask an ironlb process for its state. The exit code is 0 if the answer is yes.
+    #[command(hide = true)]
     Probe {
         /// The probe: whether the process is alive, or whether it is ready.
         #[arg(value_enum)]

@@ -5,6 +5,7 @@
 mod bgp;
 mod cluster;
 mod crds;
+mod docs;
 mod doctor;
 mod explain;
 mod facts;
@@ -28,12 +29,15 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
+use crate::docs::help_footer;
+
 /// The first 12 digits of the commit, or `unknown`. From `build.rs`.
 const COMMIT: &str = env!("IRONLB_COMMIT");
 
 /// A bare-metal load balancer for Kubernetes: addresses for Services of type LoadBalancer, announced by ARP, NDP and BGP.
 #[derive(Debug, Parser)]
 #[command(name = "ironlb", version = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("IRONLB_COMMIT"), ")"))]
+#[command(after_help = help_footer(&["doctor", "explain svc/web -n shop"], "command-line.md"))]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -45,30 +49,38 @@ enum Command {
     #[command(flatten)]
     InPod(in_pods::Command),
     /// Why a Service has its addresses, or none.
-    #[command(subcommand)]
-    Explain(explain::Command),
+    #[command(after_help = help_footer(&["explain svc/web -n shop", "explain service shop/web"], "command-line.md#explain"))]
+    Explain(explain::Args),
     /// Whether ironlb works in this cluster, and which Services have no address or no announcement.
+    #[command(after_help = help_footer(&["status", "status --wait --timeout 2m"], "command-line.md#status"))]
     Status(status::Args),
     /// List problems and how to fix them, and connect to each announced address. The exit code is 1 for an error, and 3 if a check has no result.
+    #[command(after_help = help_footer(&["doctor", "doctor --no-connect -o json"], "command-line.md#doctor"))]
     Doctor(doctor::Args),
     /// The BGP sessions: one line for each node and peer.
+    #[command(after_help = help_footer(&["bgp", "bgp -o json"], "command-line.md#bgp"))]
     Bgp(bgp::Args),
     /// Write one archive for a bug report, without secrets.
+    #[command(after_help = help_footer(&["report", "report --file report.tar.gz"], "command-line.md#report"))]
     Report(report::Args),
     /// Convert the configuration of another load balancer, and check the migration.
     #[command(subcommand)]
     Migrate(migrate::Command),
     /// Print the script that completes commands and flags in a shell.
+    #[command(after_help = help_footer(&["completion bash"], "command-line.md#install-the-binary"))]
     Completion {
         /// The shell.
         #[arg(value_enum)]
         shell: clap_complete::Shell,
     },
     /// Move addresses in Layer 2 so that all nodes answer for about the same number.
+    #[command(after_help = help_footer(&["rebalance", "rebalance --yes"], "layer2.md"))]
     Rebalance(rebalance::Args),
     /// The custom resource definitions.
     #[command(subcommand)]
     Crds(crds::Command),
+    /// Print the version of this binary.
+    Version,
 }
 
 fn main() -> ExitCode {
@@ -82,7 +94,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
     let done = match command {
         #[cfg(target_os = "linux")]
         Command::InPod(command) => in_pods::run(command),
-        Command::Explain(command) => runtime()?.block_on(explain::run(command)),
+        Command::Explain(args) => runtime()?.block_on(explain::run(args)),
         Command::Status(args) => return runtime()?.block_on(status::run(args)),
         Command::Doctor(args) => return runtime()?.block_on(doctor::run(args)),
         Command::Bgp(args) => runtime()?.block_on(bgp::run(args)),
@@ -94,6 +106,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             Ok(output::print(&String::from_utf8(script)?)?)
         }
         Command::Rebalance(args) => runtime()?.block_on(rebalance::run(args)),
+        Command::Version => Ok(output::print(&Cli::command().render_version())?),
         Command::Crds(command) => runtime()?.block_on(crds::run(command)),
     };
     done.map(|()| ExitCode::SUCCESS)
@@ -111,6 +124,13 @@ mod tests {
     #[test]
     fn commands_are_valid() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn habits_from_kubectl_work() {
+        for line in ["ironlb version", "ironlb doctor -n ironlb-system", "ironlb bgp -n ironlb-system"] {
+            assert!(Cli::try_parse_from(line.split(' ')).is_ok(), "{line}");
+        }
     }
 
     #[test]

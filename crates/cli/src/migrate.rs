@@ -16,6 +16,7 @@ use kube::Client;
 use serde_json::Value;
 
 use crate::cluster::Connection;
+use crate::docs::help_footer;
 use crate::facts::Facts;
 use crate::output::{Screen, Tone, escaped, print};
 use crate::table::Table;
@@ -29,10 +30,12 @@ const DIFFERS: u8 = 3;
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
     /// Write the chart's values and ironlb's objects for a MetalLB. The exit code is 3 if something is lost.
+    #[command(after_help = help_footer(&["migrate metallb", "migrate metallb -f pools.yaml --output-dir moved", "migrate metallb --check"], "migration-from-metallb.md"))]
     Metallb(Args),
 }
 
 #[derive(Debug, clap::Args)]
+#[command(mut_arg("namespace", |flag| flag.help("MetalLB's namespace; without it that of its speakers, or the only one in the files")))]
 pub(crate) struct Args {
     /// Read rendered YAML from this file or directory instead of the cluster; - is standard input. May be given several times.
     #[arg(long, short, value_name = "FILE|DIRECTORY", conflicts_with = "check")]
@@ -50,10 +53,6 @@ pub(crate) struct Args {
     #[arg(long)]
     check: bool,
 
-    /// MetalLB's namespace; without it that of its speakers, or the only one in the files.
-    #[arg(long, short, value_name = "NAMESPACE")]
-    namespace: Option<String>,
-
     #[command(flatten)]
     connection: Connection,
 }
@@ -62,7 +61,7 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
     if !args.filename.is_empty() || args.values.is_some() {
         let (notes, values) = (Notes::default(), args.values.as_deref().map(input::file).transpose()?);
         let mut objects = documents::objects(&input::files(&args.filename, &notes)?, values.as_ref(), &notes);
-        if let Some(namespace) = &args.namespace {
+        if let Some(namespace) = args.connection.namespace() {
             objects = documents::of_namespace(objects, namespace, &notes);
         }
         return write(&valid(convert(&objects, None, &notes))?, None, &args.output_dir);
@@ -99,7 +98,7 @@ async fn convert_cluster(args: &Args, client: &Client, speakers: &[Value], facts
         namespaces: namespaces.iter().map(|(name, namespace)| (name.to_string(), namespace.labels.clone())).collect(),
         services: facts.has(&[Part::Services]).then(|| services.values().cloned().collect()),
     };
-    let (notes, values) = (Notes::default(), input::objects(client, speakers, args.namespace.as_deref()).await?);
+    let (notes, values) = (Notes::default(), input::objects(client, speakers, args.connection.namespace()).await?);
     valid(convert(&documents::objects_of_cluster(&values, &notes), Some(&cluster), &notes))
 }
 

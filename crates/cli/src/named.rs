@@ -228,7 +228,7 @@ fn flags_exist() -> Result<()> {
 #[test]
 fn commands_exist() -> Result<()> {
     let ironlb = Cli::command();
-    all_exist("`kubectl ironlb explain pod x`", |line| {
+    all_exist("`kubectl ironlb migrate pod x`", |line| {
         // Checks only text that is marked as code: in a sentence, a verb follows "ironlb".
         let unknown = spans(line).flat_map(commands).filter(|command| {
             let Some(arguments) = command.trim_start_matches("kubectl ").strip_prefix("ironlb ") else { return false };

@@ -9,6 +9,7 @@ use ironlb_diagnose::needs_escape;
 use ironlb_model::Severity;
 use serde_json::Value;
 
+use crate::docs::with_links;
 use crate::table::Table;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -79,7 +80,7 @@ pub(crate) struct Screen {
 
 impl Screen {
     pub(crate) fn line(&mut self, tone: Tone, text: &str) {
-        self.lines.push((tone, escaped(text)));
+        self.lines.push((tone, escaped(&with_links(text))));
     }
 
     /// Begins a paragraph with this line.

@@ -1,4 +1,4 @@
-//! The binary as a plugin of kubectl. Under the name `kubectl-ironlb`, its help shows only the commands for users.
+//! The binary as a plugin of kubectl. Under the name `kubectl-ironlb`, its help shows `kubectl ironlb` as the command.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -6,9 +6,6 @@ use std::path::Path;
 use clap::{Arg, CommandFactory, FromArgMatches, Parser};
 
 use crate::{Cli, Command};
-
-/// The commands that run in the pods of ironlb.
-const IN_PODS: [&str; 3] = ["controller", "speaker", "probe"];
 
 /// kubectl starts the program with this name to complete the arguments of the plugin.
 const COMPLETER: &str = "kubectl_complete-ironlb";
@@ -35,11 +32,7 @@ fn is_plugin(name: &OsStr) -> bool {
 }
 
 fn command() -> clap::Command {
-    Cli::command().name("kubectl-ironlb").bin_name("kubectl ironlb").mut_subcommands(hide_if_for_pods)
-}
-
-fn hide_if_for_pods(command: clap::Command) -> clap::Command {
-    if IN_PODS.contains(&command.get_name()) { command.hide(true) } else { command }
+    Cli::command().name("kubectl-ironlb").bin_name("kubectl ironlb")
 }
 
 /// The commands, flags or values that complete the last word.
@@ -54,7 +47,9 @@ fn candidates(words: &[&str]) -> Vec<String> {
     };
     let mut all: Vec<String> = match command.get_arguments().find(is_before) {
         Some(flag) => flag.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect(),
-        None if last.starts_with('-') => command.get_arguments().filter_map(long).collect(),
+        None if last.starts_with('-') => {
+            command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(long).collect()
+        }
         None => {
             command.get_subcommands().filter(|one| !one.is_hide_set()).map(|one| one.get_name().to_owned()).collect()
         }
@@ -71,7 +66,8 @@ mod tests {
     fn commands_flags_and_values_are_completed() {
         for (line, want) in [
             ("s", "status"),
-            ("explain ", "service"),
+            ("migrate ", "metallb"),
+            ("doctor --s", ""),
             ("status --wait --t", "--timeout"),
             ("doctor -o ", "text json"),
             ("status --wait --output j", "json"),

@@ -32,7 +32,7 @@ const PARALLEL_LOGS: usize = 8;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     /// The archive to create, or - for standard output; without it ironlb-report-TIME.tar.gz.
-    #[arg(long, short, value_name = "PATH")]
+    #[arg(long, value_name = "PATH")]
     file: Option<PathBuf>,
 
     #[command(flatten)]

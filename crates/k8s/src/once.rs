@@ -160,14 +160,15 @@ async fn read_requested(
 ///
 /// Without the permission to do so, it looks in the default namespace, and then in the user's own. In a pod of the controller, this is
 /// ironlb's namespace.
-pub async fn controller(client: &Client) -> Result<Option<Controller>, Missing> {
+pub async fn controller(client: &Client, given_namespace: Option<&str>) -> Result<Option<Controller>, Missing> {
     let get = async |namespace: &str| {
         answered(Api::<Deployment>::namespaced(client.clone(), namespace).get_opt(CONTROLLER)).await
     };
     let found = async {
         match get(&controller_namespace(client).await?).await {
             Err(refused @ WatchError::Refused { code: 403, .. }) => {
-                get(client.default_namespace()).await.ok().flatten().map(Some).ok_or(refused)
+                let namespace = given_namespace.unwrap_or(client.default_namespace());
+                get(namespace).await.ok().flatten().map(Some).ok_or(refused)
             }
             found => found,
         }

@@ -354,18 +354,23 @@ fn parts_that_may_not_be_read_are_left_out() {
 fn the_namespace_is_in_the_name_or_in_a_flag() {
     let given = |line: &str| {
         use clap::Parser;
-        let line = format!("ironlb explain service {line}");
-        let crate::Command::Explain(Command::Service(args)) = crate::Cli::parse_from(line.split(' ')).command else {
+        let line = format!("ironlb explain {line}");
+        let crate::Command::Explain(args) = crate::Cli::parse_from(line.split(' ')).command else {
             panic!("{line} is another command");
         };
         service_id(&args, "default").map(|id| id.to_string()).map_err(|error| error.to_string())
     };
-    assert_eq!(given("shop/web"), Ok("shop/web".to_owned()));
-    assert_eq!(given("web"), Ok("default/web".to_owned()));
-    assert_eq!(given("web -n shop"), Ok("shop/web".to_owned()));
-    assert_eq!(given("shop/web --namespace shop"), Ok("shop/web".to_owned()));
-    assert!(given("shop/web -n other").is_err_and(|message| message.contains("not in namespace other")));
-    assert!(given("shop/web/8080").is_err_and(|message| message.contains("NAMESPACE/NAME")));
+    assert_eq!(given("service shop/web"), Ok("shop/web".to_owned()));
+    assert_eq!(given("svc/web"), Ok("default/web".to_owned()));
+    assert_eq!(given("-n shop service/web"), Ok("shop/web".to_owned()));
+    for line in ["pod/web", "pod web", "svc", "svc/web other"] {
+        assert!(given(line).is_err_and(|message| message.contains("svc/NAME")), "{line}");
+    }
+    assert_eq!(given("service web"), Ok("default/web".to_owned()));
+    assert_eq!(given("service web -n shop"), Ok("shop/web".to_owned()));
+    assert_eq!(given("service shop/web --namespace shop"), Ok("shop/web".to_owned()));
+    assert!(given("service shop/web -n other").is_err_and(|message| message.contains("not in namespace other")));
+    assert!(given("service shop/web/8080").is_err_and(|message| message.contains("NAMESPACE/NAME")));
 }
 
 #[test]

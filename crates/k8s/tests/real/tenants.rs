@@ -71,7 +71,7 @@ async fn objects_of_a_tenant_are_no_sign_of_a_load_balancer() -> Result<()> {
     for snapshot in all_snapshots(&server, "with-tenants").await? {
         assert_eq!((snapshot.openelb, snapshot.late_openelb, snapshot.other_load_balancers), (vec![], vec![], vec![]));
     }
-    assert!(once::controller(&server.clients().await?.ordinary).await.is_ok_and(|found| found.is_none()));
+    assert!(once::controller(&server.clients().await?.ordinary, None).await.is_ok_and(|found| found.is_none()));
 
     // The tenant's objects do not hide the real ones of the same name.
     apply(&server, &workload("DaemonSet", "with-tenants", "speaker"))?;
@@ -79,7 +79,7 @@ async fn objects_of_a_tenant_are_no_sign_of_a_load_balancer() -> Result<()> {
     assert_eq!(found.iter().map(|other| other.object.as_str()).collect::<Vec<_>>(), ["DaemonSet with-tenants/speaker"]);
     apply(&server, &workload("Deployment", "with-tenants", "ironlb-controller"))?;
     server.apply_chart("with-tenants", &["templates/controller-rbac.yaml"])?;
-    let controller = once::controller(&server.clients().await?.ordinary).await.map_err(|e| anyhow!(e.error))?;
+    let controller = once::controller(&server.clients().await?.ordinary, None).await.map_err(|e| anyhow!(e.error))?;
     assert_eq!(controller.context("a controller")?.deployment, "with-tenants/ironlb-controller");
     Ok(())
 }

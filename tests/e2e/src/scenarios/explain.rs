@@ -59,7 +59,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
             "endpoints: 0 of 0 ready",
         ],
     )?;
-    let waits = plugin.explain(&["waits", "--namespace", namespace]).await?;
+    let waits = plugin.call(&["explain", "svc/waits", "--namespace", namespace]).await?;
     contains(&waits, &["it gets none: NoFreeAddress", &format!("1 of 1 in use in Eip {pool}"), "named", "1/1"])?;
     let others = plugin.explain(&[&format!("{namespace}/others")]).await?;
     contains(&others, &["no: its spec.loadBalancerClass is example.com/other, and ironlb serves ironlb.io/ironlb"])?;
@@ -89,7 +89,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 /// Checks the overview: the leader, the speakers and the waiting Services.
 async fn status(ns: &TestNamespace<'_>, plugin: &Plugin<'_>, viewer: &str) -> Result<()> {
     let (namespace, pool) = (ns.name(), ns.name());
-    let output = plugin.call(&["status"]).await?;
+    let output = plugin.call(&["status", "-n", release::NAMESPACE]).await?;
     contains(
         &output,
         &["Deployment ironlb-system/ironlb-controller: 2 of 2 replicas ready; ironlb-controller-", " is the leader"],
