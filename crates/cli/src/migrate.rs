@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow, bail};
 use ironlb_diagnose::counted;
 use ironlb_migrate::check::{self, Record, Row, joined, suppose};
 use ironlb_migrate::render::{self, HEADER};
-use ironlb_migrate::{Cluster, Converted, Level, Note, Notes, convert, documents};
+use ironlb_migrate::{Cluster, Converted, Level, Note, Notes, convert, documents, how_to_find_pools};
 use ironlb_model::{Part, Settings, Severity, Snapshot};
 use kube::Client;
 use serde_json::Value;
@@ -64,7 +64,8 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
         if let Some(namespace) = args.connection.namespace() {
             objects = documents::of_namespace(objects, namespace, &notes);
         }
-        return write(&valid(convert(&objects, None, &notes))?, None, &args.output_dir);
+        let directories: Vec<&Path> = args.filename.iter().map(PathBuf::as_path).filter(|path| path.is_dir()).collect();
+        return write(&valid(convert(&objects, None, &notes), &directories)?, None, &args.output_dir);
     }
     let clients = args.connection.connect().await?;
     let client = clients.ordinary.clone();
@@ -99,11 +100,11 @@ async fn convert_cluster(args: &Args, client: &Client, speakers: &[Value], facts
         services: facts.has(&[Part::Services]).then(|| services.values().cloned().collect()),
     };
     let (notes, values) = (Notes::default(), input::objects(client, speakers, args.connection.namespace()).await?);
-    valid(convert(&documents::objects_of_cluster(&values, &notes), Some(&cluster), &notes))
+    valid(convert(&documents::objects_of_cluster(&values, &notes), Some(&cluster), &notes), &[])
 }
 
 /// Prints the errors of a conversion, and fails if there is one.
-fn valid(converted: Converted) -> anyhow::Result<Converted> {
+fn valid(converted: Converted, directories: &[&Path]) -> anyhow::Result<Converted> {
     let errors = converted.notes.iter().filter(|note| note.level == Level::Error).count();
     if errors == 0 {
         return Ok(converted);
@@ -114,6 +115,9 @@ fn valid(converted: Converted) -> anyhow::Result<Converted> {
             || converted.objects.is_empty() && (note.level == Level::Loss || note.place.is_some())
     };
     converted.notes.iter().filter(is_shown).for_each(|note| eprintln!("{}", escaped(&note.to_string())));
+    if let Some(advice) = how_to_find_pools(&converted, directories) {
+        eprintln!("{advice}");
+    }
     bail!("{}; nothing was written", counted(errors, "error"))
 }
 

@@ -15,6 +15,8 @@ use crate::pools::{self, Aliases, Bgp, Cluster, Layer2, Pool, name, unless_empty
 
 pub const USUAL_NAMESPACE: &str = "metallb-system";
 
+pub(crate) const NO_POOL: &str = "found no address pool of MetalLB";
+
 /// The kinds that describe the installation, or that only report.
 const OTHER_KINDS: [&str; 6] =
     [VALUES, "MetalLB", "DaemonSet", "ServiceL2Status", "ServiceBGPStatus", "ConfigurationState"];
@@ -59,7 +61,7 @@ pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> 
 
     let remark = |text: &str| notes.add(Level::Remark, None, text.to_owned());
     if pools.is_empty() && notes.sorted().iter().all(|note| note.level != Level::Error) {
-        notes.add(Level::Error, None, "found no address pool of MetalLB".to_owned());
+        notes.add(Level::Error, None, NO_POOL.to_owned());
     }
     if cluster.is_none_or(|cluster| cluster.services.is_none()) {
         remark(

@@ -20,3 +20,4 @@ pub use field::{Level, Note, Notes, Object, Place};
 pub use installation::{is_running_controller, is_speaker};
 pub use peers::Password;
 pub use pools::Cluster;
+pub use shell::how_to_find_pools;

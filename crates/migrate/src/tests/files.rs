@@ -182,3 +182,13 @@ fn objects_of_two_namespaces_are_not_mixed() {
     let chosen = convert(&documents::of_namespace(objects(&[("a.yaml", &text)], &notes), "lb", &notes), None, &notes);
     assert_eq!((chosen.objects.len(), chosen.namespace.as_str()), (1, "lb"));
 }
+
+#[test]
+fn directory_without_a_pool_gets_the_next_command() {
+    let directories = [std::path::Path::new("my repo")];
+    let advice = crate::how_to_find_pools(&of_files(&[("a.yaml", "kind: Service")], None), &directories).unwrap();
+    assert!(advice.contains("address-pools' 'my repo'\n"), "{advice}");
+    for file in [("a.yaml", LONG), ("kustomization.yaml", "resources: []")] {
+        assert_eq!(crate::how_to_find_pools(&of_files(&[file], None), &directories), None, "{file:?}");
+    }
+}
