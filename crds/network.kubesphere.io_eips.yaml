@@ -285,11 +285,6 @@ spec:
                       x-kubernetes-map-type: atomic
                   type: object
                 type: array
-              reuseDelay:
-                description: |-
-                  How long no other Service gets a released address, such as `5m` or `1h30m`. The Service that had the address gets it back at once.
-                  Default: no delay.
-                type: string
               serviceSelector:
                 description: Services with these labels get an address of this Eip if they name no Eip.
                 properties:
@@ -706,11 +701,6 @@ spec:
                       x-kubernetes-map-type: atomic
                   type: object
                 type: array
-              reuseDelay:
-                description: |-
-                  How long no other Service gets a released address, such as `5m` or `1h30m`. The Service that had the address gets it back at once.
-                  Default: no delay.
-                type: string
               serviceSelector:
                 description: Services with these labels get an address of this Eip if they name no Eip.
                 properties:

@@ -1,5 +1,4 @@
-# A pool with addresses for certain Services, a quota for each namespace, and a delay before another Service gets a released
-# address.
+# A pool with addresses for certain Services, and a quota for each namespace.
 apiVersion: network.kubesphere.io/v1alpha2
 kind: Eip
 metadata:
@@ -19,4 +18,3 @@ spec:
           tier: edge
   quota:
     addressesPerNamespace: 3
-  reuseDelay: 5m

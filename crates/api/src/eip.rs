@@ -97,10 +97,6 @@ pub struct EipSpec {
     /// How many addresses a namespace may hold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,
-    /// How long no other Service gets a released address, such as `5m` or `1h30m`. The Service that had the address gets it back at once.
-    /// Default: no delay.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub reuse_delay: Option<String>,
     /// Settings for `layer2` and `vip`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub layer2: Option<EipLayer2>,

@@ -27,7 +27,7 @@ pub(crate) static CLUSTER: &[Metric<Overview>] = &[
     Metric::gauge(
         "ironlb_eip_addresses_free",
         &["eip", "family"],
-        "Addresses that are neither used nor reserved. This includes addresses in a conflict or in `spec.reuseDelay`.",
+        "Addresses that are neither used nor reserved. This includes addresses in a conflict.",
         |all, series| of_families(all, series, |one| real(one.free)),
     ),
     Metric::gauge(

@@ -66,7 +66,7 @@ pub fn explain(snapshot: &Snapshot, id: &ServiceId) -> Option<Explanation> {
     let vips = verdict.vips.iter().map(|vip| vip_report(vip, snapshot, &service, &announcers, &overlay)).collect();
     // While OpenELB runs, ironlb only observes.
     let is_served = is_ours && snapshot.openelb.is_empty();
-    let conditions = is_served.then(|| current_conditions(&service, &verdict, snapshot, &announcers));
+    let conditions = is_served.then(|| current_conditions(&service, &verdict, &announcers));
     let is_of_interest = |issue: &&Issue| match &issue.object {
         ObjectRef::Service(of) => of == id,
         ObjectRef::Eip(_) => is_ours,

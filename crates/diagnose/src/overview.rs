@@ -92,7 +92,7 @@ pub fn overview(snapshot: &Snapshot, plan: &Plan, overlay: &Overlay, unreadable:
         let (is_assigned, reason) = if held().count() == verdict.vips.len() {
             (verdict.is_assigned(service), verdict.reason())
         } else {
-            (false, Reason::named(&current_conditions(service, verdict, snapshot, &announcers).0.reason))
+            (false, Reason::named(&current_conditions(service, verdict, &announcers).0.reason))
         };
         let counts = if is_assigned { &mut all.assigned } else { &mut all.waiting };
         *counts.entry((service.id.namespace.clone(), reason)).or_default() += 1;

@@ -55,7 +55,7 @@ pub fn service_states(snapshot: &Snapshot, missing: &[Missing]) -> Vec<ServiceSt
         let (service, verdict) = (entry.service, entry.verdict);
         let shown = |kind| service.condition(kind).cloned();
         let (assigned, announced) = if is_complete {
-            current_conditions(&service, &verdict, snapshot, &announcers)
+            current_conditions(&service, &verdict, &announcers)
         } else {
             (shown(ADDRESS_ASSIGNED).unwrap_or_else(not_written), shown(ANNOUNCED))
         };
@@ -68,19 +68,12 @@ pub fn service_states(snapshot: &Snapshot, missing: &[Missing]) -> Vec<ServiceSt
 pub(crate) fn current_conditions(
     service: &Service,
     verdict: &Verdict,
-    snapshot: &Snapshot,
     announcers: &Announcers<'_>,
 ) -> (Condition, Option<Condition>) {
     if verdict.vips.iter().all(|vip| !vip.is_new) {
         return service_conditions(service, verdict, announcers);
     }
-    // Only the leader knows which addresses wait for the end of a `reuseDelay`.
-    let mut eips = verdict.vips.iter().filter_map(|vip| snapshot.eips.get(vip.eip.as_ref()?));
-    let may_wait = eips.any(|eip| !eip.reuse_delay.is_zero());
-    let waits = [Reason::AddressReserved, Reason::NoFreeAddress, Reason::QuotaExceeded];
-    let shown =
-        service.condition(ADDRESS_ASSIGNED).filter(|shown| may_wait && waits.contains(&Reason::named(&shown.reason)));
-    (shown.cloned().unwrap_or_else(not_written), None)
+    (not_written(), None)
 }
 
 fn not_written() -> Condition {

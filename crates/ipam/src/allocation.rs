@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{EipIndex, IpFamily, NodeName, Reason, Service, ServiceId, Snapshot};
+use ironlb_model::{EipIndex, IpFamily, NodeName, Reason, Service, Snapshot};
 
 use crate::allocatable::{AllocatablePools, most_first};
-use crate::cause::{Cause, OtherService};
+use crate::cause::Cause;
 use crate::keep::{Need, Pass};
 use crate::overlay::{AddressConflict, Overlay};
 use crate::precedence::Precedence;
@@ -53,8 +53,6 @@ pub(crate) struct Allocation<'a> {
     pub(crate) quotas: Quotas<'a>,
     pub(crate) taken: Taken<'a>,
     pub(crate) cursor: FreeCursor,
-    /// [`Overlay::released`] by the Service that released the addresses, in ascending order.
-    pub(crate) released_by: BTreeMap<&'a ServiceId, Vec<IpAddr>>,
     /// For each full Eip: whether a conflict blocks an address, and the nodes whose reports block addresses. Computed once.
     pub(crate) reporters: BTreeMap<(EipIndex, IpFamily), (bool, Vec<NodeName>)>,
 }
@@ -103,7 +101,7 @@ impl<'a> Allocation<'a> {
         Ok((address, eip))
     }
 
-    /// Error if the address is reserved for another Service, waits for the end of a `reuseDelay`, or exceeds the quota of the namespace.
+    /// Error if the address is reserved for another Service, or exceeds the quota of the namespace.
     pub(crate) fn check_address(
         &self,
         service: &Service,
@@ -114,12 +112,6 @@ impl<'a> Allocation<'a> {
         let given = self.pools.eip(eip);
         if let Some(entry) = self.reserved.against(address, service) {
             return Err(Cause::Reserved { address, eip: given.name.clone(), index: entry.reservation.index });
-        }
-        if let Some(by) = self.overlay.released.get(&address).filter(|released| !released.by.contains(&service.id))
-            && let Some(by) = by.by.first()
-        {
-            let (eip, by, delay) = (given.name.clone(), OtherService::new(by.clone(), service), given.reuse_delay);
-            return Err(Cause::ReuseDelayed { address, eip, by, delay });
         }
         // A reservation overrides the quota, because the administrator made it for certain Services.
         if self.reserved.of(address).is_some() {
@@ -181,24 +173,6 @@ impl<'a> Allocation<'a> {
         })
     }
 
-    /// An address of the sharing key, or else the lowest address that a Service of this name released a short time ago, if its Eip still
-    /// serves the Service.
-    pub(crate) fn allocate_released(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
-        if let Some(shared) = self.allocate_shared(service, need) {
-            return Some(shared);
-        }
-        let mut own = self.released_by.get(&service.id)?.iter();
-        let address = own.find(|address| IpFamily::of(**address) == need.family && self.taken.is_free(**address))?;
-        let candidates = self.precedence.candidates(service, need.family).ok()?;
-        let eip = self.precedence.for_remembered(service, *address, &self.taken)?;
-        if !candidates.contains(&eip) {
-            return None;
-        }
-        self.check_conflict(*address, eip).ok()?;
-        self.check_address(service, *address, eip, &need.replaces).ok()?;
-        Some(Ok((*address, eip)))
-    }
-
     /// An address of the sharing key, or else the lowest free address of the first Eip with room. The key has no pass of its own, because
     /// its first Service may get its address in this pass.
     pub(crate) fn allocate_any(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
@@ -250,7 +224,6 @@ impl<'a> Allocation<'a> {
                 used,
                 total,
                 reserved: self.pools.pool(eip).size_of(family).saturating_sub(pool.size_of(family)),
-                reuse_delayed: !given.reuse_delay.is_zero(),
                 in_conflict: *in_conflict,
                 reporters: reporters.clone(),
             }
@@ -269,13 +242,12 @@ impl<'a> Allocation<'a> {
 fn both(before: Cause, next: Cause) -> Cause {
     match (before, next) {
         (
-            Cause::EipFull { mut eips, used, total, reserved, reuse_delayed, in_conflict, mut reporters },
+            Cause::EipFull { mut eips, used, total, reserved, in_conflict, mut reporters },
             Cause::EipFull {
                 eips: more,
                 used: also,
                 total: of,
                 reserved: further,
-                reuse_delayed: delayed_too,
                 in_conflict: in_conflict_too,
                 reporters: mut other_reporters,
             },
@@ -288,7 +260,6 @@ fn both(before: Cause, next: Cause) -> Cause {
                 used: used.saturating_add(also),
                 total: total.saturating_add(of),
                 reserved: reserved.saturating_add(further),
-                reuse_delayed: reuse_delayed || delayed_too,
                 in_conflict: in_conflict || in_conflict_too,
                 reporters,
             }

@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
 use ironlb_model::{
@@ -60,20 +59,12 @@ pub enum Cause {
     EipInOverlap { eip: EipName, first: EipName },
     /// Every address of the Eips that were tried, in this order, is in use.
     ///
-    /// `used` and `total` count the addresses without a reservation. An address that must wait for the end of `reuseDelay` counts as used.
+    /// `used` and `total` count the addresses without a reservation.
     /// `reserved` counts the reserved addresses, held or not. The numbers change only with the Eips: thousands of Services may wait, and
     /// each Service gets an Event when the message changes. `reporters` are nodes whose Speakers report addresses of the Eips as used.
-    EipFull {
-        eips: Vec<EipName>,
-        used: u128,
-        total: u128,
-        reserved: u128,
-        reuse_delayed: bool,
-        in_conflict: bool,
-        reporters: Vec<NodeName>,
-    },
-    /// The namespace has as many addresses of the Eip as `spec.quota` allows. With `reuse_delayed`, released addresses count too.
-    QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64, reuse_delayed: bool },
+    EipFull { eips: Vec<EipName>, used: u128, total: u128, reserved: u128, in_conflict: bool, reporters: Vec<NodeName> },
+    /// The namespace has as many addresses of the Eip as `spec.quota` allows.
+    QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64 },
     /// The Eip has no address of this family.
     WrongFamily { eip: EipName, family: IpFamily },
     /// The Service requests this text, which is not an address.
@@ -92,8 +83,6 @@ pub enum Cause {
     RequestInOverlap { address: IpAddr, eip: EipName, first: EipName },
     /// The requested address is reserved for other Services by the entry `index` of the Eip's `spec.reservations`.
     Reserved { address: IpAddr, eip: EipName, index: usize },
-    /// Another Service released the requested address, and `spec.reuseDelay` is not over.
-    ReuseDelayed { address: IpAddr, eip: EipName, by: OtherService, delay: Duration },
     /// A host outside the cluster uses the requested address.
     InConflict { address: IpAddr, eip: EipName, mac: MacAddr, node: NodeName },
     /// Another Service holds the requested address and uses the same port. `port` is none where ironlb does not serve the other Service.
@@ -167,7 +156,7 @@ impl Cause {
                 Reason::RequestedAddressNotInEip
             }
             Self::AddressInUse { .. } | Self::HeldInUse { .. } => Reason::AddressInUse,
-            Self::Reserved { .. } | Self::ReuseDelayed { .. } => Reason::AddressReserved,
+            Self::Reserved { .. } => Reason::AddressReserved,
             Self::InConflict { .. } => Reason::AddressConflict,
             Self::RequestTaken { .. }
             | Self::SharingForbidden { .. }
@@ -220,8 +209,7 @@ impl Cause {
     #[must_use]
     pub fn unnamed(&self) -> Option<&ServiceId> {
         match self {
-            Self::ReuseDelayed { by: other, .. }
-            | Self::RequestTaken { by: other, .. }
+            Self::RequestTaken { by: other, .. }
             | Self::SharingForbidden { by: other, .. }
             | Self::SharingNotRequested { by: other, .. }
             | Self::SharingWouldMoveOwner { by: other, .. }
@@ -230,16 +218,6 @@ impl Cause {
             | Self::SharedClash { with: other, .. }
             | Self::SharedByOlderRule { with: other, .. } => Some(&other.id).filter(|_| !other.is_named),
             _ => None,
-        }
-    }
-
-    /// True if the reason can disappear when a `reuseDelay` ends.
-    pub(crate) fn may_end_with_reuse_delay(&self) -> bool {
-        match self {
-            Self::ReuseDelayed { .. } => true,
-            Self::EipFull { reuse_delayed, .. } | Self::QuotaExceeded { reuse_delayed, .. } => *reuse_delayed,
-            Self::SecondFamilyMissing { because, .. } => because.may_end_with_reuse_delay(),
-            _ => false,
         }
     }
 
@@ -299,12 +277,9 @@ impl fmt::Display for Cause {
                 f,
                 "every address of Eip {eip} is also in the older Eip {first}; remove the addresses from one of the two"
             ),
-            Self::EipFull { eips, used, total, reserved, reuse_delayed, in_conflict, reporters } => {
+            Self::EipFull { eips, used, total, reserved, in_conflict, reporters } => {
                 let names: Vec<&str> = eips.iter().map(EipName::as_str).collect();
                 write!(f, "no free address: {used} of {total} in use in Eip {}", names.join(", "))?;
-                if *reuse_delayed {
-                    f.write_str(" or released a short time ago (spec.reuseDelay)")?;
-                }
                 if *in_conflict {
                     f.write_str(" or used by a host outside the cluster (condition AddressConflict)")?;
                 }
@@ -317,12 +292,11 @@ impl fmt::Display for Cause {
                 }
                 f.write_str("; enlarge spec.address, or delete a Service that has one of the addresses")
             }
-            Self::QuotaExceeded { eip, namespace, used, limit, reuse_delayed } => write!(
+            Self::QuotaExceeded { eip, namespace, used, limit } => write!(
                 f,
-                "namespace {namespace} has {used} {} of Eip {eip}{}, and the Eip allows {limit}; delete a Service, share an \
+                "namespace {namespace} has {used} {} of Eip {eip}, and the Eip allows {limit}; delete a Service, share an \
                  address, or raise spec.quota.addressesPerNamespace of the Eip",
                 if *used == 1 { "address" } else { "addresses" },
-                if *reuse_delayed { ", counting those that it released a short time ago (spec.reuseDelay)" } else { "" }
             ),
             Self::WrongFamily { eip, family } => write!(
                 f,
@@ -366,17 +340,6 @@ impl fmt::Display for Cause {
                 f,
                 "the requested address {address} is reserved for other Services in Eip {eip} (spec.reservations[{index}]); request \
                  another address"
-            ),
-            Self::ReuseDelayed { address, eip, by, delay } if *delay == Duration::MAX => write!(
-                f,
-                "{by} released the requested address {address}, and spec.reuseDelay of Eip {eip} has an error; correct it, or \
-                 request another address"
-            ),
-            Self::ReuseDelayed { address, eip, by, delay } => write!(
-                f,
-                "{by} released the requested address {address}, and Eip {eip} blocks it for {} s (spec.reuseDelay); this Service \
-                 gets the address afterwards",
-                delay.as_secs()
             ),
             Self::InConflict { address, eip, mac, node } => write!(
                 f,

@@ -32,8 +32,6 @@ pub(crate) enum Pass {
     Remembered,
     /// An address that is reserved for the Service.
     Reserved,
-    /// An address that a Service of this name released a short time ago.
-    Released,
     Any,
 }
 

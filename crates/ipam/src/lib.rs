@@ -12,15 +12,15 @@
 //! 3. Requested addresses come next: by annotation or by `loadBalancerIP`. The oldest Service comes first, then the name decides. A Service
 //!    shares an address with its holders if all of them request it, the Eip allows it, the ports differ, and no announcement changes.
 //! 4. Then the addresses that Services held before their status was lost. If no Eip has such an address, the Service waits for five minutes.
-//! 5. Then reserved addresses, and those that a Service of the same name released a short time ago.
+//! 5. Then reserved addresses.
 //! 6. Then any address: the lowest free one of the first Eip with room. The order of Eips: named by the Service, bound to it, default, of
 //!    the requested protocol (OpenELB 0.5), bound to no Service. Within each group the priority decides, then the name.
 //! 7. A Service that does not get what it requests has a [`Cause`], which says what to do.
 //!
 //! Invariants:
 //! - Two Services hold one address only if sharing allows it, or if they held it before ironlb was installed.
-//! - These addresses go to no new Service, and no Service loses them: addresses that are reserved for others, that wait for the end of a
-//!   `reuseDelay`, that are above a quota, that the cluster or its network uses, or that a host outside the cluster uses.
+//! - These addresses go to no new Service, and no Service loses them: addresses that are reserved for others,
+//!   that are above a quota, that the cluster or its network uses, or that a host outside the cluster uses.
 //! - An address is not free if the snapshot shows it on any Service, or if the [`Overlay`] has it.
 //! - The order of the input does not matter. After a plan is applied, the next plan changes nothing.
 //! - Each Service of ours without an address has a reason.
@@ -44,7 +44,6 @@ mod quota;
 mod requested;
 mod reserved;
 mod restore;
-mod reuse;
 mod selection;
 mod sharers;
 mod sharing;
@@ -58,13 +57,12 @@ pub use cause::{Cause, OtherService};
 pub use conflict::{ConflictMemory, reported_conflicts};
 pub use in_use::User;
 pub use keep::is_held;
-pub use overlay::{AddressConflict, Overlay, Released};
+pub use overlay::{AddressConflict, Overlay};
 pub use plan::{Plan, plan};
 pub use precedence::{NotOffered, Offer};
 pub use requested::{names, wanted_families};
 pub use reserved::Reserved;
 pub use restore::RestoreWaits;
-pub use reuse::Reuse;
 pub use selection::{NotOurs, check_ours, how_to_opt_in};
 pub use taken::{buggy_in, is_buggy};
 pub use trace::{AddressSearch, EipReport, Finding, LostAddress, Sought, trace};

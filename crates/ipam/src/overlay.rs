@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{MacAddr, NodeName, ServiceId, Timestamp};
+use ironlb_model::{MacAddr, NodeName, ServiceId};
 
 /// How long a restored Service waits for the Eip of its address. Chosen: a tool restores thousands of objects in this time, and a copied manifest does not wait for long.
 pub(crate) const RESTORE_WAIT: Duration = Duration::from_mins(5);
@@ -17,20 +17,10 @@ pub struct Overlay {
     pub written: BTreeMap<ServiceId, Vec<IpAddr>>,
     /// Services whose status another controller keeps changing back, with the controller's name if the API server knows it.
     pub contended: BTreeMap<ServiceId, Option<String>>,
-    /// Addresses that were released a short time ago, if their Eip has a `reuseDelay`.
-    pub released: BTreeMap<IpAddr, Released>,
     /// Addresses that a host outside the cluster uses, whatever `conflictDetection` of their Eip says.
     pub conflicts: BTreeMap<IpAddr, AddressConflict>,
     /// Restored Services that have waited long enough for the Eip of their old address.
     pub waited: BTreeSet<ServiceId>,
-}
-
-/// An address that was released a short time ago.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Released {
-    /// The Services that held the address. They may have it again at once.
-    pub by: BTreeSet<ServiceId>,
-    pub until: Timestamp,
 }
 
 /// A host outside the cluster uses an address of an Eip.
@@ -39,13 +29,4 @@ pub struct AddressConflict {
     pub mac: MacAddr,
     /// The node that heard the host; of several nodes the first by name.
     pub node: NodeName,
-}
-
-impl Overlay {
-    /// The time at which another Service may get the first of the released addresses. A delay that cannot be read never ends.
-    #[must_use]
-    pub fn first_reuse(&self) -> Option<Timestamp> {
-        let never = Timestamp::from_nanos(u64::MAX);
-        self.released.values().map(|released| released.until).filter(|until| *until != never).min()
-    }
 }

@@ -30,15 +30,6 @@ impl Plan {
         let found = self.services.binary_search_by(|entry| entry.service.id.cmp(id)).ok()?;
         self.services.get(found).map(|entry| &entry.verdict)
     }
-
-    /// True if a Service waits for the end of a `reuseDelay`.
-    #[must_use]
-    pub fn waits_for_reuse(&self) -> bool {
-        let reasons = |entry: &ServiceVerdict| {
-            entry.verdict.unmet.iter().chain(&entry.verdict.notes).any(Cause::may_end_with_reuse_delay)
-        };
-        self.services.iter().any(reasons)
-    }
 }
 
 /// Decides which addresses each Service holds.
@@ -76,12 +67,8 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     // The Services are in the order of their names, and a stable sort keeps that order.
     waiting.sort_by_cached_key(|waiting| waiting.created);
     let precedence = Precedence::new(snapshot, &pools);
-    let quotas = Quotas::new(snapshot, overlay, &pools, &taken);
+    let quotas = Quotas::new(snapshot, &pools, &taken);
     let cursor = FreeCursor::default();
-    let mut released_by: BTreeMap<&ServiceId, Vec<_>> = BTreeMap::new();
-    for (address, released) in &overlay.released {
-        released.by.iter().for_each(|id| released_by.entry(id).or_default().push(*address));
-    }
     let mut allocation = Allocation {
         snapshot,
         overlay,
@@ -91,7 +78,6 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
         quotas,
         taken,
         cursor,
-        released_by,
         reporters: BTreeMap::new(),
     };
     for (id, written) in &overlay.written {
@@ -99,12 +85,11 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
             allocation.block_for_later(service, written);
         }
     }
-    let passes: [(Pass, bool, Allocate<'_>); 6] = [
+    let passes: [(Pass, bool, Allocate<'_>); 5] = [
         (Pass::Remembered, has_remembered, Allocation::allocate_cleared),
         (Pass::Requested, has_requests, Allocation::allocate_requested),
         (Pass::Remembered, has_remembered, Allocation::allocate_remembered),
         (Pass::Reserved, !reserved.is_empty(), Allocation::allocate_reserved),
-        (Pass::Released, !overlay.released.is_empty(), Allocation::allocate_released),
         // Must be the last pass, because it also completes the verdicts.
         (Pass::Any, true, Allocation::allocate_any),
     ];

@@ -1,8 +1,7 @@
 //! How many addresses of an Eip a namespace may hold.
 //!
 //! A quota refuses new addresses. No Service loses an address. An address that several Services of a namespace share counts once. A
-//! reservation for a Service overrides the quota. An address counts until the end of its `reuseDelay`. Otherwise a namespace could block
-//! the whole Eip by creating and deleting Services.
+//! reservation for a Service overrides the quota.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,7 +11,6 @@ use ironlb_model::{EipIndex, NamespaceName, Service, Snapshot};
 use crate::allocatable::AllocatablePools;
 use crate::cause::Cause;
 use crate::keep::is_held;
-use crate::overlay::Overlay;
 use crate::taken::Taken;
 
 /// The addresses that each namespace holds, of the Eips with a quota.
@@ -22,12 +20,7 @@ pub(crate) struct Quotas<'a> {
 }
 
 impl<'a> Quotas<'a> {
-    pub(crate) fn new(
-        snapshot: &Snapshot,
-        overlay: &'a Overlay,
-        pools: &AllocatablePools<'a>,
-        taken: &Taken<'a>,
-    ) -> Self {
+    pub(crate) fn new(snapshot: &Snapshot, pools: &AllocatablePools<'a>, taken: &Taken<'a>) -> Self {
         let mut all = Self::default();
         for (eip, given) in pools.all().filter(|(_, eip)| eip.addresses_per_namespace.is_some()) {
             all.held.insert(eip, BTreeMap::new());
@@ -38,12 +31,6 @@ impl<'a> Quotas<'a> {
                 for (address, holder) in taken.held_in(*range).filter(counts) {
                     all.add(eip, address, holder);
                 }
-            }
-        }
-        for (address, released) in &overlay.released {
-            let Some(namespaces) = pools.spanning(*address).and_then(|eip| all.held.get_mut(&eip)) else { continue };
-            for by in &released.by {
-                namespaces.entry(&by.namespace).or_default().insert(*address);
             }
         }
         all
@@ -84,8 +71,7 @@ impl<'a> Quotas<'a> {
         if used < limit {
             return Ok(());
         }
-        let reuse_delayed = !given.reuse_delay.is_zero();
-        Err(Cause::QuotaExceeded { eip: given.name.clone(), namespace: namespace.clone(), used, limit, reuse_delayed })
+        Err(Cause::QuotaExceeded { eip: given.name.clone(), namespace: namespace.clone(), used, limit })
     }
 }
 

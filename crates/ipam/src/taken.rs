@@ -62,7 +62,7 @@ impl<'a> Taken<'a> {
             eip.is_some_and(|eip| pools.eip(eip).conflict_detection == ConflictDetection::Enforce)
         };
         let conflicts: BTreeSet<IpAddr> = overlay.conflicts.keys().copied().filter(is_enforced).collect();
-        let blocked = overlay.released.keys().chain(&conflicts).copied().collect();
+        let blocked = conflicts.clone();
         let mut taken =
             Self { settings, holders: holders.collect(), shared: shared.collect(), keyed, blocked, conflicts };
         for (id, addresses) in &overlay.written {

@@ -53,8 +53,6 @@ pub enum Sought {
     Remembered(IpAddr),
     /// An address that is reserved for the Service.
     Reserved(IpAddr),
-    /// An address that a Service of this name released a short time ago.
-    Again(IpAddr),
     /// The address of Services with the same sharing key.
     Shared(IpAddr),
     Any,
@@ -132,7 +130,6 @@ impl Observer for Trace<'_> {
             (Pass::Requested, _) => need.requested.map_or(Sought::Any, Sought::Requested),
             (Pass::Remembered, _) => need.remembered.map_or(Sought::Any, Sought::Remembered),
             (Pass::Reserved, Ok((address, _))) => Sought::Reserved(*address),
-            (Pass::Released, Ok((address, _))) => Sought::Again(*address),
             _ => Sought::Any,
         };
         let gets_it = outcome.as_ref().is_ok_and(|(address, _)| need.remembered == Some(*address));

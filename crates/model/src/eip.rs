@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -204,8 +203,6 @@ pub struct Eip {
     pub reservations: Vec<Reservation>,
     /// `quota.addressesPerNamespace`. `None` means no limit.
     pub addresses_per_namespace: Option<u64>,
-    /// `reuseDelay`: how long a released address is blocked for other Services.
-    pub reuse_delay: Duration,
     /// True if an exclusion or a reservation cannot be read. The Eip then allocates no address until the user corrects the field.
     pub withholds: bool,
     /// True if the object has OpenELB's finalizer.

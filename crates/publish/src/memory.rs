@@ -1,7 +1,7 @@
 //! What the controller remembers between rounds.
 //!
 //! The statuses of Services show which Service holds which address. This memory does not decide that. So a new leader starts with an empty
-//! memory and loses only waits: after failed writes, for a `reuseDelay`, for a contended status, for the Eip of a restored Service.
+//! memory and loses only waits: after failed writes, for a contended status, for the Eip of a restored Service.
 
 mod retries;
 mod rewrites;
@@ -10,7 +10,7 @@ mod unserved;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ironlb_ipam::{Cause, ConflictMemory, Overlay, Plan, RestoreWaits, Reuse};
+use ironlb_ipam::{Cause, ConflictMemory, Overlay, Plan, RestoreWaits};
 use ironlb_model::{
     EipName, Event, EventType, NodeName, ObjectRef, Reason, ResourceVersion, Snapshot, Timestamp, WriteOutcome,
 };
@@ -42,7 +42,6 @@ pub struct Memory {
     eip_not_before: BTreeMap<EipName, Timestamp>,
     /// Events to send.
     events: Vec<Event>,
-    reuse: Reuse,
     restores: RestoreWaits,
     conflicts: ConflictMemory,
     unserved: Unserved,
@@ -63,7 +62,6 @@ impl Memory {
             rewrites: Rewrites::default(),
             eip_not_before: BTreeMap::new(),
             events: Vec::new(),
-            reuse: Reuse::default(),
             restores: RestoreWaits::default(),
             conflicts: ConflictMemory::default(),
             unserved: Unserved::default(),
@@ -92,9 +90,6 @@ impl Memory {
                 self.events.append(&mut write.events);
                 if self.rewrites.on_written(&object, &write, now) {
                     self.report_rewrites(&object, &write);
-                }
-                if let ObjectRef::Service(id) = &object {
-                    self.reuse.note_written(id, &write.addresses, now);
                 }
                 write.state = WriteState::Written(version);
                 self.in_flight.keep(object, write);
@@ -154,13 +149,11 @@ impl Memory {
         });
         self.rewrites.forget_old(now);
         self.eip_not_before.retain(|_, not_before| *not_before > now);
-        let ended = self.in_flight.services().filter(|(_, write)| write.state != WriteState::Sent);
         let contended = self.rewrites.contended(snapshot, now);
         let contended =
             contended.filter(|(service, _)| !self.in_flight.contains(&ObjectRef::Service(service.id.clone())));
         Overlay {
             contended: contended.map(|(service, _)| (service.id.clone(), service.status_writer.clone())).collect(),
-            released: self.reuse.observe(snapshot, ended.map(|(id, write)| (id, write.addresses.as_slice())), now),
             conflicts: self.conflicts.observe(snapshot, self.limits.conflict_counts, now),
             waited: self.restores.observe(snapshot, now),
             written: self.in_flight.services().map(|(id, write)| (id.clone(), write.addresses.clone())).collect(),

@@ -60,9 +60,6 @@ pub fn step(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) -> Step {
         due.wake_at(restore_ends);
         let unserved_due = due.memory.report_unserved(snapshot, &plan, now);
         due.wake_at(unserved_due);
-        if plan.waits_for_reuse() {
-            due.wake_at(overlay.first_reuse());
-        }
     }
     if has_more {
         due.wake_at(Some(now));
@@ -294,8 +291,6 @@ mod conflicts;
 mod eip_edits;
 #[cfg(test)]
 mod lagging;
-#[cfg(test)]
-mod reuse;
 #[cfg(test)]
 mod settings;
 #[cfg(test)]

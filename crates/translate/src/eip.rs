@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::time::Duration;
 
 use ironlb_api::names::{annotation, finalizer};
 use ironlb_api::{self as api, Protocol};
@@ -14,7 +13,7 @@ use ironlb_model::{
 use crate::problems::Problems;
 use crate::quote::quoted;
 use crate::service::parse_stored;
-use crate::{address, bgp, duration, interface, metadata};
+use crate::{address, bgp, interface, metadata};
 
 mod reservation;
 
@@ -64,7 +63,6 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
         routes: bgp::routes(spec.bgp.as_ref(), &mut problems),
         reservations,
         addresses_per_namespace: quota(spec.quota.as_ref(), &mut problems),
-        reuse_delay: reuse_delay(spec.reuse_delay.as_deref(), &mut problems),
         withholds: unreadable || unreadable_too,
         has_openelb_finalizer: metadata::has_finalizer(meta, finalizer::EIP),
         status: status(object),
@@ -124,19 +122,6 @@ fn quota(given: Option<&api::Quota>, problems: &mut Problems) -> Option<u64> {
         );
         0
     }))
-}
-
-/// If the text cannot be read, released addresses stay blocked.
-fn reuse_delay(text: Option<&str>, problems: &mut Problems) -> Duration {
-    let Some(text) = text.filter(|text| !text.trim().is_empty()) else { return Duration::ZERO };
-    duration::parse(text).unwrap_or_else(|| {
-        let message = format!(
-            "{} is no duration: write it as 90s, 5m or 1h30m; until this is corrected no other Service gets a released address",
-            quoted(text)
-        );
-        problems.invalid("spec.reuseDelay", message);
-        Duration::MAX
-    })
 }
 
 /// Text that cannot be read stays as a name that no node has. So no node announces on an interface that the user did not mean.

@@ -18,7 +18,6 @@
 
 mod address;
 mod bgp;
-mod duration;
 mod eip;
 mod endpoints;
 mod interface;

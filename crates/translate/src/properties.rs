@@ -51,7 +51,7 @@ proptest! {
             "metadata": {"name": t(0), "annotations": {"eip.openelb.kubesphere.io/is-default-eip": t(1)}},
             "spec": {"address": t(2), "exclude": [t(3), t(4)], "interface": t(5), "layer2": {"interfaces": [t(6)]}, "sharing": t(7), "priority": priority,
                 "reservations": [{"address": t(5), "namespace": t(6), "name": t(7)}, {"address": t(3), "serviceSelector": {}}],
-                "quota": {"addressesPerNamespace": priority}, "reuseDelay": t(9),
+                "quota": {"addressesPerNamespace": priority},
                 "nodeSelector": {"matchExpressions": [{"key": t(7), "operator": t(8), "values": [t(9)]}]}},
             "status": {"usage": usage, "used": {t(8): t(9)}},
         });

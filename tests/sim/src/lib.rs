@@ -164,7 +164,6 @@ pub trait EipWith: Sized {
     fn used(self, entries: &[(&str, &str)]) -> Self;
     fn reserve(self, addresses: &str, reservee: Reservee) -> Self;
     fn quota(self, limit: u64) -> Self;
-    fn reuse_delay(self, seconds: u64) -> Self;
 }
 
 impl EipWith for Eip {
@@ -203,9 +202,6 @@ impl EipWith for Eip {
     }
     fn quota(self, limit: u64) -> Self {
         self.with(|e| e.addresses_per_namespace = Some(limit))
-    }
-    fn reuse_delay(self, seconds: u64) -> Self {
-        self.with(|e| e.reuse_delay = std::time::Duration::from_secs(seconds))
     }
 }
 

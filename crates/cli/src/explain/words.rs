@@ -145,9 +145,6 @@ pub(crate) fn search(search: &AddressSearch, page: &Page<'_>) -> String {
         Sought::Shared(address) => {
             format!("{family}: it gets {address}, which a Service with the same sharing key has")
         }
-        Sought::Again(address) => {
-            format!("{family}: it gets {address}, which a Service of its name released a short while ago")
-        }
         Sought::Any => match &search.outcome {
             Some(Ok(address)) => format!("{family}: it gets {address}"),
             _ => format!("{family}: it gets none: {refused}"),

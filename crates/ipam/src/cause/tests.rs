@@ -40,7 +40,6 @@ fn number(reason: &Cause) -> usize {
         Cause::SecondFamilyMissing { .. } => 25,
         Cause::QuotaExceeded { .. } => 26,
         Cause::Reserved { .. } => 27,
-        Cause::ReuseDelayed { .. } => 28,
         Cause::HeldAgainstReservation { .. } => 29,
         Cause::HeldByOlderRule { .. } => 30,
         Cause::InConflict { .. } => 31,
@@ -53,11 +52,11 @@ fn number(reason: &Cause) -> usize {
         Cause::WaitingForEip { .. } => 42,
         Cause::RequestIgnored { .. } => 43,
         Cause::RequestsDisagree { .. } => 44,
-        Cause::NotSelected { .. } => 45,
+        Cause::NotSelected { .. } => 28,
     }
 }
 
-const COUNT: usize = 46;
+const COUNT: usize = 45;
 
 fn all_reasons() -> Vec<Cause> {
     all_reasons_for(&service("shop/reader"))
@@ -80,28 +79,17 @@ fn all_reasons_for(reader: &Service) -> Vec<Cause> {
         Cause::EipUnreadable { eip: eip() },
         Cause::EipNotForService { eip: eip() },
         Cause::EipInOverlap { eip: eip(), first: "first".into() },
-        Cause::EipFull {
-            eips: vec![eip()],
-            used: 3,
-            total: 3,
-            reserved: 0,
-            reuse_delayed: false,
-            in_conflict: false,
-            reporters: vec![],
-        },
+        Cause::EipFull { eips: vec![eip()], used: 3, total: 3, reserved: 0, in_conflict: false, reporters: vec![] },
         Cause::EipFull {
             eips: vec![eip()],
             used: 3,
             total: 3,
             reserved: 2,
-            reuse_delayed: true,
             in_conflict: true,
             reporters: vec!["n1".into()],
         },
-        Cause::QuotaExceeded { eip: eip(), namespace: "shop".into(), used: 2, limit: 2, reuse_delayed: true },
+        Cause::QuotaExceeded { eip: eip(), namespace: "shop".into(), used: 2, limit: 2 },
         Cause::Reserved { address, eip: eip(), index: 0 },
-        Cause::ReuseDelayed { address, eip: eip(), by: by(), delay: Duration::from_secs(300) },
-        Cause::ReuseDelayed { address, eip: eip(), by: by(), delay: Duration::MAX },
         Cause::HeldAgainstReservation { address, eip: eip(), index: 3 },
         Cause::HeldInOtherEip { address, eip: Some(eip()), named: "old".into() },
         Cause::WrongFamily { eip: eip(), family },

@@ -209,8 +209,8 @@ reasons! {
             "Request another address, or add this one to the Eip.";
         AddressInUse: Error, "The cluster or its network uses the address, for example for a node or a gateway.",
             "Request another address. To use the address of a node on purpose, set `spec.allowNodeAddresses` in the Eip.", "eip.md#addresses-that-no-service-gets";
-        AddressReserved: Error, "The requested address is reserved for another Service, or waits for the end of `spec.reuseDelay`.",
-            "Request another address, or wait for the end of the delay.", "eip.md#reservations-an-address-outlives-its-service";
+        AddressReserved: Error, "The requested address is reserved for another Service.",
+            "Request another address, or change `spec.reservations` of the Eip.", "eip.md#reservations-an-address-outlives-its-service";
         AddressTaken: Error, "Another Service has the requested address, and the two cannot share it.",
             "Request another address, or change what the message names so that they can share.", "eip.md#sharing-an-address";
         PortConflict: Error, "Two Services have the same address, and the same port or different traffic policies.",

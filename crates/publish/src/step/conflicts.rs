@@ -65,7 +65,7 @@ fn conflict_causes_one_event_and_ends_by_itself() {
 
 #[test]
 fn service_does_not_get_a_claimed_address_again() {
-    let mut snapshot = snapshot(&[two(ConflictDetection::Enforce).reuse_delay(600)], &[service("n/a")]);
+    let mut snapshot = snapshot(&[two(ConflictDetection::Enforce)], &[service("n/a")]);
     let mut memory = memory();
     settle(&mut snapshot, &mut memory, 1);
     snapshot.services.clear();

@@ -23,7 +23,6 @@ fn everything(nodes: u32, services: u32, number: u32) -> Snapshot {
         eip.node_selector = Some(Selector::labels([("zone".to_owned(), "a".to_owned())].into()));
         eip.routes.communities = BTreeSet::from([number]);
         eip.routes.large_communities = BTreeSet::from([[number, 0, u32::MAX]]);
-        eip.reuse_delay = std::time::Duration::from_millis(u64::from(number));
     });
     if nodes > 0 {
         site::edit_node(&mut all, 0, |node| node.drain = Some(DrainCause::Shutdown));

@@ -54,7 +54,6 @@ fn an_eip_of_openelb_is_read() {
             routes: RouteSettings::default(),
             reservations: Vec::new(),
             addresses_per_namespace: None,
-            reuse_delay: Duration::ZERO,
             withholds: false,
             has_openelb_finalizer: false,
             status: EipStatus::default(),
@@ -152,7 +151,6 @@ fn reservations_quota_and_delay_are_read() {
             {"address": "192.0.2.4-192.0.2.5", "namespace": "shop", "serviceSelector": {}},
         ],
         "quota": {"addressesPerNamespace": 3},
-        "reuseDelay": "1h30m",
     }));
     assert_eq!(issues, [""; 0]);
     let listed: Vec<(usize, Vec<String>)> =
@@ -170,7 +168,7 @@ fn reservations_quota_and_delay_are_read() {
     assert_eq!(read.reservations[1].reservee, Reservee::Selected { namespace: None, selector: edge });
     let all = Reservee::Selected { namespace: Some("shop".into()), selector: Selector::default() };
     assert_eq!(read.reservations[2].reservee, all);
-    assert_eq!((read.addresses_per_namespace, read.reuse_delay), (Some(3), Duration::from_secs(5400)));
+    assert_eq!(read.addresses_per_namespace, Some(3));
     assert!(!read.withholds);
 }
 
@@ -214,17 +212,12 @@ fn an_invalid_reservation_is_reported_and_blocks_its_address() {
 }
 
 #[test]
-fn an_invalid_quota_or_delay_gives_no_address_away() {
-    let (bad, issues) =
-        read(json!({"address": "192.0.2.1", "quota": {"addressesPerNamespace": -1}, "reuseDelay": "soon"}));
-    assert_eq!((bad.addresses_per_namespace, bad.reuse_delay), (Some(0), Duration::MAX));
+fn an_invalid_quota_gives_no_address_away() {
+    let (bad, issues) = read(json!({"address": "192.0.2.1", "quota": {"addressesPerNamespace": -1}}));
+    assert_eq!(bad.addresses_per_namespace, Some(0));
     assert!(issues[0].starts_with("spec.quota.addressesPerNamespace: -1 is treated as 0: "), "{issues:?}");
-    assert!(
-        issues[1].starts_with("spec.reuseDelay: \"soon\" is no duration: write it as 90s, 5m or 1h30m"),
-        "{issues:?}"
-    );
-    let (fine, issues) = read(json!({"address": "192.0.2.1", "quota": {}, "reuseDelay": ""}));
-    assert_eq!((fine.addresses_per_namespace, fine.reuse_delay, issues.len()), (None, Duration::ZERO, 0));
+    let (fine, issues) = read(json!({"address": "192.0.2.1", "quota": {}}));
+    assert_eq!((fine.addresses_per_namespace, issues.len()), (None, 0));
 }
 
 #[test]

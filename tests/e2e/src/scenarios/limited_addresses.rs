@@ -1,29 +1,23 @@
-//! Addresses with limits: reservations, quotas and the reuse delay.
+//! Addresses with limits: reservations and quotas.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use serde_json::json;
 
 use crate::namespace::TestNamespace;
 use crate::row::{self, row};
 use crate::runner::Scenario;
-use crate::scenarios::leader_faults;
 
 /// Each limit in its own Eip.
 pub const SCENARIO: Scenario = Scenario {
     name: "limited-addresses",
-    shows: "no other Service gets a reserved address, a namespace gets no more addresses than its quota, and a released address is blocked for the reuse delay",
+    shows: "no other Service gets a reserved address, and a namespace gets no more addresses than its quota",
     first_address: 28,
     run: |ns| Box::pin(run(ns)),
 };
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     reservations(ns).await?;
-    quota(ns).await?;
-    let before = leader_faults::changes(ns.cluster()).await?;
-    let outcome = reuse_delay(ns).await;
-    // A new leader does not know the released addresses.
-    let changes = leader_faults::changes(ns.cluster()).await? - before;
-    outcome.with_context(|| format!("with {changes} changes of the leader"))
+    quota(ns).await
 }
 
 async fn reservations(ns: &TestNamespace<'_>) -> Result<()> {
@@ -79,22 +73,4 @@ async fn quota(ns: &TestNamespace<'_>) -> Result<()> {
     .await?;
     ns.kubectl(&["delete", "service", "quota-2", "quota-requested"]).await?;
     row::check(ns, &[third.gets("10.208.1.1")]).await
-}
-
-async fn reuse_delay(ns: &TestNamespace<'_>) -> Result<()> {
-    let eip = ns.prefixed("delay");
-    let spec = |delay: &str| json!({"address": "10.208.2.0/31", "reuseDelay": delay});
-    row::eip(ns, "delay", spec("1h")).await?;
-    let from = |name: &str| row(name).eip(&eip);
-    let back = from("comes-back").gets("10.208.2.0");
-    row::apply_and_check(ns, &[back.clone(), from("stays").gets("10.208.2.1")]).await?;
-    ns.kubectl(&["delete", "service", "comes-back"]).await?;
-    let next = from("next");
-    row::apply_and_check(ns, &[next.clone().waits("NoFreeAddress", &["spec.reuseDelay"])]).await?;
-    row::apply_and_check(ns, &[back]).await?;
-    ns.kubectl(&["delete", "service", "comes-back"]).await?;
-    row::check(ns, &[next.clone().waits("NoFreeAddress", &["spec.reuseDelay"])]).await?;
-    // A changed delay applies at once.
-    row::eip(ns, "delay", spec("1s")).await?;
-    row::check(ns, &[next.gets("10.208.2.0")]).await
 }
