@@ -22,7 +22,7 @@ commonAnnotations: {}
 # ironlb serves Services with this spec.loadBalancerClass. The class of a
 # Service cannot be changed, so a list also takes over the classes of a former load balancer: `[ironlb.io/ironlb, io.cilium/l2-announcer]`.
 loadBalancerClass: ironlb.io/ironlb
-# Which Services without a class ironlb serves. `annotated`: those with the annotation lb.kubesphere.io/v1alpha1: openelb. `all`: every
+# Which Services without a class ironlb serves. `annotated`: those with the annotation lb.kubesphere.io/v1alpha1: ironlb or openelb. `all`: every
 # Service of type LoadBalancer. If another load balancer serves Services without a class, ironlb gives them no new address.
 # A change of this value or of the class takes no address from a Service.
 serviceSelection: all

@@ -3,8 +3,6 @@ apiVersion: v1
 kind: Service
 metadata:
   name: web-automatic
-  annotations:
-    lb.kubesphere.io/v1alpha1: openelb
 spec:
   type: LoadBalancer
   selector:

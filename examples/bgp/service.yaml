@@ -3,9 +3,7 @@ kind: Service
 metadata:
   name: web-bgp
   annotations:
-    lb.kubesphere.io/v1alpha1: openelb
-    protocol.openelb.kubesphere.io/v1alpha1: bgp
-    eip.openelb.kubesphere.io/v1alpha2: bgp-pool
+    ironlb.io/eip: bgp-pool
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Cluster

@@ -4,8 +4,7 @@ kind: Service
 metadata:
   name: web-reserved
   annotations:
-    lb.kubesphere.io/v1alpha1: openelb
-    eip.openelb.kubesphere.io/v1alpha2: kept-pool
+    ironlb.io/eip: kept-pool
 spec:
   type: LoadBalancer
   selector:

@@ -4,12 +4,9 @@ kind: Service
 metadata:
   name: web-fixed
   annotations:
-    lb.kubesphere.io/v1alpha1: openelb
-    protocol.openelb.kubesphere.io/v1alpha1: layer2
-    eip.openelb.kubesphere.io/v1alpha2: layer2-pool
+    ironlb.io/addresses: 192.168.0.100
 spec:
   type: LoadBalancer
-  loadBalancerIP: 192.168.0.100
   selector:
     app: web
   ports:

@@ -4,9 +4,7 @@ kind: Service
 metadata:
   name: web
   annotations:
-    lb.kubesphere.io/v1alpha1: openelb
-    protocol.openelb.kubesphere.io/v1alpha1: layer2
-    eip.openelb.kubesphere.io/v1alpha2: layer2-pool
+    ironlb.io/eip: layer2-pool
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Cluster

@@ -5,8 +5,7 @@ kind: Service
 metadata:
   name: web-local
   annotations:
-    lb.kubesphere.io/v1alpha1: openelb
-    eip.openelb.kubesphere.io/v1alpha2: local-pool
+    ironlb.io/eip: local-pool
 spec:
   type: LoadBalancer
   externalTrafficPolicy: Local

@@ -1,12 +1,11 @@
-# Two Services with one address. Both must request it. Their ports differ, and they have the same externalTrafficPolicy.
+# Two Services with one address. Their ports differ, and they have the same sharing key and externalTrafficPolicy.
 apiVersion: v1
 kind: Service
 metadata:
   name: web-shared
   annotations:
-    lb.kubesphere.io/v1alpha1: openelb
-    eip.openelb.kubesphere.io/v1alpha2: shared-pool
-    eip.openelb.kubesphere.io/v1alpha1: 192.168.0.61
+    ironlb.io/eip: shared-pool
+    ironlb.io/sharing-key: web
 spec:
   type: LoadBalancer
   selector:
@@ -21,9 +20,8 @@ kind: Service
 metadata:
   name: web-shared-other-port
   annotations:
-    lb.kubesphere.io/v1alpha1: openelb
-    eip.openelb.kubesphere.io/v1alpha2: shared-pool
-    eip.openelb.kubesphere.io/v1alpha1: 192.168.0.61
+    ironlb.io/eip: shared-pool
+    ironlb.io/sharing-key: web
 spec:
   type: LoadBalancer
   selector:

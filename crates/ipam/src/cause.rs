@@ -4,8 +4,9 @@ use std::fmt;
 use std::net::IpAddr;
 
 use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
+use ironlb_model::well_known::annotation::{ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, SHARING_KEY};
 use ironlb_model::{
-    Announcement, EipName, IpFamily, MacAddr, NamespaceName, NodeName, OtherLoadBalancer, Port, Product, Reason,
+    Announcement, EipName, IpFamily, MacAddr, NamespaceName, NodeName, OptIn, OtherLoadBalancer, Port, Product, Reason,
     RequestSource, Service, ServiceId, Sharing, Transport,
 };
 
@@ -103,8 +104,8 @@ pub enum Cause {
     OpenElbAfterTakeOver { what: Vec<String> },
     /// Another controller changes the status back every time. `by` is that controller's name in `managedFields`.
     StatusContended { by: Option<String> },
-    /// The settings no longer select the Service, which has this `spec.loadBalancerClass`.
-    NotSelected { class: Option<String> },
+    /// The settings no longer select the Service, which has this `spec.loadBalancerClass` and opt-in annotation.
+    NotSelected { class: Option<String>, opt_in: OptIn },
     /// The held address is no longer in any Eip.
     PoolMissing { address: IpAddr },
     /// The held address is no longer in the spec of its Eip.
@@ -118,7 +119,7 @@ pub enum Cause {
     /// OpenELB 0.5 gave the address that `spec.loadBalancerIP` requests. There that field counted before the annotation, which requests
     /// `requested`.
     HeldByOlderRule { address: IpAddr, requested: IpAddr },
-    /// An annotation of another load balancer requests `requested`. The Service had it, and another address, before ironlb read both.
+    /// An annotation requests `requested`. The Service had it, and another address, before ironlb read both.
     RequestIgnored { by: RequestSource, requested: Vec<IpAddr> },
     /// Two fields request different things.
     RequestsDisagree { counts: RequestSource, ignored: RequestSource },
@@ -184,10 +185,10 @@ impl Cause {
     #[must_use]
     pub fn message(&self, service: &Service) -> String {
         let text = self.to_string();
-        let own = service.foreign_eip_source().and_then(RequestSource::annotation);
-        own.filter(|_| !matches!(self, Self::RequestsDisagree { .. }))
-            .map(|own| text.replace(WANTED_EIP, own))
-            .unwrap_or(text)
+        if matches!(self, Self::RequestsDisagree { .. }) {
+            return text;
+        }
+        text.replace(EIP, service.eip_annotation())
     }
 
     /// True if the reason is about one of these held addresses.
@@ -229,9 +230,6 @@ impl Cause {
     }
 }
 
-/// The annotation that names an Eip, for messages.
-const WANTED_EIP: &str = "eip.openelb.kubesphere.io/v1alpha2";
-
 const ALLOW_NODE_ADDRESS: &str = "to use it on purpose, list it singly in spec.address of the Eip and set spec.allowNodeAddresses: true (docs/eip.md has the risks)";
 
 impl fmt::Display for Cause {
@@ -240,14 +238,14 @@ impl fmt::Display for Cause {
             Self::NoEip { family } => write!(
                 f,
                 "no Eip serves this Service: there is no Eip, or each one is bound to other Services or has spec.autoAssign: \
-                 false; create an Eip with {family} addresses, or name an Eip in annotation {WANTED_EIP}"
+                 false; create an Eip with {family} addresses, or name an Eip in annotation {EIP}"
             ),
             Self::NoEipForProtocol { protocol, family } => write!(
                 f,
-                "no Eip with protocol {protocol} has {family} addresses; create one, or name an Eip in annotation {WANTED_EIP}"
+                "no Eip with protocol {protocol} has {family} addresses; create one, or name an Eip in annotation {EIP}"
             ),
             Self::EipNotFound { eip } => {
-                write!(f, "Eip {eip} does not exist; create it, or correct annotation {WANTED_EIP}")
+                write!(f, "Eip {eip} does not exist; create it, or correct annotation {EIP}")
             }
             Self::WaitingForEip { address } => write!(
                 f,
@@ -257,7 +255,7 @@ impl fmt::Display for Cause {
             ),
             Self::EipDeleting { eip } => write!(
                 f,
-                "Eip {eip} is being deleted; name another Eip in annotation {WANTED_EIP}"
+                "Eip {eip} is being deleted; name another Eip in annotation {EIP}"
             ),
             Self::EipDisabled { eip } => write!(
                 f,
@@ -300,7 +298,7 @@ impl fmt::Display for Cause {
             ),
             Self::WrongFamily { eip, family } => write!(
                 f,
-                "Eip {eip} has no {family} address; add some to its spec.address, or name another Eip in annotation {WANTED_EIP}"
+                "Eip {eip} has no {family} address; add some to its spec.address, or name another Eip in annotation {EIP}"
             ),
             Self::RequestUnreadable { text } => write!(
                 f,
@@ -316,7 +314,7 @@ impl fmt::Display for Cause {
             Self::RequestOutsideEip { address, eip } => write!(
                 f,
                 "the requested address {address} is not in Eip {eip}; request an address of this Eip, or name another Eip in \
-                 annotation {WANTED_EIP}"
+                 annotation {EIP}"
             ),
             Self::RequestOutsideEveryEip { address } => write!(
                 f,
@@ -367,8 +365,8 @@ impl fmt::Display for Cause {
             ),
             Self::SharingNotRequested { address, by } => write!(
                 f,
-                "{by} has the requested address {address} and does not offer to share it; request it on both Services or give both the \
-                 same sharing key, or request another address"
+                "{by} has the requested address {address} and does not offer to share it; give both Services the same annotation \
+                 {SHARING_KEY}, or request another address"
             ),
             Self::SharingWouldMoveOwner { address, by } => write!(
                 f,
@@ -404,7 +402,7 @@ impl fmt::Display for Cause {
             Self::OpenElbAfterTakeOver { what } => write!(
                 f,
                 "ironlb found OpenELB after it had taken over, so ironlb still announces all addresses, but gives no new one to a Service \
-                 with annotation lb.kubesphere.io/v1alpha1; remove {}, or uninstall ironlb to go back (docs/migration-from-openelb.md says \
+                 with annotation {OPT_IN}: openelb; remove {}, or uninstall ironlb to go back (docs/migration-from-openelb.md says \
                  how)",
                 what.join(", ")
             ),
@@ -418,7 +416,12 @@ impl fmt::Display for Cause {
                  stop that controller (often that of a former load balancer; the audit log of the API server has its name), and restart \
                  ironlb's controller to end the wait",
             ),
-            Self::NotSelected { class } => write!(
+            Self::NotSelected { class: None, opt_in: OptIn::Mistaken } => write!(
+                f,
+                "annotation {OPT_IN} is not exactly {OPT_IN_IRONLB}, and the Service keeps its address; set the annotation to \
+                 {OPT_IN_IRONLB}, or to none to release the address"
+            ),
+            Self::NotSelected { class, .. } => write!(
                 f,
                 "ironlb's settings no longer select this Service, and it keeps its address; {}, or hand the Service to another load \
                  balancer (docs/other-load-balancers.md says how)",
@@ -449,7 +452,7 @@ impl fmt::Display for Cause {
             Self::HeldInOtherEip { address, eip, named } => write!(
                 f,
                 "{address} is in {}, but this Service names Eip {named}, and the Service keeps the address; to move it, remove \
-                 annotation {WANTED_EIP} and then set it again, but not with kubectl replace; to keep it, name the Eip that has it",
+                 annotation {EIP} and then set it again, but not with kubectl replace; to keep it, name the Eip that has it",
                 eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"))
             ),
             Self::HeldAgainstReservation { address, eip, index } => write!(
@@ -465,7 +468,8 @@ impl fmt::Display for Cause {
             Self::RequestIgnored { by, requested } => write!(
                 f,
                 "{by} requests {}, but the Service had another address before ironlb read this annotation, and keeps it; correct the \
-                 annotation, or to move the Service, remove the annotation and then set it again, but not with kubectl replace",
+                 annotation, or to move the Service, remove each annotation with this request and then set it again, but not with \
+                 kubectl replace",
                 requested.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
             ),
             Self::RequestsDisagree { counts, ignored } => {
@@ -484,8 +488,8 @@ impl fmt::Display for Cause {
             ),
             Self::SharedByOlderRule { address, with } => write!(
                 f,
-                "{with} also has {address}, and today's rules would not allow this; both keep the address: request it on both \
-                 Services and let spec.sharing of the Eip allow them to share, or request another address"
+                "{with} also has {address}, and today's rules would not allow this; both keep the address: give both Services the same \
+                 annotation {SHARING_KEY} and let spec.sharing of the Eip allow them to share, or request another address"
             ),
             Self::VipInExternalIps { address, by } => write!(
                 f,
@@ -499,7 +503,7 @@ impl fmt::Display for Cause {
             Self::ExternalIpNotAnnounced { address, eip } => write!(
                 f,
                 "spec.externalIPs lists {address} of Eip {eip}, but that is no request, so ironlb does not announce {address}; to get it, \
-                 set annotation eip.openelb.kubesphere.io/v1alpha1: {address} and remove the entry"
+                 set annotation {ADDRESSES}: {address} and remove the entry"
             ),
             Self::SecondFamilyMissing { family, because } => write!(f, "no {family} address: {because}"),
         }

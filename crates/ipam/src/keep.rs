@@ -132,7 +132,10 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
     }
     draft.note_foreign_requests();
     if !view.snapshot.settings.judge(service).1 {
-        draft.verdict.notes.push(Cause::NotSelected { class: service.load_balancer_class.clone() });
+        draft
+            .verdict
+            .notes
+            .push(Cause::NotSelected { class: service.load_balancer_class.clone(), opt_in: service.opt_in });
     }
     draft
 }
@@ -313,7 +316,7 @@ impl Draft<'_> {
 
 /// The refusal for a Service that another load balancer serves, too. OpenELB goes by the annotation and ignores the class.
 fn other_server(service: &Service, snapshot: &Snapshot) -> Option<Cause> {
-    if service.opt_in == OptIn::Ours && !snapshot.late_openelb.is_empty() {
+    if service.opt_in == OptIn::OpenElb && !snapshot.late_openelb.is_empty() {
         return Some(Cause::OpenElbAfterTakeOver { what: snapshot.late_openelb.clone() });
     }
     let other = snapshot.also_served_by(service)?.clone();

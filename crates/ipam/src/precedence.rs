@@ -267,7 +267,10 @@ impl<'a> Precedence<'a> {
 
 /// The protocol that limits the choice of an Eip. As in OpenELB 0.5, only Services that opt in by annotation have this limit.
 fn wanted_protocol(service: &Service) -> Option<Announcement> {
-    service.wanted_protocol.filter(|_| service.opt_in == OptIn::Ours)
+    match service.opt_in {
+        OptIn::Ours | OptIn::OpenElb => service.wanted_protocol,
+        OptIn::Absent | OptIn::Mistaken | OptIn::Other => None,
+    }
 }
 
 #[cfg(test)]

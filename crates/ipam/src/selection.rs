@@ -1,6 +1,8 @@
 //! Which Services are ours.
 
-use ironlb_model::well_known::annotation::{OPT_IN, OPT_IN_VALUE, PROTOCOL, WANTED_ADDRESS, WANTED_EIP};
+use ironlb_model::well_known::annotation::{
+    ADDRESSES, EIP, OPT_IN, OPT_IN_IRONLB, PROTOCOL, WANTED_ADDRESS, WANTED_EIP,
+};
 use ironlb_model::{OptIn, RequestSource, SelectionRule, Service, Settings, Snapshot};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,11 +45,11 @@ pub fn how_to_opt_in(service: &Service, why: NotOurs, snapshot: &Snapshot) -> Op
     }
     match why {
         NotOurs::OtherAnnotation if service.opt_in == OptIn::Mistaken => Some(format!(
-            "annotation {OPT_IN} is not exactly {OPT_IN_VALUE}; set it to {OPT_IN_VALUE}, and if the Service has annotations of Porter, \
-             rename them to {WANTED_EIP} and {PROTOCOL}"
+            "annotation {OPT_IN} is not exactly {OPT_IN_IRONLB}; set it to {OPT_IN_IRONLB}, and if the Service has annotations of Porter, \
+             rename them to {EIP} and {PROTOCOL}"
         )),
         NotOurs::NotAnnotated if asks_for_an_eip(service, snapshot) => Some(format!(
-            "it has no annotation {OPT_IN}; set that to {OPT_IN_VALUE}, or serve all Services by the chart value serviceSelection: all"
+            "it has no annotation {OPT_IN}; set that to {OPT_IN_IRONLB}, or serve all Services by the chart value serviceSelection: all"
         )),
         NotOurs::OtherClass => {
             let class = service.load_balancer_class.as_deref()?.to_ascii_lowercase();
@@ -60,12 +62,14 @@ pub fn how_to_opt_in(service: &Service, why: NotOurs, snapshot: &Snapshot) -> Op
     }
 }
 
-/// True if the Service has an annotation of OpenELB, requests an address of an Eip, or a default Eip exists. In OpenELB 0.5, a default Eip
+/// True if the Service has an annotation of ironlb or OpenELB, requests an address of an Eip, or a default Eip exists. In OpenELB 0.5, a default Eip
 /// served Services without any annotation.
 fn asks_for_an_eip(service: &Service, snapshot: &Snapshot) -> bool {
-    service.wanted_eip.is_some() && service.foreign_eip_source().is_none()
+    let key = service.foreign.as_ref().and_then(|foreign| foreign.sharing_key.as_ref());
+    service.wanted_eip.is_some() && matches!(service.eip_annotation(), EIP | WANTED_EIP)
         || service.wanted_protocol.is_some()
-        || service.request_source.and_then(RequestSource::annotation) == Some(WANTED_ADDRESS)
+        || matches!(service.request_source.and_then(RequestSource::annotation), Some(ADDRESSES | WANTED_ADDRESS))
+        || key.is_some_and(|(source, _)| source.is_own())
         || snapshot.eips.values().any(|eip| eip.is_default || service.requested.iter().any(|a| eip.spans(*a)))
 }
 
@@ -76,6 +80,8 @@ fn asks_for_an_eip(service: &Service, snapshot: &Snapshot) -> bool {
 pub(crate) fn has_left(service: &Service, why: NotOurs) -> bool {
     match why {
         NotOurs::OtherClass | NotOurs::NotAnnotated => service.has_opted_out(),
+        // The owner meant ironlb.
+        NotOurs::OtherAnnotation if service.opt_in == OptIn::Mistaken => false,
         NotOurs::Deleting | NotOurs::NotLoadBalancer | NotOurs::OtherAnnotation => {
             service.has_openelb_finalizer || !service.conditions.is_empty() || !service.record.addresses.is_empty()
         }

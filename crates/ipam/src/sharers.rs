@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_model::well_known::annotation::WANTED_ADDRESS;
+use ironlb_model::well_known::annotation::{ADDRESSES, WANTED_ADDRESS};
 use ironlb_model::{
     ADDRESS_ASSIGNED, OptIn, Port, Reason, RequestSource, Service, ServiceId, Settings, TrafficPolicy, WallTime,
 };
@@ -84,11 +84,14 @@ impl<'a> Sharers<'a> {
     }
 }
 
-/// True if the Service has one of OpenELB's annotations. In OpenELB a request of an address was also an offer to share it. In MetalLB and
-/// Cilium only a key is.
+/// True if the Service has one of OpenELB's annotations. In OpenELB a request of an address was also an offer to share it. With the annotations
+/// of ironlb, MetalLB and Cilium, only a key is.
 pub(crate) fn offers_without_key(service: &Service) -> bool {
     let source = service.request_source.and_then(RequestSource::annotation);
-    service.sharing_key().is_none() && (service.opt_in == OptIn::Ours || source == Some(WANTED_ADDRESS))
+    if service.sharing_key().is_some() || source == Some(ADDRESSES) {
+        return false;
+    }
+    service.opt_in == OptIn::OpenElb || source == Some(WANTED_ADDRESS)
 }
 
 /// True if the condition says that no other Service shares the address.

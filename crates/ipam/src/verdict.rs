@@ -135,7 +135,11 @@ impl Verdict {
         unannounced.extend(new.filter(|address| !service.record.unannounced.contains(address)));
         let ignored = service.foreign.iter().flat_map(|foreign| &foreign.ignored).flat_map(|(_, all)| all);
         let ignored_requests = ignored.copied().filter(|_| !addresses.is_empty()).collect();
-        Record { addresses, ignored_requests, unannounced, inherited: self.inherited(service) }
+        let overridden = match &service.foreign {
+            Some(foreign) if !addresses.is_empty() => foreign.overridden.clone(),
+            _ => Vec::new(),
+        };
+        Record { addresses, ignored_requests, overridden, unannounced, inherited: self.inherited(service) }
     }
 
     /// The addresses of another load balancer to record. The record outlasts the status, and ends when ironlb serves the Service.

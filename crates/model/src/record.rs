@@ -13,9 +13,12 @@ use crate::{EipName, ShortVec};
 pub struct Record {
     /// The addresses that the Service holds, or held before its status was lost. At most one of each family.
     pub addresses: ShortVec<Allocated>,
-    /// Requests in an annotation of another load balancer that must not replace `addresses`. The Service had the annotation and another
+    /// Requests in an annotation that must not replace `addresses`. The Service had the annotation and another
     /// address before ironlb served it.
     pub ignored_requests: Vec<IpAddr>,
+    /// The values of annotations that an annotation of another project overrides. Such a value stays overridden if the user copies it to
+    /// ironlb's annotation, because a new name for an old request must move no address.
+    pub overridden: Vec<String>,
     /// The addresses that the Service got and that no node has announced yet, the oldest first. Also those that the Service has lost,
     /// because another host uses them.
     pub unannounced: Vec<IpAddr>,

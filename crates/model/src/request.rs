@@ -1,4 +1,4 @@
-//! The annotations by which a Service asks for addresses, an Eip, or to share: OpenELB's, and those of other load balancers.
+//! The annotations by which a Service asks for addresses, an Eip, or to share: ironlb's, OpenELB's, and those of other load balancers.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
 use crate::ShortVec;
-use crate::well_known::annotation::{WANTED_ADDRESS, WANTED_EIP};
+use crate::well_known::annotation::{ADDRESSES, EIP, SHARING_KEY, WANTED_ADDRESS, WANTED_EIP};
 
 /// What an annotation asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,7 +21,11 @@ pub enum Request {
 }
 
 /// If a Service has several annotations for one kind of request, the first one in this table counts.
-const ANNOTATIONS: [(Request, &str); 13] = [
+const ANNOTATIONS: [(Request, &str); 16] = [
+    (Request::Addresses, ADDRESSES),
+    (Request::Eip, EIP),
+    (Request::SharingKey, SHARING_KEY),
+    // OpenELB.
     (Request::Addresses, WANTED_ADDRESS),
     (Request::Eip, WANTED_EIP),
     // MetalLB, and MetalLB before 0.14.9.
@@ -72,10 +76,16 @@ impl RequestSource {
         }
     }
 
-    /// True for an annotation of another load balancer than OpenELB.
+    /// True if this is an annotation of ironlb.
     #[must_use]
-    pub fn is_foreign(self) -> bool {
-        self.annotation().is_some_and(|name| name != WANTED_ADDRESS && name != WANTED_EIP)
+    pub fn is_own(self) -> bool {
+        matches!(self.annotation(), Some(ADDRESSES | EIP | SHARING_KEY))
+    }
+
+    /// True if OpenELB reads this field: one of its annotations, or `spec.loadBalancerIP`.
+    #[must_use]
+    pub fn is_read_by_openelb(self) -> bool {
+        matches!(self.annotation(), None | Some(WANTED_ADDRESS | WANTED_EIP))
     }
 }
 
@@ -88,15 +98,15 @@ impl fmt::Display for RequestSource {
     }
 }
 
-/// What the annotations of other load balancers add to the requests of a Service.
+/// The parts of the requests that most Services do not have.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ForeignRequests {
-    /// The annotation that names the Eip, if it is not OpenELB's.
-    pub eip_source: Option<RequestSource>,
     /// The sharing key. It is not empty.
     pub sharing_key: Option<(RequestSource, SmolStr)>,
     /// Two fields that ask for different things. The first one counts.
     pub disagreement: Option<(RequestSource, RequestSource)>,
+    /// The next value of [`Record::overridden`](crate::Record::overridden).
+    pub overridden: Vec<String>,
     /// Requested addresses that do not count, because the Service had the annotation and another address before ironlb read both.
     pub ignored: Option<(RequestSource, ShortVec<IpAddr>)>,
 }

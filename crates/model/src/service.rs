@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
+use crate::well_known::annotation;
 use crate::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN};
 use crate::{
     EipName, ForeignRequests, IpFamily, Labels, Prefix, Reason, Record, RequestSource, ResourceVersion, ServiceId,
@@ -29,9 +30,11 @@ pub enum OptIn {
     /// The annotation is absent.
     #[default]
     Absent,
-    /// The value is exactly `openelb`.
+    /// The value is exactly `ironlb`.
     Ours,
-    /// The value is not `openelb`, but can only mean ironlb: OpenELB's former name, another spelling, or `ironlb`.
+    /// The value is exactly `openelb`. It selects ironlb, too.
+    OpenElb,
+    /// The value can only mean ironlb, such as OpenELB's former name or another spelling. It neither opts in nor out.
     Mistaken,
     /// The annotation has another value.
     Other,
@@ -43,8 +46,10 @@ impl OptIn {
     pub fn status(self) -> Option<ConditionStatus> {
         match self {
             Self::Absent => None,
-            Self::Ours => Some(ConditionStatus::True),
-            Self::Mistaken | Self::Other => Some(ConditionStatus::False),
+            Self::Ours | Self::OpenElb => Some(ConditionStatus::True),
+            // Not `False`, because a later change to `Other` must show.
+            Self::Mistaken => Some(ConditionStatus::Unknown),
+            Self::Other => Some(ConditionStatus::False),
         }
     }
 }
@@ -157,17 +162,19 @@ pub struct Service {
     pub opt_in: OptIn,
     /// The requested Eip, from [an annotation](crate::Request).
     pub wanted_eip: Option<EipName>,
+    /// The annotation that counts for the Eip.
+    pub eip_source: Option<RequestSource>,
     /// Annotation `protocol.openelb.kubesphere.io/v1alpha1`: the requested protocol, as in OpenELB 0.5 and before.
     pub wanted_protocol: Option<crate::Announcement>,
     /// The requested addresses, at most one of each family. [An annotation](crate::Request) counts, or else `spec.loadBalancerIP`.
     pub requested: Vec<IpAddr>,
     /// The field with the request, even if the text cannot be read. `None` if the Service requests no address.
     pub request_source: Option<RequestSource>,
-    /// The address in `spec.loadBalancerIP` if OpenELB's annotation requests another address. OpenELB 0.5 and before used this one.
+    /// The address in `spec.loadBalancerIP` if an annotation requests another address. OpenELB 0.5 and before used this one.
     pub overruled_request: Option<IpAddr>,
     /// The text of a request that cannot be read. Such a Service gets no address, instead of any address.
     pub requested_unreadable: Option<String>,
-    /// `None` if no annotation of another load balancer adds anything, as on most Services.
+    /// `None` on most Services, which saves memory.
     pub foreign: Option<Box<ForeignRequests>>,
     /// Annotation `ironlb.io/allocation`.
     pub record: Record,
@@ -222,10 +229,10 @@ impl Service {
         self.foreign.as_ref()?.sharing_key.as_ref().map(|(_, key)| key.as_str())
     }
 
-    /// The annotation that names the Eip, if it is not OpenELB's.
+    /// The annotation that names the Eip. ironlb's own if the Service has none.
     #[must_use]
-    pub fn foreign_eip_source(&self) -> Option<RequestSource> {
-        self.foreign.as_ref()?.eip_source
+    pub fn eip_annotation(&self) -> &'static str {
+        self.eip_source.and_then(RequestSource::annotation).unwrap_or(annotation::EIP)
     }
 
     /// The condition of this type.
@@ -258,10 +265,10 @@ impl Service {
         self.condition(ANNOUNCED).is_some_and(|condition| condition.reason == Reason::OnNode)
     }
 
-    /// True if the opt-in annotation has changed since ironlb last wrote the conditions, and does not name ironlb now.
+    /// True if the opt-in annotation has changed since ironlb last wrote the conditions, and does not mean ironlb now.
     #[must_use]
     pub fn has_opted_out(&self) -> bool {
-        self.opt_in != OptIn::Ours
+        matches!(self.opt_in, OptIn::Absent | OptIn::Other)
             && !self.conditions.is_empty()
             && self.condition(OPTED_IN).map(|shown| shown.status) != self.opt_in.status()
     }
@@ -281,6 +288,7 @@ impl Service {
         (self.uid, self.version, self.status_writer) = (String::new(), ResourceVersion(0), None);
         (self.wanted_eip, self.requested_unreadable, self.foreign, self.request_source) = (None, None, None, None);
         (self.requested, self.cluster_addresses, self.families) = (Vec::new(), Vec::new(), ShortVec::new());
+        self.eip_source = None;
         (self.selector, self.labels) = (Labels::default(), Labels::default());
         if let Some(first_unread) = self.ports.iter().nth(SPEAKER_PORTS).copied() {
             self.ports.split_off(&first_unread);

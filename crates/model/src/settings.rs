@@ -61,7 +61,7 @@ impl Settings {
         }
         match (&service.load_balancer_class, service.opt_in) {
             (Some(class), _) => (SelectionRule::Class, self.classes().any(|own| own == class)),
-            (None, OptIn::Ours) => (SelectionRule::Annotation, true),
+            (None, OptIn::Ours | OptIn::OpenElb) => (SelectionRule::Annotation, true),
             (None, OptIn::Mistaken | OptIn::Other) => (SelectionRule::Annotation, false),
             (None, OptIn::Absent) => (SelectionRule::Selection, self.service_selection == ServiceSelection::All),
         }

@@ -14,13 +14,22 @@ pub const USUAL_NAMESPACES: [&str; 6] =
 
 /// Annotations.
 pub mod annotation {
-    /// On a Service: ironlb serves the Service if the value is [`OPT_IN_VALUE`], and does not serve it for any other value.
-    pub const OPT_IN: &str = "lb.kubesphere.io/v1alpha1";
-    /// The value of [`OPT_IN`] that selects ironlb.
-    pub const OPT_IN_VALUE: &str = "openelb";
     /// On a Service: the requested address, or one of each family with a comma between them.
+    pub const ADDRESSES: &str = "ironlb.io/addresses";
+    /// On a Service: the requested Eip, or several with commas between them.
+    pub const EIP: &str = "ironlb.io/eip";
+    /// On a Service: any text. Services with the same text share an address.
+    pub const SHARING_KEY: &str = "ironlb.io/sharing-key";
+
+    /// On a Service: selects its load balancer. See [`OptIn`](crate::OptIn).
+    pub const OPT_IN: &str = "lb.kubesphere.io/v1alpha1";
+    /// The value of [`OPT_IN`] that selects only ironlb.
+    pub const OPT_IN_IRONLB: &str = "ironlb";
+    /// The value of [`OPT_IN`] that selects OpenELB and ironlb.
+    pub const OPT_IN_VALUE: &str = "openelb";
+    /// OpenELB's name for [`ADDRESSES`].
     pub const WANTED_ADDRESS: &str = "eip.openelb.kubesphere.io/v1alpha1";
-    /// On a Service: the requested Eip. [`super::label::EIP`] has the same text.
+    /// OpenELB's name for [`EIP`]. [`super::label::EIP`] has the same text.
     pub const WANTED_EIP: &str = "eip.openelb.kubesphere.io/v1alpha2";
     /// On a Service: the protocol (`bgp`, `layer2`, `vip`) that its Eip must have, as in OpenELB 0.5 and before.
     pub const PROTOCOL: &str = "protocol.openelb.kubesphere.io/v1alpha1";

@@ -288,7 +288,7 @@ impl Memory {
 
     fn report_rewrites(&mut self, object: &ObjectRef, write: &Write) {
         let message = "another controller keeps undoing the label, annotation or status that ironlb writes, so ironlb writes them less \
-                       and less often; let that controller ignore the status, label eip.openelb.kubesphere.io/v1alpha2 and all keys with ironlb.io/";
+                       and less often; let that controller ignore the status, label eip.openelb.kubesphere.io/v1alpha2 and annotation ironlb.io/allocation";
         self.events.extend(write.uid.clone().map(|uid| Event {
             object: object.clone(),
             uid,

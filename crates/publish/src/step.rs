@@ -286,6 +286,8 @@ fn is_record_needed(projection: &EipProjection<'_>, plan: &Plan) -> bool {
 }
 
 #[cfg(test)]
+mod annotations;
+#[cfg(test)]
 mod conflicts;
 #[cfg(test)]
 mod eip_edits;

@@ -15,6 +15,15 @@ const MAX_TEXT: usize = 16 * MAX_REQUEST;
 /// ironlb reads this many unannounced addresses: the newest. Chosen: twice as many as conflicts can cause.
 const MAX_UNANNOUNCED: usize = 16;
 
+/// ironlb reads this many overridden values: all annotations for addresses and Eips, except the two that count.
+const MAX_OVERRIDDEN: usize = 9;
+
+/// True if the record has room for this overridden value. Each address and each name of an Eip fits, and JSON escapes none of its bytes.
+pub(crate) fn has_room_for(value: &str) -> bool {
+    // The limit of Kubernetes for a name.
+    value.len() <= 253 && value.chars().all(|c| c.is_ascii_alphanumeric() || ".:-, ".contains(c))
+}
+
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Text {
@@ -22,6 +31,8 @@ struct Text {
     addresses: Vec<Address>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     ignored_requests: Vec<IpAddr>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    overridden: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unannounced: Vec<IpAddr>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -47,6 +58,7 @@ pub fn record(text: &str) -> Record {
     Record {
         addresses: one_of_each_family(addresses, |allocated| allocated.ip).collect(),
         ignored_requests: one_of_each_family(read.ignored_requests, |ip| *ip).collect(),
+        overridden: read.overridden.into_iter().take(MAX_OVERRIDDEN).collect(),
         unannounced: read.unannounced.rchunks(MAX_UNANNOUNCED).next().unwrap_or_default().to_vec(),
         inherited: one_of_each_family(read.inherited, |ip| *ip).collect(),
     }
@@ -55,10 +67,10 @@ pub fn record(text: &str) -> Record {
 /// The value of the annotation.
 #[must_use]
 pub fn record_text(record: &Record) -> String {
-    let Record { addresses, ignored_requests, unannounced, inherited } = record.clone();
+    let Record { addresses, ignored_requests, overridden, unannounced, inherited } = record.clone();
     let addresses =
         addresses.into_iter().map(|Allocated { ip, requested_eip }| Address { ip, requested_eip }).collect();
-    serde_json::to_string(&Text { addresses, ignored_requests, unannounced, inherited }).unwrap_or_default()
+    serde_json::to_string(&Text { addresses, ignored_requests, overridden, unannounced, inherited }).unwrap_or_default()
 }
 
 fn one_of_each_family<T>(all: impl IntoIterator<Item = T>, ip: fn(&T) -> IpAddr) -> impl Iterator<Item = T> {
@@ -77,7 +89,7 @@ mod tests {
             r#"{"inherited":["2001:db8::7","192.0.2.7"]}"#,
             concat!(
                 r#"{"addresses":[{"ip":"2001:db8::7","requestedEip":"a"},{"ip":"192.0.2.7","requestedEip":"b, c"}],"#,
-                r#""ignoredRequests":["192.0.2.9"],"unannounced":["192.0.2.6","192.0.2.7"]}"#
+                r#""ignoredRequests":["192.0.2.9"],"overridden":["d"],"unannounced":["192.0.2.6","192.0.2.7"]}"#
             ),
         ] {
             assert_eq!(record_text(&record(text)), text);

@@ -5,6 +5,7 @@ mod requests;
 use std::net::IpAddr;
 
 use ironlb_api::names::{annotation, condition, finalizer, label, manager};
+use ironlb_model::well_known::LOAD_BALANCER_CLASS;
 use ironlb_model::{
     Announcement, EipName, FamilyPolicy, IngressAddress, IpFamily, Issue, ObjectRef, OptIn, Port, Prefix, Service,
     ServiceId, TrafficPolicy, Transport,
@@ -24,7 +25,7 @@ pub(crate) const MAX_REQUEST: usize = 1024;
 const MAX_SOURCE_RANGES: usize = 128;
 
 /// The names of ironlb and OpenELB. OpenELB was called Porter, and then PorterLB.
-const OWN_NAMES: [&str; 4] = ["openelb", "ironlb", "porter", "porterlb"];
+const OWN_NAMES: [&str; 5] = ["openelb", "ironlb", LOAD_BALANCER_CLASS, "porter", "porterlb"];
 
 #[must_use]
 pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
@@ -58,7 +59,8 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         load_balancer_class: spec.load_balancer_class.clone(),
         opt_in: match metadata::annotation(meta, annotation::OPT_IN) {
             None => OptIn::Absent,
-            Some(annotation::OPT_IN_VALUE) => OptIn::Ours,
+            Some(annotation::OPT_IN_IRONLB) => OptIn::Ours,
+            Some(annotation::OPT_IN_VALUE) => OptIn::OpenElb,
             Some(value) if OWN_NAMES.iter().any(|name| value.trim().eq_ignore_ascii_case(name)) => OptIn::Mistaken,
             Some(_) => OptIn::Other,
         },
@@ -67,6 +69,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         overruled_request: None,
         requested: Vec::new(),
         request_source: None,
+        eip_source: None,
         requested_unreadable: None,
         foreign: None,
         record: metadata::annotation(meta, annotation::ALLOCATION).map(record).unwrap_or_default(),

@@ -187,7 +187,7 @@ pub fn two_nodes() -> SitePlan {
         before: Some(from_openelb::SCENARIO),
         together: Vec::new(),
         scenarios: vec![
-            Scenario { name: "quick-start-iptables", ..quick_start::SCENARIO },
+            Scenario { name: "quick-start-iptables", ..quick_start::WITH_OPT_IN },
             selection::SCENARIO,
             leaving::SCENARIO,
             survives_slow_server::SCENARIO,

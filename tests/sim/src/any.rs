@@ -62,7 +62,7 @@ fn any_service(index: usize) -> impl Strategy<Value = Service> {
             let (requested, named, remembered, local, stack) = wants;
             let plain = service(&format!("{namespace}/s{index}")).created(created).ports(&[port]);
             key.into_iter().fold(plain, Service::key).with(|s| {
-                s.opt_in = if ours { OptIn::Ours } else { OptIn::Absent };
+                s.opt_in = if ours { OptIn::OpenElb } else { OptIn::Absent };
                 s.deleting = deleting;
                 s.requested.extend(requested);
                 s.wanted_eip = named.map(Into::into);

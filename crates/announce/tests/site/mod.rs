@@ -47,6 +47,7 @@ pub(crate) fn service(name: &str, vips: &[IpAddr]) -> Service {
         wanted_protocol: None,
         requested: Vec::new(),
         request_source: None,
+        eip_source: None,
         overruled_request: None,
         requested_unreadable: None,
         cluster_addresses: Vec::new(),

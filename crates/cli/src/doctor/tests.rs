@@ -405,7 +405,8 @@ fn problems_of_services_are_found() {
         // The conditions on the Service do not count, because they may be old.
         (with_conditions("Service web", &[assigned("False", "NoFreeAddress"), announced("False", "NoEndpoints")]), ""),
         (json!({"Service other": {"spec": {"externalIPs": ["192.0.2.100"]}}}), "Error ExternalIpConflict"),
-        (opts_in("ironlb"), "Error NotServed"),
+        (opts_in("ironlb"), "Error InvalidField"),
+        (opts_in("IronLB"), "Error NotServed"),
         (opts_in("another"), "Warning ServiceIgnored"),
     ]);
     for (name, want) in [("far", "Warning AffinityBehindEcmp"), ("web", "")] {

@@ -18,9 +18,10 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
     } else {
         steps.extend(controller(page));
         if page.is_decided() {
-            let verdict = &page.explanation.verdict;
-            steps.extend(verdict.unmet.iter().map(|reason| format!("{}: {reason}", reason.reason())));
-            steps.extend(verdict.notes.iter().map(words::with_names));
+            let (service, verdict) = (&page.explanation.service, &page.explanation.verdict);
+            steps
+                .extend(verdict.unmet.iter().map(|reason| format!("{}: {}", reason.reason(), reason.message(service))));
+            steps.extend(verdict.notes.iter().map(|note| words::with_names(note, service)));
         }
         steps.extend(announcing(page));
         steps.extend(conflicts(page));
@@ -37,7 +38,7 @@ fn opt_in(why: NotOurs, page: &Page<'_>) -> Option<String> {
     let annotate = format!(
         "kubectl -n {namespace} annotate --overwrite service {name} {}={}",
         annotation::OPT_IN,
-        annotation::OPT_IN_VALUE
+        annotation::OPT_IN_IRONLB
     );
     Some(match why {
         NotOurs::Deleting => return None,

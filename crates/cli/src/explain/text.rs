@@ -45,7 +45,10 @@ fn eips(screen: &mut Screen, page: &Page<'_>) {
         let mut table = Table::new(&["EIP", "MATCH", "IN USE", "RESULT"]);
         for report in &search.eips {
             let (name, offer) = (report.eip.name.to_string(), words::offer(report.offer).to_owned());
-            table.row(Tone::Plain, [name, offer, words::usage(report), words::finding(report, search)]);
+            table.row(
+                Tone::Plain,
+                [name, offer, words::usage(report), words::finding(report, search, &page.explanation.service)],
+            );
         }
         let eips = if search.eips.is_empty() { vec![(Tone::Bad, "there is no Eip".to_owned())] } else { table.lines() };
         screen.section(&words::search(search, page), plain(search.lost.as_ref().map(lost_address)).chain(eips));

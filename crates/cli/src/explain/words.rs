@@ -2,7 +2,7 @@
 
 use ironlb_api::names::annotation;
 use ironlb_ipam::{AddressSearch, Cause, EipReport, Finding, NotOffered, NotOurs, Offer, Sought};
-use ironlb_model::{FamilyPolicy, IpFamily, RequestSource, SelectionRule, Service, ServiceSelection, Settings};
+use ironlb_model::{FamilyPolicy, IpFamily, OptIn, SelectionRule, Service, ServiceSelection, Settings};
 
 use crate::explain::Page;
 
@@ -10,6 +10,12 @@ use crate::explain::Page;
 pub(crate) fn served(page: &Page<'_>) -> String {
     let (service, settings) = (&page.explanation.service, &page.running.settings);
     let because = match page.explanation.verdict.ours {
+        Ok(()) if service.opt_in == OptIn::Mistaken && service.load_balancer_class.is_none() => {
+            return format!(
+                "yes: it has an address from ironlb, although annotation {} is misspelled",
+                annotation::OPT_IN
+            );
+        }
         Ok(()) if !settings.judge(service).1 => {
             return "yes: it has an address from ironlb, although the settings no longer select it".to_owned();
         }
@@ -24,7 +30,10 @@ fn ours(rule: SelectionRule, service: &Service) -> String {
         SelectionRule::Class => {
             format!("its spec.loadBalancerClass is {}", service.load_balancer_class.as_deref().unwrap_or_default())
         }
-        SelectionRule::Annotation => format!("annotation {} is {}", annotation::OPT_IN, annotation::OPT_IN_VALUE),
+        SelectionRule::Annotation if service.opt_in == OptIn::OpenElb => {
+            format!("annotation {} is {}", annotation::OPT_IN, annotation::OPT_IN_VALUE)
+        }
+        SelectionRule::Annotation => format!("annotation {} is {}", annotation::OPT_IN, annotation::OPT_IN_IRONLB),
         SelectionRule::Selection | SelectionRule::Type => {
             "it names no class and no other load balancer, and --service-selection is all".to_owned()
         }
@@ -40,7 +49,7 @@ fn not_ours(why: NotOurs, service: &Service, settings: &Settings) -> String {
             format!("its spec.loadBalancerClass is {class}, and ironlb serves {}", settings.load_balancer_class)
         }
         NotOurs::OtherAnnotation => {
-            format!("annotation {} is there and not {}", annotation::OPT_IN, annotation::OPT_IN_VALUE)
+            format!("annotation {} is there and not {}", annotation::OPT_IN, annotation::OPT_IN_IRONLB)
         }
         NotOurs::NotAnnotated => format!(
             "it names no class, has no annotation {}, and --service-selection is {}",
@@ -66,12 +75,12 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
         (Some(text), _) => format!("{text:?}, which cannot be read ({source})"),
         (None, []) if service.request_source.is_some() => format!("any address ({source} is there and empty)"),
         (None, []) => {
-            format!("any address (neither annotation {} nor spec.loadBalancerIP)", annotation::WANTED_ADDRESS)
+            format!("any address (neither annotation {} nor spec.loadBalancerIP)", annotation::ADDRESSES)
         }
         (None, requested) => format!("{} ({source})", list(requested)),
     });
     if let Some(eip) = &service.wanted_eip {
-        lines.push(format!("from Eip {eip} (annotation {})", eip_annotation(service)));
+        lines.push(format!("from Eip {eip} (annotation {})", service.eip_annotation()));
     }
     if let Some(foreign) = &service.foreign {
         lines.extend(
@@ -97,11 +106,6 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
         lines.push(format!("allocated: {} (annotation {})", list(&recorded), annotation::ALLOCATION));
     }
     lines
-}
-
-/// The annotation that counts for the Eip.
-pub(crate) fn eip_annotation(service: &Service) -> &'static str {
-    service.foreign_eip_source().and_then(RequestSource::annotation).unwrap_or(annotation::WANTED_EIP)
 }
 
 /// The value of `spec.ipFamilyPolicy`.
@@ -171,12 +175,12 @@ pub(crate) fn usage(report: &EipReport) -> String {
     text
 }
 
-pub(crate) fn finding(report: &EipReport, search: &AddressSearch) -> String {
+pub(crate) fn finding(report: &EipReport, search: &AddressSearch, service: &Service) -> String {
     match &report.finding {
         Finding::Holds(addresses) => format!("the Service has {} from it", list(addresses)),
         Finding::Gives(address) if search.sought == Sought::Any => format!("gives {address}, its lowest free address"),
         Finding::Gives(address) => format!("gives {address}"),
-        Finding::Refused(reason) => with_names(reason),
+        Finding::Refused(reason) => with_names(reason, service),
         Finding::AfterGiver => "not tried: one before it gives an address".to_owned(),
         Finding::AfterOffer(offer) => {
             let those = match offer {
@@ -217,7 +221,7 @@ pub(crate) fn list<T: ToString>(things: &[T]) -> String {
 }
 
 /// A reason with the Service that its message does not name. The user has read that Service, or it would not be in the snapshot.
-pub(super) fn with_names(reason: &Cause) -> String {
+pub(super) fn with_names(reason: &Cause, service: &Service) -> String {
     let unnamed = reason.unnamed().map(|other| format!(" (that is Service {other})")).unwrap_or_default();
-    format!("{}: {reason}{unnamed}", reason.reason())
+    format!("{}: {}{unnamed}", reason.reason(), reason.message(service))
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_ipam::{NotOurs, check_ours, how_to_opt_in};
 use ironlb_model::well_known::CLOUD_PROVIDER_FINALIZER;
-use ironlb_model::well_known::annotation::{OPT_IN, OPT_IN_VALUE};
+use ironlb_model::well_known::annotation::{OPT_IN, OPT_IN_IRONLB};
 use ironlb_model::{ObjectRef, Part, Pools, Reason, Service, Snapshot};
 
 use crate::finding::{Findings, Installation};
@@ -78,7 +78,7 @@ fn how_to_select(service: &Service, why: NotOurs) -> String {
         // The class is immutable, and often a controller sets it.
         return format!("add {class} to the chart value loadBalancerClass");
     }
-    let annotate = format!("set annotation {OPT_IN} to {OPT_IN_VALUE}");
+    let annotate = format!("set annotation {OPT_IN} to {OPT_IN_IRONLB}");
     if why == NotOurs::NotAnnotated {
         format!("{annotate}, or the chart value serviceSelection to all")
     } else {

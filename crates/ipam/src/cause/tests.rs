@@ -121,7 +121,8 @@ fn all_reasons_for(reader: &Service) -> Vec<Cause> {
         Cause::OpenElbAfterTakeOver { what: vec!["DaemonSet openelb-system/openelb-speaker".to_owned()] },
         Cause::StatusContended { by: None },
         Cause::StatusContended { by: Some("other-lb".to_owned()) },
-        Cause::NotSelected { class: None },
+        Cause::NotSelected { class: None, opt_in: OptIn::Absent },
+        Cause::NotSelected { class: None, opt_in: OptIn::Mistaken },
         Cause::PoolMissing { address },
         Cause::HeldByOlderRule { address, requested: ip("10.0.0.2") },
         Cause::HeldOutsideEip { address, eip: eip() },
@@ -131,8 +132,8 @@ fn all_reasons_for(reader: &Service) -> Vec<Cause> {
         Cause::VipInExternalIps { address, by: by() },
         Cause::ExternalIpTaken { address, by: by() },
         Cause::ExternalIpNotAnnounced { address, eip: eip() },
-        Cause::RequestIgnored { by: RequestSource::Annotation(2), requested: vec![address] },
-        Cause::RequestsDisagree { counts: RequestSource::Annotation(2), ignored: RequestSource::LoadBalancerIp },
+        Cause::RequestIgnored { by: RequestSource::Annotation(0), requested: vec![address] },
+        Cause::RequestsDisagree { counts: RequestSource::Annotation(0), ignored: RequestSource::LoadBalancerIp },
         Cause::SecondFamilyMissing { family, because: Box::new(Cause::WrongFamily { eip: eip(), family }) },
     ]
 }

@@ -81,7 +81,7 @@ fn service_that_lists_an_address_and_requests_none_is_told_how_to_request_it() {
     ] {
         let plan = planned(&snapshot(&pool, &[service]));
         assert_eq!((vips(&plan, "n/s"), reasons(&plan, "n/s")), (ips(&[vip]), want.to_vec()), "{what}");
-        let advice = "eip.openelb.kubesphere.io/v1alpha1: 10.0.0.1";
+        let advice = "ironlb.io/addresses: 10.0.0.1";
         assert_eq!(notes(&plan, "n/s").contains(advice), !want.is_empty(), "{what}");
     }
 }

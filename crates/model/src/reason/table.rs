@@ -194,10 +194,10 @@ reasons! {
             "If ironlb should serve it, do what the message says. Otherwise check its own load balancer.", "concepts.md#which-services-ironlb-serves";
         DeletionBlocked: Warning, "The Service is being deleted, and waits for a finalizer. ironlb sets none.",
             "Check the controller that has set the finalizer. If that controller is gone, run the command in the message.";
-        NotSelected: Warning, "The chart values no longer select the Service. It keeps its address, but similar new Services get none.",
-            "Correct `serviceSelection` or `loadBalancerClass`, or hand the Service to another load balancer.", "other-load-balancers.md#hand-a-service-to-another-load-balancer";
+        NotSelected: Warning, "The chart values no longer select the Service, or its opt-in annotation is misspelled. It keeps its address, but similar new Services get none.",
+            "Correct `serviceSelection`, `loadBalancerClass` or the annotation, or hand the Service to another load balancer.", "other-load-balancers.md#hand-a-service-to-another-load-balancer";
         NoMatchingEip: Error, "No Eip has the address, or fits the namespace, labels, protocol and IP family of the Service.",
-            "Create an Eip that fits, or name one in the annotation `eip.openelb.kubesphere.io/v1alpha2`.", "eip.md#which-pool-a-service-gets-its-address-from";
+            "Create an Eip that fits, or name one in the annotation `ironlb.io/eip`.", "eip.md#which-pool-a-service-gets-its-address-from";
         EipNotFound: Error, "The Eip that the Service names does not exist.", "Create the Eip, or correct the annotation.";
         EipUnavailable: Error, "The Eip gives out no new address, because it is disabled, is being deleted, has an invalid field, or has no usable address.",
             "Correct the Eip as its conditions say, or use another Eip.";

@@ -70,6 +70,38 @@ fn opting_in_releases_no_address() {
 }
 
 #[test]
+fn mistaken_opt_in_releases_no_address_until_the_owner_opts_out() {
+    for before in [OptIn::Absent, OptIn::Ours, OptIn::OpenElb] {
+        for after in [OptIn::Mistaken, OptIn::Ours, OptIn::OpenElb] {
+            let mut now = served(plain(None, before));
+            the_service(&mut now).opt_in = after;
+            assert!(right().serves(&the_service(&mut now).clone().trimmed().unwrap()), "speakers announce it");
+            let is_reported = install(&mut now, right()).contains(&"NotSelected");
+            assert_eq!(is_reported, after == OptIn::Mistaken);
+            assert_eq!(
+                the_service(&mut now).addresses().collect::<Vec<_>>(),
+                ips(&["10.0.0.5"]),
+                "{before:?} {after:?}"
+            );
+
+            the_service(&mut now).opt_in = OptIn::Other;
+            install(&mut now, right());
+            assert!(the_service(&mut now).ingress.is_empty(), "{before:?} {after:?}");
+        }
+    }
+}
+
+#[test]
+fn mistaken_opt_in_keeps_what_a_backup_or_openelb_has_left() {
+    let of_openelb = plain(None, OptIn::Mistaken).holds(&["10.0.0.5"]).with(|s| s.has_openelb_finalizer = true);
+    for one in [plain(None, OptIn::Mistaken), of_openelb] {
+        let mut now = served(one.clone());
+        let after = the_service(&mut now);
+        assert_eq!((&after.ingress, &after.record), (&one.ingress, &record(&["10.0.0.5"])));
+    }
+}
+
+#[test]
 fn owner_releases_the_address_of_a_service_that_is_not_selected() {
     for (class, before, after) in [
         (None, OptIn::Ours, OptIn::Absent),

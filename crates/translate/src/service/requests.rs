@@ -2,12 +2,13 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{ForeignRequests, IpFamily, Request, RequestSource, Service, ShortVec};
+use ironlb_model::{ForeignRequests, IpFamily, Record, Request, RequestSource, Service, ShortVec};
 use k8s_openapi::api::core::v1::ServiceSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::{MAX_REQUEST, cut, eip_name};
 use crate::problems::Problems;
+use crate::record::has_room_for;
 use crate::{metadata, requested};
 
 type Written<'o> = (RequestSource, &'o str);
@@ -16,35 +17,80 @@ type Written<'o> = (RequestSource, &'o str);
 pub(super) fn read(meta: &ObjectMeta, spec: &ServiceSpec, service: &mut Service, problems: &mut Problems) {
     let mut foreign = ForeignRequests::default();
     addresses(meta, spec, service, &mut foreign, problems);
-    if let Some((source, text)) = first(written(meta, Request::Eip), |a, b| a == b, &mut foreign) {
+
+    let eips = ranked(meta, Request::Eip, &service.record, &mut foreign);
+    if let Some((source, text)) = first(&eips, Request::Eip, &mut foreign) {
         if text.len() > MAX_REQUEST {
             problems.invalid(&field(source), format!("only the first {MAX_REQUEST} bytes are read: name fewer Eips"));
         }
         service.wanted_eip = eip_name(Some(cut(text, MAX_REQUEST)));
-        foreign.eip_source = source.is_foreign().then_some(source);
+        service.eip_source = Some(source);
     }
-    let key = first(written(meta, Request::SharingKey), |a, b| a == b, &mut foreign);
+
+    // A new key moves no address, so the record does not matter here.
+    let key = first(&written(meta, Request::SharingKey), Request::SharingKey, &mut foreign);
     foreign.sharing_key = key.map(|(source, text)| (source, cut(text, MAX_REQUEST).into()));
     service.foreign = (foreign != ForeignRequests::default()).then(|| Box::new(foreign));
 }
 
 /// The annotations for this request. An empty one of OpenELB counts and means "any", as in OpenELB since 0.6: otherwise the address of an
 /// adopted Service would change. Other empty ones do not count, because charts write them for values that are not set.
-fn written(meta: &ObjectMeta, request: Request) -> impl Iterator<Item = Written<'_>> {
+fn written(meta: &ObjectMeta, request: Request) -> Vec<Written<'_>> {
     let all =
         request.annotations().filter_map(|(source, name)| Some((source, metadata::annotation(meta, name)?.trim())));
-    all.filter(|(source, text)| !text.is_empty() || !source.is_foreign())
+    all.filter(|(source, text)| !text.is_empty() || source.is_read_by_openelb()).collect()
 }
 
-/// The field that counts. Notes the first one that disagrees with it, if another load balancer's annotation is one of the two.
-fn first<'o>(
-    mut all: impl Iterator<Item = Written<'o>>,
-    agree: impl Fn(&str, &str) -> bool,
+/// The annotations for this request, beginning with the one that counts. Notes the values for [`Record::overridden`].
+fn ranked<'o>(
+    meta: &'o ObjectMeta,
+    request: Request,
+    record: &Record,
     foreign: &mut ForeignRequests,
-) -> Option<Written<'o>> {
-    let (source, text) = all.next()?;
-    let other = all.find(|(other, its)| (source.is_foreign() || other.is_foreign()) && !agree(text, its));
-    foreign.disagreement = foreign.disagreement.or(other.map(|(other, _)| (source, other)));
+) -> Vec<Written<'o>> {
+    let mut all = written(meta, request);
+    if let [(source, own), (_, next), ..] = all[..]
+        && source.is_own()
+    {
+        let is_copy = record.overridden.iter().any(|value| agree(request, value, own));
+        // If the next value was overridden too, the user has removed the annotation that counted.
+        if is_copy && record.overridden.iter().all(|value| value != next) {
+            all.swap(0, 1);
+        }
+    }
+    // While ironlb's annotation counts, each change of its value is a new request.
+    if let [(source, counts), others @ ..] = &all[..]
+        && !source.is_own()
+    {
+        for (_, other) in others {
+            if !agree(request, counts, other) && has_room_for(other) {
+                foreign.overridden.push((*other).to_owned());
+            }
+        }
+    }
+    all
+}
+
+/// True if `other` requests nothing else than `counts`.
+fn agree(request: Request, counts: &str, other: &str) -> bool {
+    if request == Request::Addresses
+        && let (Ok(counts), Ok(other)) = (requested::parse(counts), requested::parse(other))
+    {
+        // `spec.loadBalancerIP` has room for only one of two addresses.
+        return other.iter().all(|address| counts.contains(address));
+    }
+    other.is_empty() || counts == other
+}
+
+/// The field that counts. Notes the first one that disagrees with it, unless OpenELB accepted both without a warning.
+fn first<'o>(all: &[Written<'o>], request: Request, foreign: &mut ForeignRequests) -> Option<Written<'o>> {
+    let (&(source, text), others) = all.split_first()?;
+    for &(other, other_text) in others {
+        let is_accepted = source.is_read_by_openelb() && other.is_read_by_openelb();
+        if !is_accepted && !agree(request, text, other_text) {
+            foreign.disagreement.get_or_insert((source, other));
+        }
+    }
     Some((source, text))
 }
 
@@ -56,12 +102,9 @@ fn addresses(
     problems: &mut Problems,
 ) {
     let in_spec = spec.load_balancer_ip.as_deref().map(|text| (RequestSource::LoadBalancerIp, text));
-    // `spec.loadBalancerIP` has room for only one of two addresses.
-    let agree = |counts: &str, other: &str| match (requested::parse(counts), requested::parse(other)) {
-        (Ok(counts), Ok(other)) => other.iter().all(|address| counts.contains(address)),
-        _ => counts == other,
-    };
-    let Some((source, text)) = first(written(meta, Request::Addresses).chain(in_spec), agree, foreign) else { return };
+    let mut all = ranked(meta, Request::Addresses, &service.record, foreign);
+    all.extend(in_spec);
+    let Some((source, text)) = first(&all, Request::Addresses, foreign) else { return };
     service.request_source = Some(source);
     match requested::parse(text) {
         Ok(requested) => service.requested = requested,
@@ -71,31 +114,53 @@ fn addresses(
         }
     }
     let in_spec = in_spec.and_then(|(_, text)| requested::parse(text).ok()?.first().copied());
-    if !source.is_foreign() {
+    // ironlb's annotation can replace any other one. So both of the following rules keep an address for it.
+    if !source.is_read_by_openelb() {
+        ignore_old_requests(source, in_spec, service, foreign);
+    }
+    if source.is_read_by_openelb() || source.is_own() {
         service.overruled_request = in_spec.filter(|address| !service.requested.contains(address));
+    }
+}
+
+/// Removes the requests for which [`is_ignored`] is true.
+fn ignore_old_requests(
+    source: RequestSource,
+    in_spec: Option<IpAddr>,
+    service: &mut Service,
+    foreign: &mut ForeignRequests,
+) {
+    let ignored: ShortVec<IpAddr> = service.requested.iter().copied().filter(|one| is_ignored(*one, service)).collect();
+    if ignored.is_empty() {
         return;
     }
-    let ignored: ShortVec<IpAddr> = service.requested.iter().copied().filter(|one| is_ignored(*one, service)).collect();
-    if !ignored.is_empty() {
-        // The Service requests what it did before ironlb read the annotation.
-        let in_spec = in_spec.filter(|one| ignored.iter().any(|other| IpFamily::of(*other) == IpFamily::of(*one)));
-        service.requested.retain(|address| !ignored.contains(address));
-        if service.requested.is_empty() {
-            service.request_source = in_spec.map(|_| RequestSource::LoadBalancerIp);
-        }
-        service.requested.extend(in_spec);
-        foreign.disagreement.take_if(|(_, other)| *other == RequestSource::LoadBalancerIp);
-        foreign.ignored = Some((source, ignored));
+    service.requested.retain(|address| !ignored.contains(address));
+    if service.requested.is_empty() {
+        service.request_source = None;
     }
+    // `spec.loadBalancerIP` takes the place of the ignored request. Beside ironlb's annotation it moves no address, because
+    // OpenELB's annotation may have overridden it until now.
+    if let Some(address) = in_spec
+        && ignored.iter().any(|other| IpFamily::of(*other) == IpFamily::of(address))
+        && !(source.is_own() && would_replace(address, service))
+    {
+        service.request_source.get_or_insert(RequestSource::LoadBalancerIp);
+        service.requested.push(address);
+    }
+    foreign.disagreement.take_if(|(_, other)| *other == RequestSource::LoadBalancerIp);
+    foreign.ignored = Some((source, ignored));
 }
 
 /// True if this request would replace an address of the Service, and the record does not show that the user made it later.
 fn is_ignored(requested: IpAddr, service: &Service) -> bool {
+    would_replace(requested, service)
+        && (service.record.addresses.is_empty() || service.record.ignored_requests.contains(&requested))
+}
+
+fn would_replace(requested: IpAddr, service: &Service) -> bool {
     // A Service whose status was lost gets its addresses back.
-    let had = || service.addresses().chain(service.record.all());
-    let would_replace =
-        had().any(|held| IpFamily::of(held) == IpFamily::of(requested)) && had().all(|held| held != requested);
-    would_replace && (service.record.addresses.is_empty() || service.record.ignored_requests.contains(&requested))
+    let had: Vec<IpAddr> = service.addresses().chain(service.record.all()).collect();
+    had.iter().any(|held| IpFamily::of(*held) == IpFamily::of(requested)) && !had.contains(&requested)
 }
 
 fn field(source: RequestSource) -> String {
@@ -108,7 +173,8 @@ mod tests {
 
     use super::*;
 
-    const OWN: &str = "eip.openelb.kubesphere.io/v1alpha1";
+    const OWN: &str = "ironlb.io/addresses";
+    const OPENELB: &str = "eip.openelb.kubesphere.io/v1alpha1";
     const METALLB: &str = "metallb.io/loadBalancerIPs";
     const RECORD: &str = "ironlb.io/allocation";
     const PLAIN: &str = r#"{"addresses": [{"ip": "10.0.0.1"}]}"#;
@@ -148,9 +214,13 @@ mod tests {
     #[test]
     fn first_field_counts_and_another_that_disagrees_is_noted() {
         for (annotations, in_spec, wanted) in [
-            (json!({OWN: "10.0.0.1", METALLB: "10.0.0.2"}), None, "10.0.0.1 ?annotation metallb.io/loadBalancerIPs"),
-            (json!({OWN: "", METALLB: "10.0.0.2"}), None, "?annotation metallb.io/loadBalancerIPs"),
-            (json!({OWN: "fd00::1,10.0.0.1", METALLB: "10.0.0.1,fd00:0::1"}), None, "fd00::1 10.0.0.1"),
+            (
+                json!({OPENELB: "10.0.0.1", METALLB: "10.0.0.2"}),
+                None,
+                "10.0.0.1 ?annotation metallb.io/loadBalancerIPs",
+            ),
+            (json!({OPENELB: "", METALLB: "10.0.0.2"}), None, "?annotation metallb.io/loadBalancerIPs"),
+            (json!({OPENELB: "fd00::1,10.0.0.1", METALLB: "10.0.0.1,fd00:0::1"}), None, "fd00::1 10.0.0.1"),
             (
                 json!({METALLB: "10.0.0.1", "lbipam.cilium.io/ips": "x"}),
                 None,
@@ -158,8 +228,27 @@ mod tests {
             ),
             (json!({METALLB: "10.0.0.1"}), Some("10.0.0.2"), "10.0.0.1 ?spec.loadBalancerIP"),
             (json!({"kube-vip.io/loadbalancerIPs": "10.0.0.1,fd00::1"}), Some("10.0.0.1"), "10.0.0.1 fd00::1"),
+            (
+                json!({OWN: "10.0.0.1", OPENELB: "10.0.0.2"}),
+                None,
+                "10.0.0.1 ?annotation eip.openelb.kubesphere.io/v1alpha1",
+            ),
+            (json!({OWN: "10.0.0.1"}), Some("10.0.0.2"), "10.0.0.1 ?spec.loadBalancerIP"),
+            (json!({OWN: "10.0.0.1", OPENELB: ""}), None, "10.0.0.1"),
+            (json!({OWN: " ", OPENELB: "10.0.0.2"}), None, "10.0.0.2"),
+            (
+                json!({"ironlb.io/eip": "a", "eip.openelb.kubesphere.io/v1alpha2": "b"}),
+                None,
+                "?annotation eip.openelb.kubesphere.io/v1alpha2",
+            ),
+            (json!({"ironlb.io/eip": "", "eip.openelb.kubesphere.io/v1alpha2": "b"}), None, ""),
+            (
+                json!({"ironlb.io/sharing-key": "a", "metallb.io/allow-shared-ip": "b"}),
+                None,
+                "?annotation metallb.io/allow-shared-ip",
+            ),
             (json!({METALLB: ""}), Some("10.0.0.2"), "10.0.0.2"),
-            (json!({OWN: "10.0.0.1"}), Some("10.0.0.2"), "10.0.0.1"),
+            (json!({OPENELB: "10.0.0.1"}), Some("10.0.0.2"), "10.0.0.1"),
             (
                 json!({"eip.openelb.kubesphere.io/v1alpha2": "a", "metallb.io/address-pool": "b"}),
                 None,
@@ -181,7 +270,7 @@ mod tests {
             (json!({METALLB: "10.0.0.1"}), None, &["10.0.0.1"], "10.0.0.1"),
             (json!({METALLB: "10.0.0.3", RECORD: IGNORING}), None, &["10.0.0.1"], "10.0.0.3"),
             (json!({METALLB: "10.0.0.2", RECORD: PLAIN}), None, &["10.0.0.1"], "10.0.0.2"),
-            (json!({OWN: "10.0.0.2"}), None, &["10.0.0.1"], "10.0.0.2"),
+            (json!({OPENELB: "10.0.0.2"}), None, &["10.0.0.1"], "10.0.0.2"),
         ] {
             assert_eq!(summary(&service(&annotations, in_spec, holds)), wanted, "{annotations}");
         }

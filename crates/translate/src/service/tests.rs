@@ -48,11 +48,12 @@ fn the_service_of_the_quick_start_is_read() {
             deleting: false,
             is_load_balancer: true,
             load_balancer_class: None,
-            opt_in: OptIn::Ours,
+            opt_in: OptIn::OpenElb,
             wanted_eip: Some("pool".into()),
             wanted_protocol: Some(Announcement::Layer2),
             requested: vec![],
             request_source: None,
+            eip_source: Some(RequestSource::Annotation(4)),
             overruled_request: None,
             requested_unreadable: None,
             record: ironlb_model::Record::default(),
@@ -96,7 +97,10 @@ fn an_empty_service_requests_nothing() {
 #[test]
 fn the_annotation_opts_in_only_with_its_exact_value() {
     for (value, want) in [
-        ("openelb", OptIn::Ours),
+        ("openelb", OptIn::OpenElb),
+        ("ironlb", OptIn::Ours),
+        ("IronLB", OptIn::Mistaken),
+        ("ironlb.io/ironlb", OptIn::Mistaken),
         ("porter", OptIn::Mistaken),
         ("OpenELB", OptIn::Mistaken),
         ("openelb ", OptIn::Mistaken),
@@ -129,7 +133,7 @@ fn the_annotation_counts_before_the_spec() {
             object["spec"]["loadBalancerIP"] = json!(text);
         }
         let (read, issues) = read(object.clone());
-        let source = annotation.map(|_| RequestSource::Annotation(0)).or(field.map(|_| RequestSource::LoadBalancerIp));
+        let source = annotation.map(|_| RequestSource::Annotation(3)).or(field.map(|_| RequestSource::LoadBalancerIp));
         assert_eq!(read.request_source, source, "{object}");
         let overruled = annotation.and(field).map(|text| text.parse().unwrap());
         assert_eq!(read.overruled_request, overruled, "{object}");

@@ -1,4 +1,4 @@
-//! OpenELB's BGP quick start with the unchanged files of `examples/`: a session from each node to a router, a route
+//! The BGP quick start with the unchanged files of `examples/`: a session from each node to a router, a route
 //! with all nodes as next hops, and clients behind the router.
 
 use std::collections::{BTreeMap, BTreeSet};

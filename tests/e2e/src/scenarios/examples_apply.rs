@@ -16,7 +16,7 @@ use crate::{manifests, owner, web};
 /// All files at once.
 pub const SCENARIO: Scenario = Scenario {
     name: "examples-apply",
-    shows: "every file under examples/ applies without an unknown field, each Service gets the expected address, and Layer 2 addresses answer",
+    shows: "every file under examples/, including OpenELB's manifests, applies without an unknown field, each Service gets the expected address, and Layer 2 addresses answer",
     // The default Eip of the example `automatic` begins here.
     first_address: 111,
     run: |ns| Box::pin(run(ns)),
@@ -36,9 +36,10 @@ enum Serves {
 }
 
 /// The Services of the examples, with their expected addresses.
-const SERVICES: [(&str, [u8; 4], Serves); 10] = [
+const SERVICES: [(&str, [u8; 4], Serves); 11] = [
     ("web", [192, 168, 0, 91], Serves::AllPods),
     ("web-fixed", [192, 168, 0, 100], Serves::AllPods),
+    ("web-openelb", [192, 168, 0, 108], Serves::AllPods),
     ("web-vip", [192, 168, 0, 101], Serves::AllPods),
     ("web-automatic", [192, 168, 0, 111], Serves::AllPods),
     ("web-bgp", [172, 22, 0, 2], Serves::Elsewhere),

@@ -1,6 +1,7 @@
 //! Services with the annotations of MetalLB, Cilium and kube-vip.
 
 use anyhow::Result;
+use ironlb_api::names::annotation::{ADDRESSES, EIP, OPT_IN};
 use serde_json::json;
 
 use crate::namespace::TestNamespace;
@@ -9,7 +10,7 @@ use crate::runner::Scenario;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "foreign-annotations",
-    shows: "other programs' annotations choose the address, the Eip and who shares; a user's change moves an address, and an annotation that ironlb did not know before moves none",
+    shows: "other programs' annotations choose the address, the Eip and who shares; a user's change moves an address, and an annotation that ironlb did not know before moves none, nor does a change to the annotations of ironlb",
     first_address: 33,
     run: |ns| Box::pin(run(ns)),
 };
@@ -52,8 +53,13 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     row::apply_and_check(ns, &second).await?;
     row::check(ns, &[ignored]).await?;
 
+    // The same requests under ironlb's names.
+    let (address, eip, opt_in) = (format!("{ADDRESSES}=10.233.0.10"), format!("{EIP}={a}"), format!("{OPT_IN}=ironlb"));
+    ns.kubectl(&["annotate", "--overwrite", "service/old", &format!("{METALLB}-"), &address, &eip, &opt_in]).await?;
+    row::check(ns, &[old.clone().has("10.233.0.0", "RequestIgnored", &[ADDRESSES, "10.233.0.10"])]).await?;
+
     // The steps of the message.
-    ns.kubectl(&["annotate", "service/old", &format!("{METALLB}-")]).await?;
+    ns.kubectl(&["annotate", "service/old", &format!("{ADDRESSES}-")]).await?;
     row::check(ns, &[old.clone().gets("10.233.0.0")]).await?;
-    row::apply_and_check(ns, &[old.annotated(METALLB, "10.233.0.10").gets("10.233.0.10")]).await
+    row::apply_and_check(ns, &[old.opt_in("ironlb").annotated(ADDRESSES, "10.233.0.10").gets("10.233.0.10")]).await
 }

@@ -1,4 +1,4 @@
-//! The quick start of the README and of OpenELB with its unchanged files, from the first Service to the last deletion.
+//! The quick start with the unchanged files of `examples/`, from the first Service to the last deletion.
 
 use std::net::Ipv4Addr;
 
@@ -21,13 +21,21 @@ pub const SCENARIO: Scenario = Scenario {
     shows: "the unchanged quick start gives an address, one node answers for it, all pods are reached, and the address is free at the end",
     // The first address of the examples.
     first_address: 91,
-    run: |ns| Box::pin(run(ns)),
+    run: |ns| Box::pin(run(ns, false)),
 };
 
-async fn run(ns: &TestNamespace<'_>) -> Result<()> {
+/// For a site with `serviceSelection: annotated`.
+pub const WITH_OPT_IN: Scenario = Scenario { run: |ns| Box::pin(run(ns, true)), ..SCENARIO };
+
+const OPT_IN: &str = "lb.kubesphere.io/v1alpha1=ironlb";
+
+async fn run(ns: &TestNamespace<'_>, opts_in: bool) -> Result<()> {
     let cluster = ns.cluster();
     for file in ["web.yaml", "layer2/eip.yaml", "layer2/service.yaml"] {
         ns.apply_example(&checkout("examples").join(file)).await?;
+    }
+    if opts_in {
+        ns.kubectl(&["annotate", "service", "web", OPT_IN]).await?;
     }
     let vip = ns.address_of("web").await?;
     ensure!(vip == ns.vip(0), "the lowest free address is {}, not {vip}", ns.vip(0));
@@ -46,6 +54,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     }
 
     ns.apply_example(&checkout("examples/layer2/service-fixed-address.yaml")).await?;
+    if opts_in {
+        ns.kubectl(&["annotate", "service", "web-fixed", OPT_IN]).await?;
+    }
     let fixed = ns.address_of("web-fixed").await?;
     ensure!(fixed == ns.vip(9), "web-fixed requests {}, but got {fixed}", ns.vip(9));
     owner::of(cluster, fixed).await?;

@@ -157,7 +157,7 @@ impl Simulation {
             }
         }
         for lost in before.addresses().filter(|a| after.addresses().all(|held| held != *a)) {
-            let left = before.opt_in != OptIn::Ours || before.deleting;
+            let left = before.opt_in != OptIn::OpenElb || before.deleting;
             let moved = before
                 .requested
                 .iter()
@@ -231,7 +231,7 @@ impl Simulation {
         for service in view.services.values_mut().map(Arc::make_mut) {
             match self.rules {
                 Rules::NothingRemembered if service.ingress.is_empty() => service.record.addresses.clear(),
-                Rules::OnlyWithAnEip if service.opt_in == OptIn::Ours && view.eips.is_empty() => {
+                Rules::OnlyWithAnEip if service.opt_in == OptIn::OpenElb && view.eips.is_empty() => {
                     service.opt_in = OptIn::Other
                 }
                 _ => {}
@@ -356,7 +356,7 @@ impl Simulation {
                 self.change(*index, |s| s.requested = requested.map(address).into_iter().collect())
             }
             Op::OptIn { index, is_in } => {
-                self.change(*index, |s| s.opt_in = if *is_in { OptIn::Ours } else { OptIn::Absent });
+                self.change(*index, |s| s.opt_in = if *is_in { OptIn::OpenElb } else { OptIn::Absent });
             }
             Op::LoseStatus { index } => {
                 self.statusless.insert(id(*index));
@@ -432,7 +432,7 @@ impl Simulation {
                 })
         };
         let requests_another = before.requested.iter().any(|requested| !held.contains(requested));
-        if before.opt_in == OptIn::Ours
+        if before.opt_in == OptIn::OpenElb
             && !held.is_empty()
             && !before.deleting
             && !requests_another
@@ -482,7 +482,7 @@ impl Simulation {
         }
         let mut held: BTreeMap<IpAddr, BTreeSet<ServiceId>> = BTreeMap::new();
         for service in self.services.values() {
-            let is_ours = service.opt_in == OptIn::Ours && !service.deleting;
+            let is_ours = service.opt_in == OptIn::OpenElb && !service.deleting;
             let status = service.condition(ADDRESS_ASSIGNED).map(|c| c.status);
             let want = if !is_ours {
                 None

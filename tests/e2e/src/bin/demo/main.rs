@@ -146,7 +146,7 @@ async fn installed(console: &mut Console, cluster: &TestCluster) -> Result<()> {
 
 async fn served(console: &mut Console, ns: &TestNamespace<'_>) -> Result<Ipv4Addr> {
     console.step("An Eip, and a Service with an address from it");
-    console.print("OpenELB's quick start from examples/: an Eip with ten addresses of the LAN, two pods, a Service.");
+    console.print("A Layer 2 quick start from examples/: an Eip with ten addresses of the LAN, two pods, a Service.");
     for file in ["layer2/eip.yaml", "web.yaml", "layer2/service.yaml"] {
         let output = ns.apply_example(&checkout("examples").join(file)).await?;
         console.command(&format!("kubectl apply -f examples/{file}"), &output);
