@@ -130,7 +130,7 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
         draft.note_sharing(view);
         draft.note_needs(view);
     }
-    draft.note_foreign_requests();
+    draft.note_ignored_requests();
     if !view.snapshot.settings.judge(service).1 {
         draft
             .verdict
@@ -245,11 +245,11 @@ impl Draft<'_> {
         }
     }
 
-    fn note_foreign_requests(&mut self) {
-        let Some(foreign) = &self.service.foreign else { return };
+    fn note_ignored_requests(&mut self) {
+        let Some(details) = &self.service.details else { return };
         let ignored =
-            foreign.ignored.as_ref().map(|(by, all)| Cause::RequestIgnored { by: *by, requested: all.to_vec() });
-        let disagreement = foreign.disagreement.map(|(counts, ignored)| Cause::RequestsDisagree { counts, ignored });
+            details.ignored.as_ref().map(|(by, all)| Cause::RequestIgnored { by: *by, requested: all.to_vec() });
+        let disagreement = details.disagreement.map(|(counts, ignored)| Cause::RequestsDisagree { counts, ignored });
         self.verdict.notes.extend(ignored.into_iter().chain(disagreement));
     }
 

@@ -65,7 +65,7 @@ pub fn how_to_opt_in(service: &Service, why: NotOurs, snapshot: &Snapshot) -> Op
 /// True if the Service has an annotation of ironlb or OpenELB, requests an address of an Eip, or a default Eip exists. In OpenELB 0.5, a default Eip
 /// served Services without any annotation.
 fn asks_for_an_eip(service: &Service, snapshot: &Snapshot) -> bool {
-    let key = service.foreign.as_ref().and_then(|foreign| foreign.sharing_key.as_ref());
+    let key = service.details.as_ref().and_then(|details| details.sharing_key.as_ref());
     service.wanted_eip.is_some() && matches!(service.eip_annotation(), EIP | WANTED_EIP)
         || service.wanted_protocol.is_some()
         || matches!(service.request_source.and_then(RequestSource::annotation), Some(ADDRESSES | WANTED_ADDRESS))

@@ -133,10 +133,10 @@ impl Verdict {
         let new = self.vips.iter().filter(|vip| vip.is_new && !vip.is_restored).map(|vip| vip.address);
         let mut unannounced = service.record.unannounced.clone();
         unannounced.extend(new.filter(|address| !service.record.unannounced.contains(address)));
-        let ignored = service.foreign.iter().flat_map(|foreign| &foreign.ignored).flat_map(|(_, all)| all);
+        let ignored = service.details.iter().flat_map(|details| &details.ignored).flat_map(|(_, all)| all);
         let ignored_requests = ignored.copied().filter(|_| !addresses.is_empty()).collect();
-        let overridden = match &service.foreign {
-            Some(foreign) if !addresses.is_empty() => foreign.overridden.clone(),
+        let overridden = match &service.details {
+            Some(details) if !addresses.is_empty() => details.overridden.clone(),
             _ => Vec::new(),
         };
         Record { addresses, ignored_requests, overridden, unannounced, inherited: self.inherited(service) }

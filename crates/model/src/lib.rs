@@ -80,7 +80,7 @@ pub use pools::{EipIndex, Overlap, Pools};
 pub use reason::{Reason, Severity};
 pub use record::{Allocated, Record};
 pub use rendezvous::{NodeKey, VipKey, compare_preference};
-pub use request::{ForeignRequests, Request, RequestSource};
+pub use request::{Request, RequestDetails, RequestSource};
 pub use route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
 pub use rules::{Hop, PathProbe, ProbeTag, Rejected, Rules};
 pub use selector::{Operator, Requirement, Selector};

@@ -100,7 +100,7 @@ impl fmt::Display for RequestSource {
 
 /// The parts of the requests that most Services do not have.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct ForeignRequests {
+pub struct RequestDetails {
     /// The sharing key. It is not empty.
     pub sharing_key: Option<(RequestSource, SmolStr)>,
     /// Two fields that ask for different things. The first one counts.

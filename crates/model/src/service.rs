@@ -10,7 +10,7 @@ use smol_str::SmolStr;
 use crate::well_known::annotation;
 use crate::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN};
 use crate::{
-    EipName, ForeignRequests, IpFamily, Labels, Prefix, Reason, Record, RequestSource, ResourceVersion, ServiceId,
+    EipName, IpFamily, Labels, Prefix, Reason, Record, RequestDetails, RequestSource, ResourceVersion, ServiceId,
     WallTime,
 };
 
@@ -175,7 +175,7 @@ pub struct Service {
     /// The text of a request that cannot be read. Such a Service gets no address, instead of any address.
     pub requested_unreadable: Option<String>,
     /// `None` on most Services, which saves memory.
-    pub foreign: Option<Box<ForeignRequests>>,
+    pub details: Option<Box<RequestDetails>>,
     /// Annotation `ironlb.io/allocation`.
     pub record: Record,
     /// `spec.clusterIPs`. kube-proxy handles them on every node.
@@ -226,7 +226,7 @@ impl Service {
     /// The key by which the Service shares an address without naming it.
     #[must_use]
     pub fn sharing_key(&self) -> Option<&str> {
-        self.foreign.as_ref()?.sharing_key.as_ref().map(|(_, key)| key.as_str())
+        self.details.as_ref()?.sharing_key.as_ref().map(|(_, key)| key.as_str())
     }
 
     /// The annotation that names the Eip. ironlb's own if the Service has none.
@@ -286,7 +286,7 @@ impl Service {
     pub fn trimmed(mut self) -> Option<Self> {
         self.addresses().next().or(self.external_ips.first().copied())?;
         (self.uid, self.version, self.status_writer) = (String::new(), ResourceVersion(0), None);
-        (self.wanted_eip, self.requested_unreadable, self.foreign, self.request_source) = (None, None, None, None);
+        (self.wanted_eip, self.requested_unreadable, self.details, self.request_source) = (None, None, None, None);
         (self.requested, self.cluster_addresses, self.families) = (Vec::new(), Vec::new(), ShortVec::new());
         self.eip_source = None;
         (self.selector, self.labels) = (Labels::default(), Labels::default());

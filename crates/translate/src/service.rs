@@ -71,7 +71,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         request_source: None,
         eip_source: None,
         requested_unreadable: None,
-        foreign: None,
+        details: None,
         record: metadata::annotation(meta, annotation::ALLOCATION).map(record).unwrap_or_default(),
         cluster_addresses: spec.cluster_ips.iter().flatten().filter_map(|text| parse_stored(text)).collect(),
         external_ips: spec.external_ips.iter().flatten().filter_map(|text| parse_stored(text)).collect(),

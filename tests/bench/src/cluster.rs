@@ -223,7 +223,7 @@ fn service(id: ServiceId, eip: &str, created: i64) -> Service {
         record: ironlb_model::Record::default(),
         cluster_addresses: Vec::new(),
         external_ips: Vec::new(),
-        foreign: None,
+        details: None,
         families: [IpFamily::V4].into(),
         family_policy: FamilyPolicy::SingleStack,
         traffic_policy: TrafficPolicy::Cluster,

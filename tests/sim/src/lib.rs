@@ -67,7 +67,7 @@ pub fn service(id: &str) -> Service {
         record: Record::default(),
         cluster_addresses: Vec::new(),
         external_ips: Vec::new(),
-        foreign: None,
+        details: None,
         families: [IpFamily::V4].into(),
         family_policy: FamilyPolicy::SingleStack,
         traffic_policy: TrafficPolicy::Cluster,
@@ -110,7 +110,7 @@ impl ServiceWith for Service {
     }
     fn key(self, key: &str) -> Self {
         let key = ironlb_model::Request::SharingKey.annotations().next().map(|(source, _)| (source, key.into()));
-        self.with(|s| s.foreign.get_or_insert_default().sharing_key = key)
+        self.with(|s| s.details.get_or_insert_default().sharing_key = key)
     }
     fn holds(self, addresses: &[&str]) -> Self {
         self.with(|s| s.ingress = ips(addresses).into_iter().map(IngressAddress::Ip).collect())

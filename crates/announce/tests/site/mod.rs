@@ -52,7 +52,7 @@ pub(crate) fn service(name: &str, vips: &[IpAddr]) -> Service {
         requested_unreadable: None,
         cluster_addresses: Vec::new(),
         external_ips: Vec::new(),
-        foreign: None,
+        details: None,
         record: ironlb_model::Record::of(vips.iter().copied()),
         families: [IpFamily::V4].into(),
         family_policy: FamilyPolicy::default(),

@@ -82,18 +82,18 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
     if let Some(eip) = &service.wanted_eip {
         lines.push(format!("from Eip {eip} (annotation {})", service.eip_annotation()));
     }
-    if let Some(foreign) = &service.foreign {
+    if let Some(details) = &service.details {
         lines.extend(
-            foreign.sharing_key.iter().map(|(source, key)| format!("to share with the key \"{key}\" ({source})")),
+            details.sharing_key.iter().map(|(source, key)| format!("to share with the key \"{key}\" ({source})")),
         );
         lines.extend(
-            foreign
+            details
                 .ignored
                 .iter()
                 .map(|(source, all)| format!("not {}: it had another address first ({source})", list(all))),
         );
         lines.extend(
-            foreign.disagreement.map(|(counts, other)| format!("not what {other} says, because {counts} counts")),
+            details.disagreement.map(|(counts, other)| format!("not what {other} says, because {counts} counts")),
         );
     }
     if let Some(protocol) = service.wanted_protocol {

@@ -305,7 +305,7 @@ fn request_that_waited_takes_no_address_that_another_load_balancer_has_cleared()
 fn request_that_waited_takes_no_port_of_a_shared_address_that_was_cleared() {
     let cleared = |id, port| service(id).key("k").ports(&[port]).with(|s| s.record.inherited = ips(&["10.0.0.5"]));
     let waits = service("n/waits").created(5).key("k").ports(&[443]).requested(&["10.0.0.5"]);
-    let alone = cleared("n/without-key", 22).with(|s| s.foreign = None);
+    let alone = cleared("n/without-key", 22).with(|s| s.details = None);
     let services = [cleared("n/a", 80), cleared("n/b", 443), waits, alone];
     let plan = planned(&snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &services));
     let held = ["n/a", "n/b", "n/waits", "n/without-key"].map(|id| vips(&plan, id));

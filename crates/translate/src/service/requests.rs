@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{ForeignRequests, IpFamily, Record, Request, RequestSource, Service, ShortVec};
+use ironlb_model::{IpFamily, Record, Request, RequestDetails, RequestSource, Service, ShortVec};
 use k8s_openapi::api::core::v1::ServiceSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
@@ -15,11 +15,11 @@ type Written<'o> = (RequestSource, &'o str);
 
 /// Sets the requests of a Service whose other fields are read.
 pub(super) fn read(meta: &ObjectMeta, spec: &ServiceSpec, service: &mut Service, problems: &mut Problems) {
-    let mut foreign = ForeignRequests::default();
-    addresses(meta, spec, service, &mut foreign, problems);
+    let mut details = RequestDetails::default();
+    addresses(meta, spec, service, &mut details, problems);
 
-    let eips = ranked(meta, Request::Eip, &service.record, &mut foreign);
-    if let Some((source, text)) = first(&eips, Request::Eip, &mut foreign) {
+    let eips = ranked(meta, Request::Eip, &service.record, &mut details);
+    if let Some((source, text)) = first(&eips, Request::Eip, &mut details) {
         if text.len() > MAX_REQUEST {
             problems.invalid(&field(source), format!("only the first {MAX_REQUEST} bytes are read: name fewer Eips"));
         }
@@ -28,9 +28,9 @@ pub(super) fn read(meta: &ObjectMeta, spec: &ServiceSpec, service: &mut Service,
     }
 
     // A new key moves no address, so the record does not matter here.
-    let key = first(&written(meta, Request::SharingKey), Request::SharingKey, &mut foreign);
-    foreign.sharing_key = key.map(|(source, text)| (source, cut(text, MAX_REQUEST).into()));
-    service.foreign = (foreign != ForeignRequests::default()).then(|| Box::new(foreign));
+    let key = first(&written(meta, Request::SharingKey), Request::SharingKey, &mut details);
+    details.sharing_key = key.map(|(source, text)| (source, cut(text, MAX_REQUEST).into()));
+    service.details = (details != RequestDetails::default()).then(|| Box::new(details));
 }
 
 /// The annotations for this request. An empty one of OpenELB counts and means "any", as in OpenELB since 0.6: otherwise the address of an
@@ -46,7 +46,7 @@ fn ranked<'o>(
     meta: &'o ObjectMeta,
     request: Request,
     record: &Record,
-    foreign: &mut ForeignRequests,
+    details: &mut RequestDetails,
 ) -> Vec<Written<'o>> {
     let mut all = written(meta, request);
     if let [(source, own), (_, next), ..] = all[..]
@@ -64,7 +64,7 @@ fn ranked<'o>(
     {
         for (_, other) in others {
             if !agree(request, counts, other) && has_room_for(other) {
-                foreign.overridden.push((*other).to_owned());
+                details.overridden.push((*other).to_owned());
             }
         }
     }
@@ -83,12 +83,12 @@ fn agree(request: Request, counts: &str, other: &str) -> bool {
 }
 
 /// The field that counts. Notes the first one that disagrees with it, unless OpenELB accepted both without a warning.
-fn first<'o>(all: &[Written<'o>], request: Request, foreign: &mut ForeignRequests) -> Option<Written<'o>> {
+fn first<'o>(all: &[Written<'o>], request: Request, details: &mut RequestDetails) -> Option<Written<'o>> {
     let (&(source, text), others) = all.split_first()?;
     for &(other, other_text) in others {
         let is_accepted = source.is_read_by_openelb() && other.is_read_by_openelb();
         if !is_accepted && !agree(request, text, other_text) {
-            foreign.disagreement.get_or_insert((source, other));
+            details.disagreement.get_or_insert((source, other));
         }
     }
     Some((source, text))
@@ -98,13 +98,13 @@ fn addresses(
     meta: &ObjectMeta,
     spec: &ServiceSpec,
     service: &mut Service,
-    foreign: &mut ForeignRequests,
+    details: &mut RequestDetails,
     problems: &mut Problems,
 ) {
     let in_spec = spec.load_balancer_ip.as_deref().map(|text| (RequestSource::LoadBalancerIp, text));
-    let mut all = ranked(meta, Request::Addresses, &service.record, foreign);
+    let mut all = ranked(meta, Request::Addresses, &service.record, details);
     all.extend(in_spec);
-    let Some((source, text)) = first(&all, Request::Addresses, foreign) else { return };
+    let Some((source, text)) = first(&all, Request::Addresses, details) else { return };
     service.request_source = Some(source);
     match requested::parse(text) {
         Ok(requested) => service.requested = requested,
@@ -116,7 +116,7 @@ fn addresses(
     let in_spec = in_spec.and_then(|(_, text)| requested::parse(text).ok()?.first().copied());
     // ironlb's annotation can replace any other one. So both of the following rules keep an address for it.
     if !source.is_read_by_openelb() {
-        ignore_old_requests(source, in_spec, service, foreign);
+        ignore_old_requests(source, in_spec, service, details);
     }
     if source.is_read_by_openelb() || source.is_own() {
         service.overruled_request = in_spec.filter(|address| !service.requested.contains(address));
@@ -128,7 +128,7 @@ fn ignore_old_requests(
     source: RequestSource,
     in_spec: Option<IpAddr>,
     service: &mut Service,
-    foreign: &mut ForeignRequests,
+    details: &mut RequestDetails,
 ) {
     let ignored: ShortVec<IpAddr> = service.requested.iter().copied().filter(|one| is_ignored(*one, service)).collect();
     if ignored.is_empty() {
@@ -147,8 +147,8 @@ fn ignore_old_requests(
         service.request_source.get_or_insert(RequestSource::LoadBalancerIp);
         service.requested.push(address);
     }
-    foreign.disagreement.take_if(|(_, other)| *other == RequestSource::LoadBalancerIp);
-    foreign.ignored = Some((source, ignored));
+    details.disagreement.take_if(|(_, other)| *other == RequestSource::LoadBalancerIp);
+    details.ignored = Some((source, ignored));
 }
 
 /// True if this request would replace an address of the Service, and the record does not show that the user made it later.
@@ -190,9 +190,9 @@ mod tests {
 
     /// The addresses that count, `!` before ignored ones, and `?` before a field that disagrees.
     fn summary(service: &Service) -> String {
-        let foreign = service.foreign.clone().unwrap_or_default();
-        let ignored = foreign.ignored.into_iter().flat_map(|(_, all)| all).map(|address| format!("!{address}"));
-        let other = foreign.disagreement.map(|(_, other)| format!("?{other}"));
+        let details = service.details.clone().unwrap_or_default();
+        let ignored = details.ignored.into_iter().flat_map(|(_, all)| all).map(|address| format!("!{address}"));
+        let other = details.disagreement.map(|(_, other)| format!("?{other}"));
         service.requested.iter().map(ToString::to_string).chain(ignored).chain(other).collect::<Vec<_>>().join(" ")
     }
 
@@ -207,7 +207,7 @@ mod tests {
         }
         for (_, name) in Request::SharingKey.annotations() {
             assert_eq!(service(&json!({name: "dns"}), None, &[]).sharing_key(), Some("dns"));
-            assert_eq!(service(&json!({name: " "}), None, &[]).foreign, None);
+            assert_eq!(service(&json!({name: " "}), None, &[]).details, None);
         }
     }
 

@@ -59,7 +59,7 @@ fn the_service_of_the_quick_start_is_read() {
             record: ironlb_model::Record::default(),
             cluster_addresses: addresses(&["10.96.0.9"]),
             external_ips: addresses(&["192.0.2.8"]),
-            foreign: None,
+            details: None,
             families: [IpFamily::V4].into(),
             family_policy: FamilyPolicy::SingleStack,
             traffic_policy: TrafficPolicy::Local,
