@@ -236,7 +236,7 @@ tests:
       - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="MultipleResponders"}', values: 2x30}
       - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="RejectedByPolicy"}', values: 2x30}
       - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="NoMatchingEip"}', values: 2x30}
-      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="AddressInUse"}', values: 2x30}
+      - {series: 'ironlb_addresses_unannounced{eip="a", service_namespace="ci", reason="InfrastructureAddress"}', values: 2x30}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 5m
@@ -251,7 +251,7 @@ tests:
             value: 1
           - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="NoMatchingEip"}
             value: 1
-          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="AddressInUse"}
+          - labels: ALERTS{alertstate="firing", alertname="IronlbServiceNotAnnounced", severity="warning", service_namespace="ci", reason="InfrastructureAddress"}
             value: 1
 
   - name: another Service lists an address in its externalIPs

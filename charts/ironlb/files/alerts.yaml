@@ -20,7 +20,7 @@ groups:
       - alert: IronlbAddressUnreachable
         expr: |-
           max by (cluster, namespace, eip, reason) (sum without (service_namespace) (
-            ironlb_addresses_unannounced{reason!~"NoEndpoints|NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|RejectedByPolicy|NoMatchingEip|AddressInUse"}
+            ironlb_addresses_unannounced{reason!~"NoEndpoints|NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|RejectedByPolicy|NoMatchingEip|InfrastructureAddress"}
           ))
         for: 1m
         labels: {severity: critical}
@@ -34,7 +34,7 @@ groups:
       - alert: IronlbServiceNotAnnounced
         expr: |-
           max by (cluster, namespace, service_namespace, reason) (sum without (eip) (
-            ironlb_addresses_unannounced{reason=~"NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|RejectedByPolicy|NoMatchingEip|AddressInUse"}
+            ironlb_addresses_unannounced{reason=~"NotYetAnnounced|NotAnnounced|NoLocalEndpoint|AddressConflict|PortConflict|MultipleResponders|RejectedByPolicy|NoMatchingEip|InfrastructureAddress"}
           ))
         for: 2m
         labels: {severity: warning}
@@ -45,7 +45,7 @@ groups:
             {{ $value }}. Run ironlb doctor.
           runbook_url: docs/troubleshooting.md#ironlbservicenotannounced
       - alert: IronlbServiceClash
-        expr: max by (cluster, namespace, service_namespace, reason) (ironlb_services_assigned{reason=~"AddressInUse|PortConflict|ExternalIpConflict"})
+        expr: max by (cluster, namespace, service_namespace, reason) (ironlb_services_assigned{reason=~"InfrastructureAddress|PortConflict|ExternalIpConflict"})
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -108,7 +108,7 @@ impl Cause {
         match self {
             Self::OpenElbRunning { .. } => Reason::OpenElbRunning,
             Self::NoPool => Reason::NoMatchingEip,
-            Self::NodeAddress { .. } => Reason::AddressInUse,
+            Self::NodeAddress { .. } => Reason::InfrastructureAddress,
             Self::InConflict { .. } => Reason::AddressConflict,
             Self::BgpNotConfigured | Self::PolicyUnreadable { .. } => Reason::BgpNotConfigured,
             Self::NoBgpPeer { .. } => Reason::NoBgpPeer,

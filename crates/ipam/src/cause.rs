@@ -79,7 +79,7 @@ pub enum Cause {
     /// The Eip never gives out the requested address.
     RequestExcluded { address: IpAddr, eip: EipName },
     /// The cluster or its network uses the address.
-    AddressInUse { address: IpAddr, by: User },
+    InfrastructureAddress { address: IpAddr, by: User },
     /// The requested address is also in the older Eip `first`.
     RequestInOverlap { address: IpAddr, eip: EipName, first: EipName },
     /// The requested address is reserved for other Services by the entry `index` of the Eip's `spec.reservations`.
@@ -105,7 +105,7 @@ pub enum Cause {
     /// Another controller changes the status back every time. `by` is that controller's name in `managedFields`.
     StatusContended { by: Option<String> },
     /// The settings no longer select the Service, which has this `spec.loadBalancerClass` and opt-in annotation.
-    NotSelected { class: Option<String>, opt_in: OptIn },
+    NoLongerSelected { class: Option<String>, opt_in: OptIn },
     /// The held address is no longer in any Eip.
     PoolMissing { address: IpAddr },
     /// The held address is no longer in the spec of its Eip.
@@ -156,7 +156,7 @@ impl Cause {
             Self::RequestOutsideEip { .. } | Self::RequestOutsideEveryEip { .. } | Self::RequestExcluded { .. } => {
                 Reason::RequestedAddressNotInEip
             }
-            Self::AddressInUse { .. } | Self::HeldInUse { .. } => Reason::AddressInUse,
+            Self::InfrastructureAddress { .. } | Self::HeldInUse { .. } => Reason::InfrastructureAddress,
             Self::Reserved { .. } => Reason::AddressReserved,
             Self::InConflict { .. } => Reason::AddressConflict,
             Self::RequestTaken { .. }
@@ -166,7 +166,7 @@ impl Cause {
             Self::HeldByOther { .. } | Self::OtherLoadBalancer { .. } => Reason::OtherLoadBalancer,
             Self::OpenElbRunning { .. } | Self::OpenElbAfterTakeOver { .. } => Reason::OpenElbRunning,
             Self::StatusContended { .. } => Reason::WritesReverted,
-            Self::NotSelected { .. } => Reason::NotSelected,
+            Self::NoLongerSelected { .. } => Reason::NoLongerSelected,
             Self::PoolMissing { .. } | Self::HeldOutsideEip { .. } => Reason::AddressNotInEip,
             Self::HeldInOtherEip { .. }
             | Self::RequestIgnored { .. }
@@ -324,7 +324,7 @@ impl fmt::Display for Cause {
                 f,
                 "Eip {eip} excludes the requested address {address} (spec.exclude or spec.avoidBuggyIPs); request another address"
             ),
-            Self::AddressInUse { address, by } => write!(
+            Self::InfrastructureAddress { address, by } => write!(
                 f,
                 "no Service can have {address}, because it is {by}; request another address, or {}",
                 if by.is_node() { ALLOW_NODE_ADDRESS } else { "add addresses to the Eip" }
@@ -416,12 +416,12 @@ impl fmt::Display for Cause {
                  stop that controller (often that of a former load balancer; the audit log of the API server has its name), and restart \
                  ironlb's controller to end the wait",
             ),
-            Self::NotSelected { class: None, opt_in: OptIn::Mistaken } => write!(
+            Self::NoLongerSelected { class: None, opt_in: OptIn::Mistaken } => write!(
                 f,
                 "annotation {OPT_IN} is not exactly {OPT_IN_IRONLB}, and the Service keeps its address; set the annotation to \
                  {OPT_IN_IRONLB}, or to none to release the address"
             ),
-            Self::NotSelected { class, .. } => write!(
+            Self::NoLongerSelected { class, .. } => write!(
                 f,
                 "ironlb's settings no longer select this Service, and it keeps its address; {}, or hand the Service to another load \
                  balancer (docs/other-load-balancers.md says how)",

@@ -135,7 +135,7 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
         draft
             .verdict
             .notes
-            .push(Cause::NotSelected { class: service.load_balancer_class.clone(), opt_in: service.opt_in });
+            .push(Cause::NoLongerSelected { class: service.load_balancer_class.clone(), opt_in: service.opt_in });
     }
     draft
 }

@@ -149,7 +149,7 @@ impl<'a> Precedence<'a> {
         self.check(eip, service)?;
         // A Service may list its own vip in spec.externalIPs.
         if let Some(by) = self.pools.user(address).filter(|by| **by != User::Service(service.id.clone())) {
-            return Err(Cause::AddressInUse { address, by: by.clone() });
+            return Err(Cause::InfrastructureAddress { address, by: by.clone() });
         }
         let pool = self.pools.eip(eip);
         if !pool.pool.contains(address) || pool.avoid_buggy_ips && is_buggy(address) {
@@ -259,7 +259,7 @@ impl<'a> Precedence<'a> {
         let in_use = reported.or(in_use);
         Err(match (overlap, in_use.and_then(|address| Some((address, self.pools.user(address)?)))) {
             (Some(overlap), _) => Cause::EipInOverlap { eip, first: self.name(overlap.owner) },
-            (None, Some((address, by))) => Cause::AddressInUse { address, by: by.clone() },
+            (None, Some((address, by))) => Cause::InfrastructureAddress { address, by: by.clone() },
             (None, None) => Cause::WrongFamily { eip, family },
         })
     }

@@ -98,7 +98,7 @@ impl Verdict {
     #[must_use]
     pub fn reason(&self) -> Reason {
         let notes = self.notes.iter().filter(|note| !matches!(note, Cause::SecondFamilyMissing { .. }));
-        let note = notes.min_by_key(|note| matches!(note, Cause::NotSelected { .. }));
+        let note = notes.min_by_key(|note| matches!(note, Cause::NoLongerSelected { .. }));
         // The commands learn only from the reason that a wait is not over.
         let unmet = self.unmet.iter().min_by_key(|cause| cause.reason() != Reason::WaitingForEip);
         match unmet.or(note) {

@@ -108,7 +108,7 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
         }
         // The condition stays `True`, so a user would not look at it.
         for note in &verdict.notes {
-            if matches!(note, Cause::VipInExternalIps { .. } | Cause::NotSelected { .. }) {
+            if matches!(note, Cause::VipInExternalIps { .. } | Cause::NoLongerSelected { .. }) {
                 events.push(event(service, EventType::Warning, note.reason(), note.to_string()));
             }
         }

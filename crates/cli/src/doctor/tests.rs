@@ -55,7 +55,7 @@ fn healthy() -> Value {
             "conditions": [condition("ApiServerUnreachable", "False", "Ready")],
         }})
     };
-    let ready = json!({"poolSize": 16, "conditions": [condition("Ready", "True", "Ready"), condition("Exhausted", "False", "Free")]});
+    let ready = json!({"poolSize": 16, "conditions": [condition("Ready", "True", "Ready"), condition("EipExhausted", "False", "Free")]});
     json!({
         "Namespace ironlb-system": {},
         "Node n1": node, "Node n2": node, "Speaker n1": speaker("n2"), "Speaker n2": speaker("n1"),
@@ -358,7 +358,7 @@ fn problems_of_eips_are_found() {
     assert_rows([
         (json!({"Eip second": healthy()["Eip lan"]}), "Error EipOverlap"),
         (in_conflict, "Error AddressConflict"),
-        (full, "Warning Exhausted"),
+        (full, "Warning EipExhausted"),
         (address("192.0.2.100"), ""),
         (json!({"Eip lan": {"spec": {"protocol": "vip"}}}), ""),
         (json!({"Eip routed": {"spec": {"address": "10.0.0.0/30,192.0.2.64/28"}}}), "Warning BgpEipInNodeSubnet"),

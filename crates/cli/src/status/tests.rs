@@ -96,7 +96,7 @@ fn with_problems() -> Snapshot {
     with_node(&mut cluster, "n2", "False", Some(json!({"ready": false})));
     with_node(&mut cluster, "n3", "True", None);
     with_node(&mut cluster, "n6", "True", Some(json!({"ready": false, "layer2": owns("10.0.0.2")})));
-    let free = condition("Exhausted", "False", "Ready", "");
+    let free = condition("EipExhausted", "False", "Ready", "");
     with_eip(&mut cluster, "good", 3, &[condition("Ready", "True", "Ready", ""), free.clone()]);
     let claimed = condition("AddressConflict", "True", "AddressConflict", "");
     with_eip(&mut cluster, "claimed", 1, &[condition("Ready", "True", "Ready", ""), free.clone(), claimed]);

@@ -29,7 +29,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
             if condition.kind == READY && condition.reason != Reason::NodeNotSelected {
                 continue;
             }
-            if condition.kind != Reason::Exhausted || !is_full_by_design {
+            if condition.kind != Reason::EipExhausted || !is_full_by_design {
                 found.add_condition(&object, condition);
             }
         }

@@ -126,10 +126,10 @@ fn exhausted(pool: &Pool, capacities: &[Capacity]) -> Condition {
     if !full.is_empty() || pool.is_empty() {
         let text = if full.is_empty() { "it has no address to give out".to_owned() } else { full.join("; ") };
         let message = format!("{text}; enlarge spec.address, or add an Eip for the Services that wait");
-        condition(Reason::Exhausted.name(), ConditionStatus::True, Reason::Exhausted.name(), message)
+        condition(Reason::EipExhausted.name(), ConditionStatus::True, Reason::EipExhausted.name(), message)
     } else {
         condition(
-            Reason::Exhausted.name(),
+            Reason::EipExhausted.name(),
             ConditionStatus::False,
             Reason::Ready.name(),
             "there are free addresses".to_owned(),

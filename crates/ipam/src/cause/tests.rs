@@ -43,7 +43,7 @@ fn number(reason: &Cause) -> usize {
         Cause::HeldAgainstReservation { .. } => 29,
         Cause::HeldByOlderRule { .. } => 30,
         Cause::InConflict { .. } => 31,
-        Cause::AddressInUse { .. } => 32,
+        Cause::InfrastructureAddress { .. } => 32,
         Cause::HeldInUse { .. } => 33,
         Cause::SharingNotRequested { .. } => 34,
         Cause::HeldInOtherEip { .. } => 35,
@@ -52,7 +52,7 @@ fn number(reason: &Cause) -> usize {
         Cause::WaitingForEip { .. } => 42,
         Cause::RequestIgnored { .. } => 43,
         Cause::RequestsDisagree { .. } => 44,
-        Cause::NotSelected { .. } => 28,
+        Cause::NoLongerSelected { .. } => 28,
     }
 }
 
@@ -106,7 +106,7 @@ fn all_reasons_for(reader: &Service) -> Vec<Cause> {
         Cause::SharingForbidden { address, by: by(), sharing: Sharing::Namespace },
         Cause::SharingNotRequested { address, by: by() },
         Cause::SharingWouldMoveOwner { address, by: by() },
-        Cause::AddressInUse { address, by: User::Node("n1".into()) },
+        Cause::InfrastructureAddress { address, by: User::Node("n1".into()) },
         Cause::HeldInUse { address, by: User::Router("tor".to_owned()) },
         Cause::HeldByOther { service: reader.id.clone(), address, by: None },
         Cause::OpenElbRunning { what: vec!["Deployment openelb-system/openelb-controller".to_owned()] },
@@ -121,8 +121,8 @@ fn all_reasons_for(reader: &Service) -> Vec<Cause> {
         Cause::OpenElbAfterTakeOver { what: vec!["DaemonSet openelb-system/openelb-speaker".to_owned()] },
         Cause::StatusContended { by: None },
         Cause::StatusContended { by: Some("other-lb".to_owned()) },
-        Cause::NotSelected { class: None, opt_in: OptIn::Absent },
-        Cause::NotSelected { class: None, opt_in: OptIn::Mistaken },
+        Cause::NoLongerSelected { class: None, opt_in: OptIn::Absent },
+        Cause::NoLongerSelected { class: None, opt_in: OptIn::Mistaken },
         Cause::PoolMissing { address },
         Cause::HeldByOlderRule { address, requested: ip("10.0.0.2") },
         Cause::HeldOutsideEip { address, eip: eip() },

@@ -84,7 +84,11 @@ fn no_service_gets_an_address_in_use() {
         let mut snapshot = two_nodes(&[pool], &[requested, service("n/s").with(family), service("n/t").with(family)]);
         change(&mut snapshot);
         let plan = planned(&snapshot);
-        assert_eq!((vips(&plan, "n/requests"), reasons(&plan, "n/requests")), (vec![], vec!["AddressInUse"]), "{used}");
+        assert_eq!(
+            (vips(&plan, "n/requests"), reasons(&plan, "n/requests")),
+            (vec![], vec!["InfrastructureAddress"]),
+            "{used}"
+        );
         let verdict = plan.verdict(&ServiceId::new("n", "requests")).unwrap();
         assert!(verdict.unmet[0].to_string().contains(user), "{used}: {}", verdict.unmet[0]);
         assert_eq!(vips(&plan, "n/s"), ips(&[free]), "{used}");
@@ -98,9 +102,9 @@ fn refusal_that_rests_on_a_report_names_the_node() {
     let holder = service("n/holder").holds(&["192.168.0.9"]);
     for (addresses, waiting, reason) in [
         ("192.168.0.5-192.168.0.9", service("n/s"), "EipFull"),
-        ("192.168.0.2,192.168.0.5-192.168.0.8", service("n/s"), "AddressInUse"),
-        ("192.168.0.5-192.168.0.9", service("n/s").requested(&["192.168.0.7"]), "AddressInUse"),
-        ("10.9.0.255-10.9.1.9", service("n/s").requested(&["10.9.0.255"]), "AddressInUse"),
+        ("192.168.0.2,192.168.0.5-192.168.0.8", service("n/s"), "InfrastructureAddress"),
+        ("192.168.0.5-192.168.0.9", service("n/s").requested(&["192.168.0.7"]), "InfrastructureAddress"),
+        ("10.9.0.255-10.9.1.9", service("n/s").requested(&["10.9.0.255"]), "InfrastructureAddress"),
     ] {
         let mut snapshot = two_nodes(&[eip("a", addresses).default_eip()], &[holder.clone(), waiting]);
         add_node(&mut snapshot, "n3", "10.9.0.1", &[("eth0", &["10.9.0.1/24"])]);
@@ -118,7 +122,7 @@ fn refusal_that_rests_on_a_report_names_the_node() {
 fn message_names_the_user_of_the_last_address() {
     let snapshot = two_nodes(&[eip("a", "192.168.0.3").default_eip()], &[service("n/s")]);
     let plan = planned(&snapshot);
-    assert_eq!(reasons(&plan, "n/s"), ["AddressInUse"]);
+    assert_eq!(reasons(&plan, "n/s"), ["InfrastructureAddress"]);
     assert!(plan.services[0].verdict.unmet[0].to_string().contains("node n2"));
 }
 
@@ -238,7 +242,7 @@ fn eip_can_allow_an_address_of_a_node_but_not_that_of_a_router() {
             let verdict = planned(&site).services.remove(0).verdict;
             assert_eq!(
                 verdict.reason().name(),
-                if allowed && has_setting { "Assigned" } else { "AddressInUse" },
+                if allowed && has_setting { "Assigned" } else { "InfrastructureAddress" },
                 "{address}"
             );
             assert!(

@@ -175,7 +175,7 @@ reasons! {
     "Eips" {
         NoEip: Warning, "The cluster has no Eip, so no Service can get an address.", "Create an Eip with free addresses.", "eip.md";
         EipOverlap: Error, "Two Eips have the same addresses, and only the older one gives them out.", "Remove the addresses from `spec.address` of one of them.";
-        Exhausted: Warning, "The Eip has no free address.", "Enlarge `spec.address`, or add an Eip.";
+        EipExhausted: Warning, "The Eip has no free address.", "Enlarge `spec.address`, or add an Eip.";
         AddressConflict: Error, "A host outside the cluster uses the address.",
             "Find the host by its MAC address and give it another address, or add the address to `spec.exclude`. The reason ends five minutes later.", "eip.md#an-address-that-another-host-uses";
         AddressOutsideSubnet: Warning, "The Layer 2 address is in no subnet of a node, so clients need a route to it.",
@@ -194,7 +194,7 @@ reasons! {
             "If ironlb should serve it, do what the message says. Otherwise check its own load balancer.", "concepts.md#which-services-ironlb-serves";
         DeletionBlocked: Warning, "The Service is being deleted, and waits for a finalizer. ironlb sets none.",
             "Check the controller that has set the finalizer. If that controller is gone, run the command in the message.";
-        NotSelected: Warning, "The chart values no longer select the Service, or its opt-in annotation is misspelled. It keeps its address, but similar new Services get none.",
+        NoLongerSelected: Warning, "The chart values no longer select the Service, or its opt-in annotation is misspelled. It keeps its address, but similar new Services get none.",
             "Correct `serviceSelection`, `loadBalancerClass` or the annotation, or hand the Service to another load balancer.", "other-load-balancers.md#hand-a-service-to-another-load-balancer";
         NoMatchingEip: Error, "No Eip has the address, or fits the namespace, labels, protocol and IP family of the Service.",
             "Create an Eip that fits, or name one in the annotation `ironlb.io/eip`.", "eip.md#which-pool-a-service-gets-its-address-from";
@@ -207,7 +207,7 @@ reasons! {
         QuotaExceeded: Error, "The namespace has as many addresses of the Eip as its quota allows.", "Delete a Service, share an address, or raise `spec.quota` of the Eip.";
         RequestedAddressNotInEip: Error, "The requested address is in no Eip, is not in the Eip that the Service names, or is excluded.",
             "Request another address, or add this one to the Eip.";
-        AddressInUse: Error, "The cluster or its network uses the address, for example for a node or a gateway.",
+        InfrastructureAddress: Error, "The cluster or its network uses the address, for example for a node or a gateway.",
             "Request another address. To use the address of a node on purpose, set `spec.allowNodeAddresses` in the Eip.", "eip.md#addresses-that-no-service-gets";
         AddressReserved: Error, "The requested address is reserved for another Service.",
             "Request another address, or change `spec.reservations` of the Eip.", "eip.md#reservations-an-address-outlives-its-service";

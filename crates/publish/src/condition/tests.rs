@@ -36,10 +36,10 @@ fn replaced_list_keeps_times_and_conditions_of_other_writers() {
     let shown = [
         shows("Ready", ConditionStatus::True, "R"),
         shows("Theirs", ConditionStatus::True, "R"),
-        shows("Exhausted", ConditionStatus::True, "R"),
+        shows("EipExhausted", ConditionStatus::True, "R"),
     ];
     let times: BTreeMap<String, WallTime> =
-        ["Ready", "Theirs", "Exhausted"].map(|kind| (kind.to_owned(), WallTime(7))).into();
+        ["Ready", "Theirs", "EipExhausted"].map(|kind| (kind.to_owned(), WallTime(7))).into();
     let wanted = [shows("Ready", ConditionStatus::True, "Other"), shows("EipOverlap", ConditionStatus::True, "R")];
     let written = replacement(&shown, &times, &wanted);
     let brief: Vec<_> = written.iter().map(|c| (c.condition.kind.as_str(), c.since)).collect();

@@ -49,7 +49,7 @@ fn status_is_exactly_as_from_openelb() {
     );
     assert_eq!((status.usage, status.pool_size, status.occupied, status.ready, status.v4), (2, 3, false, true, true));
     assert_eq!((status.first_ip.as_deref(), status.last_ip.as_deref()), (Some("192.0.2.91"), Some("192.0.2.93")));
-    assert_eq!(conditions_of(&before, "a"), ["Ready True Ready", "Exhausted False Ready"]);
+    assert_eq!(conditions_of(&before, "a"), ["Ready True Ready", "EipExhausted False Ready"]);
     assert_eq!(written(&after(&before, "a"), "a"), None, "no further write");
 }
 
@@ -66,7 +66,7 @@ fn change_of_one_condition_keeps_the_times_of_the_others() {
         [
             ("Accepted", Some(ironlb_model::WallTime(1))),
             ("Ready", Some(ironlb_model::WallTime(1))),
-            ("Exhausted", None)
+            ("EipExhausted", None)
         ]
     );
 }
@@ -130,11 +130,11 @@ fn each_fault_is_a_condition() {
         let shown: Vec<String> = conditions_of(&snapshot, name);
         assert_eq!(shown, more, "{name}");
     };
-    let free = "Exhausted False Ready";
+    let free = "EipExhausted False Ready";
     all("first", &["Ready True Ready", free]);
     all("overlaps", &["Ready True Ready", free, "EipOverlap True EipOverlap"]);
     all("second", &["Ready True Ready", free, "FieldIgnored True FieldIgnored"]);
-    all("bad", &["Ready False InvalidField", "Exhausted True Exhausted", "InvalidField True InvalidField"]);
+    all("bad", &["Ready False InvalidField", "EipExhausted True EipExhausted", "InvalidField True InvalidField"]);
     all("off", &["Ready True Ready", free]);
     all("going", &["Ready False EipUnavailable", free]);
     all("vip", &["Ready True Ready", free, "ServedAsLayer2 True ServedAsLayer2"]);
@@ -207,7 +207,7 @@ fn weights_without_effect_are_reported() {
     let of = |name: &str, address: &str, policy| service(name).holds(&[address]).with(|s| s.traffic_policy = policy);
     let local = of("n/local", "10.0.0.1", TrafficPolicy::Local);
     let conditions_with = |services: &[Service]| conditions_of(&snapshot(std::slice::from_ref(&pool), services), "a");
-    let well = ["Ready False NoBgpPeer", "Exhausted False Ready"];
+    let well = ["Ready False NoBgpPeer", "EipExhausted False Ready"];
     assert_eq!(conditions_with(std::slice::from_ref(&local)), well);
     let all = [local, of("n/one", "10.0.0.2", TrafficPolicy::Cluster), of("n/two", "10.0.0.3", TrafficPolicy::Cluster)];
     assert_eq!(conditions_with(&all), [well[0], well[1], "FieldIgnored True FieldIgnored"]);
@@ -224,7 +224,7 @@ fn old_condition_is_removed_and_conditions_of_others_stay() {
     let pool = eip("a", "10.0.0.1").with(|e| e.status.conditions = vec![stale, theirs]);
     let kinds: Vec<_> =
         written(&snapshot(&[pool], &[]), "a").unwrap().conditions.into_iter().map(|c| c.condition.kind).collect();
-    assert_eq!(kinds, ["Accepted", "Ready", "Exhausted", "example.org/Mark"]);
+    assert_eq!(kinds, ["Accepted", "Ready", "EipExhausted", "example.org/Mark"]);
 }
 
 #[test]
@@ -331,7 +331,7 @@ fn eip_is_exhausted_if_only_reserved_addresses_are_free() {
     let services = [service("n/a").holds(&["10.0.0.1"]), service("n/b").holds(&["10.0.0.2"]), service("n/c")];
     let exhausted = |snapshot: &Snapshot| {
         let shown = project_eips(snapshot, &Overlay::default()).remove(0);
-        let one = shown.conditions.into_iter().find(|c| c.kind == "Exhausted").expect("always there");
+        let one = shown.conditions.into_iter().find(|c| c.kind == "EipExhausted").expect("always there");
         (one.status == ConditionStatus::True, one.message, shown.occupied)
     };
     let mut full = snapshot(&[pool()], &services);
@@ -361,7 +361,7 @@ fn eip_shows_how_many_addresses_it_gives_out() {
     let status = patch(&shown).unwrap().status;
     assert_eq!((status.usage, status.pool_size, status.occupied), (1, 1, true));
     let message = |kind: &str| shown.conditions.iter().find(|c| c.kind == kind).unwrap().message.clone();
-    assert!(message("Exhausted").starts_with("1 of 1 IPv4 address in use"), "{}", message("Exhausted"));
+    assert!(message("EipExhausted").starts_with("1 of 1 IPv4 address in use"), "{}", message("EipExhausted"));
     let left_out =
         "no Service gets 192.168.0.0 (the first or last address of subnet 192.168.0.0/24 of node n1) and 2 more";
     assert!(message("Ready").ends_with(left_out), "{}", message("Ready"));

@@ -47,7 +47,7 @@ fn service_keeps_its_address_and_says_that_it_is_not_selected() {
     for one in [plain(None, OptIn::Absent), half].into_iter().chain(of_class) {
         let mut now = served(one);
         let before = the_service(&mut now).clone();
-        assert!(install(&mut now, wrong()).contains(&"NotSelected"), "{before:?}");
+        assert!(install(&mut now, wrong()).contains(&"NoLongerSelected"), "{before:?}");
         remove_marks(the_service(&mut now));
         install(&mut now, wrong());
         let kept = the_service(&mut now).clone();
@@ -76,7 +76,7 @@ fn mistaken_opt_in_releases_no_address_until_the_owner_opts_out() {
             let mut now = served(plain(None, before));
             the_service(&mut now).opt_in = after;
             assert!(right().serves(&the_service(&mut now).clone().trimmed().unwrap()), "speakers announce it");
-            let is_reported = install(&mut now, right()).contains(&"NotSelected");
+            let is_reported = install(&mut now, right()).contains(&"NoLongerSelected");
             assert_eq!(is_reported, after == OptIn::Mistaken);
             assert_eq!(
                 the_service(&mut now).addresses().collect::<Vec<_>>(),

@@ -35,7 +35,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     write_status(ns, "named", json!({"hostname": "web.example.org"})).await?;
 
     let rows = [
-        from("requests", "pool").requests(&own).waits("AddressInUse", &[&own, node.name()]),
+        from("requests", "pool").requests(&own).waits("InfrastructureAddress", &[&own, node.name()]),
         from("any", "pool").gets(&free),
         adopted.is_held_by_other(&own),
         named.gets("10.210.0.1"),
@@ -68,7 +68,7 @@ async fn floating_address(ns: &TestNamespace<'_>) -> Result<()> {
     row::eip(ns, "floating", json!({"address": address})).await?;
     let web = row("web").eip(&ns.prefixed("floating")).with("selector", json!({"app": "web"}));
     let web = web.with("ports", json!([{"port": 80, "targetPort": 8080}]));
-    row::apply_and_check(ns, &[web.clone().waits("AddressInUse", &["allowNodeAddresses"])]).await?;
+    row::apply_and_check(ns, &[web.clone().waits("InfrastructureAddress", &["allowNodeAddresses"])]).await?;
 
     row::eip(ns, "floating", json!({"address": address, "allowNodeAddresses": true})).await?;
     row::check(ns, &[web.gets(&address)]).await?;

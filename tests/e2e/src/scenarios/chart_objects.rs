@@ -60,8 +60,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     objects_are(cluster, INSTALLED).await?;
     // The site's `serviceSelection` does not select the Service.
     release::install(cluster).await?;
-    row::check(ns, &[row::row("web").has(&vip.to_string(), "NotSelected", &["serviceSelection"])]).await?;
-    ns.event("web", "NotSelected").await?;
+    row::check(ns, &[row::row("web").has(&vip.to_string(), "NoLongerSelected", &["serviceSelection"])]).await?;
+    ns.event("web", "NoLongerSelected").await?;
     owner::of(cluster, vip).await?;
     web::answers_come_from_all(ns, vip, 1).await?;
 

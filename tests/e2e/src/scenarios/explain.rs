@@ -36,11 +36,11 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ns.service("waits").await?;
     ns.condition("waits", condition::ADDRESS_ASSIGNED, "False").await?;
     // The controller writes the status of the Eip after those of the Services, and `status` shows it.
-    wait_for(PATIENCE, "the condition Exhausted of the Eip", || async {
+    wait_for(PATIENCE, "the condition EipExhausted of the Eip", || async {
         let conditions = ns.eip_status(ns.name()).await?.conditions.unwrap_or_default();
         Ok(conditions
             .iter()
-            .any(|condition| condition.type_ == "Exhausted" && condition.status == "True")
+            .any(|condition| condition.type_ == "EipExhausted" && condition.status == "True")
             .then_some(()))
     })
     .await?;
@@ -103,7 +103,7 @@ async fn status(ns: &TestNamespace<'_>, plugin: &Plugin<'_>, viewer: &str) -> Re
     for node in ns.cluster().site.nodes() {
         line(&[node.name(), "ready", "ready"])?;
     }
-    ensure!(line(&[pool, "layer2", "1/1"])?.contains("Exhausted=True"), "{output}");
+    ensure!(line(&[pool, "layer2", "1/1"])?.contains("EipExhausted=True"), "{output}");
     let (waits, held) = (format!("{namespace}/waits"), format!("{namespace}/held"));
     ensure!(line(&[&waits, "NoFreeAddress"])?.contains("1 of 1 in use"), "{output}");
     line(&[&held, "NoEndpoints"])?;

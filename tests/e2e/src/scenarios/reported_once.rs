@@ -105,7 +105,7 @@ async fn shown(ns: &TestNamespace<'_>, eip: &str) -> Result<()> {
         ensure!(described.contains(text), "kubectl describe service does not show {text:?}:\n{described}");
     }
     let described = ns.kubectl(&["describe", "eip", eip]).await?;
-    for text in ["Exhausted", "2 of 2", "reported-once/given"] {
+    for text in ["EipExhausted", "2 of 2", "reported-once/given"] {
         ensure!(described.contains(text), "kubectl describe eip does not show {text:?}:\n{described}");
     }
     Ok(())
