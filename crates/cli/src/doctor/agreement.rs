@@ -130,7 +130,8 @@ fn views_agree(
         let reasons = [assigned].into_iter().chain(announced).map(|shown| shown.reason.as_str());
         // A note of the condition has an Event with its own reason.
         let is_named = |event: &Event| {
-            reasons.clone().any(|reason| event.reason == reason) || assigned.message.contains(&event.message)
+            reasons.clone().any(|reason| event.reason == Reason::named(reason))
+                || assigned.message.contains(&event.message)
         };
         check(warnings.all(is_named), || format!("Events {id}: {events:?}"))?;
     }

@@ -34,6 +34,12 @@ pub(super) fn readiness(
     if eip.span.is_empty() {
         return Err((Reason::InvalidField, NO_ADDRESS.to_owned()));
     }
+    if eip.withholds {
+        return Err((
+            Reason::InvalidField,
+            format!("spec.exclude or spec.reservations is invalid, so {NO_NEW_ADDRESS}"),
+        ));
+    }
     if eip.deleting {
         return Err((Reason::EipUnavailable, format!("it is being deleted, so {NO_NEW_ADDRESS}")));
     }

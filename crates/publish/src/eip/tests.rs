@@ -347,7 +347,7 @@ fn eip_is_exhausted_if_only_reserved_addresses_are_free() {
 #[test]
 fn partly_unreadable_eip_reports_that() {
     let pool = eip("a", "10.0.0.1-10.0.0.4").with(|e| e.withholds = true);
-    assert_eq!(conditions_of(&snapshot(&[pool], &[]), "a")[0], "Ready True EipUnavailable");
+    assert_eq!(conditions_of(&snapshot(&[pool], &[]), "a")[0], "Ready False InvalidField");
 }
 
 #[test]
