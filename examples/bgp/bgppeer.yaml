@@ -7,12 +7,3 @@ spec:
   conf:
     peerAs: 50001
     neighborAddress: 192.168.0.241
-  afiSafis:
-    - config:
-        family:
-          afi: AFI_IP
-          safi: SAFI_UNICAST
-        enabled: true
-      addPaths:
-        config:
-          sendMax: 10
