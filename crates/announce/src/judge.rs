@@ -204,7 +204,7 @@ impl<'a> Judge<'a> {
         for eip in snapshot.eips.values().filter(|eip| eip.in_layer2()) {
             let eip =
                 self.eips.entry(Arc::as_ptr(eip)).or_insert_with(|| EipRules::new(eip, is_layer2, candidates, view));
-            // The first and the last address stand for their range. `decide.rs` adds the interface of each vip.
+            // The first and the last address stand for their range. `layer2.rs` adds the interface of each vip.
             let ends = eip.eip.span.ranges().iter().flat_map(|range| [range.first(), range.last()]);
             // An interface stays while it is down. So the report shows which LAN has the subnet of the Eip. A bridge may have no LAN.
             let is_down =

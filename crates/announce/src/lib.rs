@@ -3,7 +3,7 @@
 //! Each step is a file:
 //! - `vips`: which vips exist, and their protocol;
 //! - `candidates`, `interface`, `health`, `judge`: which nodes may announce a vip, and why another node may not;
-//! - `elect`: which of these nodes owns a vip in Layer 2;
+//! - `elect`, `layer2`: which of these nodes owns a vip in Layer 2, and the part of this node;
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
 //! - `boot`, `kube_proxy`: whether this node can already forward connections;
 //! - `return_path`: whether the kernel of this node drops packets of clients;
@@ -35,6 +35,7 @@ mod health;
 mod interface;
 mod judge;
 mod kube_proxy;
+mod layer2;
 mod local_view;
 mod memory;
 mod node_set;

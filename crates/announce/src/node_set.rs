@@ -17,6 +17,11 @@ impl NodeSet {
         set
     }
 
+    /// The positions of the `nodes` that pass the test.
+    pub(crate) fn of<T>(nodes: &[T], test: impl Fn(&T) -> bool) -> Self {
+        Self::filtered(nodes.len(), |n| test(&nodes[n]))
+    }
+
     pub(crate) fn insert(&mut self, node: usize) {
         if let Some(word) = self.0.get_mut(node / 64) {
             *word |= 1 << (node % 64);

@@ -7,6 +7,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::ExcludeLabel;
+use crate::cause::Remark;
 use crate::site::{
     edit_eip, edit_node, filled_and_trimmed, interface, interfaces, ip, node_name, put_endpoints, put_service, report,
     service, site, vip,

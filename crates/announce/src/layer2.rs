@@ -1,0 +1,236 @@
+//! What this node does for each vip in Layer 2. It judges the nodes, elects the owners, and then takes its own part.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_model::{Candidacy, EipName, InterfaceName, NodeName, ServiceId, Snapshot};
+
+use crate::candidates::Candidates;
+use crate::cause::Remark;
+use crate::elect::{VipCandidates, elect, rank};
+use crate::judge::Judge;
+use crate::node_set::NodeSet;
+use crate::reporter::reports_for;
+use crate::vips::Vip;
+use crate::{Cause, LocalView, Memory, health};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Layer2Spec {
+    pub interface: InterfaceName,
+    pub service: ServiceId,
+    pub eip: EipName,
+    pub remarks: Vec<Remark>,
+}
+
+/// The part of [`Announcements`](crate::Announcements) that follows from Layer 2. The lists of vips are sorted.
+#[derive(Debug, Default)]
+pub(crate) struct Layer2Decision {
+    pub(crate) owned: BTreeMap<IpAddr, Layer2Spec>,
+    pub(crate) candidacies: Vec<(IpAddr, (InterfaceName, Candidacy))>,
+    pub(crate) new: BTreeSet<IpAddr>,
+    pub(crate) interfaces: BTreeSet<InterfaceName>,
+    /// The ends of the Eips' ranges, each with the interface on which this node would answer.
+    pub(crate) eip_interfaces: Vec<(IpAddr, InterfaceName)>,
+    pub(crate) withheld: Vec<(IpAddr, Cause)>,
+    /// The entries of `withheld` that the Speaker of this node shows.
+    pub(crate) to_report: Vec<(IpAddr, Cause)>,
+    pub(crate) clashes: Vec<(IpAddr, Cause)>,
+    elections: Vec<VipCandidates>,
+}
+
+impl Layer2Decision {
+    /// `None` if the vip does not use Layer 2.
+    pub(crate) fn election_of(&self, vip: IpAddr) -> Option<&VipCandidates> {
+        let position = self.elections.binary_search_by_key(&vip, |election| election.vip).ok()?;
+        self.elections.get(position)
+    }
+}
+
+pub(crate) fn decide(
+    vips: &[Vip<'_>],
+    snapshot: &Snapshot,
+    view: &LocalView,
+    memory: &Memory,
+    candidates: &Candidates<'_>,
+) -> Layer2Decision {
+    let mut round = Round::new(snapshot, view, memory, candidates);
+    let (elections, standings): (Vec<_>, Vec<_>) =
+        vips.iter().filter(|vip| vip.in_layer2()).map(|vip| round.judge(vip)).unzip();
+    // One election covers all vips, because it balances their number on the nodes.
+    let winners = elect(&elections, candidates);
+    for ((election, standing), winner) in elections.iter().zip(standings).zip(winners) {
+        let interface = round.judge.interface(standing.vip);
+        round.add_candidacy(&standing, election, winner, interface);
+        round.own_or_withhold(standing, winner, interface);
+    }
+    Layer2Decision { elections, ..round.decision }
+}
+
+/// What the rules say about this node and one vip.
+struct Standing<'a> {
+    vip: &'a Vip<'a>,
+    /// Why this node may not announce the vip.
+    refusal: Option<Cause>,
+    remarks: BTreeSet<Remark>,
+    /// If no node passes all rules: the nodes that pass the most. One of them reports its cause.
+    nearest: Option<NodeSet>,
+    /// Set if this node claims the vip when no better node does.
+    last_resort: Option<Candidacy>,
+}
+
+/// The inputs of one decision, and its result so far.
+struct Round<'a> {
+    view: &'a LocalView,
+    memory: &'a Memory,
+    candidates: &'a Candidates<'a>,
+    judge: Judge<'a>,
+    /// The vips that `ironlb rebalance` moves, each with its next owner.
+    takers: BTreeMap<IpAddr, usize>,
+    with_api_server: NodeSet,
+    decision: Layer2Decision,
+}
+
+impl<'a> Round<'a> {
+    fn new(snapshot: &'a Snapshot, view: &'a LocalView, memory: &'a Memory, candidates: &'a Candidates<'a>) -> Self {
+        let mut judge = Judge::layer2(snapshot, view, candidates);
+        let mut takers = BTreeMap::new();
+        for (n, candidate) in candidates.nodes.iter().enumerate() {
+            takers.extend(candidate.node.takes.iter().map(|vip| (*vip, n)));
+        }
+        let with_api_server = NodeSet::of(&candidates.nodes, |candidate| !health::may_replace(view, candidate.name));
+        let eip_interfaces = judge.own_interfaces();
+        let interfaces = eip_interfaces.iter().map(|(_, name)| name.clone()).collect();
+        let decision = Layer2Decision { eip_interfaces, interfaces, ..Layer2Decision::default() };
+        Self { view, memory, candidates, judge, takers, with_api_server, decision }
+    }
+
+    fn judge(&mut self, vip: &'a Vip<'a>) -> (VipCandidates, Standing<'a>) {
+        let mut standing = Standing { vip, refusal: None, remarks: BTreeSet::new(), nearest: None, last_resort: None };
+        let judgement = match self.judge.judge(vip) {
+            Ok(judgement) => judgement,
+            // All nodes have this cause.
+            Err(cause) => {
+                standing.refusal = Some(cause);
+                return (VipCandidates { vip: vip.address, nodes: self.candidates.none(), owner: None }, standing);
+            }
+        };
+        standing.refusal = judgement.of_own();
+        if judgement.nodes.is_empty() {
+            standing.nearest = Some(judgement.nearest());
+        }
+        // Better nodes may need many seconds to probe new vips. A stale one does not know them.
+        let is_probed = vip.is_new && self.view.faults.is_empty();
+        if let Some(rank) = judgement.last_rank
+            && !is_probed
+            && !self.view.owners.contains_key(&vip.address)
+        {
+            standing.last_resort = Some(Candidacy::LastResort { rank: u32::try_from(rank).unwrap_or(u32::MAX) });
+        }
+        let taker = self.takers.get(&vip.address).copied().filter(|taker| judgement.nodes.contains(*taker));
+        let owner = taker.or(judgement.owner);
+        standing.remarks = judgement.remarks;
+        (VipCandidates { vip: vip.address, nodes: judgement.nodes, owner }, standing)
+    }
+
+    /// Records how this node claims or offers the vip. `interface` is the one that the Eip chooses now.
+    fn add_candidacy(
+        &mut self,
+        standing: &Standing<'_>,
+        election: &VipCandidates,
+        winner: Option<usize>,
+        mut interface: Option<&'a InterfaceName>,
+    ) {
+        let vip = standing.vip;
+        // A vip may be outside every Eip: its Eip was deleted or has other addresses now.
+        if let Some(interface) = interface
+            && !self.decision.interfaces.contains(interface)
+        {
+            self.decision.interfaces.insert(interface.clone());
+        }
+        let elected = winner.and_then(|winner| candidacy(election, winner, self.view, self.candidates));
+        let Some(candidacy) = elected.or(standing.last_resort) else { return };
+        if vip.is_new {
+            self.decision.new.insert(vip.address);
+        }
+        if candidacy == Candidacy::HandsOver {
+            // This node may have no suitable interface any more, so it stays on the present one.
+            interface = self.memory.answering.get(&vip.address).or(interface);
+            if interface.is_some_and(|interface| self.judge.is_on_other_lan(vip, interface)) {
+                // No node on that LAN would take the offer.
+                return;
+            }
+        }
+        if let Some(interface) = interface {
+            self.decision.candidacies.push((vip.address, (interface.clone(), candidacy)));
+        }
+    }
+
+    fn own_or_withhold(&mut self, standing: Standing<'_>, winner: Option<usize>, interface: Option<&InterfaceName>) {
+        let Standing { vip, refusal, remarks, nearest, .. } = standing;
+        let is_elected = winner.is_some() && winner == self.candidates.own;
+        let is_reporter = if winner.is_some() {
+            is_elected
+        } else {
+            reports_for(nearest.as_ref().unwrap_or(&self.candidates.all), vip.address, self.candidates, self.view)
+        };
+        if is_reporter {
+            self.decision.clashes.extend(vip.clashes.iter().map(|clash| (vip.address, clash.clone())));
+        }
+        if is_elected && let (Some(interface), Some(eip)) = (interface, &vip.eip) {
+            let spec = Layer2Spec {
+                interface: interface.clone(),
+                service: vip.service.id.clone(),
+                eip: eip.name.clone(),
+                remarks: remarks.into_iter().collect(),
+            };
+            self.decision.owned.insert(vip.address, spec);
+            return;
+        }
+        let owner = self.view.owners.get(&vip.address);
+        let problem = self.problem_of_owner(vip.address, owner);
+        let is_reported = is_reporter || problem.is_some();
+        let cause = problem.or(refusal).unwrap_or_else(|| reason_of_other_owner(self.candidates, winner, owner));
+        if is_reported {
+            self.decision.to_report.push((vip.address, cause.clone()));
+        }
+        self.decision.withheld.push((vip.address, cause));
+    }
+
+    /// A problem that this node must report, because the owner cannot.
+    fn problem_of_owner(&self, vip: IpAddr, owner: Option<&NodeName>) -> Option<Cause> {
+        // The probes of this node got no answer, or several.
+        if let Some(hosts) = self.view.wrong_answers.get(&vip) {
+            return Some(Cause::of_wrong_answers(hosts));
+        }
+        // The owner has lost the API server.
+        let owner = owner?;
+        if health::may_replace(self.view, owner) && reports_for(&self.with_api_server, vip, self.candidates, self.view)
+        {
+            return Some(Cause::OwnerCutOff { node: owner.clone() });
+        }
+        None
+    }
+}
+
+/// How this node takes part in the election. `None` if another node owns the vip, or if this node may not announce the vip.
+fn candidacy(vip: &VipCandidates, elected: usize, view: &LocalView, candidates: &Candidates<'_>) -> Option<Candidacy> {
+    let owner = view.owners.get(&vip.vip);
+    let rank = if candidates.own == Some(elected) {
+        0
+    } else if owner == Some(&view.node) {
+        return Some(Candidacy::HandsOver);
+    } else {
+        rank(vip, candidates.own.filter(|own| vip.owner.is_none() && vip.nodes.contains(*own))?, elected, candidates)
+    };
+    let replaces = owner.is_some_and(|owner| health::may_replace(view, owner));
+    Some(if replaces { Candidacy::Replaces { rank } } else { Candidacy::Candidate { rank } })
+}
+
+/// The reason if another node owns the vip or is elected to own it.
+fn reason_of_other_owner(candidates: &Candidates<'_>, winner: Option<usize>, owner: Option<&NodeName>) -> Cause {
+    match winner.and_then(|n| candidates.nodes.get(n)).map(|c| c.name) {
+        Some(node) if Some(node) == owner => Cause::OwnedElsewhere { node: node.clone() },
+        Some(node) => Cause::ElectedElsewhere { node: node.clone() },
+        None => Cause::SpeakerNotReady,
+    }
+}
