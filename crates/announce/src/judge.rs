@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -46,24 +47,6 @@ enum Rule {
     Contact,
 }
 
-impl Rule {
-    fn remark_if_ignored(self) -> Option<Remark> {
-        match self {
-            Self::Subnet => Some(Remark::OffSubnet),
-            Self::Drain => Some(Remark::DrainRefusedLast),
-            Self::Selector
-            | Self::Interface
-            | Self::Endpoint
-            | Self::Health
-            | Self::Network
-            | Self::Label
-            | Self::Proxy
-            | Self::Cordon
-            | Self::Contact => None,
-        }
-    }
-}
-
 /// Which nodes may announce one vip.
 #[derive(Debug)]
 pub(crate) struct Judgement<'j> {
@@ -81,6 +64,64 @@ pub(crate) struct Judgement<'j> {
 }
 
 impl Judgement<'_> {
+    /// Applies a rule that holds even if no node passes it.
+    fn require(&mut self, rule: Rule, passing: &NodeSet) {
+        self.nodes.intersect(passing);
+        // `Judge::judge` checks the interface of the owner at the end.
+        if rule != Rule::Interface {
+            self.owner.take_if(|owner| !passing.contains(*owner));
+        }
+    }
+
+    /// Keeps the nodes on the subnet of the vip, or else those on the LAN where clients look for it.
+    fn require_subnet(&mut self, on_subnet: &NodeSet, snapshot: &Snapshot, view: &LocalView) {
+        if let Some(nodes) = self.nodes.both(on_subnet) {
+            self.nodes = nodes;
+            return;
+        }
+        self.remarks.insert(Remark::OffSubnet);
+        if self.nodes.is_empty() {
+            return;
+        }
+        if let Some(subnets) = self.eip.lan_of(self.vip.address, snapshot, view) {
+            // Only nodes that cannot announce have the subnet. They still show which LAN it is on.
+            self.nodes.intersect(&self.eip.on_subnets(self.candidates, subnets));
+        } else if let Some(own) = self.candidates.own
+            && self.nodes.contains(own)
+        {
+            // No LAN is that of the vip, so each LAN has its own owner.
+            self.nodes.intersect(&self.eip.on_same_lan(self.candidates, own, self.vip.address));
+        }
+    }
+
+    /// Applies a rule only if a node passes it, because a poor owner is better than none.
+    fn prefer(&mut self, rule: Rule, passing: &NodeSet) {
+        let mut remaining = self.nodes.clone();
+        remaining.intersect(passing);
+        // Routers and hosts look for the vip on the LAN of its owner. So only nodes on the same LAN can replace an owner.
+        if let Some(owner) = self.owner
+            && self.nodes.contains(owner)
+            && !passing.contains(owner)
+        {
+            remaining.intersect(&self.eip.on_same_lan(self.candidates, owner, self.vip.address));
+        }
+        if remaining.is_empty() {
+            if rule == Rule::Drain {
+                self.remarks.insert(Remark::DrainRefusedLast);
+            }
+            return;
+        }
+        // If the rule excludes this node, it ranks after all remaining nodes, in the order of the names.
+        if let Some(own) = self.candidates.own
+            && self.nodes.contains(own)
+            && !remaining.contains(own)
+        {
+            self.last_rank = Some(remaining.len() + self.nodes.iter().take_while(|n| *n < own).count());
+        }
+        self.nodes = remaining;
+        self.owner.take_if(|owner| !passing.contains(*owner));
+    }
+
     /// The nodes that pass the most rules. If no node may announce the vip, their reason is the one to correct.
     pub(crate) fn nearest(&self) -> NodeSet {
         let mut passed = self.rules.iter().map(|(_, passing)| passing);
@@ -140,46 +181,31 @@ impl<'a> Judge<'a> {
         let eip = self.check(vip)?;
         let Self { snapshot, view, candidates, is_layer2, .. } = *self;
         let mut remarks = BTreeSet::new();
-        remarks.extend(vip.is_eip_deleted.then_some(Remark::PoolMissing));
-        remarks.extend((eip.announcement == Announcement::Vip).then_some(Remark::VipAsLayer2));
-        let endpoint = with_endpoints(candidates, vip, &mut remarks)?;
+        if vip.is_eip_deleted {
+            remarks.insert(Remark::PoolMissing);
+        }
+        if eip.announcement == Announcement::Vip {
+            remarks.insert(Remark::VipAsLayer2);
+        }
+        let with_endpoint = with_endpoints(candidates, vip, &mut remarks)?;
         let eip =
             &*self.eips.entry(Arc::as_ptr(eip)).or_insert_with(|| EipRules::new(eip, is_layer2, candidates, view));
         let owner = view.owners.get(&vip.address).and_then(|node| candidates.index_of(node));
-        let rules = eip.rules(candidates, vip, owner, endpoint);
-        let mut unsure_owner = owner.filter(|owner| eip.unknown.contains(*owner));
-        let (mut nodes, mut remaining) = (candidates.all.clone(), candidates.none());
-        let mut last_rank = None;
+        let rules = eip.rules(candidates, vip, owner, with_endpoint);
+
+        let nodes = candidates.all.clone();
+        let mut judgement =
+            Judgement { nodes, owner, last_rank: None, remarks, rules: Vec::new(), vip, eip, candidates };
         for (rule, passing) in &rules {
-            remaining.set_to_common(&nodes, passing);
-            // Routers and hosts look for the vip on the LAN of its owner. So only nodes on the same LAN can replace an owner.
-            let leaving = owner.filter(|owner| nodes.contains(*owner) && !remaining.contains(*owner));
-            if let Some(owner) = leaving.filter(|_| *rule > Rule::Subnet) {
-                remaining.intersect(&eip.on_same_lan(candidates, owner, vip.address));
-            }
-            if *rule >= Rule::Subnet && remaining.is_empty() {
-                remarks.extend(rule.remark_if_ignored());
-                if *rule == Rule::Subnet && !nodes.is_empty() {
-                    if let Some(subnets) = eip.lan_of(vip.address, snapshot, view) {
-                        nodes.intersect(&eip.on_subnets(candidates, subnets));
-                    } else if let Some(own) = candidates.own.filter(|own| nodes.contains(*own)) {
-                        // No LAN is that of the vip, so each LAN has its own owner.
-                        nodes.intersect(&eip.on_same_lan(candidates, own, vip.address));
-                    }
-                }
-                continue;
-            }
-            let excluded =
-                candidates.own.filter(|own| *rule > Rule::Subnet && nodes.contains(*own) && !remaining.contains(*own));
-            last_rank =
-                last_rank.or(excluded.map(|own| remaining.len() + nodes.iter().take_while(|n| *n < own).count()));
-            std::mem::swap(&mut nodes, &mut remaining);
-            if !matches!(rule, Rule::Interface | Rule::Subnet) {
-                unsure_owner = unsure_owner.filter(|owner| passing.contains(*owner));
+            match rule.cmp(&Rule::Subnet) {
+                Ordering::Less => judgement.require(*rule, passing),
+                Ordering::Equal => judgement.require_subnet(passing, snapshot, view),
+                Ordering::Greater => judgement.prefer(*rule, passing),
             }
         }
-        let owner = owner.filter(|owner| nodes.contains(*owner)).or(unsure_owner);
-        Ok(Judgement { nodes, owner, last_rank, remarks, rules, vip, eip, candidates })
+        // This node cannot see the interfaces of some nodes. If such a node is the owner, it has a suitable one.
+        judgement.owner.take_if(|owner| !judgement.nodes.contains(*owner) && !eip.unknown.contains(*owner));
+        Ok(Judgement { rules, ..judgement })
     }
 
     /// The Eip of the vip. The error is a reason that all nodes have.

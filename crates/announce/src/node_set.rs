@@ -48,11 +48,6 @@ impl NodeSet {
         self.0.iter_mut().zip(&other.0).for_each(|(word, other)| *word |= other);
     }
 
-    /// Replaces this set by the members of both others.
-    pub(crate) fn set_to_common(&mut self, one: &Self, other: &Self) {
-        self.0.iter_mut().zip(one.0.iter().zip(&other.0)).for_each(|(word, (one, other))| *word = one & other);
-    }
-
     /// The members of both sets; `None` if there are none.
     pub(crate) fn both(&self, other: &Self) -> Option<Self> {
         let mut both = self.clone();
@@ -94,7 +89,7 @@ mod tests {
             let both: BTreeSet<usize> = a.intersection(&b).copied().collect();
             prop_assert_eq!(x.both(&y), (!both.is_empty()).then(|| set(130, &both)));
             let mut common = x.clone();
-            common.set_to_common(&x, &y);
+            common.intersect(&y);
             prop_assert_eq!(common, set(130, &both));
             let mut united = x;
             united.unite(&y);
