@@ -39,6 +39,33 @@ pub(crate) struct Candidate<'a> {
     pub(crate) node: &'a Node,
     pub(crate) key: NodeKey,
     pub(crate) nics: Vec<Nic<'a>>,
+    preference: Preference,
+    /// True if the node has long been NotReady, and the control plane is not the likely cause.
+    is_down: bool,
+    /// True if the node is in [`LocalView::faults`].
+    has_fault: bool,
+    /// True if its kube-proxy answers. `None` if that is not known.
+    kube_proxy: Option<bool>,
+    /// The families in which it forwards packets. `None` without a report.
+    forwards: Option<&'a BTreeSet<IpFamily>>,
+}
+
+impl Candidate<'_> {
+    fn is_healthy(&self) -> bool {
+        self.preference == Preference::Healthy && self.node.ready && !self.has_fault && self.kube_proxy == Some(true)
+    }
+
+    /// True if connection draining is known to work on this node.
+    fn forwards(&self, family: IpFamily) -> bool {
+        self.kube_proxy == Some(true) && self.forwards.is_some_and(|families| families.contains(&family))
+    }
+}
+
+/// The nodes between which a cordon moves the vips of one family. Connection draining works on all of them.
+#[derive(Debug)]
+pub(crate) struct Cordon {
+    pub(crate) cordoned: NodeSet,
+    pub(crate) healthy: NodeSet,
 }
 
 /// The nodes that can own vips: their speakers are alive, they have a Node object, and `--exclude-label=strict` does not exclude them.
@@ -70,9 +97,8 @@ pub(crate) struct Candidates<'a> {
     pub(crate) stopped: NodeSet,
     /// The nodes of the best preference that are Ready, have no fault, and whose kube-proxy answers.
     pub(crate) healthy: NodeSet,
-    /// For each family: the cordoned nodes that hand their vips over, and the healthy nodes that may take them. Forwarding is known to
-    /// work on both. A family without such a cordoned node is missing.
-    pub(crate) cordons: BTreeMap<IpFamily, (NodeSet, NodeSet)>,
+    /// A family is missing if no cordoned node hands its vips over.
+    pub(crate) cordons: BTreeMap<IpFamily, Cordon>,
     /// For each Eip and family: the nodes whose forwarded packets do not arrive.
     pub(crate) blocked: BTreeMap<(&'a EipName, IpFamily), NodeSet>,
     pub(crate) faults: Faults<'a>,
@@ -80,89 +106,28 @@ pub(crate) struct Candidates<'a> {
 
 impl<'a> Candidates<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot, view: &'a LocalView, memory: &Memory, now: Timestamp) -> Self {
-        let nodes: Vec<Candidate<'a>> = view
-            .candidates
-            .iter()
-            .filter_map(|name| Some((name, snapshot.nodes.get(name)?.as_ref())))
-            .filter(|(_, node)| !is_never_candidate(node, view))
-            .map(|(name, node)| Candidate {
-                name,
-                node,
-                key: NodeKey::of(name),
-                nics: if *name == view.node {
-                    own_nics(&view.interfaces)
-                } else {
-                    reported_nics(snapshot.speakers.get(name).map(Arc::as_ref))
-                },
-            })
-            .collect();
-        let indexes: BTreeMap<&NodeName, usize> = nodes.iter().enumerate().map(|(n, c)| (c.name, n)).collect();
-        let is_majority_down = is_majority_down(snapshot);
-        let preferences: Vec<Preference> = nodes
-            .iter()
-            .map(|c| {
-                if is_disconnected(c.node, memory, now) {
-                    return Preference::Disconnected;
-                }
-                preference(c.node, view.exclude_label, is_down(c.node, memory, now) && !is_majority_down)
-            })
-            .collect();
-        let size = nodes.len();
-        let kube_proxy = |c: &Candidate<'_>| {
-            if *c.name == view.node { view.kube_proxy } else { snapshot.speakers.get(c.name)?.kube_proxy }
-        };
-        let kube_proxies: Vec<Option<bool>> = nodes.iter().map(kube_proxy).collect();
-        let is_any_answering = kube_proxies.contains(&Some(true));
-        let having = |wanted| NodeSet::filtered(size, |n| preferences.get(n) == Some(&wanted));
-        let by_preference =
-            [Preference::Healthy, Preference::Impaired, Preference::Excluded, Preference::Disconnected].map(having);
+        let nodes = list(snapshot, view, memory, now);
+        let indexes: BTreeMap<&NodeName, usize> = nodes.iter().enumerate().map(|(n, one)| (one.name, n)).collect();
         // Some clusters have no kube-proxy at all.
-        let lacks_proxy = |n| is_any_answering && kube_proxies.get(n) == Some(&Some(false));
-        let by_proxy = [NodeSet::filtered(size, |n| !lacks_proxy(n)), NodeSet::filtered(size, lacks_proxy)];
-        let tiers = by_preference.iter().flat_map(|preferred| by_proxy.iter().filter_map(|part| preferred.both(part)));
-        let has_fault = |n: usize| nodes.get(n).is_some_and(|c| view.faults.contains_key(c.name));
-        let by_fault = [NodeSet::filtered(size, |n| !has_fault(n)), NodeSet::filtered(size, has_fault)];
-        let tiers = by_fault.iter().flat_map(|part| tiers.clone().filter_map(|tier| tier.both(part)));
-        let stopped = NodeSet::filtered(size, |n| {
-            is_down(nodes[n].node, memory, now) && !is_majority_down && kube_proxies[n] == Some(false)
-        });
-        let healthy = NodeSet::filtered(size, |n| {
-            preferences[n] == Preference::Healthy
-                && nodes[n].node.ready
-                && !has_fault(n)
-                && kube_proxies[n] == Some(true)
-        });
-        let has_other_proxy = other_proxy(&view.interfaces).is_some();
-        let cordon = |family: IpFamily| {
-            let forwards = |n: usize| {
-                let reported = || snapshot.speakers.get(nodes[n].name).map(|report| &report.forwards);
-                let families = if *nodes[n].name == view.node { Some(&view.forwards) } else { reported() };
-                !has_other_proxy && kube_proxies[n] == Some(true) && families.is_some_and(|all| all.contains(&family))
-            };
-            let cordoned = NodeSet::filtered(size, |n| nodes[n].node.cordoned && forwards(n));
-            (!cordoned.is_empty())
-                .then(|| (family, (cordoned, NodeSet::filtered(size, |n| healthy.contains(n) && forwards(n)))))
-        };
+        let has_kube_proxy = nodes.iter().any(|one| one.kube_proxy == Some(true));
+        let with_proxy = NodeSet::of(&nodes, |one| !has_kube_proxy || one.kube_proxy != Some(false));
+        let preferences = [Preference::Healthy, Preference::Impaired, Preference::Excluded, Preference::Disconnected];
         Self {
-            cordons: IpFamily::ALL.into_iter().filter_map(cordon).collect(),
-            blocked: blocked_nodes(snapshot, view, &indexes),
-            stopped,
-            healthy,
-            with_proxy: NodeSet::filtered(size, |n| !lacks_proxy(n)),
-            faults: Faults::new(view, memory, now),
             own: indexes.get(&view.node).copied(),
-            why_not_candidate: match snapshot.nodes.get(&view.node) {
-                None => Cause::NodeMissing,
-                Some(node) if is_never_candidate(node, view) => Cause::ExcludedByLabel,
-                Some(_) => Cause::SpeakerNotReady,
-            },
-            all: NodeSet::filtered(size, |_| true),
-            tiers: tiers.collect(),
-            by_preference: by_preference.to_vec(),
-            connected: NodeSet::filtered(size, |n| preferences.get(n) != Some(&Preference::Disconnected)),
-            not_drained: NodeSet::filtered(size, |n| nodes.get(n).is_some_and(|c| c.node.drain.is_none())),
-            not_excluded: NodeSet::filtered(size, |n| nodes.get(n).is_some_and(|c| !c.node.excluded)),
+            why_not_candidate: why_not_candidate(snapshot, view),
+            all: NodeSet::of(&nodes, |_| true),
+            by_preference: preferences.map(|wanted| NodeSet::of(&nodes, |one| one.preference == wanted)).into(),
+            tiers: tiers(&nodes, &with_proxy),
+            not_drained: NodeSet::of(&nodes, |one| one.node.drain.is_none()),
+            not_excluded: NodeSet::of(&nodes, |one| !one.node.excluded),
             excluded_vips: memory.excluded_vips.clone(),
+            connected: NodeSet::of(&nodes, |one| one.preference != Preference::Disconnected),
+            with_proxy,
+            stopped: NodeSet::of(&nodes, |one| one.is_down && one.kube_proxy == Some(false)),
+            healthy: NodeSet::of(&nodes, Candidate::is_healthy),
+            cordons: cordons(&nodes, view),
+            blocked: blocked_nodes(snapshot, view, &indexes),
+            faults: Faults::new(view, memory, now),
             indexes,
             nodes,
         }
@@ -175,6 +140,73 @@ impl<'a> Candidates<'a> {
     pub(crate) fn none(&self) -> NodeSet {
         NodeSet::none(self.nodes.len())
     }
+}
+
+/// The candidates in the order of their names.
+fn list<'a>(snapshot: &'a Snapshot, view: &'a LocalView, memory: &Memory, now: Timestamp) -> Vec<Candidate<'a>> {
+    let is_majority_down = is_majority_down(snapshot);
+    let mut candidates = Vec::with_capacity(view.candidates.len());
+    for name in &view.candidates {
+        let Some(node) = snapshot.nodes.get(name) else { continue };
+        if is_never_candidate(node, view) {
+            continue;
+        }
+        let is_down = is_down(node, memory, now) && !is_majority_down;
+        let preference = if is_disconnected(node, memory, now) {
+            Preference::Disconnected
+        } else {
+            preference(node, view.exclude_label, is_down)
+        };
+        // The view of this node is newer than its report.
+        let is_own = *name == view.node;
+        let report = snapshot.speakers.get(name).map(Arc::as_ref);
+        candidates.push(Candidate {
+            name,
+            node,
+            key: NodeKey::of(name),
+            nics: if is_own { own_nics(&view.interfaces) } else { reported_nics(report) },
+            preference,
+            is_down,
+            has_fault: view.faults.contains_key(name),
+            kube_proxy: if is_own { view.kube_proxy } else { report.and_then(|report| report.kube_proxy) },
+            forwards: if is_own { Some(&view.forwards) } else { report.map(|report| &report.forwards) },
+        });
+    }
+    candidates
+}
+
+fn why_not_candidate(snapshot: &Snapshot, view: &LocalView) -> Cause {
+    match snapshot.nodes.get(&view.node) {
+        None => Cause::NodeMissing,
+        Some(node) if is_never_candidate(node, view) => Cause::ExcludedByLabel,
+        Some(_) => Cause::SpeakerNotReady,
+    }
+}
+
+fn tiers(nodes: &[Candidate<'_>], with_proxy: &NodeSet) -> Vec<NodeSet> {
+    let mut tiers = BTreeMap::new();
+    for (n, candidate) in nodes.iter().enumerate() {
+        // The smallest key is best, and its first part counts most.
+        let key = (candidate.has_fault, candidate.preference, !with_proxy.contains(n));
+        tiers.entry(key).or_insert_with(|| NodeSet::none(nodes.len())).insert(n);
+    }
+    tiers.into_values().collect()
+}
+
+fn cordons(nodes: &[Candidate<'_>], view: &LocalView) -> BTreeMap<IpFamily, Cordon> {
+    let mut cordons = BTreeMap::new();
+    if other_proxy(&view.interfaces).is_some() {
+        // That proxy may bypass connection draining, so a move could reset connections.
+        return cordons;
+    }
+    for family in IpFamily::ALL {
+        let cordoned = NodeSet::of(nodes, |one| one.node.cordoned && one.forwards(family));
+        if !cordoned.is_empty() {
+            let healthy = NodeSet::of(nodes, |one| one.is_healthy() && one.forwards(family));
+            cordons.insert(family, Cordon { cordoned, healthy });
+        }
+    }
+    cordons
 }
 
 fn blocked_nodes<'a>(

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use ironlb_model::{Announcement, Eip, InterfaceName, IpFamily, Node, Prefix, Snapshot, TrafficPolicy, is_subnet};
 
-use crate::candidates::{Candidates, is_never_candidate};
+use crate::candidates::{Candidates, Cordon, is_never_candidate};
 use crate::cause::Remark;
 use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
 use crate::node_set::NodeSet;
@@ -419,7 +419,7 @@ impl<'a> EipRules<'a> {
 
     /// The nodes that may take the vip of a cordoned owner. `None` for other owners. Other nodes see no owner while the vip is offered.
     fn after_cordon(&self, candidates: &Candidates<'_>, vip: IpAddr, owner: Option<usize>) -> Option<NodeSet> {
-        let (cordoned, healthy) = candidates.cordons.get(&IpFamily::of(vip))?;
+        let Cordon { cordoned, healthy } = candidates.cordons.get(&IpFamily::of(vip))?;
         let Some(owner) = owner else { return Some(healthy.clone()) };
         // Packets are forwarded to an address of the owner in the family of the vip.
         let of_family =
