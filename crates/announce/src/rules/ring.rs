@@ -29,6 +29,14 @@ pub(super) struct Member<'a> {
 
 type Members<'a> = BTreeMap<&'a NodeName, Member<'a>>;
 
+/// The ring of one vip on one LAN.
+struct Ring<'a> {
+    /// The other nodes, in the order in which a packet from this node visits them.
+    others: Vec<&'a Member<'a>>,
+    /// True if the other nodes forward packets to this one.
+    includes_own: bool,
+}
+
 /// The rings of one family.
 pub(super) struct Rings<'a> {
     inputs: &'a RuleInputs<'a>,
@@ -85,56 +93,74 @@ impl<'a> Rings<'a> {
         hops
     }
 
-    fn hop(&self, vip: &Vip<'_>, nic: &Interface, all: &Members<'_>, plan: &mut RulePlan) -> Option<Hop> {
-        let own = self.inputs.report;
-        let resets = !has_only_own_pods(vip, &own.node);
-        // A reset is better than a connection that hangs.
+    /// `None` if this node forwards nothing for the vip on this interface.
+    fn hop(&self, vip: &Vip<'_>, nic: &Interface, lan: &Members<'a>, plan: &mut RulePlan) -> Option<Hop> {
+        let resets = !has_only_own_pods(vip, &self.inputs.report.node);
         if nic.prefixes.iter().any(|own| self.is_blocked(own.addr(), vip)) {
+            // The network drops what this node forwards. A reset is better than a connection that hangs.
             return Some(Hop { interface: nic.index, next: None, last: None, nodes: 1, resets });
         }
-        let (mut ring, is_member) = self.ring(vip, all);
-        if ring.len() > MAX_OTHERS {
+        let Some(ring) = self.ring(vip, lan) else {
             plan.too_many_nodes.get_or_insert(vip.address);
             return None;
+        };
+        let without_rules = self.owners_without_rules(vip, lan);
+        if ring.others.is_empty() && without_rules.is_empty() {
+            // No other node can have a connection.
+            return None;
         }
-        let before_own = ring.partition_point(|member| member.report.node < own.node);
-        ring.rotate_left(before_own);
-        let owners = self.owners_of(vip).filter_map(|node| all.get(node));
-        let without_rules: Vec<_> =
-            owners.filter(|owner| !self.forwards(owner, vip) && self.serves(owner.report, vip)).collect();
-        let mut first_alive = |members: &[&Member<'_>]| {
-            let dead = members.iter().take_while(|member| member.is_dead).count();
-            // A node outside the ring gets no packets yet, and a LAN can have hundreds of such nodes.
-            let probed = members.iter().take(dead + 1).filter(|member| is_member && !member.is_heard);
-            plan.probed.extend(probed.map(|member| (nic.name.clone(), member.address)));
-            members.get(dead).map(|member| member.address)
-        };
-        let hop = Hop {
+        // A node outside the ring gets no packets yet, and a LAN can have hundreds of such nodes. So it sends no probes.
+        if ring.includes_own {
+            for member in to_probe(&ring.others).chain(to_probe(&without_rules)) {
+                plan.probed.insert((nic.name.clone(), member));
+            }
+        }
+        let alive = ring.others.iter().filter(|member| !member.is_dead).count();
+        Some(Hop {
             interface: nic.index,
-            next: first_alive(&ring),
+            next: first_alive(&ring.others),
             last: first_alive(&without_rules),
-            nodes: u8::try_from(ring.iter().filter(|member| !member.is_dead).count() + 1).ok()?,
+            nodes: u8::try_from(alive + 1).ok()?,
             resets,
-        };
-        (!ring.is_empty() || !without_rules.is_empty()).then_some(hop)
+        })
     }
 
-    /// The other nodes of the ring by name, and whether they count this node. The list ends when it is too long.
-    fn ring<'m>(&self, vip: &Vip<'_>, all: &'m Members<'a>) -> (Vec<&'m Member<'a>>, bool) {
-        let is_member = vip.in_bgp() || self.owners_of(vip).any(|node| *node == self.inputs.report.node);
-        let ring = |is_wanted: &dyn Fn(&&Member<'_>) -> bool| -> Vec<&Member<'_>> {
-            if vip.in_bgp() {
-                all.values().filter(is_wanted).take(MAX_OTHERS + 1).collect()
-            } else {
-                self.owners_of(vip).filter_map(|node| all.get(node)).filter(is_wanted).collect()
-            }
-        };
-        let forwarding = ring(&|member| self.forwards(member, vip));
-        if forwarding.len() <= MAX_OTHERS {
-            return (forwarding, is_member);
+    /// `None` if the ring would have too many nodes.
+    fn ring<'m>(&self, vip: &Vip<'_>, lan: &'m Members<'a>) -> Option<Ring<'m>> {
+        let own = self.inputs.report;
+        let mut includes_own = vip.in_bgp() || self.owners_of(vip).any(|node| *node == own.node);
+        let mut others = self.with_connections(vip, lan, |member| self.forwards(member, vip));
+        if others.len() > MAX_OTHERS {
+            // Give up the connections of nodes that no longer serve the vip.
+            others =
+                self.with_connections(vip, lan, |member| self.forwards(member, vip) && self.serves(member.report, vip));
+            includes_own &= self.serves(own, vip);
         }
-        let serving = ring(&|member| self.forwards(member, vip) && self.serves(member.report, vip));
-        (serving, is_member && self.serves(self.inputs.report, vip))
+        if others.len() > MAX_OTHERS {
+            return None;
+        }
+        let before_own = others.partition_point(|member| member.report.node < own.node);
+        others.rotate_left(before_own);
+        Some(Ring { others, includes_own })
+    }
+
+    /// The wanted nodes that may have connections to the vip, by name. With BGP, the list ends when it is too long for a ring.
+    fn with_connections<'m>(
+        &self,
+        vip: &Vip<'_>,
+        lan: &'m Members<'a>,
+        is_wanted: impl Fn(&&Member<'_>) -> bool,
+    ) -> Vec<&'m Member<'a>> {
+        if vip.in_bgp() {
+            return lan.values().filter(is_wanted).take(MAX_OTHERS + 1).collect();
+        }
+        self.owners_of(vip).filter_map(|node| lan.get(node)).filter(is_wanted).collect()
+    }
+
+    /// The recent owners that may have connections, but would reset those of other nodes.
+    fn owners_without_rules<'m>(&self, vip: &Vip<'_>, lan: &'m Members<'a>) -> Vec<&'m Member<'a>> {
+        let owners = self.owners_of(vip).filter_map(|node| lan.get(node));
+        owners.filter(|owner| !self.forwards(owner, vip) && self.serves(owner.report, vip)).collect()
     }
 
     fn forwards(&self, member: &Member<'_>, vip: &Vip<'_>) -> bool {
@@ -166,6 +192,16 @@ impl<'a> Rings<'a> {
         };
         vip.served.iter().any(has_pod) && is_selected()
     }
+}
+
+fn first_alive(members: &[&Member<'_>]) -> Option<IpAddr> {
+    members.iter().find(|member| !member.is_dead).map(|member| member.address)
+}
+
+/// The nodes without hellos whose death or return would change [`first_alive`].
+fn to_probe(members: &[&Member<'_>]) -> impl Iterator<Item = IpAddr> {
+    let dead = members.iter().take_while(|member| member.is_dead).count();
+    members.iter().take(dead + 1).filter(|member| !member.is_heard).map(|member| member.address)
 }
 
 fn has_peer(inputs: &RuleInputs<'_>, node: &Node) -> bool {
