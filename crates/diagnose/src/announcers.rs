@@ -25,6 +25,24 @@ type Sessions = BTreeMap<String, BTreeSet<IpFamily>>;
 /// A node that answers for a vip on an interface.
 type Answering<'a> = (IpAddr, &'a NodeName, &'a InterfaceName);
 
+/// A node that reports why it does not announce a vip.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Withholding<'a> {
+    pub(crate) node: &'a NodeName,
+    pub(crate) why: &'a WithheldVip,
+}
+
+impl Withholding<'_> {
+    /// True if the node has no session for the vip.
+    fn lacks_session(&self) -> bool {
+        WithheldVip::is_of_bgp(&self.why.reason) && self.why.reason != Reason::RejectedByPolicy
+    }
+
+    fn text(&self) -> String {
+        format!("{}: {}", self.node, self.why.message)
+    }
+}
+
 /// The reports of all speakers, by vip.
 #[derive(Debug)]
 pub struct Announcers<'a> {
@@ -39,7 +57,7 @@ pub struct Announcers<'a> {
     /// True if a policy may stop a route to some BgpPeers. Reports only say that at least one BgpPeer has the route.
     has_policy: bool,
     /// Sorted by vip, then node.
-    withheld: Vec<(IpAddr, &'a NodeName, &'a WithheldVip)>,
+    withheld: Vec<Withholding<'a>>,
     /// A speaker whose report does not list all its vips.
     cut: Option<&'a NodeName>,
     /// True if a list of owned vips was cut below its limit, because the Speaker was too large. That cut does not spare new vips.
@@ -104,7 +122,7 @@ impl<'a> Announcers<'a> {
             all.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
             all.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
             all.advertising.extend(report.bgp.advertised.iter().map(|vip| (*vip, node, &report.bgp.established)));
-            all.withheld.extend(report.withheld.iter().map(|withheld| (withheld.vip, node, withheld)));
+            all.withheld.extend(report.withheld.iter().map(|why| Withholding { node, why }));
             let advertised = u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
             if report.unlisted() > 0 || report.bgp.advertised_count > advertised {
                 all.cut = all.cut.or(Some(node));
@@ -115,7 +133,7 @@ impl<'a> Announcers<'a> {
         all.answering = without_replaced(&all.answering, snapshot);
         all.advertising.sort_by_key(|(vip, ..)| *vip);
         all.advertised = all.advertising.chunk_by(|one, other| one.0 == other.0).count();
-        all.withheld.sort_by_key(|(vip, ..)| *vip);
+        all.withheld.sort_by_key(|one| one.why.vip);
         all
     }
 
@@ -188,19 +206,15 @@ impl<'a> Announcers<'a> {
     }
 
     pub(crate) fn withheld(&self, vip: IpAddr) -> Vec<(NodeName, WithheldVip)> {
-        let withheld = of_vip(&self.withheld, vip, |(vip, ..)| *vip);
-        withheld.iter().map(|(_, node, withheld)| ((*node).clone(), (*withheld).clone())).collect()
+        let withheld = of_vip(&self.withheld, vip, |one| one.why.vip);
+        withheld.iter().map(|one| (one.node.clone(), one.why.clone())).collect()
     }
 
     /// The reasons that nodes report for the vip in this protocol.
-    pub(crate) fn reasons(
-        &self,
-        vip: &Vip,
-        protocol: Protocol,
-    ) -> impl Iterator<Item = (IpAddr, &'a NodeName, &'a WithheldVip)> {
+    pub(crate) fn reasons(&self, vip: &Vip, protocol: Protocol) -> impl Iterator<Item = Withholding<'a>> {
         let is_both = self.causes.eip(vip).is_some_and(Eip::in_both);
-        let all = of_vip(&self.withheld, vip.address, |(vip, ..)| *vip).iter().copied();
-        all.filter(move |(_, _, why)| !is_both || WithheldVip::is_of_bgp(&why.reason) == (protocol == Protocol::Bgp))
+        let all = of_vip(&self.withheld, vip.address, |one| one.why.vip).iter().copied();
+        all.filter(move |one| !is_both || WithheldVip::is_of_bgp(&one.why.reason) == (protocol == Protocol::Bgp))
     }
 
     /// What the condition says about this vip. With both protocols it is `True` only if both work, because each has its own clients.
@@ -260,11 +274,11 @@ impl<'a> Announcers<'a> {
             return Some(found(ConditionStatus::False, self.of_placement(of, reason), message));
         }
         let answers = answers(reached.iter().copied());
-        let tests = of_vip(&self.withheld, vip, |(vip, ..)| *vip).iter();
-        let mut problems = tests.filter(|(_, _, withheld)| withheld.is_failed_probe());
+        let tests = of_vip(&self.withheld, vip, |one| one.why.vip).iter();
+        let mut problems = tests.filter(|one| one.why.is_failed_probe());
         // The probes of a node whose hellos do not reach the owner do not reach it either.
         let is_heard = |tester: &NodeName| reached.iter().any(|(_, owner, on)| self.causes.may_hear(owner, on, tester));
-        if let Some((_, node, problem)) = problems.find(|(_, tester, _)| is_heard(tester)) {
+        if let Some(Withholding { node, why: problem }) = problems.find(|one| is_heard(one.node)) {
             let message = format!("{answers}, but node {node} reports: {}", problem.message);
             return Some(Finding { status: ConditionStatus::False, reason: &problem.reason, message });
         }
@@ -300,67 +314,77 @@ impl<'a> Announcers<'a> {
 
     /// Why no node announces the vip in this protocol.
     fn missing(&self, of: &Vip, protocol: Protocol) -> Finding<'a> {
-        let vip = of.address;
         // `PortConflict` names other Services that hold the vip. The owner of this Service must not read their names.
-        let mut reports: Vec<_> =
-            self.reasons(of, protocol).filter(|(_, _, why)| why.reason != Reason::PortConflict).collect();
-        if let Some((_, node, heard)) =
-            reports.iter().find(|(_, _, withheld)| withheld.reason == Reason::ApiServerUnreachable)
-        {
-            return found(
-                ConditionStatus::Unknown,
-                Reason::ApiServerUnreachable,
-                format!("node {node} reports: {}", heard.message),
-            );
+        let mut reports: Vec<Withholding<'a>> =
+            self.reasons(of, protocol).filter(|one| one.why.reason != Reason::PortConflict).collect();
+
+        // An owner without the API server may still answer, so the state is not known.
+        if let Some(heard) = reports.iter().find(|one| one.why.reason == Reason::ApiServerUnreachable) {
+            let message = format!("node {} reports: {}", heard.node, heard.why.message);
+            return found(ConditionStatus::Unknown, Reason::ApiServerUnreachable, message);
         }
-        // That one node lacks a session is not the cause while another node has one.
-        let lacking: BTreeSet<&NodeName> =
-            reports.iter().filter(|one| lacks_session(one)).map(|(_, node, _)| *node).collect();
-        let has_session = |report: &SpeakerReport| {
-            !lacking.contains(&report.node) && self.may_have(of, &report.bgp.established).next().is_some()
-        };
-        if !lacking.is_empty() && self.causes.speakers_of(of).any(has_session) {
-            if reports.iter().all(lacks_session) && self.cut.is_none() && self.causes.is_local(of) {
-                let listed = reports.iter().take(MAX_NAMED).map(|(_, node, why)| format!("{node}: {}", why.message));
+
+        // A missing session on one node is not the cause while another node has a session.
+        if self.has_session_elsewhere(of, &reports) {
+            if reports.iter().all(Withholding::lacks_session) && self.cut.is_none() && self.causes.is_local(of) {
                 let message = format!(
                     "no node announces it: externalTrafficPolicy is Local, and no node with a BGP session has an endpoint ({})",
-                    joined(listed, "; ")
+                    joined(reports.iter().take(MAX_NAMED).map(Withholding::text), "; ")
                 );
                 return found(ConditionStatus::False, Reason::NoLocalEndpoint, message);
             }
-            reports.retain(|one| !lacks_session(one));
+            reports.retain(|one| !one.lacks_session());
         }
-        let reported = (!reports.is_empty()).then(|| most_frequent(&reports));
-        // A node with a cut list may announce the vip.
-        let is_known = self.any && (reported.is_some() || self.cut.is_none());
-        if is_known && let Some((reason, cause)) = self.causes.of(of, protocol, reported) {
+
+        // The objects of all nodes can say more than one speaker. But without any report, a node with a cut list may announce the vip.
+        let reported = most_frequent(&reports);
+        let is_certain = self.any && (reported.is_some() || self.cut.is_none());
+        if is_certain && let Some((reason, cause)) = self.causes.of(of, protocol, reported) {
             return found(ConditionStatus::False, reason, format!("no node announces it ({cause})"));
         }
-        if let Some(reason) = reported {
-            let listed: Vec<String> = reports
-                .iter()
-                .filter(|(_, _, withheld)| withheld.reason == reason)
-                .take(MAX_NAMED)
-                .map(|(_, node, withheld)| format!("{node}: {}", withheld.message))
-                .collect();
-            let more = reports.len() - listed.len();
-            let rest = if more > 0 { format!("; and {}", counted(more, "more node")) } else { String::new() };
-            let (name, reason) = (reason, self.of_placement(of, Reason::named(reason)));
-            // Only a node with an endpoint could announce the vip, and the controller does not know the endpoints.
-            let hint =
-                if reason == Reason::NoLocalEndpoint { "; ironlb explain shows the nodes with endpoints" } else { "" };
-            let message = format!("no node announces it ({}{rest}){hint}", listed.join("; "));
-            return match reason {
-                Reason::Unrecognized if is_condition_reason(name) => {
-                    Finding { status: ConditionStatus::False, reason: name, message }
-                }
-                // A reason that is harmless on one node does not explain why no node announces.
-                _ if reason == Reason::Unrecognized || reason.severity() != Severity::Error => {
-                    found(ConditionStatus::False, Reason::NotAnnounced, message)
-                }
-                _ => found(ConditionStatus::False, reason, message),
-            };
+        match reported {
+            Some(name) => self.as_reported(of, name, &reports),
+            None => self.without_report(of.address),
         }
+    }
+
+    /// True if some of these nodes lack a session for the vip, and another node has one.
+    fn has_session_elsewhere(&self, of: &Vip, reports: &[Withholding<'_>]) -> bool {
+        let lacking: BTreeSet<&NodeName> =
+            reports.iter().filter(|one| one.lacks_session()).map(|one| one.node).collect();
+        if lacking.is_empty() {
+            return false;
+        }
+        let mut others = self.causes.speakers_of(of).filter(|report| !lacking.contains(&report.node));
+        others.any(|report| self.may_have(of, &report.bgp.established).next().is_some())
+    }
+
+    /// Quotes the nodes that report the reason with this name.
+    fn as_reported(&self, of: &Vip, name: &'a str, reports: &[Withholding<'_>]) -> Finding<'a> {
+        let alike = reports.iter().filter(|one| one.why.reason == name);
+        let mut parts: Vec<String> = alike.take(MAX_NAMED).map(Withholding::text).collect();
+        if reports.len() > parts.len() {
+            parts.push(format!("and {}", counted(reports.len() - parts.len(), "more node")));
+        }
+        let mut message = format!("no node announces it ({})", parts.join("; "));
+        let reason = self.of_placement(of, Reason::named(name));
+        if reason == Reason::NoLocalEndpoint {
+            // The controller does not know the endpoints.
+            message.push_str("; ironlb explain shows the nodes with endpoints");
+        }
+        if reason == Reason::Unrecognized && is_condition_reason(name) {
+            // A later version has reported this reason.
+            return Finding { status: ConditionStatus::False, reason: name, message };
+        }
+        if reason == Reason::Unrecognized || reason.severity() != Severity::Error {
+            // A reason that is harmless on one node does not explain why no node announces.
+            return found(ConditionStatus::False, Reason::NotAnnounced, message);
+        }
+        found(ConditionStatus::False, reason, message)
+    }
+
+    /// The state of a vip that no current report mentions.
+    fn without_report(&self, vip: IpAddr) -> Finding<'a> {
         if let Some(node) = self.cut {
             let message =
                 format!("not among the vips listed in Speaker {node}, whose list is cut; see that node's metrics");
@@ -422,11 +446,6 @@ fn named(what: &str, names: &BTreeSet<&str>) -> String {
     format!("{} ({}{more})", counted(names.len(), what), some.join(", "))
 }
 
-/// True if the node has no session for the vip.
-fn lacks_session((_, _, why): &(IpAddr, &NodeName, &WithheldVip)) -> bool {
-    WithheldVip::is_of_bgp(&why.reason) && why.reason != Reason::RejectedByPolicy
-}
-
 /// The beginning of the part about BGP, in the message of a vip with both protocols.
 pub const BGP_PART: &str = "BGP: ";
 
@@ -438,12 +457,12 @@ fn of_vip<T>(sorted: &[T], vip: IpAddr, key: impl Fn(&T) -> IpAddr) -> &[T] {
 }
 
 /// The reason that most nodes report. If two are equally frequent, the first by name.
-fn most_frequent<'a>(reports: &[(IpAddr, &NodeName, &'a WithheldVip)]) -> &'a str {
+fn most_frequent<'a>(reports: &[Withholding<'a>]) -> Option<&'a str> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    for (_, _, withheld) in reports {
-        *counts.entry(&withheld.reason).or_default() += 1;
+    for report in reports {
+        *counts.entry(&report.why.reason).or_default() += 1;
     }
-    counts.into_iter().rev().max_by_key(|(_, count)| *count).map_or("", |(reason, _)| reason)
+    counts.into_iter().rev().max_by_key(|(_, count)| *count).map(|(reason, _)| reason)
 }
 
 /// True if the API accepts this text as the reason of a condition. A speaker of another version may report any text.

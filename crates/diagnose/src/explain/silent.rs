@@ -37,7 +37,7 @@ pub(crate) fn nodes(
     if !is_answered && advertising.is_empty() && announcers.withheld(vip.address).iter().any(is_of_all) {
         return Vec::new();
     }
-    let has_reported = |node: &Node, protocol| announcers.reasons(vip, protocol).any(|(_, one, _)| *one == node.name);
+    let has_reported = |node: &Node, protocol| announcers.reasons(vip, protocol).any(|one| *one.node == node.name);
     let (family, on_subnet) = (IpFamily::of(vip.address), announcers.causes.on_subnet(vip));
     let in_any =
         |node: &Node| unable(snapshot, node, eip).or_else(|| without_endpoint(snapshot, node, service, family));
@@ -51,7 +51,7 @@ pub(crate) fn nodes(
     let why_not_advertised = |node: &Node| {
         in_any(node).or_else(|| Some(in_bgp(snapshot.speakers.get(&node.name)?, node, eip, !advertising.is_empty())))
     };
-    let is_bgp_of_all = announcers.reasons(vip, Protocol::Bgp).any(|(_, _, why)| !is_of_one_node(why));
+    let is_bgp_of_all = announcers.reasons(vip, Protocol::Bgp).any(|one| !is_of_one_node(one.why));
     let lists_bgp = eip.in_bgp() && !(advertising.is_empty() && is_bgp_of_all);
     let mut silent = Vec::new();
     for node in snapshot.nodes.values() {
