@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{EipName, IpFamily, Node, NodeKey, NodeName, Snapshot, Timestamp};
+use ironlb_model::{Eip, EipName, IpFamily, Node, NodeKey, NodeName, Snapshot, Timestamp};
 
 use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
@@ -82,7 +83,7 @@ pub(crate) struct Candidates<'a> {
     pub(crate) by_preference: Vec<NodeSet>,
     /// `by_preference` with each set divided: first the nodes whose kube-proxy answers, then the others. Nodes in
     /// [`LocalView::faults`] come after all others.
-    pub(crate) tiers: Vec<NodeSet>,
+    pub(crate) tiers: Rc<[NodeSet]>,
     /// The nodes that are not drained.
     pub(crate) not_drained: NodeSet,
     /// The nodes without the label that excludes nodes from load balancing.
@@ -131,6 +132,21 @@ impl<'a> Candidates<'a> {
             indexes,
             nodes,
         }
+    }
+
+    /// [`Candidates::tiers`], each divided by the preferred nodes of the Eip. So health counts more than a preference.
+    pub(crate) fn tiers_for(&self, eip: &Eip) -> Rc<[NodeSet]> {
+        if eip.preferred_nodes.is_empty() {
+            return Rc::clone(&self.tiers);
+        }
+        let mut tiers = BTreeMap::new();
+        for (health, tier) in self.tiers.iter().enumerate() {
+            for n in tier.iter() {
+                let preference = eip.preference_for(self.nodes[n].node).unwrap_or(usize::MAX);
+                tiers.entry((health, preference)).or_insert_with(|| self.none()).insert(n);
+            }
+        }
+        tiers.into_values().collect()
     }
 
     pub(crate) fn index_of(&self, node: &NodeName) -> Option<usize> {
@@ -183,7 +199,7 @@ fn why_not_candidate(snapshot: &Snapshot, view: &LocalView) -> Cause {
     }
 }
 
-fn tiers(nodes: &[Candidate<'_>], with_proxy: &NodeSet) -> Vec<NodeSet> {
+fn tiers(nodes: &[Candidate<'_>], with_proxy: &NodeSet) -> Rc<[NodeSet]> {
     let mut tiers = BTreeMap::new();
     for (n, candidate) in nodes.iter().enumerate() {
         // The smallest key is best, and its first part counts most.

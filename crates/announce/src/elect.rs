@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::rc::Rc;
 
 use ironlb_model::VipKey;
 
@@ -16,6 +17,8 @@ use crate::node_set::NodeSet;
 pub(crate) struct VipCandidates {
     pub(crate) vip: IpAddr,
     pub(crate) nodes: NodeSet,
+    /// All candidates, best first.
+    pub(crate) tiers: Rc<[NodeSet]>,
     /// The node that claims the vip, if that node still may announce the vip.
     pub(crate) owner: Option<usize>,
 }
@@ -43,7 +46,7 @@ pub(crate) fn elect(vips: &[VipCandidates], candidates: &Candidates<'_>) -> Vec<
     let best: Vec<(NodeSet, usize)> = vips
         .iter()
         .map(|vip| {
-            let best = best_of(&vip.nodes, candidates);
+            let best = best_of(&vip.nodes, &vip.tiers);
             let number = *numbers.entry(best.clone()).or_insert_with(|| {
                 groups.push(LoadGroup::default());
                 groups.len() - 1
@@ -75,7 +78,7 @@ pub(crate) fn rank(vip: &VipCandidates, node: usize, elected: usize, candidates:
     let score = |n: usize| candidates.nodes.get(n).map_or(0, |candidate| candidate.key.score(key));
     let own = score(node);
     let mut better = 0;
-    for tier in candidates.tiers.iter().filter_map(|tier| vip.nodes.both(tier)) {
+    for tier in vip.tiers.iter().filter_map(|tier| vip.nodes.both(tier)) {
         let others = tier.iter().filter(|n| *n != elected);
         if tier.contains(node) {
             // Of two equal scores, the name that sorts first wins.
@@ -87,9 +90,9 @@ pub(crate) fn rank(vip: &VipCandidates, node: usize, elected: usize, candidates:
     u32::try_from(better).unwrap_or(u32::MAX).saturating_add(1)
 }
 
-/// The nodes in this set with the best preference, and of these the ones whose kube-proxy answers.
-pub(crate) fn best_of(nodes: &NodeSet, candidates: &Candidates<'_>) -> NodeSet {
-    candidates.tiers.iter().find_map(|tier| nodes.both(tier)).unwrap_or_else(|| nodes.clone())
+/// The `nodes` of the first tier that has any of them.
+pub(crate) fn best_of(nodes: &NodeSet, tiers: &[NodeSet]) -> NodeSet {
+    tiers.iter().find_map(|tier| nodes.both(tier)).unwrap_or_else(|| nodes.clone())
 }
 
 /// The node with the highest score among the nodes below the bound, or among all nodes if none is below.

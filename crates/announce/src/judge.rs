@@ -8,6 +8,7 @@ use std::cell::OnceCell;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use ironlb_model::{Announcement, Eip, InterfaceName, IpFamily, Node, Prefix, Snapshot, TrafficPolicy, is_subnet};
@@ -90,7 +91,7 @@ impl Judgement<'_> {
             && self.nodes.contains(own)
         {
             // No LAN is that of the vip, so each LAN has its own owner.
-            self.nodes.intersect(&self.eip.on_same_lan(self.candidates, own, self.vip.address));
+            self.nodes.intersect(&self.on_lan_of(own));
         }
     }
 
@@ -103,7 +104,7 @@ impl Judgement<'_> {
             && self.nodes.contains(owner)
             && !passing.contains(owner)
         {
-            remaining.intersect(&self.eip.on_same_lan(self.candidates, owner, self.vip.address));
+            remaining.intersect(&self.on_lan_of(owner));
         }
         if remaining.is_empty() {
             if rule == Rule::Drain {
@@ -120,6 +121,16 @@ impl Judgement<'_> {
         }
         self.nodes = remaining;
         self.owner.take_if(|owner| !passing.contains(*owner));
+    }
+
+    /// The nodes on the LAN on which `node` would answer for the vip.
+    pub(crate) fn on_lan_of(&self, node: usize) -> NodeSet {
+        self.eip.on_same_lan(self.candidates, node, self.vip.address)
+    }
+
+    /// The order of all candidates in the election for this vip.
+    pub(crate) fn tiers(&self) -> Rc<[NodeSet]> {
+        Rc::clone(&self.eip.tiers)
     }
 
     /// The nodes that pass the most rules. If no node may announce the vip, their reason is the one to correct.
@@ -306,6 +317,7 @@ struct EipRules<'a> {
     eip: &'a Eip,
     is_layer2: bool,
     selected: NodeSet,
+    tiers: Rc<[NodeSet]>,
     choice: Choice<'a>,
     /// The nodes with an interface for a vip that is on no subnet.
     with_off_subnet: NodeSet,
@@ -334,6 +346,7 @@ impl<'a> EipRules<'a> {
             eip,
             is_layer2,
             selected: NodeSet::filtered(candidates.nodes.len(), is_selected),
+            tiers: candidates.tiers_for(eip),
             with_off_subnet: candidates.none(),
             lans: BTreeMap::new(),
             unknown: candidates.none(),

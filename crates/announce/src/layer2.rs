@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::rc::Rc;
 
 use ironlb_model::{Candidacy, EipName, InterfaceName, NodeName, ServiceId, Snapshot};
 
@@ -111,7 +112,8 @@ impl<'a> Round<'a> {
             // All nodes have this cause.
             Err(cause) => {
                 standing.refusal = Some(cause);
-                return (VipCandidates { vip: vip.address, nodes: self.candidates.none(), owner: None }, standing);
+                let (nodes, tiers) = (self.candidates.none(), Rc::clone(&self.candidates.tiers));
+                return (VipCandidates { vip: vip.address, nodes, tiers, owner: None }, standing);
             }
         };
         standing.refusal = judgement.of_own();
@@ -128,8 +130,9 @@ impl<'a> Round<'a> {
         }
         let taker = self.takers.get(&vip.address).copied().filter(|taker| judgement.nodes.contains(*taker));
         let owner = taker.or(judgement.owner);
+        let tiers = judgement.tiers();
         standing.remarks = judgement.remarks;
-        (VipCandidates { vip: vip.address, nodes: judgement.nodes, owner }, standing)
+        (VipCandidates { vip: vip.address, nodes: judgement.nodes, tiers, owner }, standing)
     }
 
     /// Records how this node claims or offers the vip. `interface` is the one that the Eip chooses now.

@@ -1,7 +1,7 @@
-//! Which vips to move to other nodes, so that all nodes own about the same number.
+//! Which vips to move to other nodes, so that the best nodes own them, and each about the same number.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ironlb_model::{NodeName, ServiceId, Snapshot, Timestamp};
@@ -10,7 +10,8 @@ use crate::candidates::Candidates;
 use crate::cause::Remark;
 use crate::elect::best_of;
 use crate::judge::Judge;
-use crate::vips::vips;
+use crate::node_set::NodeSet;
+use crate::vips::{Vip, vips};
 use crate::{ExcludeLabel, LocalView, Memory};
 
 /// A vip that should get another owner.
@@ -23,7 +24,7 @@ pub struct Move {
     pub to: NodeName,
 }
 
-/// Balances each group of vips that the same nodes can own, with the fewest moves.
+/// Returns vips to their preferred nodes, and balances each group of vips that the same nodes can own, with the fewest moves.
 ///
 /// Afterwards, the numbers of vips that these nodes own in this group differ by one at most. The sums over all groups may differ by more.
 ///
@@ -43,51 +44,73 @@ pub fn rebalance(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> 
     let candidates = Candidates::new(snapshot, &view, &memory, Timestamp::ZERO);
     let vips = vips(snapshot, &memory);
     let mut judge = Judge::layer2(snapshot, &view, &candidates);
-    // For each set of nodes: the vips of each node.
-    let mut groups: BTreeMap<_, BTreeMap<usize, BTreeSet<(IpAddr, &ServiceId)>>> = BTreeMap::new();
+    let mut groups: BTreeMap<NodeSet, Group<'_>> = BTreeMap::new();
     for vip in vips.iter().filter(|vip| vip.in_layer2()) {
         let Ok(judgement) = judge.judge(vip) else { continue };
-        // The nodes may be on different LANs.
+        let Some(owner) = judgement.owner else { continue };
+        let mut nodes = judgement.nodes.clone();
+        let has_preference = vip.eip.as_ref().is_some_and(|eip| !eip.preferred_nodes.is_empty());
+        // Without a subnet for the vip, the nodes may be on different LANs.
         if judgement.remarks.contains(&Remark::OffSubnet) {
-            continue;
+            if !has_preference {
+                continue;
+            }
+            nodes.intersect(&judgement.on_lan_of(owner));
         }
-        let best = best_of(&judgement.nodes, &candidates);
-        if let Some(owner) = judgement.owner.filter(|owner| best.contains(*owner)) {
-            let group =
-                groups.entry(best.clone()).or_insert_with(|| best.iter().map(|n| (n, BTreeSet::new())).collect());
-            group.entry(owner).or_default().insert((vip.address, &vip.service.id));
+        let best = best_of(&nodes, &judgement.tiers());
+        let group = groups.entry(best).or_insert_with_key(Group::of);
+        if let Some(owned) = group.owned.get_mut(&owner) {
+            owned.push(vip);
+        } else if has_preference {
+            group.misplaced.push((vip, owner));
         }
     }
-    let mut groups: Vec<_> = groups.into_values().collect();
-    groups.sort_by_key(|group| Reverse(group.values().map(BTreeSet::len).sum::<usize>()));
-    let unlisted = |n: usize| {
-        let report = candidates.nodes.get(n).and_then(|candidate| snapshot.speakers.get(candidate.name));
-        report.map_or(0, |report| report.unlisted())
-    };
-    let mut groups = groups.into_iter();
-    let largest = groups.next().map(|group| level(group, &candidates, unlisted)).unwrap_or_default();
-    largest.into_iter().chain(groups.flat_map(|group| level(group, &candidates, |_| 0))).collect()
+    let mut groups: Vec<Group<'_>> = groups.into_values().collect();
+    groups.sort_by_key(|group| Reverse(group.owned.values().map(Vec::len).sum::<usize>()));
+    if let Some(largest) = groups.first_mut() {
+        let reports = candidates.nodes.iter().map(|candidate| snapshot.speakers.get(candidate.name));
+        largest.unlisted = reports.map(|report| report.map_or(0, |report| report.unlisted())).collect();
+    }
+    groups.into_iter().flat_map(|group| group.moves(&candidates)).collect()
 }
 
-/// Moves vips from the node with most to the node with fewest, until the two differ by one at most. `more`: vips that also count for a node.
-fn level(
-    mut owned: BTreeMap<usize, BTreeSet<(IpAddr, &ServiceId)>>,
-    candidates: &Candidates<'_>,
-    more: impl Fn(usize) -> usize,
-) -> Vec<Move> {
-    let name = |n: usize| candidates.nodes.get(n).map(|candidate| candidate.name.clone()).unwrap_or_default();
-    let mut moves = Vec::new();
-    loop {
-        let counts = || owned.iter().map(|(n, vips)| (vips.len() + more(*n), *n));
-        let most = counts().max().map(|(count, n)| (n, count));
-        let fewest = counts().min().map(|(count, n)| (n, count));
-        let (Some((from, most)), Some((to, fewest))) = (most, fewest) else { return moves };
-        let Some((vip, service)) = owned.get_mut(&from).filter(|_| most > fewest + 1).and_then(BTreeSet::pop_last)
-        else {
-            return moves;
-        };
-        owned.entry(to).or_default().insert((vip, service));
-        moves.push(Move { vip, service: service.clone(), from: name(from), to: name(to) });
+/// The vips that have the same best nodes.
+struct Group<'a> {
+    /// The vips of each of these nodes.
+    owned: BTreeMap<usize, Vec<&'a Vip<'a>>>,
+    /// The vips whose Eip prefers these nodes to the owner, each with the owner.
+    misplaced: Vec<(&'a Vip<'a>, usize)>,
+    /// For each candidate: the number of other vips that count for it.
+    unlisted: Vec<usize>,
+}
+
+impl<'a> Group<'a> {
+    fn of(nodes: &NodeSet) -> Self {
+        Self { owned: nodes.iter().map(|n| (n, Vec::new())).collect(), misplaced: Vec::new(), unlisted: Vec::new() }
+    }
+
+    /// Gives one vip after another to the node with the fewest. So no vip moves twice.
+    fn moves(mut self, candidates: &Candidates<'_>) -> Vec<Move> {
+        let mut moves = Vec::new();
+        while let Some((fewest, to)) = self.loads().into_iter().min()
+            && let Some((vip, from)) = self.misplaced.pop().or_else(|| self.take_above(fewest + 1))
+        {
+            self.owned.entry(to).or_default().push(vip);
+            let [from, to] = [from, to].map(|n| candidates.nodes[n].name.clone());
+            moves.push(Move { vip: vip.address, service: vip.service.id.clone(), from, to });
+        }
+        moves
+    }
+
+    /// Takes a vip from the node with the most, if that node has more than `limit`.
+    fn take_above(&mut self, limit: usize) -> Option<(&'a Vip<'a>, usize)> {
+        let (_, from) = self.loads().into_iter().max().filter(|(most, _)| *most > limit)?;
+        Some((self.owned.get_mut(&from)?.pop()?, from))
+    }
+
+    /// The number of vips of each node, and the node.
+    fn loads(&self) -> Vec<(usize, usize)> {
+        self.owned.iter().map(|(n, vips)| (vips.len() + self.unlisted.get(*n).unwrap_or(&0), *n)).collect()
     }
 }
 
@@ -140,6 +163,20 @@ mod tests {
             reached.sort_unstable_by(|a, b| b.cmp(a));
             assert_eq!((reached, found.len()), (after, moves), "{before:?}");
         }
+    }
+
+    #[test]
+    fn vips_return_to_the_best_healthy_nodes_in_one_move() {
+        let mut site = owning([4, 0, 1, 1], 0);
+        prefer(&mut site, &[&[1, 2], &[3]]);
+        let targets = |site: &Snapshot| {
+            rebalance(site, ExcludeLabel::default()).into_iter().map(|one| one.to).collect::<Vec<_>>()
+        };
+        assert_eq!(targets(&site), [1, 1, 2, 1, 2].map(node_name));
+        for node in [1, 2] {
+            edit_node(&mut site, node, |n| n.cordoned = true);
+        }
+        assert_eq!(targets(&site), [3; 5].map(node_name));
     }
 
     #[test]

@@ -140,6 +140,10 @@ pub struct EipLayer2 {
     /// Names or alternative names of network interfaces, for nodes with different names. With this list, `interface` has no effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interfaces: Option<Vec<String>>,
+    /// The preferred owners of the addresses, best first. A healthy node comes before any preference. An address returns to a preferred node
+    /// only with `ironlb rebalance`. Default: all nodes are equal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub preferred_node_selectors: Option<Vec<LabelSelector>>,
     /// What happens if another host uses an address. `Enforce` (default): no further Service gets the address. `Warn`: ironlb only reports
     /// the conflict. `Disabled`: ironlb does not report it.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -65,6 +65,8 @@ pub(crate) fn of(kind: &str) -> Vec<(&'static str, Limit)> {
             ("spec.quota.addressesPerNamespace", Range(0, u32::MAX)),
             ("spec.layer2.interfaces", MaxItems(256)),
             ("spec.layer2.interfaces.[]", Pattern(INTERFACE.into())),
+            ("spec.layer2.preferredNodeSelectors", MaxItems(64)),
+            ("spec.layer2.preferredNodeSelectors.[]", LabelSelector),
             ("spec.layer2.conflictDetection", Enum(&["Enforce", "Warn", "Disabled"])),
             ("spec.bgp.aggregationLength", Range(1, 32)),
             ("spec.bgp.aggregationLengthV6", Range(1, 128)),

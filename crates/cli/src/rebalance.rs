@@ -41,7 +41,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let annotated = snapshot.nodes.iter().filter(|(_, node)| !node.takes.is_empty()).map(|(name, _)| name);
     let annotated: BTreeSet<&NodeName> = annotated.chain(moves.iter().map(|found| &found.to)).collect();
     if moves.is_empty() {
-        println!("Nothing to move: the nodes answer for about the same number of addresses.");
+        println!("Nothing to move: the best nodes answer for about the same number of addresses.");
     } else {
         print!("{}", plan(&moves));
         if moves.iter().any(|found| has_unlisted(&snapshot, &found.from)) {

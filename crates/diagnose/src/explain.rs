@@ -14,7 +14,7 @@ use ironlb_model::{
 };
 
 use crate::announcers::Announcers;
-use crate::obstacle::Obstacle;
+use crate::obstacle::{Obstacle, preferred_nodes};
 use crate::service::{current_conditions, visible_overlay};
 
 /// The decision on one Service, and the facts behind it.
@@ -41,6 +41,8 @@ pub struct VipReport {
     /// The other Services whose status shows the address.
     pub others: Vec<ServiceId>,
     pub answering: Vec<(NodeName, InterfaceName)>,
+    /// The nodes that the Eip prefers as owners, best first.
+    pub preferred: Vec<Vec<NodeName>>,
     /// When and why these nodes took the vip.
     pub taken: Vec<(NodeName, Taken)>,
     /// The nodes that advertise the vip in BGP, with the BgpPeers that may have the route.
@@ -104,6 +106,7 @@ fn vip_report(
         others: snapshot.services.values().filter(shows).map(|other| other.id.clone()).collect(),
         taken: answering.iter().filter_map(|(node, _)| Some((node.clone(), taken(node)?))).collect(),
         silent: silent::nodes(snapshot, vip, service, announcers),
+        preferred: announcers.causes.eip(vip).map(|eip| preferred_nodes(snapshot, eip)).unwrap_or_default(),
         answering,
         advertising,
         withheld,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ironlb_model::{DrainCause, Eip, EipName, InterfaceName, Node, Reason, Snapshot, SpeakerReport};
+use ironlb_model::{DrainCause, Eip, EipName, InterfaceName, Node, NodeName, Reason, Snapshot, SpeakerReport};
 
 /// One of the two ways to announce a vip. An Eip may have both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,6 +105,19 @@ impl fmt::Display for Obstacle {
 
 pub(crate) fn is_selected(node: &Node, eip: &Eip) -> bool {
     eip.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
+}
+
+/// The nodes of each entry of `layer2.preferredNodeSelectors`, without those that the Eip does not select.
+pub(crate) fn preferred_nodes(snapshot: &Snapshot, eip: &Eip) -> Vec<Vec<NodeName>> {
+    let mut groups = vec![Vec::new(); eip.preferred_nodes.len()];
+    for node in snapshot.nodes.values() {
+        if let Some(position) = eip.preference_for(node)
+            && is_selected(node, eip)
+        {
+            groups[position].push(node.name.clone());
+        }
+    }
+    groups
 }
 
 /// What keeps this node from announcing any address of the Eip in this protocol.

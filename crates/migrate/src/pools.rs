@@ -23,6 +23,8 @@ pub(crate) struct Pool<'a> {
 pub(crate) struct Layer2<'a> {
     spec: Field<'a>,
     nodes: Vec<Selector>,
+    /// `preferredNodeSelectors`, each with its weight.
+    preferred: Vec<(u32, Selector)>,
     interfaces: Vec<String>,
 }
 
@@ -112,11 +114,12 @@ fn nodes(spec: &Field<'_>) -> Vec<Selector> {
 
 impl<'a> Layer2<'a> {
     pub(crate) fn read(spec: &Field<'a>) -> Self {
-        let preferred = spec.get("preferredNodeSelectors");
-        if preferred.is_set() {
-            preferred.lose("ironlb prefers no node: each node of the Eip's nodeSelector may answer");
+        let mut preferred = Vec::new();
+        for item in spec.get("preferredNodeSelectors").items() {
+            let weight = item.get("weight").required().number().unwrap_or_default();
+            preferred.push((weight, selectors::read_one(&item.get("preference"))));
         }
-        Self { spec: spec.clone(), nodes: nodes(spec), interfaces: spec.get("interfaces").texts() }
+        Self { spec: spec.clone(), nodes: nodes(spec), preferred, interfaces: spec.get("interfaces").texts() }
     }
 }
 
@@ -228,6 +231,7 @@ fn announce(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
         eip["nodeSelector"] =
             node_selector(pool.layer2.iter().flat_map(|one| one.nodes.clone()).collect(), &first.spec);
         eip["layer2"]["interfaces"] = unless_empty(interfaces(pool));
+        eip["layer2"]["preferredNodeSelectors"] = preferred_nodes(pool);
     }
     // The shortest prefix is the one that other networks get. Routes to single addresses beside it often have `no-advertise`.
     let length = |one: &&Bgp<'_>| one.lengths.map(|length| length.unwrap_or(u32::MAX));
@@ -255,6 +259,28 @@ fn announce(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
             main.spec.get("nodeSelectors").lose(&text);
         }
     }
+}
+
+/// The preferences of all advertisements, with the highest weight first. Null if there are none.
+fn preferred_nodes(pool: &Pool<'_>) -> Value {
+    let Some(first) = pool.layer2.iter().find(|one| !one.preferred.is_empty()) else { return Value::Null };
+    let field = first.spec.get("preferredNodeSelectors");
+    field.remark("an address returns to a preferred node only with `ironlb rebalance`");
+    let mut by_weight: BTreeMap<u32, Vec<Selector>> = BTreeMap::new();
+    for (weight, selector) in pool.layer2.iter().flat_map(|one| &one.preferred) {
+        by_weight.entry(*weight).or_default().push(selector.clone());
+    }
+    let mut ordered: Vec<Selector> = Vec::new();
+    let mut is_exact = true;
+    for equal in by_weight.into_values().rev() {
+        let equal = selectors::union(&equal).map_or(equal, |union| vec![union]);
+        is_exact &= equal.len() == 1 && !ordered.iter().any(|earlier| selectors::may_overlap(earlier, &equal[0]));
+        ordered.extend(equal);
+    }
+    if !is_exact {
+        field.lose("ironlb adds no weights: the first matching selector ranks a node, so check their order in the Eip");
+    }
+    ordered.iter().map(selectors::written).collect()
 }
 
 /// The interfaces of all advertisements. Empty if one of them allows all interfaces.

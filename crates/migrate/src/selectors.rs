@@ -7,20 +7,35 @@ use serde_json::{Value, json};
 
 use crate::field::Field;
 
-/// Reads a list of selectors. Each label becomes a requirement, so that two selectors can be compared.
 pub(crate) fn read(list: &Field<'_>) -> Vec<Selector> {
-    let selector = |item: &Field<'_>| {
-        let label = |(key, value): (String, Field<'_>)| Requirement {
+    list.items().iter().map(read_one).collect()
+}
+
+/// Each label becomes a requirement, so that two selectors can be compared.
+pub(crate) fn read_one(selector: &Field<'_>) -> Selector {
+    let mut expressions = Vec::new();
+    for (key, value) in selector.get("matchLabels").entries() {
+        expressions.push(Requirement {
             key,
             operator: Operator::In,
             values: [value.text().unwrap_or_default()].into(),
-        };
-        let mut expressions: Vec<Requirement> = item.get("matchLabels").entries().into_iter().map(label).collect();
-        expressions.extend(item.get("matchExpressions").items().iter().filter_map(requirement));
-        expressions.sort();
-        Selector { labels: BTreeMap::new(), expressions }
-    };
-    list.items().iter().map(selector).collect()
+        });
+    }
+    expressions.extend(selector.get("matchExpressions").items().iter().filter_map(requirement));
+    expressions.sort();
+    Selector { labels: BTreeMap::new(), expressions }
+}
+
+/// False only if both selectors require different values of one label.
+pub(crate) fn may_overlap(first: &Selector, second: &Selector) -> bool {
+    for one in first.expressions.iter().filter(|one| one.operator == Operator::In) {
+        let mut of_same_label =
+            second.expressions.iter().filter(|other| other.operator == Operator::In && other.key == one.key);
+        if of_same_label.any(|other| other.values.is_disjoint(&one.values)) {
+            return false;
+        }
+    }
+    true
 }
 
 fn requirement(item: &Field<'_>) -> Option<Requirement> {

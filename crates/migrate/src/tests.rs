@@ -115,9 +115,21 @@ fn advertisements_become_fields_of_the_eip() {
             &["b spec.nodeSelectors"],
         ),
         (
-            &["L2Advertisement l {serviceSelectors: [{matchLabels: {a: x}}], preferredNodeSelectors: [{weight: 1}]}"],
+            &["L2Advertisement l {serviceSelectors: [{matchLabels: {a: x}}]}"],
             "protocol: layer2",
-            &["spec.preferredNodeSelectors", "spec.serviceSelectors"],
+            &["spec.serviceSelectors"],
+        ),
+        (
+            &["L2Advertisement l {preferredNodeSelectors: [{weight: 1, preference: {matchLabels: {a: x}}}, \
+               {weight: 9, preference: {matchLabels: {a: z}}}]}"],
+            "protocol: layer2, layer2: {preferredNodeSelectors: [{matchLabels: {a: z}}, {matchLabels: {a: x}}]}",
+            &[],
+        ),
+        (
+            &["L2Advertisement l {preferredNodeSelectors: [{weight: 9, preference: {matchLabels: {a: x}}}, \
+               {weight: 1, preference: {matchLabels: {b: x}}}]}"],
+            "protocol: layer2, layer2: {preferredNodeSelectors: [{matchLabels: {a: x}}, {matchLabels: {b: x}}]}",
+            &["spec.preferredNodeSelectors"],
         ),
         (
             &[

@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Condition, EipName, InterfaceName, IpFamily, NamespaceName, Pool, Prefix, ResourceVersion, RouteSettings, Selector,
-    Service, ServiceId, WallTime,
+    Condition, EipName, InterfaceName, IpFamily, NamespaceName, Node, Pool, Prefix, ResourceVersion, RouteSettings,
+    Selector, Service, ServiceId, WallTime,
 };
 
 /// `spec.protocol`: how the addresses of an Eip are announced.
@@ -171,6 +171,8 @@ pub struct Eip {
     pub interface: InterfaceChoice,
     /// `layer2.interfaces`.
     pub interfaces: Vec<InterfaceName>,
+    /// `layer2.preferredNodeSelectors`. Empty without Layer 2.
+    pub preferred_nodes: Vec<Selector>,
     /// `layer2.conflictDetection`.
     pub conflict_detection: ConflictDetection,
     /// `disable`.
@@ -219,6 +221,12 @@ impl Eip {
             InterfaceChoice::Named(name) if self.interfaces.is_empty() => std::slice::from_ref(name),
             _ => &self.interfaces,
         }
+    }
+
+    /// The position of the first selector in `layer2.preferredNodeSelectors` that matches the node.
+    #[must_use]
+    pub fn preference_for(&self, node: &Node) -> Option<usize> {
+        self.preferred_nodes.iter().position(|selector| selector.matches(&node.labels))
     }
 
     /// True if one node answers for each address by ARP or NDP.

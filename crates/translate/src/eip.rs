@@ -7,7 +7,7 @@ use ironlb_api::names::{annotation, finalizer};
 use ironlb_api::{self as api, Protocol};
 use ironlb_model::{
     AddressRange, Announcement, ConflictDetection, Eip, EipName, EipStatus, InterfaceChoice, Issue, IssueReason,
-    ObjectRef, Pool, ServiceId, Sharing,
+    ObjectRef, Pool, Selector, ServiceId, Sharing,
 };
 
 use crate::problems::Problems;
@@ -47,6 +47,7 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
         bgp_enabled: bgp_enabled(spec, &mut problems),
         interface: interface_choice(spec.interface.as_deref().unwrap_or_default(), &mut problems),
         interfaces: interface_names(layer2.and_then(|l| l.interfaces.as_deref()).unwrap_or_default(), &mut problems),
+        preferred_nodes: preferred_nodes(spec, &mut problems),
         conflict_detection: conflict_detection(layer2.and_then(|l| l.conflict_detection.as_deref()), &mut problems),
         disabled: spec.disable.unwrap_or(false),
         priority: spec.priority.unwrap_or(0),
@@ -71,11 +72,28 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
     (read, problems.issues)
 }
 
+fn is_layer2(spec: &api::EipSpec) -> bool {
+    matches!(spec.protocol, Some(Protocol::Layer2 | Protocol::Vip))
+}
+
+fn preferred_nodes(spec: &api::EipSpec, problems: &mut Problems) -> Vec<Selector> {
+    const FIELD: &str = "spec.layer2.preferredNodeSelectors";
+    let given = spec.layer2.as_ref().and_then(|layer2| layer2.preferred_node_selectors.as_deref()).unwrap_or_default();
+    if !is_layer2(spec) {
+        problems.without_effect(FIELD, !given.is_empty(), "with BGP, all nodes get traffic; set spec.protocol: layer2");
+        return Vec::new();
+    }
+    given
+        .iter()
+        .enumerate()
+        .filter_map(|(index, one)| problems.selector(&format!("{FIELD}[{index}]"), Some(one)))
+        .collect()
+}
+
 /// A user who adds settings for BGP to a Layer 2 Eip may forget the switch.
 fn bgp_enabled(spec: &api::EipSpec, problems: &mut Problems) -> Option<bool> {
     let bgp = spec.bgp.as_ref()?;
-    let is_layer2 = matches!(spec.protocol, Some(Protocol::Layer2 | Protocol::Vip));
-    let is_forgotten = is_layer2 && bgp.enabled.is_none() && *bgp != api::EipBgp::default();
+    let is_forgotten = is_layer2(spec) && bgp.enabled.is_none() && *bgp != api::EipBgp::default();
     problems.without_effect("spec.bgp", is_forgotten, "for Layer 2 and BGP, set spec.bgp.enabled: true");
     bgp.enabled
 }

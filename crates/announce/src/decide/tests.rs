@@ -671,3 +671,21 @@ fn full_report_has_the_reasons_of_other_namespaces_and_the_worst_of_each() {
     assert_eq!(listed(|n| if n == 298 { "victim" } else { "tenant" }.to_owned()), [true, true]);
     assert_eq!(listed(|n| format!("tenant-{n}")), [false, true]);
 }
+
+#[test]
+fn preference_orders_healthy_nodes_and_replaces_no_owner() {
+    let mut site = site(3, 20);
+    crate::site::prefer(&mut site, &[&[2], &[0]]);
+    let ranks_are = |site: &Snapshot, ranks: [u32; 3]| {
+        for (node, rank) in (0..).zip(ranks) {
+            let candidacies: Vec<_> = decide_at(node, 3, site).candidacies.into_values().map(|(_, one)| one).collect();
+            assert_eq!(candidacies, [Candidacy::Candidate { rank }; 20], "node {node}");
+        }
+    };
+    ranks_are(&site, [1, 2, 0]);
+    let mut views = views(3);
+    views.iter_mut().for_each(|view| view.owners = [(vip(0), node_name(1))].into());
+    assert_eq!(owners(&site, vip(0), &views), [node_name(1)]);
+    edit_node(&mut site, 2, |node| node.cordoned = true);
+    ranks_are(&site, [0, 1, 2]);
+}

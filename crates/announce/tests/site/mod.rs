@@ -278,3 +278,16 @@ pub(crate) fn edit_node(site: &mut Snapshot, n: u32, change: impl FnOnce(&mut No
 pub(crate) fn edit_eip(site: &mut Snapshot, change: impl FnOnce(&mut Eip)) {
     change(Arc::make_mut(site.eips.get_mut(&EipName::from("pool")).unwrap()));
 }
+
+/// Lets the Eip prefer these groups of nodes, best first.
+pub(crate) fn prefer(site: &mut Snapshot, groups: &[&[u32]]) {
+    for (rank, nodes) in groups.iter().enumerate() {
+        let rank = rank.to_string();
+        for node in *nodes {
+            edit_node(site, *node, |node| node.labels = [("rank", rank.as_str())].into());
+        }
+        edit_eip(site, |eip| {
+            eip.preferred_nodes.push(ironlb_model::Selector::labels([("rank".to_owned(), rank)].into()))
+        });
+    }
+}

@@ -108,6 +108,7 @@ fn announced(page: &Page<'_>) -> Vec<String> {
     }
     for report in page.explanation.vips.iter().filter(|_| page.knows_speakers()) {
         lines.extend(by_nodes(report));
+        lines.extend(preference(report));
     }
     lines.push(endpoints(page));
     lines
@@ -145,6 +146,18 @@ fn by_nodes(report: &VipReport) -> Vec<String> {
         without.into_iter().map(|(node, reason, why)| format!("{vip} {} by node {node}: {reason}: {why}", lacks(node)));
     lines.extend(cut(without, &format!("{vip} not by")));
     lines
+}
+
+/// The preferred owners of a vip. `None` if its Eip prefers no node.
+fn preference(report: &VipReport) -> Option<String> {
+    let groups: Vec<&Vec<NodeName>> = report.preferred.iter().filter(|nodes| !nodes.is_empty()).collect();
+    let best = groups.first()?;
+    let order: Vec<String> = groups.iter().map(|nodes| words::list(nodes)).collect();
+    let mut line = format!("{} prefers {}", report.vip.address, order.join(", then "));
+    if report.answering.iter().any(|(owner, _)| !best.contains(owner)) {
+        line.push_str("; ironlb rebalance moves it there if such a node is healthy and can serve it");
+    }
+    Some(line)
 }
 
 /// The first of these lines, and how many more nodes there are.

@@ -12,6 +12,7 @@ use ironlb_model::{
 use super::capacity::Capacity;
 use super::ready::{accepted, readiness};
 use crate::condition::{add_problem, condition, ready};
+use crate::obstacle::preferred_nodes;
 use crate::text::{MAX_NAMED, counted, named};
 
 /// Facts for the conditions of an Eip, except its usage.
@@ -83,6 +84,12 @@ pub(super) fn conditions(
     }
     if let Some(message) = &facts.looping {
         add(Reason::DiscardRouteMissing, message.clone());
+    }
+    if let Some(index) = preferred_nodes(snapshot, eip).iter().position(Vec::is_empty) {
+        let message = format!(
+            "spec.layer2.preferredNodeSelectors[{index}] adds no node that may announce; correct it, or label a node"
+        );
+        add(Reason::FieldIgnored, message);
     }
     if let Some(message) = wide_aggregates(eip) {
         add(Reason::FieldIgnored, message);

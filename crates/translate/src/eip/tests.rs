@@ -36,6 +36,7 @@ fn an_eip_of_openelb_is_read() {
             span,
             announcement: Announcement::Layer2,
             bgp_enabled: None,
+            preferred_nodes: Vec::new(),
             interface: InterfaceChoice::Named("eth0".into()),
             interfaces: vec![],
             conflict_detection: ConflictDetection::Enforce,

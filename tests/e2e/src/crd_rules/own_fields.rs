@@ -20,6 +20,7 @@ fn table() -> Value {
         "sharing": [["Cluster", "Namespace", "Never"], ["cluster", ""]],
         "nodeSelector": selectors,
         "serviceSelector": selectors,
+        "layer2.preferredNodeSelectors[]": selectors,
         "reservations[]": [
             [{"address": "198.51.100.1", "namespace": "a", "name": "b"}, {"address": "198.51.100.1", "serviceSelector": {}}],
             [{"namespace": "a", "name": "b"}, {"address": "198.51.100.1", "name": "b"}, {"address": "x", "serviceSelector": {}},

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 
-use super::explain::Plugin;
+use super::explain::{Plugin, contains};
 use crate::cluster::TestCluster;
 use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
@@ -13,7 +14,7 @@ use crate::{owner, row};
 /// Two of three nodes are drained and come back.
 pub const SCENARIO: Scenario = Scenario {
     name: "rebalance",
-    shows: "kubectl ironlb rebalance shows which addresses would move, and moves them only with --yes",
+    shows: "kubectl ironlb rebalance shows which addresses would move, and moves them only with --yes; only this command moves addresses to a preferred node",
     first_address: 215,
     run: |ns| Box::pin(run(ns)),
 };
@@ -49,6 +50,18 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ensure!(again.starts_with("Nothing to move"), "{again}");
     let nodes = cluster.site.kubectl(&["get", "nodes", "--output=jsonpath={.items[*].metadata.annotations}"]).await?;
     ensure!(!nodes.contains(ironlb_api::names::annotation::TAKES), "an annotation is left: {nodes}");
+    preferred_nodes(ns, &plugin, &vips).await
+}
+
+async fn preferred_nodes(ns: &TestNamespace<'_>, plugin: &Plugin<'_>, vips: &[std::net::Ipv4Addr]) -> Result<()> {
+    let cluster = ns.cluster();
+    let selectors = ["n2", "n1"].map(|node| json!({"matchLabels": {"kubernetes.io/hostname": node}}));
+    let patch = json!({"spec": {"layer2": {"preferredNodeSelectors": selectors}}}).to_string();
+    ns.kubectl(&["patch", "eip", ns.name(), "--type=merge", "--patch", &patch]).await?;
+    contains(&plugin.call(&["explain", "service", &format!("{}/s0", ns.name())]).await?, &["prefers n2, then n1"])?;
+    ensure!(owners(cluster, vips).await?.len() == 3, "the preference has moved an address");
+    plugin.call(&["rebalance", "--yes"]).await?;
+    ensure!(owners(cluster, vips).await? == ["n2"].into(), "the first choice does not own all addresses");
     Ok(())
 }
 
