@@ -45,7 +45,8 @@ impl Vip<'_> {
     }
 }
 
-/// Every vip, in the order of the addresses. A Service that is being deleted has none. An address that is on a node on purpose is none.
+/// Every vip, in the order of the addresses. A Service that is being deleted has none. An address is none if it is on a node on purpose, or
+/// if other software announces it.
 pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
     let mut holders: Vec<(IpAddr, Served<'_>)> = Vec::new();
     // Both maps have the same order, so one pass over both replaces a search for each Service.
@@ -70,6 +71,10 @@ pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> 
         let known = own.or_else(|| memory.last_eip.get(&address)).cloned();
         let was_on_node = served.iter().any(|(service, _)| service.shows_on_node());
         if snapshot.node_with(address, known.as_deref(), was_on_node).is_some() {
+            return None;
+        }
+        // The deletion of an Eip that only allocates must not start an announcement.
+        if known.as_deref().map_or_else(|| service.shows_external(), Eip::is_external) {
             return None;
         }
         let is_enforced = own.is_some_and(|eip| eip.conflict_detection == ConflictDetection::Enforce);

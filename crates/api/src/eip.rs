@@ -154,7 +154,8 @@ pub struct EipLayer2 {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EipBgp {
-    /// True: the nodes advertise the addresses by BGP, also with protocol `layer2` or `vip`. Default: true only with protocol `bgp`.
+    /// True: the nodes advertise the addresses by BGP, also with protocol `layer2` or `vip`. False with protocol `bgp`: ironlb only allocates,
+    /// and other software announces. Default: true only with protocol `bgp`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// Prefix length of the IPv4 routes. Default: 32.

@@ -80,7 +80,9 @@ impl Finding<'_> {
         match self.status {
             ConditionStatus::False => u8::from(self.reason == Reason::NotYetAnnounced),
             ConditionStatus::Unknown => 2,
-            ConditionStatus::True => 3,
+            // If one of two addresses is external, the condition must record that.
+            ConditionStatus::True if self.reason == Reason::External => 3,
+            ConditionStatus::True => 4,
         }
     }
 }
@@ -233,6 +235,10 @@ impl<'a> Announcers<'a> {
                     format!("node {node} has this address itself, and is not Ready"),
                 )
             };
+        }
+        if self.causes.is_external(of) {
+            let message = "ironlb only allocates this address (spec.bgp.enabled: false); other software or a static route must announce it";
+            return found(ConditionStatus::True, Reason::External, message.to_owned());
         }
         let eip = self.causes.eip(of);
         // After the Eip was deleted, only the reports show its protocols.

@@ -38,6 +38,8 @@ pub(crate) struct Causes<'a> {
     local: OnceCell<BTreeSet<IpAddr>>,
     /// The addresses of the Services that show `OnNode`.
     on_node: BTreeSet<IpAddr>,
+    /// The addresses of the Services that show `External`.
+    external: OnceCell<BTreeSet<IpAddr>>,
 }
 
 impl<'a> Causes<'a> {
@@ -45,11 +47,28 @@ impl<'a> Causes<'a> {
         let eips = snapshot.eips.iter().map(|(name, eip)| (name, (eip.as_ref(), Default::default()))).collect();
         let on_node = snapshot.services.values().filter(|service| service.shows_on_node());
         let on_node = on_node.flat_map(|service| service.addresses()).collect();
-        Self { snapshot, eips, on_node, subnets: OnceCell::new(), incomplete: OnceCell::new(), local: OnceCell::new() }
+        Self {
+            snapshot,
+            eips,
+            on_node,
+            external: OnceCell::new(),
+            subnets: OnceCell::new(),
+            incomplete: OnceCell::new(),
+            local: OnceCell::new(),
+        }
     }
 
     pub(crate) fn eip(&self, vip: &Vip) -> Option<&'a Eip> {
         self.eips.get(vip.eip.as_ref()?).map(|(eip, _)| *eip)
+    }
+
+    /// True if other software announces the vip. After its Eip was deleted, only the condition of the Service shows that.
+    pub(crate) fn is_external(&self, vip: &Vip) -> bool {
+        if let Some(eip) = self.eip(vip) {
+            return eip.is_external();
+        }
+        let services = self.snapshot.services.values().filter(|service| service.shows_external());
+        self.external.get_or_init(|| services.flat_map(|service| service.addresses()).collect()).contains(&vip.address)
     }
 
     /// The node that has the vip as its own address on purpose, and true if the node is alive.

@@ -112,9 +112,7 @@ pub fn after(record: &Record, snapshot: &Snapshot) -> Vec<Row> {
         overview.addresses.iter().map(|state| ((&state.service, state.address), state)).collect();
     // MetalLB has not announced these addresses either. `StatusTruncated` only says that a report is too short for all addresses.
     let is_meant = |state: &AddressState| {
-        let eip = state.eip.as_ref().and_then(|name| snapshot.eips.get(name));
         [Reason::NoEndpoints, Reason::StatusTruncated].contains(&Reason::named(&state.announced.1))
-            || eip.is_some_and(|eip| eip.routes.peers.as_ref().is_some_and(BTreeSet::is_empty))
     };
     let row = |(id, before): (&ServiceId, &BTreeSet<IpAddr>)| {
         let service = snapshot.services.get(id);

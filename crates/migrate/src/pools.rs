@@ -237,8 +237,10 @@ fn announce(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
     let length = |one: &&Bgp<'_>| one.lengths.map(|length| length.unwrap_or(u32::MAX));
     let Some(main) = pool.bgp.iter().min_by_key(length) else {
         if pool.layer2.is_empty() {
-            pool.spec.lacks("no advertisement names this pool, so ironlb announces nothing (bgp.peers is empty)");
-            eip["bgp"]["peers"] = json!([]);
+            pool.spec.lacks(
+                "no advertisement names this pool, so ironlb only allocates its addresses (bgp.enabled is false)",
+            );
+            eip["bgp"]["enabled"] = false.into();
         }
         return;
     };

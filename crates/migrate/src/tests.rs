@@ -80,11 +80,11 @@ fn assert_notes(converted: &Converted, level: Level, wanted: &[&str]) {
 fn advertisements_become_fields_of_the_eip() {
     let table: &[(&[&str], &str, &[&str])] = &[
         (&["L2Advertisement l null"], "protocol: layer2", &[]),
-        (&[], "protocol: bgp, bgp: {peers: []}", &[]),
-        (&["L2Advertisement l {ipAddressPools: [other]}"], "protocol: bgp, bgp: {peers: []}", &[]),
+        (&[], "protocol: bgp, bgp: {enabled: false}", &[]),
+        (&["L2Advertisement l {ipAddressPools: [other]}"], "protocol: bgp, bgp: {enabled: false}", &[]),
         (
             &["L2Advertisement l {ipAddressPoolSelectors: [{matchLabels: {is: q}}]}"],
-            "protocol: bgp, bgp: {peers: []}",
+            "protocol: bgp, bgp: {enabled: false}",
             &[],
         ),
         (&["L2Advertisement l {ipAddressPoolSelectors: [{matchLabels: {is: p}}]}"], "protocol: layer2", &[]),

@@ -241,6 +241,12 @@ impl Eip {
         self.bgp_enabled.unwrap_or(self.announcement == Announcement::Bgp)
     }
 
+    /// True if ironlb only allocates the addresses.
+    #[must_use]
+    pub fn is_external(&self) -> bool {
+        !self.in_layer2() && !self.in_bgp()
+    }
+
     /// True if the addresses are announced in Layer 2 and by BGP.
     #[must_use]
     pub fn in_both(&self) -> bool {
@@ -250,12 +256,15 @@ impl Eip {
     /// True if a Service that requests this protocol may get an address.
     #[must_use]
     pub fn has_protocol(&self, protocol: Announcement) -> bool {
-        if protocol == Announcement::Bgp { self.in_bgp() } else { self.announcement == protocol }
+        self.announcement == protocol || protocol == Announcement::Bgp && self.in_bgp()
     }
 
     /// The protocols for people: `layer2`, or `layer2+bgp` with `bgp.enabled`.
     #[must_use]
     pub fn protocols(&self) -> String {
+        if self.is_external() {
+            return "external".to_owned();
+        }
         format!("{}{}", self.announcement, if self.in_both() { "+bgp" } else { "" })
     }
 

@@ -259,6 +259,12 @@ impl Service {
         self.is_load_balancer && is_served && self.addresses().next().is_some()
     }
 
+    /// True if the controller has reported that other software announces an address of this Service.
+    #[must_use]
+    pub fn shows_external(&self) -> bool {
+        self.condition(ANNOUNCED).is_some_and(|condition| condition.reason == Reason::External)
+    }
+
     /// True if the controller has reported that a node has an address of this Service on purpose.
     #[must_use]
     pub fn shows_on_node(&self) -> bool {
@@ -294,8 +300,8 @@ impl Service {
             self.ports.split_off(&first_unread);
         }
         // `Announced` changes often. It stays only if it is the proof that ironlb serves the Service, or that an address without an Eip has
-        // both protocols or is on a node.
-        let is_needed = !self.is_assigned() || self.shows_on_node();
+        // both protocols, is on a node, or is external.
+        let is_needed = !self.is_assigned() || self.shows_on_node() || self.shows_external();
         self.conditions.retain(|shown| shown.kind != ANNOUNCED || is_needed || shown.reason == Reason::Layer2AndBgp);
         self.conditions.shrink_to_fit();
         self.record =

@@ -284,3 +284,33 @@ fn a_shared_vip_is_silent_only_if_all_its_services_are() {
     put_service(&mut node.site, Service { ports: BTreeSet::new(), ..service("open", &[vip(0)]) });
     assert_eq!(node.rules().sources, BTreeMap::new());
 }
+
+#[test]
+fn eip_that_only_allocates_has_no_routes_and_no_rules_even_after_its_deletion() {
+    let mut node = Node0::bgp(2);
+    let is_silent = |node: &Node0| {
+        let decided = node.step().announcements;
+        decided.bgp.vips.is_empty()
+            && decided.candidacies.is_empty()
+            && decided.withheld.is_empty()
+            && node.plan().rules.is_empty()
+    };
+    assert!(!is_silent(&node));
+    edit_eip(&mut node.site, |eip| eip.bgp_enabled = Some(false));
+    assert!(is_silent(&node));
+    node.site.eips.clear();
+    edit_service(&mut node.site, "s0", |service| {
+        let status = ironlb_model::ConditionStatus::True;
+        let shown = [("ironlb.io/AddressAssigned", "AddressNotInEip"), ("ironlb.io/Announced", "External")];
+        service.conditions = shown
+            .map(|(kind, reason)| ironlb_model::Condition {
+                kind: kind.into(),
+                status,
+                reason: reason.into(),
+                message: String::new(),
+            })
+            .into();
+        *service = service.clone().trimmed().unwrap();
+    });
+    assert!(is_silent(&node));
+}

@@ -370,6 +370,7 @@ fn problems_of_eips_are_found() {
         (json!({"Eip lan": {"spec": {"interface": "eth0"}}}), ""),
         (json!({"Eip routed": {"spec": {"interface": "eth9"}}}), ""),
         (json!({"BgpPeer leaf": null}), "Error NoBgpPeer"),
+        (json!({"BgpPeer leaf": null, "Eip routed": {"spec": {"bgp": {"enabled": false}}}}), ""),
         (json!({"Eip routed": {"spec": {"bgp": {"peers": ["other"]}}}}), "Error NoBgpPeer"),
         (json!({"Eip lan": {"spec": {"bgp": {"enabled": true}}}, "Service web": null}), ""),
         (

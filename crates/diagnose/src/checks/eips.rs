@@ -34,7 +34,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
             }
         }
         // Such addresses need neither an interface nor a router.
-        if on_nodes(snapshot, eip, found) == eip.pool.size() {
+        if on_nodes(snapshot, eip, found) == eip.pool.size() || eip.is_external() {
             continue;
         }
         if ironlb.has(&[Part::BgpPeers])

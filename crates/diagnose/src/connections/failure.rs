@@ -96,6 +96,12 @@ impl Failure<'_> {
                 node.name
             ));
         }
+        if self.eip().is_some_and(Eip::is_external) {
+            return Some(
+                "ironlb only allocates this address, so check the software or the static route that announces it"
+                    .to_owned(),
+            );
+        }
         if self.is_on_link() && self.eip().is_some_and(|eip| !eip.in_layer2()) {
             return Some(
                 "this machine is in the address's subnet and needs Layer 2, but the Eip uses only BGP".to_owned(),

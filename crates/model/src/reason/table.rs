@@ -232,6 +232,7 @@ reasons! {
         Bgp: Info, "Nodes advertise the address to routers.", "";
         Layer2AndBgp: Info, "The address is announced in Layer 2 and by BGP.", "", "eip.md#layer-2-and-bgp-together";
         OnNode: Info, "A node has the address itself, so ironlb does not announce it.", "", "eip.md#use-an-address-of-a-node";
+        External: Info, "The Eip only allocates, and other software or a static route announces the address.", "", "eip.md#allocate-without-announcing";
         NotYetAnnounced: Error, "No node has reported yet that it announces the address.", "Wait a few seconds. If it stays, run `ironlb explain service NAMESPACE/NAME`.";
         NotAnnounced: Error, "No node announces the address, and the reports do not have the cause.", "Run `ironlb explain service NAMESPACE/NAME`.";
         NoEndpoints: Error, "No pod of the Service can take a connection.",

@@ -80,7 +80,13 @@ async fn without_layer2(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
     has_both(ns, vip, &ALL).await?;
     let report = web::stop(client).await?;
     ensure!(report.failed() == 0, "the client behind the router: {report}");
-    Ok(())
+
+    patch(ns, json!({"protocol": "bgp", "bgp": {"enabled": false}})).await?;
+    shows(ns, "True", "External", &["only allocates"]).await?;
+    fabric::wait_for_next_hops(ns, vip, &[]).await?;
+    owner::no_answer(ns.cluster(), vip).await?;
+    patch(ns, json!({"protocol": "layer2", "bgp": {"enabled": true}})).await?;
+    has_both(ns, vip, &ALL).await
 }
 
 /// A route would take the traffic of the other host.
