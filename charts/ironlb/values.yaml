@@ -138,8 +138,16 @@ speaker:
   realtime: true
   nftables:
     # The speaker gets the capability NET_ADMIN and loads nftables rules. They keep open connections when an address moves, let clients retry
-    # the pods of a dead node, answer ping and reject closed ports. With `false`, each move resets the open connections.
+    # the pods of a dead node, answer ping and reject closed ports. With `false`, each move resets the open connections, and
+    # `spec.gateways` of the Eips has no effect.
     enabled: true
+  gateways:
+    # The bits of packet marks and connection marks that `spec.gateways` of the Eips uses: five or more adjacent bits, as a string.
+    markMask: "0xff"
+    # The first of 31 routing tables for `spec.gateways`.
+    firstTable: 7401
+    # The priority of the routing rules for `spec.gateways`.
+    rulePriority: 740
   # More arguments of the process.
   extraArgs: []
   # More environment variables of the speaker, in the form of `env` in a container.

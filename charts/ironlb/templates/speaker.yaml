@@ -56,6 +56,9 @@ spec:
             - --exclude-label={{ .Values.speaker.excludeLabel }}
             - --boot-delay={{ .Values.speaker.bootDelay }}
             - --nftables={{ .Values.speaker.nftables.enabled }}
+            - --gateway-mark-mask={{ .Values.speaker.gateways.markMask }}
+            - --gateway-first-table={{ .Values.speaker.gateways.firstTable | int }}
+            - --gateway-rule-priority={{ .Values.speaker.gateways.rulePriority }}
             {{- with .Values.speaker.extraArgs }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -72,7 +75,7 @@ spec:
           securityContext:
             # User 0, but only with these capabilities. Another user would get them only through file capabilities,
             # which many image tools lose. NET_RAW is for packet sockets, NET_BIND_SERVICE for the port of BGP,
-            # SYS_NICE for real-time priority, NET_ADMIN for nftables.
+            # SYS_NICE for real-time priority, NET_ADMIN for nftables and routing rules.
             runAsUser: 0
             runAsGroup: 0
             allowPrivilegeEscalation: false

@@ -13,7 +13,7 @@ use crate::report::report;
 use crate::reporter::reports_for;
 use crate::return_path::{Arrivals, arrivals};
 use crate::vips::Vip;
-use crate::{Cause, LocalView, Memory, health};
+use crate::{Cause, Gateways, LocalView, Memory, health};
 
 /// What this node announces, and why it does not announce the rest. Every vip is in exactly one of `layer2`, `bgp` and `withheld`.
 ///
@@ -30,6 +30,7 @@ pub struct Announcements {
     pub interfaces: BTreeSet<InterfaceName>,
     /// Where packets of clients arrive, for [`BadReturnPath`](crate::BadReturnPath).
     pub arrivals: Arrivals,
+    pub gateways: Gateways,
     /// What this node does in BGP.
     pub bgp: BgpPlan,
     pub withheld: BTreeMap<IpAddr, Cause>,
@@ -83,6 +84,7 @@ pub(crate) fn decide_on(
     Announcements {
         report: report(snapshot, view, &bgp.plan, &advertised, to_report, vips),
         arrivals: arrivals(&layer2.eip_interfaces, &bgp.plan, view),
+        gateways: Gateways::plan(vips, &view.interfaces, &layer2.owned, &bgp.plan),
         wake_at: [next_change(snapshot, view, memory, now), bgp.wake_at].into_iter().flatten().min(),
         // A map is built much faster from a sorted list than by single inserts.
         candidacies: BTreeMap::from_iter(layer2.candidacies),

@@ -6,7 +6,7 @@
 //! - `elect`, `layer2`: which of these nodes owns a vip in Layer 2, and the part of this node;
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
 //! - `boot`, `kube_proxy`: whether this node can already forward connections;
-//! - `return_path`: whether the kernel of this node drops packets of clients;
+//! - `gateways`, `return_path`: which way replies take, and whether the kernel of this node drops packets of clients;
 //! - `owners`, `rules`: which nodes may have connections to a vip, and the nftables rules of this node;
 //! - `report`: what the Speaker object shows;
 //! - `rebalance`: which vips to move to other nodes.
@@ -31,6 +31,7 @@ mod cause;
 mod decide;
 mod drain;
 mod elect;
+mod gateways;
 mod health;
 mod interface;
 mod judge;
@@ -57,6 +58,7 @@ pub use boot::Boot;
 pub use cause::Cause;
 pub use decide::Announcements;
 pub use drain::{Drain, drain};
+pub use gateways::{GatewayProblem, Gateways};
 pub use local_view::{Established, ExcludeLabel, LocalView, ProxyProbe};
 pub use memory::Memory;
 pub use rebalance::{Move, rebalance};

@@ -73,6 +73,11 @@ impl BadReturnPath {
         up.flat_map(|(nic, clients)| clients.iter().filter_map(|client| Self::of(nic, *client, kernel))).min()
     }
 
+    /// The filter that drops the IPv4 clients behind a router on this interface.
+    pub(crate) fn of_far_clients(nic: &Interface, kernel: &KernelPaths) -> Option<Self> {
+        Self::of(nic, FAR, kernel)
+    }
+
     fn of(nic: &Interface, client: IpAddr, kernel: &KernelPaths) -> Option<Self> {
         let route = kernel.routes.get(&client).filter(|route| !route.contains(&nic.name))?;
         let (interface, near) = (nic.name.clone(), Some(client).filter(|client| *client != FAR));
@@ -103,8 +108,7 @@ impl fmt::Display for BadReturnPath {
                 write!(
                     f,
                     "rp_filter is {mode} on {interface}, and the route to {from} uses another interface, so the kernel drops packets of \
-                     clients there; if you have such clients, set net.ipv4.conf.all.rp_filter and net.ipv4.conf.{key}.rp_filter to 0, \
-                     or route their networks through {interface}"
+                     clients there; if you have such clients, set net.ipv4.conf.all.rp_filter and net.ipv4.conf.{key}.rp_filter to 0"
                 )
             }
             Self::NoRouteBack { interface, client, other } => {

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_model::{
-    AddressRange, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, Pool, Prefix, Rejected, Rules, Snapshot,
-    SpeakerReport, TrafficPolicy, is_link_local, is_subnet,
+    AddressRange, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, Pool, Prefix, Rejected, Replies,
+    RoutingNumbers, Rules, Snapshot, SpeakerReport, TrafficPolicy, is_link_local, is_subnet,
 };
 
 pub use self::paths::PathChecks;
@@ -60,6 +60,7 @@ pub struct RuleInputs<'a> {
     pub interfaces: &'a Interfaces,
     pub proxy: ProxyMode,
     pub probes: &'a NodeProbes,
+    pub numbers: RoutingNumbers,
 }
 
 /// The rules of one node.
@@ -99,6 +100,7 @@ impl RuleInputs<'_> {
                 retried: (self.proxy == ProxyMode::Netfilter).then(|| retried.collect()),
                 echo_address: own.map(Prefix::addr).find(|own| IpFamily::of(*own) == family),
                 rejected: (self.is_current && !external.is_empty()).then(|| self.rejected(&addresses, family)),
+                replies: self.replies(family),
                 vips: addresses,
             };
             plan.rules.insert(family, rules);
@@ -136,6 +138,19 @@ impl RuleInputs<'_> {
         };
         let all = self.interfaces.by_name.values().filter(|nic| !nic.loopback);
         all.filter(|nic| names.iter().any(|name| nic.is_called(name)) || has_host(nic)).collect()
+    }
+
+    fn replies(&self, family: IpFamily) -> Option<Replies> {
+        let paths = self.step.announcements.gateways.paths.iter();
+        let paths: Vec<_> = paths.filter(|path| IpFamily::of(path.gateway) == family).cloned().collect();
+        if paths.is_empty() {
+            return None;
+        }
+        let of_nodes = self.snapshot.nodes.values().flat_map(|node| node.addresses.iter().copied());
+        let interfaces = self.snapshot.speakers.values().flat_map(|report| &report.interfaces);
+        let of_interfaces = interfaces.flat_map(|nic| &nic.prefixes).map(Prefix::addr);
+        let nodes = of_nodes.chain(of_interfaces).filter(|address| IpFamily::of(*address) == family).collect();
+        Some(Replies { paths, nodes, numbers: self.numbers })
     }
 
     fn rejected(&self, vips: &[IpAddr], family: IpFamily) -> Rejected {

@@ -97,6 +97,10 @@ pub struct EipSpec {
     /// How many addresses a namespace may hold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,
+    /// The router through which replies return, at most one for each IP family. It applies to connections that arrive on the node's interface
+    /// to this router, except from the subnet of the Service's address. Default: replies follow the routes of the node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gateways: Option<Vec<String>>,
     /// Settings for `layer2` and `vip`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub layer2: Option<EipLayer2>,

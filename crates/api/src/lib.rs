@@ -35,5 +35,6 @@ pub use ironlb_model::well_known as names;
 pub use eip::{Eip, EipBgp, EipLayer2, EipSpec, EipStatus, Protocol, Quota, Reservation};
 pub use speaker::{
     BlockedPath, OwnedVip, Speaker, SpeakerBfd, SpeakerBgp, SpeakerForwarding, SpeakerInterface, SpeakerLayer2,
-    SpeakerListener, SpeakerSession, SpeakerSessionFamily, SpeakerSpec, SpeakerStatus, VipConflict, WithheldVip,
+    SpeakerListener, SpeakerSession, SpeakerSessionFamily, SpeakerSpec, SpeakerStatus, UnusableGateway, VipConflict,
+    WithheldVip,
 };

@@ -40,6 +40,9 @@ pub(crate) enum Limit {
     Required(&'static str),
     /// The object has exactly one of these sets of fields.
     OneOf(&'static [&'static [&'static str]]),
+    Address,
+    /// A list with at most one IPv4 and one IPv6 address.
+    OneOfEachFamily,
     /// The format of `spec.address`.
     Addresses,
     LabelSelector,
@@ -47,7 +50,7 @@ pub(crate) enum Limit {
 
 /// The limits of a kind, by the path of the field. `[]` stands for the items of a list.
 pub(crate) fn of(kind: &str) -> Vec<(&'static str, Limit)> {
-    use Limit::{Addresses, Enum, LabelSelector, MaxItems, OneOf, Pattern, Range, Required};
+    use Limit::{Address, Addresses, Enum, LabelSelector, MaxItems, OneOf, OneOfEachFamily, Pattern, Range, Required};
     match kind {
         "Eip" => vec![
             ("spec.exclude", MaxItems(MAX_ENTRIES)),
@@ -63,6 +66,8 @@ pub(crate) fn of(kind: &str) -> Vec<(&'static str, Limit)> {
             ("spec.reservations.[].name", Pattern(DNS_LABEL.into())),
             ("spec.reservations.[].serviceSelector", LabelSelector),
             ("spec.quota.addressesPerNamespace", Range(0, u32::MAX)),
+            ("spec.gateways", OneOfEachFamily),
+            ("spec.gateways.[]", Address),
             ("spec.layer2.interfaces", MaxItems(256)),
             ("spec.layer2.interfaces.[]", Pattern(INTERFACE.into())),
             ("spec.layer2.preferredNodeSelectors", MaxItems(64)),
@@ -90,7 +95,7 @@ pub(crate) fn of(kind: &str) -> Vec<(&'static str, Limit)> {
             ("spec.passwordSecretRef.key", Pattern("^[-._a-zA-Z0-9]{1,253}$".into())),
             ("spec.ttlSecurity", Required("hops")),
             ("spec.ttlSecurity.hops", Range(1, 254)),
-            ("spec.sourceAddress", Pattern(format!("^({IPV4}|{IPV6})$"))),
+            ("spec.sourceAddress", Address),
         ],
         _ => Vec::new(),
     }
@@ -113,6 +118,14 @@ impl Limit {
             Self::MaxItems(most) => schema.max_items = Some(most),
             Self::Required(name) => schema.required.get_or_insert_default().push(name.to_owned()),
             Self::OneOf(sets) => schema.one_of = Some(sets.iter().map(|names| requiring(names)).collect()),
+            Self::Address => schema.pattern = Some(format!("^({IPV4}|{IPV6})$")),
+            Self::OneOfEachFamily => {
+                // Two entries must not both have a dot, or both a colon.
+                let single = JSONSchemaProps { max_items: Some(1), ..JSONSchemaProps::default() };
+                let mixed =
+                    JSONSchemaProps { all_of: Some(vec![not_all("[.]"), not_all(":")]), ..JSONSchemaProps::default() };
+                (schema.max_items, schema.any_of) = (Some(2), Some(vec![single, mixed]));
+            }
             Self::Addresses => {
                 let ipv4 = format!(r"{IPV4}(/(3[0-2]|[12]?\d)| *- *{IPV4})?");
                 let ipv6 = format!(r"{IPV6}(/(12[0-8]|1[01]\d|\d?\d)| *- *{IPV6})?");
@@ -137,6 +150,14 @@ fn limit_expression(expression: &mut JSONSchemaProps) {
     let mut operator = JSONSchemaProps::default();
     Limit::Enum(&["Exists", "DoesNotExist"]).add_to(&mut operator);
     expression.any_of = Some(vec![having("values", values), having("operator", operator)]);
+}
+
+/// A list in which some item does not match the pattern.
+fn not_all(pattern: &str) -> JSONSchemaProps {
+    let item = JSONSchemaProps { pattern: Some(pattern.to_owned()), ..JSONSchemaProps::default() };
+    let all =
+        JSONSchemaProps { items: Some(JSONSchemaPropsOrArray::Schema(item.into())), ..JSONSchemaProps::default() };
+    JSONSchemaProps { not: Some(all.into()), ..JSONSchemaProps::default() }
 }
 
 fn having(name: &str, schema: JSONSchemaProps) -> JSONSchemaProps {

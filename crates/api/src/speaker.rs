@@ -82,6 +82,10 @@ pub struct SpeakerStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_GATEWAYS))]
     pub gateways: Option<Vec<String>>,
+    /// The Eips whose `spec.gateways` the node cannot use.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_GATEWAYS))]
+    pub unusable_gateways: Option<Vec<UnusableGateway>>,
     /// True if kube-proxy on the node answers. Other nodes are preferred as owners of vips in Layer 2 if it does not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kube_proxy_answers: Option<bool>,
@@ -164,6 +168,7 @@ impl SpeakerStatus {
         }
         cut(&mut self.other_addresses, ironlb_model::SpeakerReport::MAX_OTHER_ADDRESSES);
         cut(&mut self.gateways, MAX_GATEWAYS);
+        cut(&mut self.unusable_gateways, MAX_GATEWAYS);
         cut(&mut self.members, MAX_NODES.min(longest));
         cut(&mut self.withheld, MAX_WITHHELD.min(longest));
         cut(&mut self.conflicts, MAX_CONFLICTS);
@@ -256,6 +261,16 @@ pub struct BlockedPath {
     pub node: String,
     /// The address of that node on the subnet of the probes.
     pub address: String,
+}
+
+/// An Eip whose replies do not return through its gateway.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct UnusableGateway {
+    /// The name of the Eip.
+    pub eip: String,
+    /// The cause and the fix.
+    pub message: String,
 }
 
 /// A vip this node owns.

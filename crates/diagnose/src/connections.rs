@@ -9,7 +9,9 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 use ironlb_ipam::{Vip, plan};
-use ironlb_model::{ConditionStatus, EipName, ObjectRef, Prefix, Reason, ServiceId, Snapshot, SpeakerReport, subnets};
+use ironlb_model::{
+    ConditionStatus, EipName, ObjectRef, Prefix, Reason, ReportedInterface, ServiceId, Snapshot, SpeakerReport, subnets,
+};
 
 use self::failure::Failure;
 use crate::announcers::Announcers;
@@ -119,7 +121,10 @@ pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Pre
     }
     // No connection shows this risk: a redirect does harm only when its node stops.
     if let Some(subnet) = snapshot.speakers.values().find_map(|report| subnet_with_direct_replies(report, own)) {
-        let risks = "an ICMP redirect can tie it to one node, even after that node stops, and a stateful firewall can drop its connections";
+        let mut risks = "an ICMP redirect can tie it to one node, even after that node stops".to_owned();
+        if snapshot.eips.values().any(|eip| eip.in_bgp() && eip.gateway_for(subnet.addr()).is_none()) {
+            risks.push_str(", and without spec.gateways a stateful firewall can drop its connections");
+        }
         found.add(Reason::BgpClientInNodeSubnet, format!("This machine, in {subnet}"), risks);
     }
     found.0
@@ -146,6 +151,21 @@ fn shared_subnet(report: &SpeakerReport, own: &[Prefix], vip: IpAddr) -> Option<
         }
     }
     None
+}
+
+/// The interface with the node's default route for the family of `vip`, if that certainly is not `interface`.
+pub(crate) fn other_default_interface<'a>(
+    report: &'a SpeakerReport,
+    interface: &ReportedInterface,
+    vip: IpAddr,
+) -> Option<&'a ReportedInterface> {
+    let mut gateways = report.gateways.iter().filter(|gateway| gateway.is_ipv4() == vip.is_ipv4());
+    if gateways.clone().any(|gateway| is_on_link(&interface.prefixes, *gateway)) {
+        return None;
+    }
+    // A gateway in no subnet, such as a link-local one, may be on any interface.
+    let gateway = *gateways.next()?;
+    report.interfaces.iter().find(|other| is_on_link(&other.prefixes, gateway))
 }
 
 /// True if a host with these addresses reaches `address` without a router.

@@ -24,6 +24,8 @@ pub enum User {
     OtherInterface(NodeName),
     /// The node of this name has the address as its default gateway.
     Gateway(NodeName),
+    /// `spec.gateways` of this Eip has the address.
+    EipGateway(EipName),
     /// The BgpPeer of this name has the address as its neighbor.
     Router(String),
     /// `spec.interface` of this Eip is `can_reach:` and the address, which mostly is the gateway.
@@ -50,6 +52,7 @@ impl fmt::Display for User {
             Self::Interface { node, interface } => write!(f, "an address of interface {interface} of node {node}"),
             Self::OtherInterface(node) => write!(f, "an address of an interface of node {node}"),
             Self::Gateway(node) => write!(f, "the default gateway of node {node}"),
+            Self::EipGateway(eip) => write!(f, "in spec.gateways of Eip {eip}"),
             Self::Router(peer) => write!(f, "the address of the router in BgpPeer {peer}"),
             Self::CanReach(eip) => write!(f, "the can_reach address in spec.interface of Eip {eip}"),
             // The Service may belong to another tenant.
@@ -110,6 +113,9 @@ impl InUse {
             }
         }
         for eip in snapshot.eips.values() {
+            for gateway in &eip.gateways {
+                certain.add(*gateway, || User::EipGateway(eip.name.clone()));
+            }
             // If the Eip has only this address, the address is a vip.
             if let InterfaceChoice::CanReach(address) = &eip.interface
                 && eip.span.size() > 1

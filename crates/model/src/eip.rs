@@ -169,6 +169,8 @@ pub struct Eip {
     pub bgp_enabled: Option<bool>,
     /// `interface`.
     pub interface: InterfaceChoice,
+    /// `gateways`: at most one for each family.
+    pub gateways: Vec<IpAddr>,
     /// `layer2.interfaces`.
     pub interfaces: Vec<InterfaceName>,
     /// `layer2.preferredNodeSelectors`. Empty without Layer 2.
@@ -221,6 +223,12 @@ impl Eip {
             InterfaceChoice::Named(name) if self.interfaces.is_empty() => std::slice::from_ref(name),
             _ => &self.interfaces,
         }
+    }
+
+    /// The router for the replies of this address.
+    #[must_use]
+    pub fn gateway_for(&self, vip: IpAddr) -> Option<IpAddr> {
+        self.gateways.iter().copied().find(|gateway| gateway.is_ipv4() == vip.is_ipv4())
     }
 
     /// The position of the first selector in `layer2.preferredNodeSelectors` that matches the node.

@@ -22,6 +22,67 @@ pub struct Rules {
     pub echo_address: Option<IpAddr>,
     /// `None` if nothing is rejected, because the objects may be out of date.
     pub rejected: Option<Rejected>,
+    /// `None` if no vip has a usable gateway.
+    pub replies: Option<Replies>,
+}
+
+/// The marks that send replies through the gateways of Eips (`docs/design/return-path.md`).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Replies {
+    /// One for each gateway and interface.
+    pub paths: Vec<ReturnPath>,
+    /// The addresses of all nodes. Replies to them take their usual route.
+    pub nodes: BTreeSet<IpAddr>,
+    /// The settings of the speaker.
+    pub numbers: RoutingNumbers,
+}
+
+/// The vips whose replies return through one gateway.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReturnPath {
+    /// 1 to [`ReturnPath::MAX`], unique in its family. The mark and the routing table follow from it.
+    pub number: u8,
+    /// The router.
+    pub gateway: IpAddr,
+    /// The index of the interface to the gateway. Connections that arrive on another interface are not affected.
+    pub interface: u32,
+    /// The subnets of that interface. A client in the same subnet as its vip gets the replies directly.
+    pub subnets: Vec<Prefix>,
+    /// Sorted.
+    pub vips: Vec<IpAddr>,
+}
+
+impl ReturnPath {
+    /// The highest number of paths in one family: what five bits hold.
+    pub const MAX: u8 = 31;
+}
+
+/// The numbers that a speaker may use for policy routing. Other software on the node must not use them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RoutingNumbers {
+    /// The bits in the marks of packets and connections: five or more adjacent ones.
+    pub mark_mask: u32,
+    /// The first of [`ReturnPath::MAX`] routing tables.
+    pub first_table: u32,
+    /// The priority of all routing rules.
+    pub rule_priority: u32,
+}
+
+impl RoutingNumbers {
+    /// `docs/design/return-path.md` lists what other software uses.
+    pub const DEFAULT: Self = Self { mark_mask: 0xff, first_table: 7401, rule_priority: 740 };
+
+    /// The value of the masked bits for this path.
+    #[must_use]
+    pub fn mark(self, path: &ReturnPath) -> u32 {
+        u32::from(path.number) << self.mark_mask.trailing_zeros()
+    }
+
+    /// The routing table of this path.
+    #[must_use]
+    pub fn table(self, path: &ReturnPath) -> u32 {
+        self.first_table + u32::from(path.number) - 1
+    }
 }
 
 /// The next node in the ring of nodes that may know a connection (`docs/design/connections.md`).

@@ -182,6 +182,8 @@ pub struct SpeakerReport {
     pub kube_proxy: Option<bool>,
     /// The default gateways of the node.
     pub gateways: BTreeSet<IpAddr>,
+    /// Why the node cannot use the gateways of these Eips. Only set in reports that were read from a Speaker object.
+    pub unusable_gateways: BTreeMap<EipName, String>,
     /// The vips that the node owns in Layer 2, and the interface that answers. The list has a limit.
     pub owned: BTreeMap<IpAddr, InterfaceName>,
     /// Number of vips that the node owns.

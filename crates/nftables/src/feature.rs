@@ -5,13 +5,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Hop, IpFamily, Port, Rejected, Rules, Transport, successor};
+use ironlb_model::{Hop, IpFamily, Port, Rejected, Replies, Rules, Transport, successor};
 use netlink_packet_netfilter::nftables::InetHookNumber::{Forward, LocalOut, PostRouting, PreRouting};
 use netlink_packet_netfilter::nftables::Operator::GreaterThan;
 
 use crate::rule::Field::{
-    self, CtDestination, CtProtocol, CtState, CtStatus, Destination, IcmpCode, IcmpType, InInterface, OutInterface,
-    Protocol, Source, SourceNetwork, Ttl,
+    self, CtDestination, CtDirection, CtMark, CtProtocol, CtState, CtStatus, Destination, IcmpCode, IcmpType,
+    InInterface, OutInterface, Protocol, Source, SourceNetwork, Ttl,
 };
 use crate::rule::{Object, Rule, by_family, octets};
 use crate::table::{Base, Element, SetKind, TCP, Table};
@@ -45,10 +45,14 @@ const UDP: u8 = 17;
 
 // Conntrack has the priority -200, and the DNAT of kube-proxy has -100. Firewalls use -150 (mangle) to 50 (security). No chain has a
 // priority in that range, because of two chains with one priority, the younger one runs first.
+/// Before all chains that answer a packet, because that answer needs the mark of the connection.
+const AFTER_CONNTRACK: Base = ("filter", PreRouting, -195);
 const BEFORE_NAT: Base = ("filter", PreRouting, -190);
 const BEFORE_CONNTRACK: Base = ("filter", LocalOut, -300);
 const LAST_NAT: Base = ("nat", PreRouting, 100);
 const AFTER_NAT: Base = ("filter", PreRouting, 100);
+/// The kernel routes the packet again if such a chain changes its mark.
+const REROUTE: Base = ("route", LocalOut, 100);
 const FORWARDED: Base = ("filter", Forward, 100);
 const OUTGOING: Base = ("filter", PostRouting, 90);
 
@@ -69,6 +73,8 @@ const DNAT: u32 = 0x20;
 /// A part of the rules that works without the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Feature {
+    /// Replies get the mark that routes them through the gateway of their Eip.
+    Gateway,
     /// Connection draining: packets of unknown connections go to the next node.
     Forward,
     /// A repeated SYN can get another pod.
@@ -81,12 +87,13 @@ pub enum Feature {
 
 impl Feature {
     /// All features, in the order for loading: without [`Feature::Ping`], [`Feature::Reject`] rejects `ping`.
-    pub const ALL: [Self; 4] = [Self::Forward, Self::Retry, Self::Ping, Self::Reject];
+    pub const ALL: [Self; 5] = [Self::Gateway, Self::Forward, Self::Retry, Self::Ping, Self::Reject];
 
     /// The name in tables and messages.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
+            Self::Gateway => "gateway",
             Self::Forward => "forward",
             Self::Retry => "retry",
             Self::Ping => "ping",
@@ -99,8 +106,11 @@ impl Feature {
     pub fn table(self, family: IpFamily, rules: &Rules) -> Option<Table> {
         let mut table = Table::new(family);
         let interfaces = rules.interfaces.iter().map(|index| Element::of(&[&index.to_ne_bytes()]));
-        table.set("external", &[InInterface], SetKind::Plain, interfaces);
+        if self != Self::Gateway {
+            table.set("external", &[InInterface], SetKind::Plain, interfaces);
+        }
         match self {
+            Self::Gateway => gateway(&mut table, rules.replies.as_ref()?),
             Self::Forward => forward(&mut table, rules, rules.hops.as_ref()?),
             Self::Retry => retry(&mut table, rules.retried.as_ref()?),
             Self::Ping => ping(&mut table, rules, rules.echo_address?),
@@ -108,6 +118,36 @@ impl Feature {
         }
         Some(table)
     }
+}
+
+/// Each packet of a client marks its connection, so that connections from before this table get the mark too.
+fn gateway(table: &mut Table, Replies { paths, nodes, numbers }: &Replies) {
+    let rule = Rule::new(table.family);
+    let mask = numbers.mark_mask;
+    addresses(table, "vips", paths.iter().flat_map(|path| &path.vips));
+    addresses(table, "nodes", nodes);
+    let mut requests = vec![rule.clone().in_set(&[Source], "nodes").accept()];
+    let mut replies = Vec::new();
+    for path in paths {
+        let (vips, mark) = (format!("vips-{}", path.number), numbers.mark(path));
+        addresses(table, &vips, &path.vips);
+        let arrival = rule.clone().arrives_on(path.interface).in_set(&[Destination], &vips);
+        for subnet in &path.subnets {
+            requests.push(arrival.clone().in_subnet(Source, *subnet).in_subnet(Destination, *subnet).accept());
+        }
+        requests.push(arrival.mark_connection(mask, mark).accept());
+        // The vip chooses the route, because the mark of an idle connection may be that of an earlier gateway.
+        replies.push(rule.clone().in_set(&[CtDestination], &vips).mark_packet(mask, mark).accept());
+    }
+    // An ICMP error is `related`. Its source is a router, so it does not show where the client is.
+    let request = rule.clone().in_set(&[Destination], "vips").has(CtState, NEW | ESTABLISHED).goto("request");
+    table.chain("from-clients", Some(AFTER_CONNTRACK), [request]);
+    table.chain("request", None, requests);
+    // After the firewalls, because their reverse path filters use the mark.
+    let reply = rule.has(CtMark, mask).is(CtDirection, 1).goto("reply");
+    table.chain("from-pods", Some(AFTER_NAT), [reply.clone()]);
+    table.chain("from-node", Some(REROUTE), [reply]);
+    table.chain("reply", None, replies);
 }
 
 /// The TTL counts the nodes that a packet has yet to visit. No rule raises it, so no packet can loop.

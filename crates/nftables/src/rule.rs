@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::IpFamily;
+use ironlb_model::{IpFamily, Prefix};
 use netlink_packet_core::DefaultNla;
 use netlink_packet_netfilter::nftables::{
     Bitwise, Cmp, DataAttribute, Expressions, Immediate, Lookup, Meta, MetaKey, Operator, Payload, Register, Verdict,
@@ -12,6 +12,8 @@ use nix::libc;
 
 const NETWORK_HEADER: u32 = 1;
 const TRANSPORT_HEADER: u32 = 2;
+/// `NFT_CT_MARK`.
+const CT_MARK: u32 = 3;
 
 /// A value of the packet or of its conntrack entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +32,10 @@ pub(crate) enum Field {
     TcpFlags,
     IcmpType,
     IcmpCode,
+    Mark,
+    CtMark,
+    /// 0 for the original direction, 1 for a reply.
+    CtDirection,
     CtState,
     CtStatus,
     CtProtocol,
@@ -42,9 +48,15 @@ impl Field {
     pub(crate) fn length(self, family: IpFamily) -> u32 {
         match self {
             Self::Source | Self::SourceNetwork(_) | Self::Destination | Self::CtDestination => by_family(family, 4, 16),
-            Self::InInterface | Self::OutInterface | Self::CtState | Self::CtStatus => 4,
+            Self::InInterface | Self::OutInterface | Self::CtState | Self::CtStatus | Self::Mark | Self::CtMark => 4,
             Self::SourcePort | Self::Port => 2,
-            Self::Protocol | Self::Ttl | Self::TcpFlags | Self::IcmpType | Self::IcmpCode | Self::CtProtocol => 1,
+            Self::Protocol
+            | Self::Ttl
+            | Self::TcpFlags
+            | Self::IcmpType
+            | Self::IcmpCode
+            | Self::CtProtocol
+            | Self::CtDirection => 1,
         }
     }
 }
@@ -80,6 +92,29 @@ impl Rule {
 
     pub(crate) fn lacks(self, field: Field, bits: u32) -> Self {
         self.load(&[field]).mask(Register::Reg1, bits.to_ne_bytes().into()).test(Operator::Equal, vec![0; 4])
+    }
+
+    pub(crate) fn arrives_on(self, interface: u32) -> Self {
+        self.load(&[Field::InInterface]).test(Operator::Equal, interface.to_ne_bytes().into())
+    }
+
+    pub(crate) fn in_subnet(self, address: Field, subnet: Prefix) -> Self {
+        self.load(&[address])
+            .mask(Register::Reg1, octets(subnet.netmask()))
+            .test(Operator::Equal, octets(subnet.network()))
+    }
+
+    /// Changes only the bits of `mask`.
+    pub(crate) fn mark_packet(self, mask: u32, value: u32) -> Self {
+        let store = Expressions::Meta(vec![Meta::Key(MetaKey::Mark), Meta::SourceRegister(Register::Reg1)]);
+        self.replace_bits(Field::Mark, mask, value).with(store)
+    }
+
+    /// Changes only the bits of `mask`.
+    pub(crate) fn mark_connection(self, mask: u32, value: u32) -> Self {
+        let (key, source) = (2, 4);
+        self.replace_bits(Field::CtMark, mask, value)
+            .other("ct", [number(key, CT_MARK), number(source, Register::Reg1.into())])
     }
 
     pub(crate) fn in_set(self, key: &[Field], set: &str) -> Self {
@@ -194,6 +229,9 @@ impl Rule {
                 Field::TcpFlags => self.with(header(TRANSPORT_HEADER, 13)),
                 Field::SourcePort | Field::IcmpType => self.with(header(TRANSPORT_HEADER, 0)),
                 Field::IcmpCode => self.with(header(TRANSPORT_HEADER, 1)),
+                Field::Mark => self.with(meta(MetaKey::Mark)),
+                Field::CtMark => self.other("ct", [destination, number(key, CT_MARK)]),
+                Field::CtDirection => self.other("ct", [destination, number(key, 1)]),
                 Field::CtState => self.other("ct", [destination, number(key, 0)]),
                 Field::CtStatus => self.other("ct", [destination, number(key, 2)]),
                 Field::CtProtocol => self.other("ct", [destination, number(key, 10)]),
@@ -210,11 +248,21 @@ impl Rule {
     }
 
     fn mask(self, register: Register, mask: Vec<u8>) -> Self {
+        let nothing = vec![0; mask.len()];
+        self.mask_and_xor(register, mask, nothing)
+    }
+
+    /// Leaves the field in the first register, with `value` in the bits of `mask`.
+    fn replace_bits(self, field: Field, mask: u32, value: u32) -> Self {
+        self.load(&[field]).mask_and_xor(Register::Reg1, (!mask).to_ne_bytes().into(), value.to_ne_bytes().into())
+    }
+
+    fn mask_and_xor(self, register: Register, mask: Vec<u8>, xor: Vec<u8>) -> Self {
         self.with(Expressions::Bitwise(vec![
             Bitwise::SourceRegister(register),
             Bitwise::DestinationRegister(register),
             Bitwise::Length(u32::try_from(mask.len()).unwrap_or_default()),
-            Bitwise::Xor(DataAttribute::Value(vec![0; mask.len()])),
+            Bitwise::Xor(DataAttribute::Value(xor)),
             Bitwise::Mask(DataAttribute::Value(mask)),
         ]))
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use ironlb_announce::ExcludeLabel;
 use ironlb_k8s::{ClusterArgs, duration, duration_within};
 use ironlb_membership::Timing;
+use ironlb_model::{ReturnPath, RoutingNumbers};
 use ironlb_telemetry::TelemetryArgs;
 
 /// What the node label `node.kubernetes.io/exclude-from-external-load-balancers` does.
@@ -74,9 +75,21 @@ pub struct Args {
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = boot_delay)]
     pub boot_delay: Duration,
 
-    /// Loads nftables rules for connection draining, SYN retry, ping and closed ports. Needs the capability NET_ADMIN.
+    /// Loads nftables rules for connection draining, SYN retry, ping, closed ports and gateways. Needs the capability NET_ADMIN.
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub nftables: bool,
+
+    /// The bits of packet marks and connection marks for the gateways of Eips, in hexadecimal: five or more adjacent bits.
+    #[arg(long, default_value = "0xff", value_name = "MASK", value_parser = mark_mask)]
+    pub gateway_mark_mask: u32,
+
+    /// The first of 31 routing tables for the gateways of Eips.
+    #[arg(long, default_value_t = RoutingNumbers::DEFAULT.first_table, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(256..=2_000_000_000))]
+    pub gateway_first_table: u32,
+
+    /// The priority of the routing rules for the gateways of Eips.
+    #[arg(long, default_value_t = RoutingNumbers::DEFAULT.rule_priority, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=32_765))]
+    pub gateway_rule_priority: u32,
 
     /// The directory for state that a restarted speaker uses. The chart mounts a directory of the node, so it outlives the pod. Use a directory
     /// that is emptied at each boot.
@@ -99,6 +112,15 @@ fn announce_refresh(text: &str) -> Result<Duration, String> {
     }
     // Chosen: a shorter time would flood the LAN, and routers keep an entry for some hours at most.
     duration_within(text, Duration::from_secs(1)..=Duration::from_hours(24))
+}
+
+fn mark_mask(text: &str) -> Result<u32, String> {
+    let mask = text.strip_prefix("0x").and_then(|digits| u32::from_str_radix(digits, 16).ok()).unwrap_or(0);
+    let lowest = mask.unbounded_shr(mask.trailing_zeros());
+    if lowest < ReturnPath::MAX.into() || lowest.trailing_ones() != mask.count_ones() {
+        return Err("write five or more adjacent bits in hexadecimal, such as 0xff or 0x1f00".to_owned());
+    }
+    Ok(mask)
 }
 
 fn boot_delay(text: &str) -> Result<Duration, String> {

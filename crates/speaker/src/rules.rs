@@ -1,7 +1,8 @@
-//! The loop that keeps the nftables rules of this node current. It has a thread of its own, because a transaction waits while kube-proxy
-//! loads its rules.
+//! The loop that keeps the nftables and routing rules of this node current. It has a thread of its own, because a transaction waits while
+//! kube-proxy loads its rules.
 
 mod paths;
+mod routing;
 mod tables;
 
 use std::collections::BTreeSet;
@@ -12,7 +13,7 @@ use ironlb_announce::{NodeProbes, ProxyMode, RuleInputs, RulePlan};
 use ironlb_host::clock;
 use ironlb_layer2::{Heard, Lans};
 use ironlb_machine::Decision;
-use ironlb_model::{BlockedPath, Interfaces, IpFamily, Timestamp, WallTime};
+use ironlb_model::{BlockedPath, Interfaces, IpFamily, RoutingNumbers, Timestamp, WallTime};
 use ironlb_nftables::Feature;
 use ironlb_telemetry::fields;
 use tokio::sync::{oneshot, watch};
@@ -20,9 +21,11 @@ use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
 use self::paths::PathProber;
+use self::routing::Routing;
 pub(crate) use self::tables::Packets;
 use self::tables::Tables;
 use crate::kube_proxy;
+use crate::state_directory::StateDirectory;
 
 /// How often counters, sysctls and the mode of kube-proxy are read. Chosen: after a boot, kube-proxy may start later than the speaker, and
 /// a check takes less than a millisecond.
@@ -33,6 +36,9 @@ const RECEIVING_FOR: Duration = Duration::from_secs(30);
 
 /// A speaker keeps its rules for this long after a hand-over. Chosen: the new speaker is ready after 10 s at the latest.
 const KEPT_FOR: Duration = Duration::from_secs(15);
+
+/// The longest wait at the exit. Chosen: the loop needs milliseconds unless a transaction blocks it, and routes without marks are harmless.
+const REMOVED_WITHIN: Duration = Duration::from_secs(2);
 
 /// What the rules of this node do now. The default is a node without rules.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -46,6 +52,8 @@ pub(crate) struct RulesStatus {
     pub(crate) blocked_paths: BTreeSet<BlockedPath>,
     pub(crate) passed_request: Option<Timestamp>,
     pub(crate) missing: Option<(MissingRules, WallTime)>,
+    /// Why replies cannot return through gateways, and the fix.
+    pub(crate) no_gateway_rules: Option<String>,
 }
 
 /// Why some rules are missing.
@@ -99,17 +107,24 @@ impl NodeRules {
     pub(crate) fn start(
         is_enabled: bool,
         id: u64,
+        numbers: RoutingNumbers,
+        state: Option<StateDirectory>,
         interfaces: watch::Receiver<Arc<Interfaces>>,
         tasks: &mut JoinSet<&'static str>,
     ) -> std::io::Result<Self> {
         let (decision, decisions) = watch::channel(None);
-        let (report, status) = watch::channel(RulesStatus { is_pending: is_enabled, ..RulesStatus::default() });
+        let no_gateway_rules = (!is_enabled).then(|| {
+            "the speaker loads no nftables rules; set the chart value speaker.nftables.enabled to true".to_owned()
+        });
+        let (report, status) =
+            watch::channel(RulesStatus { is_pending: is_enabled, no_gateway_rules, ..RulesStatus::default() });
         let (count, packets) = watch::channel(Packets::default());
         if is_enabled {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             let (running, ended) = oneshot::channel::<()>();
             std::thread::Builder::new().name("nftables".to_owned()).spawn(move || {
-                runtime.block_on(run(Tables::new(id), decisions, interfaces, report, count));
+                let routing = Routing::new(state.as_ref());
+                runtime.block_on(run(Tables::new(id), routing, numbers, decisions, interfaces, report, count));
                 drop(running);
             })?;
             tasks.spawn(async move {
@@ -119,10 +134,21 @@ impl NodeRules {
         }
         Ok(Self { decision, status, packets })
     }
+
+    /// Completes when the loop has removed its routes. It does so after this value was dropped.
+    pub(crate) fn removed(&self) -> impl Future<Output = ()> + use<> {
+        let mut status = self.status.clone();
+        async move {
+            // The loop closes the channel at its end.
+            let _ = tokio::time::timeout(REMOVED_WITHIN, status.wait_for(|_| false)).await;
+        }
+    }
 }
 
 async fn run(
     mut tables: Tables,
+    mut routing: Routing,
+    numbers: RoutingNumbers,
     mut decisions: watch::Receiver<Option<Arc<Decision>>>,
     interfaces: watch::Receiver<Arc<Interfaces>>,
     report: watch::Sender<RulesStatus>,
@@ -137,8 +163,11 @@ async fn run(
     loop {
         let must_load = tokio::select! {
             changed = decisions.changed() => {
-                let Ok(()) = changed else { return };
+                let Ok(()) = changed else { return routing.exit().await };
                 remove_at = decisions.borrow().is_none().then(|| clock::now() + KEPT_FOR);
+                if remove_at.is_some() {
+                    routing.stand_by();
+                }
                 true
             }
             Ok(()) = modes.changed() => true,
@@ -155,6 +184,7 @@ async fn run(
                     receives_until = clock::now() + RECEIVING_FOR;
                 }
                 status.is_receiving = clock::now() < receives_until;
+                routing.check().await;
                 tables.check()
             }
             () = clock::sleep_until(Some(probe_at)), if !probed.is_empty() => {
@@ -180,15 +210,19 @@ async fn run(
             let Decision { snapshot, is_current, step, report, move_requests, .. } = &*decision;
             let (interfaces, proxy) = (&*Arc::clone(&interfaces.borrow()), *modes.borrow());
             let (is_current, report, probes) = (*is_current, &report.shared, &probes);
-            let inputs = RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes };
+            let inputs = RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes, numbers };
             paths.checks.update(&inputs, move_requests);
             status.blocked_paths = paths.checks.blocked();
             let mut plan = inputs.plan();
+            routing.load(&plan).await;
             tables.load(&mut plan.rules);
             status.note(&tables, &plan, proxy);
             probed = plan.probed;
         }
         status.passed_request = paths.checks.passed_request();
+        status.no_gateway_rules = tables.error_of(Feature::Gateway).map(ToString::to_string).or(routing.error.clone()).map(|error| {
+            format!("the kernel refuses the rules ({error}); check the gateways, and the kernel options in docs/connections.md")
+        });
         if probed.is_empty() {
             // This closes the sockets.
             (lans, probes) = (Lans::new(interfaces.clone()), NodeProbes::default());

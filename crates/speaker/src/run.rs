@@ -9,7 +9,7 @@ use ironlb_k8s::{API_METRICS, ApiUse, Clients, Holder, Scope, SpeakerLease, Stor
 use ironlb_layer2::{Config, Layer2, Rate};
 use ironlb_machine::Speaker;
 use ironlb_membership::Timing;
-use ironlb_model::NodeName;
+use ironlb_model::{NodeName, RoutingNumbers};
 use ironlb_telemetry::{Liveness, Metrics, Readiness};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -44,6 +44,9 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         exclude_label,
         boot_delay,
         nftables,
+        gateway_mark_mask: mark_mask,
+        gateway_first_table: first_table,
+        gateway_rule_priority: rule_priority,
         state_directory,
         telemetry,
     } = args;
@@ -73,7 +76,9 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let node = NodeName::from(node_name);
     let seed = seed(&incarnation);
     let bgp = BgpSessions::start(seed, restarted);
-    let rules = NodeRules::start(nftables, seed, layer2.interfaces(), &mut tasks)?;
+    let numbers = RoutingNumbers { mark_mask, first_table, rule_priority };
+    let rules = NodeRules::start(nftables, seed, numbers, state.clone(), layer2.interfaces(), &mut tasks)?;
+    let routes_removed = rules.removed();
     let counted = SpeakerMetrics::add_to(&mut metrics, &node, &layer2, &bgp, &rules, &telemetry);
 
     let clients = Clients::connect(&cluster.source()).await?;
@@ -151,6 +156,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         // The worker runs in the caller's thread, so it delays no BGP session.
         (ended, ()) = async { tokio::join!(speaking, worker::run(worker)) } => {
             ended.context("the loop has panicked")?;
+            routes_removed.await;
             info!("shutdown complete");
         }
         // Watches and servers end with the process. If one ends earlier, it has a fault that needs a restart.

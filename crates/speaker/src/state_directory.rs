@@ -10,6 +10,7 @@
 //! | `claims` | the vips that the active speaker owns in Layer 2 |
 //! | `keys` | the keys with which the active speaker authenticates its hellos |
 //! | `speaking` | locked by the active speaker (`node_lock.rs`) |
+//! | `routing` | locked by each speaker that may use routing rules (`rules/routing.rs`) |
 //! | `hand-over.sock` | the active speaker's socket for requests to hand over |
 //!
 //! A new file is written under another name and then renamed, so a reader sees the old or the new file, never a part. Files are not
@@ -32,6 +33,7 @@ pub(crate) const SNAPSHOT: &str = "snapshot";
 pub(crate) const CLAIMS: &str = "claims";
 pub(crate) const KEYS: &str = "keys";
 pub(crate) const SPEAKING: &str = "speaking";
+pub(crate) const ROUTING: &str = "routing";
 pub(crate) const HAND_OVER_SOCKET: &str = "hand-over.sock";
 /// Files that are only valid on the boot on which they were written.
 const OF_ONE_BOOT: [&str; 2] = [SNAPSHOT, CLAIMS];

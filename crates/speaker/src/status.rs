@@ -3,12 +3,15 @@ use std::net::IpAddr;
 
 use ironlb_announce::MAX_OWNED;
 use ironlb_api::{
-    BlockedPath, OwnedVip, SpeakerForwarding, SpeakerInterface, SpeakerLayer2, SpeakerStatus, VipConflict, WithheldVip,
+    BlockedPath, OwnedVip, SpeakerForwarding, SpeakerInterface, SpeakerLayer2, SpeakerStatus, UnusableGateway,
+    VipConflict, WithheldVip,
 };
 use ironlb_k8s::hello_key::NoKey;
 use ironlb_machine::{Report, Staleness};
 use ironlb_model::well_known::condition::READY;
-use ironlb_model::{Carrier, InterfaceName, MacAddr, NodeName, Reason, ReportedConflict, SpeakerReport, WallTime};
+use ironlb_model::{
+    Carrier, EipName, InterfaceName, MacAddr, NodeName, Reason, ReportedConflict, SpeakerReport, WallTime,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::bgp::{BgpFacts, ClockPair};
@@ -22,6 +25,7 @@ pub(crate) struct SpeakerFacts {
     /// Set while the kernel of this node answers for vips.
     pub(crate) kernel_answers: Option<(KernelAnswers, WallTime)>,
     pub(crate) return_path: crate::return_path::Warning,
+    pub(crate) unusable_gateways: crate::return_path::UnusableGateways,
     /// Set while this speaker loses other nodes again and again.
     pub(crate) unstable: Option<(BTreeSet<NodeName>, WallTime)>,
     /// Set if this speaker never had a key, with the time of its start.
@@ -55,6 +59,7 @@ impl SpeakerFacts {
             self.return_path
                 .as_ref()
                 .map(|(cause, since)| problem(Reason::AsymmetricRouting, cause.to_string(), since)),
+            self.unusable_gateways.as_ref().and_then(unusable_gateway),
             lack_of_hellos(&self.report.missing_hellos),
             self.unstable.as_ref().map(unstable_hellos),
             self.missing_key.as_ref().map(lack_of_key),
@@ -88,6 +93,12 @@ impl SpeakerFacts {
             ipvs: Some(report.ipvs),
             kube_proxy_answers: report.kube_proxy,
             gateways: Some(report.gateways.iter().map(IpAddr::to_string).collect()),
+            unusable_gateways: self.unusable_gateways.as_ref().map(|(messages, _)| {
+                messages
+                    .iter()
+                    .map(|(eip, message)| UnusableGateway { eip: eip.to_string(), message: message.clone() })
+                    .collect()
+            }),
             members: Some(members.iter().map(NodeName::to_string).collect()),
             members_count: Some(count(members.len())),
             key_id: report.key_id.clone(),
@@ -146,6 +157,12 @@ fn answered_by_kernel((KernelAnswers { bound_to, on }, since): &(KernelAnswers, 
              may reach the wrong node; set ipvs.strictARP: true in the configuration of kube-proxy, and restart its pods"
     );
     problem(Reason::StrictArpDisabled, message, since)
+}
+
+/// Names only the first Eip, because each Eip has its own condition.
+fn unusable_gateway((messages, since): &(BTreeMap<EipName, String>, WallTime)) -> Option<Condition> {
+    let (eip, message) = messages.first_key_value()?;
+    Some(problem(Reason::GatewayUnusable, format!("Eip {eip}, {message}"), since))
 }
 
 fn lack_of_hellos(missing: &BTreeMap<InterfaceName, WallTime>) -> Option<Condition> {

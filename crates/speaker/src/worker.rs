@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 
+use ironlb_announce::{BadReturnPath, KernelPaths};
 use ironlb_bgp::Leave;
 use ironlb_host::clock;
 use ironlb_k8s::{SpeakerLease, Stores, hello_key};
@@ -67,6 +68,7 @@ struct Worker {
     /// Set while the kernel of this node answers for vips, with the time of its discovery.
     kernel_answers: Option<(KernelAnswers, WallTime)>,
     return_path: return_path::Warning,
+    unusable_gateways: return_path::UnusableGateways,
     losses: Losses,
     /// Set while this speaker loses other nodes again and again, with the time of the discovery.
     unstable: Option<(BTreeSet<NodeName>, WallTime)>,
@@ -83,10 +85,11 @@ pub(crate) async fn run(context: Context) {
         decision: None,
         kernel_answers: None,
         return_path: None,
+        unusable_gateways: None,
         losses: Losses::default(),
         unstable: None,
     };
-    let mut return_path = pin!(this.check_return_path());
+    let mut kernel_paths = pin!(this.read_kernel_paths());
     let (mut has_changed, mut rests_until) = (true, Timestamp::ZERO);
     loop {
         this.context.lease.hold(this.decision.is_some());
@@ -116,14 +119,13 @@ pub(crate) async fn run(context: Context) {
                 has_changed = true;
                 this.choose_aggregates();
             }
-            warning = &mut return_path => {
-                let is_new = std::mem::replace(&mut this.return_path, warning.clone()) != warning;
+            kernel = &mut kernel_paths => {
                 // A change of `arp_ignore` causes no decision, so this periodic check reads it too.
-                if this.check_kernel_answers() | this.check_losses() || is_new {
+                if this.check_kernel_answers() | this.check_losses() | this.check_return_path(&kernel) {
                     this.write();
                 }
                 has_changed |= this.routes.renew(clock::now()).await;
-                return_path.set(this.check_return_path());
+                kernel_paths.set(this.read_kernel_paths());
             }
             Ok(()) = context.hello_keys.changed() => this.write(),
             () = context.writes.changed() => this.write(),
@@ -224,10 +226,23 @@ impl Worker {
         self.unstable != before
     }
 
-    fn check_return_path(&self) -> impl Future<Output = return_path::Warning> + use<> {
+    fn read_kernel_paths(&self) -> impl Future<Output = KernelPaths> + use<> {
         let arrivals = self.decision.as_ref().map(|decision| decision.step.announcements.arrivals.clone());
+        return_path::next_check(arrivals.unwrap_or_default())
+    }
+
+    /// True if a warning has changed.
+    fn check_return_path(&mut self, kernel: &KernelPaths) -> bool {
+        let Some(decided) = self.decision.as_ref().map(|decision| &decision.step.announcements) else { return false };
         let interfaces = Arc::clone(&self.context.layer2.interfaces().borrow());
-        return_path::check(arrivals.unwrap_or_default(), interfaces, self.return_path.clone())
+        let no_rules = self.context.rules.status.borrow().no_gateway_rules.clone();
+        let warning =
+            return_path::warning(BadReturnPath::find(&decided.arrivals, &interfaces, kernel), self.return_path.clone());
+        let problems = decided.gateways.problems(&interfaces, kernel, no_rules.as_deref());
+        let unusable = return_path::unusable_gateways(problems, self.unusable_gateways.clone());
+        let has_changed = warning != self.return_path || unusable != self.unusable_gateways;
+        (self.return_path, self.unusable_gateways) = (warning, unusable);
+        has_changed
     }
 
     fn close_bgp(&mut self, keeps_routes: bool) {
@@ -260,6 +275,7 @@ impl Worker {
             report: report.clone(),
             kernel_answers: self.kernel_answers.clone(),
             return_path: self.return_path.clone(),
+            unusable_gateways: self.unusable_gateways.clone(),
             unstable: self.unstable.clone(),
             missing_key: no_key.map(|cause| (cause, self.started)),
             bgp,

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use ironlb_api::names::{annotation, finalizer};
 use ironlb_api::{self as api, Protocol};
 use ironlb_model::{
-    AddressRange, Announcement, ConflictDetection, Eip, EipName, EipStatus, InterfaceChoice, Issue, IssueReason,
-    ObjectRef, Pool, Selector, ServiceId, Sharing,
+    AddressRange, Announcement, ConflictDetection, Eip, EipName, EipStatus, InterfaceChoice, IpFamily, Issue,
+    IssueReason, ObjectRef, Pool, Selector, ServiceId, Sharing,
 };
 
 use crate::problems::Problems;
@@ -37,6 +37,7 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
         generation: meta.generation.unwrap_or(0),
         deleting: meta.deletion_timestamp.is_some(),
         address_text: spec.address.clone(),
+        gateways: gateways(spec, &span, &mut problems),
         pool,
         span,
         announcement: match spec.protocol {
@@ -74,6 +75,36 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
 
 fn is_layer2(spec: &api::EipSpec) -> bool {
     matches!(spec.protocol, Some(Protocol::Layer2 | Protocol::Vip))
+}
+
+fn gateways(spec: &api::EipSpec, span: &Pool, problems: &mut Problems) -> Vec<IpAddr> {
+    let is_announced = is_layer2(spec) || spec.bgp.as_ref().is_none_or(|bgp| bgp.enabled != Some(false));
+    let mut gateways: Vec<IpAddr> = Vec::new();
+    for (index, text) in spec.gateways.iter().flatten().enumerate() {
+        let field = format!("spec.gateways[{index}]");
+        let Some(gateway) = problems.address(&field, Some(text), "replies follow the routes of the node") else {
+            continue;
+        };
+        let family = IpFamily::of(gateway);
+        if gateway.is_unspecified() || gateway.is_loopback() || gateway.is_multicast() {
+            problems.invalid(&field, format!("{gateway} is not the address of a router"));
+        } else if gateways.iter().any(|earlier| IpFamily::of(*earlier) == family) {
+            problems.invalid(&field, format!("ironlb uses only the first {family} gateway: remove this one"));
+        } else {
+            problems.without_effect(
+                &field,
+                span.size_of(family) == 0,
+                &format!("spec.address has no {family} address"),
+            );
+            problems.without_effect(
+                &field,
+                !is_announced,
+                "this Eip only allocates, so the nodes have no rules for it",
+            );
+            gateways.push(gateway);
+        }
+    }
+    gateways
 }
 
 fn preferred_nodes(spec: &api::EipSpec, problems: &mut Problems) -> Vec<Selector> {

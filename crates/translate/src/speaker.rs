@@ -95,6 +95,7 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
     let draining = layer2.iter().flat_map(|l| l.draining.iter().flatten()).filter_map(|vip| parse_stored(vip));
     let forwards = status.forwarding.iter().flat_map(|forwarding| forwarding.families.iter().flatten());
     let blocked_paths = status.forwarding.iter().flat_map(|forwarding| forwarding.blocked_paths.iter().flatten());
+    let unusable_gateways = status.unusable_gateways.iter().flatten();
     let read = SpeakerReport {
         blocked_paths: blocked_paths.filter_map(blocked_path).collect(),
         recently_owned: owned.keys().copied().chain(draining).collect(),
@@ -107,6 +108,7 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
         ipvs: status.ipvs.unwrap_or(false),
         kube_proxy: status.kube_proxy_answers,
         gateways,
+        unusable_gateways: unusable_gateways.map(|one| (one.eip.as_str().into(), one.message.clone())).collect(),
         owned,
         owned_count,
         taken,

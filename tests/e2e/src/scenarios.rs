@@ -129,6 +129,7 @@ pub fn nodes() -> SitePlan {
             speaker_frozen::SCENARIO,
             owner_cut_off::SCENARIO,
             hellos_dropped::SCENARIO,
+            connections::return_path::SCENARIO,
             connections::layer2::SCENARIO,
         ],
     }

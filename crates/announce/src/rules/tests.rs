@@ -75,7 +75,16 @@ impl Node0 {
     fn inputs<'a>(&'a self, step: &'a Step) -> RuleInputs<'a> {
         let Self { site: ref snapshot, ref view, is_current, proxy, ref probes } = *self;
         let interfaces = &view.interfaces;
-        RuleInputs { snapshot, is_current, step, report: &step.announcements.report, interfaces, proxy, probes }
+        RuleInputs {
+            snapshot,
+            is_current,
+            step,
+            report: &step.announcements.report,
+            interfaces,
+            proxy,
+            probes,
+            numbers: RoutingNumbers::DEFAULT,
+        }
     }
 
     fn rules(&self) -> Rules {

@@ -39,7 +39,7 @@ fn no_schema_is_nullable_or_has_a_format_kubectl_does_not_know() {
         // In a structural schema, an alternative only restricts values.
         let alternatives = ["anyOf", "oneOf"].into_iter().filter_map(|key| schema[key].as_array()).flatten();
         for alternative in alternatives {
-            assert!(alternative["required"].is_array() && alternative["type"].is_null(), "{version} {path}");
+            assert!(alternative["nullable"].is_null() && alternative["type"].is_null(), "{version} {path}");
         }
     }
 }

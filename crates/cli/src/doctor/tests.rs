@@ -571,3 +571,22 @@ fn short_hold_time_ends_the_warning_about_bfd() {
         assert_eq!(names(&facts(&patch)), want, "{seconds}");
     }
 }
+
+#[test]
+fn gateway_is_suggested_for_a_second_network_and_its_problems_are_shown() {
+    let site = |gateways: Value, unusable: Value| {
+        let interfaces = json!([
+            {"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hears": ["n1"]},
+            {"name": "eth1", "up": true, "prefixes": ["203.0.113.2/24"]},
+        ]);
+        json!({
+            "Eip lan": {"spec": {"gateways": gateways}},
+            "Speaker n2": {"status": {"gateways": ["203.0.113.1"], "interfaces": interfaces, "unusableGateways": unusable}},
+        })
+    };
+    assert_rows([
+        (site(json!([]), json!([])), "Warning AsymmetricRouting"),
+        (site(json!(["192.0.2.254"]), json!([])), ""),
+        (site(json!(["192.0.2.254"]), json!([{"eip": "lan", "message": "m"}])), "Warning GatewayUnusable"),
+    ]);
+}

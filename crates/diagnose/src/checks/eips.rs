@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use ironlb_model::well_known::condition::{ACCEPTED, READY};
 use ironlb_model::{AddressRange, Eip, ObjectRef, Part, PoolSize, Prefix, Reason, Snapshot, subnets};
 
+use crate::connections::other_default_interface;
 use crate::eip::project_eips;
 use crate::eip::ready::{check_interface, check_peers};
 use crate::finding::{Findings, Installation};
@@ -44,6 +45,9 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         } else if !snapshot.speakers.is_empty() {
             placement(eip, &lans, found);
         }
+        if let Some(message) = missing_gateway(snapshot, eip) {
+            found.add(Reason::AsymmetricRouting, &object, message);
+        }
         if let Err((reason, message)) = check_interface(snapshot, eip) {
             found.add(reason, &object, message);
         }
@@ -66,6 +70,23 @@ fn on_nodes(snapshot: &Snapshot, eip: &Eip, found: &mut Findings) -> PoolSize {
         }
     }
     count
+}
+
+/// The message if an owner answers on one interface, and would reply to other networks on another one.
+fn missing_gateway(snapshot: &Snapshot, eip: &Eip) -> Option<String> {
+    for report in snapshot.speakers.values().filter(|report| report.ready) {
+        for (vip, name) in report.owned.iter().filter(|(vip, _)| eip.spans(**vip) && eip.gateway_for(**vip).is_none()) {
+            let Some(interface) = report.interfaces.iter().find(|interface| interface.name == *name) else { continue };
+            if let Some(other) = other_default_interface(report, interface, *vip) {
+                return Some(format!(
+                    "node {} has {vip} on {name} and its default route on {}; if clients are behind a router on {name}, put that router \
+                     into spec.gateways",
+                    report.node, other.name
+                ));
+            }
+        }
+    }
+    None
 }
 
 /// Layer 2 is for addresses on a LAN of the nodes, and BGP for the others.

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use ironlb_model::{Eip, Prefix, Reason, ReportedInterface, Snapshot, SpeakerReport};
 
-use super::{Attempt, Outcome, is_on_link, shared_subnet};
+use super::{Attempt, Outcome, is_on_link, other_default_interface, shared_subnet};
 
 const SECOND_NETWORK: &str = "docs/layer2.md#addresses-on-a-second-network";
 const NODE_FIREWALL: &str = "check that the nodes' firewall allows forwarding";
@@ -46,9 +46,9 @@ impl Failure<'_> {
     fn stalled(&self) -> String {
         let mut reports = self.snapshot.speakers.values();
         let is_beside_node = reports.any(|report| shared_subnet(report, self.own, self.vip()).is_some());
-        if is_beside_node && !self.is_on_link() {
+        if is_beside_node && !self.is_on_link() && self.gateway().is_none() {
             return "the router is probably a stateful firewall, and does not see the replies, because this machine is in the nodes' \
-                    subnet (docs/routers.md#clients-in-the-subnet-of-the-nodes)".to_owned();
+                    subnet; put the router into spec.gateways of the Eip (docs/routers.md#clients-in-the-subnet-of-the-nodes)".to_owned();
         }
         if let Some(cause) = self.replies_on_other_interface() {
             return cause;
@@ -127,18 +127,16 @@ impl Failure<'_> {
         if self.is_on_link() || self.uses_bgp() {
             return None;
         }
-        let (report, interface) = self.owner()?;
-        let gateways: Vec<IpAddr> =
-            report.gateways.iter().copied().filter(|gateway| gateway.is_ipv4() == self.vip().is_ipv4()).collect();
-        if gateways.iter().any(|gateway| is_on_link(&interface.prefixes, *gateway)) {
-            return None;
+        if let Some(gateway) = self.gateway() {
+            return Some(format!(
+                "check that {gateway} in spec.gateways of the Eip is the router that leads to this machine"
+            ));
         }
-        // A gateway in no subnet, such as a link-local one, may be on any interface.
-        let gateway = *gateways.first()?;
-        let other = report.interfaces.iter().find(|other| is_on_link(&other.prefixes, gateway))?;
+        let (report, interface) = self.owner()?;
+        let other = other_default_interface(report, interface, self.vip())?;
         Some(format!(
             "node {} has the address on {} and its default route on {}, so replies probably take another path, and a firewall or \
-             rp_filter drops the connection ({SECOND_NETWORK})",
+             rp_filter drops the connection; set spec.gateways of the Eip ({SECOND_NETWORK})",
             report.node, interface.name, other.name
         ))
     }
@@ -194,6 +192,10 @@ impl Failure<'_> {
             self.snapshot.speakers.values().find(|report| report.ready && report.owned.contains_key(&self.vip()))?;
         let name = report.owned.get(&self.vip())?;
         Some((report, report.interfaces.iter().find(|interface| interface.name == *name)?))
+    }
+
+    fn gateway(&self) -> Option<IpAddr> {
+        self.eip()?.gateway_for(self.vip())
     }
 
     fn eip(&self) -> Option<&Eip> {

@@ -12,7 +12,7 @@ use ironlb_model::{
 use super::capacity::Capacity;
 use super::ready::{accepted, readiness};
 use crate::condition::{add_problem, condition, ready};
-use crate::obstacle::preferred_nodes;
+use crate::obstacle::{preferred_nodes, unable};
 use crate::text::{MAX_NAMED, counted, named};
 
 /// Facts for the conditions of an Eip, except its usage.
@@ -85,6 +85,9 @@ pub(super) fn conditions(
     if let Some(message) = &facts.looping {
         add(Reason::DiscardRouteMissing, message.clone());
     }
+    if let Some(message) = unusable_gateway(snapshot, eip) {
+        add(Reason::GatewayUnusable, message);
+    }
     if let Some(index) = preferred_nodes(snapshot, eip).iter().position(Vec::is_empty) {
         let message = format!(
             "spec.layer2.preferredNodeSelectors[{index}] adds no node that may announce; correct it, or label a node"
@@ -106,6 +109,21 @@ pub(super) fn conditions(
         add(Reason::ServedAsLayer2, "protocol vip is served like layer2: one node answers for each address".to_owned());
     }
     conditions
+}
+
+/// Quotes the first node that cannot use a gateway of the Eip.
+fn unusable_gateway(snapshot: &Snapshot, eip: &Eip) -> Option<String> {
+    if eip.gateways.is_empty() {
+        return None;
+    }
+    let able = snapshot.nodes.values().filter(|node| unable(snapshot, node, eip).is_none());
+    let mut reports = able
+        .filter_map(|node| Some((&node.name, snapshot.speakers.get(&node.name)?.unusable_gateways.get(&eip.name)?)));
+    let (node, message) = reports.next()?;
+    Some(match reports.count() {
+        0 => format!("node {node}, {message}"),
+        more => format!("node {node}, {message}; the Speakers of {} report a problem too", counted(more, "more node")),
+    })
 }
 
 fn wide_aggregates(eip: &Eip) -> Option<String> {

@@ -124,7 +124,9 @@ reasons! {
         NodeAddressWithIpvs: Error, "kube-proxy in IPVS mode binds the address of one node on all nodes, so they lose their connection to it.",
             "Run kube-proxy in nftables or iptables mode. Or remove the address from the Eip, and give the Service another one.", "eip.md#use-an-address-of-a-node";
         AsymmetricRouting: Warning, "The node drops packets of clients in some networks, or sends the replies on another interface.",
-            "If you have such clients, change `rp_filter` or the routes of the node as the message says.", "layer2.md#addresses-on-a-second-network";
+            "If you have such clients, do what the message says. For clients behind a router, also set `spec.gateways` of the Eip.", "layer2.md#addresses-on-a-second-network";
+        GatewayUnusable: Warning, "The node announces the addresses of an Eip, but may not serve clients through the router in its `spec.gateways`.",
+            "Correct the gateway or the node as the message says.", "return-path.md#requirements";
         NftablesRulesMissing: Warning, "The node announces its addresses, but lacks connection draining, SYN retry or ping.",
             "Do what the message says. This is normal without kube-proxy.", "connections.md";
         MissingHellos: Error, "The hellos (heartbeats) of other speakers do not arrive, so a failover is slow.",
@@ -254,8 +256,8 @@ reasons! {
             "troubleshooting.md#no-client-reaches-the-address";
         ConnectionNotVerified: Unknown, "A connection got no answer, but this machine may not be meant to reach the address.",
             "If this machine is a client, check the causes in the message. Otherwise run `ironlb doctor` on a client, or use `--no-connect`.";
-        BgpClientInNodeSubnet: Warning, "A client in the nodes' subnet reaches BGP addresses through the router, but the nodes reply directly.",
-            "Put clients into another subnet. Or turn off ICMP redirects on the router, and let it pass this traffic without state tracking.",
+        BgpClientInNodeSubnet: Warning, "A client in the nodes' subnet reaches BGP addresses through the router, although it is next to the nodes.",
+            "Put the router into `spec.gateways` of the Eip, and turn off ICMP redirects on the router. Or put clients into another subnet.",
             "routers.md#clients-in-the-subnet-of-the-nodes";
     }
 }

@@ -1,5 +1,7 @@
 //! What a client sees with each table in the kernel, for both families.
 
+mod gateway;
+mod ruleset;
 mod site;
 
 use std::io::ErrorKind::{ConnectionRefused, ConnectionReset, TimedOut};

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use ironlb_model::{Hop, IpFamily, Port, Rejected, Rules, Transport};
+use ironlb_model::{Hop, IpFamily, Port, Rejected, Replies, ReturnPath, RoutingNumbers, Rules, Transport};
 use ironlb_nftables::{Feature, LoadedTable};
 use nix::sched::{CloneFlags, setns, unshare};
 
@@ -21,7 +21,7 @@ pub(crate) const LAN_INDEX: u32 = 100;
 pub(crate) struct Host(File);
 
 impl Host {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let create = || unshare(CloneFlags::CLONE_NEWNET).map(|()| File::open("/proc/thread-self/ns/net").unwrap());
         let host = Self(thread::spawn(create).join().unwrap().expect("this needs root"));
         host.sh(
@@ -42,7 +42,7 @@ impl Host {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    fn path(&self) -> String {
+    pub(crate) fn path(&self) -> String {
         format!("/proc/{}/fd/{}", std::process::id(), self.0.as_raw_fd())
     }
 }
@@ -130,6 +130,13 @@ impl Site {
     pub(crate) fn rules(&self, n: u8) -> Rules {
         let (vip, next) = (self.vip(), self.address(0, n % 3 + 1));
         let open_ports = vec![(vip, Port { transport: Transport::Tcp, number: 80 })];
+        let path = ReturnPath {
+            number: 1,
+            gateway: self.address(0, CLIENT),
+            interface: LAN_INDEX,
+            subnets: Vec::new(),
+            vips: vec![vip],
+        };
         Rules {
             interfaces: [LAN_INDEX].into(),
             vips: vec![vip],
@@ -140,6 +147,7 @@ impl Site {
             retried: Some(vec![vip]),
             echo_address: Some(self.address(0, n)),
             rejected: Some(Rejected { open_ports, ..Rejected::default() }),
+            replies: Some(Replies { paths: vec![path], nodes: [next].into(), numbers: RoutingNumbers::DEFAULT }),
             ..Rules::default()
         }
     }

@@ -98,6 +98,11 @@ impl Tables {
         self.all.get(&(feature, family)).is_some_and(Result::is_ok)
     }
 
+    /// Why the kernel has refused a table of this feature.
+    pub(super) fn error_of(&self, feature: Feature) -> Option<&io::Error> {
+        IpFamily::ALL.into_iter().find_map(|family| self.all.get(&(feature, family))?.as_ref().err())
+    }
+
     /// True if conntrack does not tell the packets of unknown connections from other invalid packets.
     pub(super) fn is_strict(&self) -> bool {
         self.sysctls.get("loose").is_some_and(|value| value.trim() == "0")

@@ -36,6 +36,7 @@ fn an_eip_of_openelb_is_read() {
             span,
             announcement: Announcement::Layer2,
             bgp_enabled: None,
+            gateways: Vec::new(),
             preferred_nodes: Vec::new(),
             interface: InterfaceChoice::Named("eth0".into()),
             interfaces: vec![],
@@ -265,5 +266,18 @@ fn only_single_addresses_may_be_on_a_node() {
         let (read, found) = eip(&api::Eip::new("a", spec));
         let read: Vec<String> = read.node_addresses.iter().map(ToString::to_string).collect();
         assert_eq!((read.join(" ").as_str(), found.len()), (wanted, issues), "{address}");
+    }
+}
+
+#[test]
+fn gateway_that_cannot_work_is_reported() {
+    for (gateways, used, issues) in [
+        (json!(["192.0.2.254"]), 1, 0),
+        (json!(["192.0.2.254", "192.0.2.253"]), 1, 1),
+        (json!(["0.0.0.0", "router"]), 0, 2),
+        (json!(["192.0.2.254", "fe80::1"]), 2, 1),
+    ] {
+        let (read, found) = read(json!({"address": "192.0.2.1", "gateways": gateways}));
+        assert_eq!((read.gateways.len(), found.len()), (used, issues), "{gateways}: {found:?}");
     }
 }

@@ -27,6 +27,10 @@ fn table() -> Value {
              {"address": "198.51.100.1", "namespace": "a", "name": "a/b"},
              {"address": "198.51.100.1", "namespace": "a", "name": "b", "serviceSelector": {}}],
         ],
+        "gateways": [
+            [[], ["192.0.2.1"], ["fe80::1", "192.0.2.1"]],
+            [["router"], ["192.0.2.1/24"], ["192.0.2.1", "192.0.2.2"], ["fd00::1", "fd00::2"], ["192.0.2.1", "fd00::1", "fd00::2"]],
+        ],
         "quota.addressesPerNamespace": [[0], [-1]],
         "layer2.interfaces[]": [["bond0.100"], ["", "eth0 eth1", "can_reach:192.0.2.1"]],
         "layer2.conflictDetection": [["Enforce", "Warn", "Disabled"], ["Off", false]],

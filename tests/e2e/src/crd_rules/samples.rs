@@ -53,7 +53,7 @@ fn particular(path: &str) -> Option<Value> {
         ".spec.interface" => Some(json!("eth0")),
         ".spec.routerId" => Some(json!("192.0.2.1")),
         ".spec.conf.neighborAddress" => Some(json!("192.0.2.2")),
-        ".spec.sourceAddress" | ".spec.exclude[]" => Some(json!("192.0.2.3")),
+        ".spec.sourceAddress" | ".spec.exclude[]" | ".spec.gateways[]" => Some(json!("192.0.2.3")),
         ".spec.bgp.communities[]" => Some(json!("64496:1")),
         ".spec.bgp.largeCommunities[]" => Some(json!("64496:1:2")),
         ".spec.reservations" => Some(json!([

@@ -2,6 +2,7 @@
 
 pub mod bgp;
 pub mod layer2;
+pub mod return_path;
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpStream};

@@ -84,6 +84,7 @@ impl Cluster {
         let (is_current, report, interfaces) =
             (*is_current, &report.shared, &self.interfaces(self.processes[pid].node));
         let (proxy, probes) = (ProxyMode::Netfilter, &NodeProbes::default());
-        Some(work(&RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes }, decision))
+        let numbers = ironlb_model::RoutingNumbers::DEFAULT;
+        Some(work(&RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes, numbers }, decision))
     }
 }

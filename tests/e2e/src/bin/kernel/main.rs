@@ -64,9 +64,12 @@ async fn run(sandbox: &Sandbox) -> Result<()> {
         // The kernel gives the frames of a VLAN also to the sockets on its interface, but not to those on its bond.
         connect(&guest, None).await?;
         vlans(&ns, &guest, "eth0").await?;
+        return_path(&ns, &guest, "IPVS").await?;
         // With IPVS, the speaker does not load the table `retry`.
         start_proxy(&guest, "iptables", true).await?;
-        tables(&ns, &guest, &["forward", "retry", "ping", "reject"]).await
+        tables(&ns, &guest, &["forward", "retry", "ping", "reject"]).await?;
+        guest.run("ip link delete kube-ipvs0").await?;
+        return_path(&ns, &guest, "iptables").await
     };
     let outcome = tokio::select! {
         outcome = cluster.site.watch(steps) => outcome,
@@ -235,6 +238,36 @@ async fn vlans(ns: &TestNamespace<'_>, guest: &Guest, parent: &str) -> Result<()
     nothing_is_reported(ns).await?;
     ns.kubectl(&["delete", "service", "tagged"]).await?;
     ns.print(&format!("VLANs on {parent}: each vip is answered in its own VLAN, and in no other"));
+    Ok(())
+}
+
+/// The client of the VLANs is the router of VLAN 100 here. It connects from addresses that the node's default gateway does not reach.
+async fn return_path(ns: &TestNamespace<'_>, guest: &Guest, proxy: &str) -> Result<()> {
+    serve(ns, "tagged", TAGGED).await?;
+    wait_until_owned(ns, "n2", TAGGED).await?;
+    let set_gateways = async |gateways| {
+        let patch = json!({"spec": {"gateways": gateways}}).to_string();
+        ns.kubectl(&["patch", "eip", &ns.prefixed("tagged"), "--type=merge", "--patch", &patch]).await
+    };
+    let mut commands = Vec::new();
+    for (vip, far) in TAGGED.into_iter().zip(["10.88.0.2", "fd00:88::2"]) {
+        guest.run(&format!("ip -n client link set lo up\nip -n client address replace {far} dev lo")).await?;
+        let curl = format!("ip netns exec client curl -sSf --max-time 5 http://{}/", SocketAddr::new(vip, 80));
+        wait_for(PATIENCE, &format!("an answer of {vip}"), || async { guest.run(&curl).await.map(Some) }).await?;
+        let from_far = format!("{curl} --interface {far}");
+        ensure!(guest.run(&from_far).await.is_err(), "{far} reaches {vip} without a gateway");
+        commands.extend([from_far, format!("ip netns exec client ping -c 1 -W 5 -I {far} {vip}"), curl]);
+    }
+    set_gateways(json!(["10.100.0.9", "fd00:100::9"])).await?;
+    for command in commands {
+        wait_for(PATIENCE, &command, || async { guest.run(&command).await.map(Some) }).await?;
+    }
+    nothing_is_reported(ns).await?;
+    set_gateways(json!(null)).await?;
+    ns.kubectl(&["delete", "service", "tagged"]).await?;
+    ns.print(&format!(
+        "{proxy}: with spec.gateways, TCP and ping work for a client behind the router of a VLAN, in both families"
+    ));
     Ok(())
 }
 

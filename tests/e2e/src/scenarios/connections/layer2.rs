@@ -192,7 +192,7 @@ async fn move_to(ns: &TestNamespace<'_>, vips: &[IpAddr], node: &str) -> Result<
     owned_by(ns, vips, &[node]).await
 }
 
-async fn drain_all_except(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> {
+pub(super) async fn drain_all_except(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> {
     for (operator, change) in [("in", "-"), ("notin", "=true")] {
         let selector = format!("--selector=kubernetes.io/hostname {operator} ({})", nodes.join(","));
         ns.kubectl(&["annotate", "--overwrite", "nodes", &selector, &format!("{}{change}", annotation::DRAIN)]).await?;
@@ -200,7 +200,7 @@ async fn drain_all_except(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> 
     Ok(())
 }
 
-async fn restore_nodes(ns: &TestNamespace<'_>) -> Result<()> {
+pub(super) async fn restore_nodes(ns: &TestNamespace<'_>) -> Result<()> {
     let metadata =
         json!({"annotations": {annotation::DRAIN: null}, "labels": {label::EXCLUDE_FROM_LOAD_BALANCERS: null}});
     let patch = json!({"metadata": metadata, "spec": {"unschedulable": null}}).to_string();
@@ -208,7 +208,7 @@ async fn restore_nodes(ns: &TestNamespace<'_>) -> Result<()> {
 }
 
 /// Waits until the Speaker of one of these nodes reports each vip, and the client sends to such a node.
-async fn owned_by(ns: &TestNamespace<'_>, vips: &[IpAddr], nodes: &[&str]) -> Result<()> {
+pub(super) async fn owned_by(ns: &TestNamespace<'_>, vips: &[IpAddr], nodes: &[&str]) -> Result<()> {
     let site = &ns.cluster().site;
     wait_for(PATIENCE, &format!("{nodes:?} to own {vips:?}"), || async {
         let mut speakers = owner::speakers(ns.cluster()).await?;

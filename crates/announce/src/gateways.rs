@@ -1,0 +1,195 @@
+//! How this node sends replies through the gateways of Eips, and why it cannot (`docs/design/return-path.md`).
+//!
+//! The paths cover all vips, also those of other nodes. So a new owner has them at once, and a former owner keeps them.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ironlb_model::{Eip, EipName, Interface, InterfaceName, Interfaces, ReturnPath, fnv, subnets};
+
+use crate::layer2::Layer2Spec;
+use crate::rules::other_proxy;
+use crate::vips::Vip;
+use crate::{BadReturnPath, BgpPlan, KernelPaths};
+
+/// What this node does for `spec.gateways` of all Eips.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Gateways {
+    pub(crate) paths: Vec<ReturnPath>,
+    /// For each gateway of an Eip that this node announces or may soon announce: its interface, or why it has no path.
+    in_use: BTreeMap<(EipName, IpAddr), Result<InterfaceName, GatewayProblem>>,
+}
+
+/// Why the replies of this node do not return through a gateway. The node still announces.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum GatewayProblem {
+    NotOnLink,
+    /// No packet for the vips arrives on the interface to the gateway.
+    OtherInterface {
+        of_gateway: InterfaceName,
+        of_vip: InterfaceName,
+    },
+    TooMany,
+    OtherProxy(&'static str),
+    /// The text says why, and what to do.
+    NoRules(String),
+    Filter(BadReturnPath),
+}
+
+/// The vips of one Eip and family.
+struct Group<'a> {
+    eip: &'a Eip,
+    gateway: IpAddr,
+    vips: Vec<IpAddr>,
+}
+
+impl Gateways {
+    pub(crate) fn plan(
+        vips: &[Vip<'_>],
+        interfaces: &Interfaces,
+        owned: &BTreeMap<IpAddr, Layer2Spec>,
+        bgp: &BgpPlan,
+    ) -> Self {
+        let mut gateways = Self::default();
+        for group in groups(vips) {
+            let nic = interface_to_gateway(&group, interfaces);
+            if nic.is_some_and(|nic| !nic.up || nic.prefixes.iter().any(|own| own.addr() == group.gateway)) {
+                // No client arrives on that interface, or this node is the router itself.
+                continue;
+            }
+            let answering = group.vips.iter().find_map(|vip| owned.get(vip)).map(|spec| &spec.interface);
+            let outcome =
+                nic.ok_or(GatewayProblem::NotOnLink).and_then(|nic| gateways.add_path(&group, nic, answering));
+            // A node without the VLAN of an Eip has no problem, because it never announces that Eip.
+            if outcome.is_ok() || answering.is_some() || group.vips.iter().any(|vip| bgp.vips.contains_key(vip)) {
+                gateways.in_use.insert((group.eip.name.clone(), group.gateway), outcome);
+            }
+        }
+        gateways
+    }
+
+    /// Returns the name of `nic`. `answering` is the interface on which this node owns a vip of the group.
+    fn add_path(
+        &mut self,
+        group: &Group<'_>,
+        nic: &Interface,
+        answering: Option<&InterfaceName>,
+    ) -> Result<InterfaceName, GatewayProblem> {
+        let Group { eip, gateway, vips } = group;
+        if let Some(path) = self.paths.iter_mut().find(|path| path.gateway == *gateway && path.interface == nic.index) {
+            // Another Eip has the same gateway.
+            path.vips.extend(vips);
+            path.vips.sort_unstable();
+        } else {
+            self.paths.push(ReturnPath {
+                number: self.free_number(*gateway, &nic.name).ok_or(GatewayProblem::TooMany)?,
+                gateway: *gateway,
+                interface: nic.index,
+                subnets: subnets(&nic.prefixes).filter(|subnet| subnet.addr().is_ipv4() == gateway.is_ipv4()).collect(),
+                vips: vips.clone(),
+            });
+        }
+        match answering {
+            Some(of_vip) if *of_vip != nic.name && !eip.in_bgp() => {
+                Err(GatewayProblem::OtherInterface { of_gateway: nic.name.clone(), of_vip: of_vip.clone() })
+            }
+            _ => Ok(nic.name.clone()),
+        }
+    }
+
+    /// The search begins at a hash. So both speakers of an upgrade agree, and a new gateway seldom changes the number of another.
+    fn free_number(&self, gateway: IpAddr, interface: &InterfaceName) -> Option<u8> {
+        let start = usize::try_from(fnv(format!("{gateway}%{interface}").bytes()) % u64::from(ReturnPath::MAX)).ok()?;
+        let of_family = self.paths.iter().filter(|path| path.gateway.is_ipv4() == gateway.is_ipv4());
+        let taken: Vec<u8> = of_family.map(|path| path.number).collect();
+        (1..=ReturnPath::MAX).cycle().skip(start).take(ReturnPath::MAX.into()).find(|number| !taken.contains(number))
+    }
+
+    /// The first problem of each Eip, with its gateway. `no_rules` says why this node lacks the marks or the routes.
+    #[must_use]
+    pub fn problems(
+        &self,
+        interfaces: &Interfaces,
+        kernel: &KernelPaths,
+        no_rules: Option<&str>,
+    ) -> BTreeMap<EipName, (IpAddr, GatewayProblem)> {
+        let mut problems = BTreeMap::new();
+        for ((eip, gateway), interface) in &self.in_use {
+            let nic = interface.as_ref().ok().and_then(|name| interfaces.by_name.get(name));
+            let problem = if let Err(problem) = interface {
+                problem.clone()
+            } else if let Some(why) = no_rules {
+                GatewayProblem::NoRules(why.to_owned())
+            } else if gateway.is_ipv4()
+                && let Some(filter) = nic.and_then(|nic| BadReturnPath::of_far_clients(nic, kernel))
+            {
+                GatewayProblem::Filter(filter)
+            } else if let Some(plugin) = other_proxy(interfaces) {
+                GatewayProblem::OtherProxy(plugin)
+            } else {
+                continue;
+            };
+            problems.entry(eip.clone()).or_insert((*gateway, problem));
+        }
+        problems
+    }
+}
+
+/// The oldest Eip comes first, so a new one does not take its number.
+fn groups<'a>(vips: &'a [Vip<'_>]) -> impl Iterator<Item = Group<'a>> {
+    let mut groups = BTreeMap::new();
+    // The address of a node is not announced, and the node's own traffic must keep its path.
+    for vip in vips.iter().filter(|vip| vip.node.is_none()) {
+        let Some(eip) = vip.eip.as_ref().map(Arc::as_ref) else { continue };
+        let Some(gateway) = eip.gateway_for(vip.address) else { continue };
+        let group = groups.entry((eip.created, &eip.name, gateway)).or_insert(Group { eip, gateway, vips: Vec::new() });
+        group.vips.push(vip.address);
+    }
+    groups.into_values()
+}
+
+fn interface_to_gateway<'a>(group: &Group<'_>, interfaces: &'a Interfaces) -> Option<&'a Interface> {
+    let Group { eip, gateway, vips } = group;
+    if !matches!(gateway, IpAddr::V6(address) if address.is_unicast_link_local()) {
+        return on_subnet_of(*gateway, eip, interfaces);
+    }
+    // Each interface has the link-local subnet. So the vips, the IPv4 gateway, or a name in the Eip must show the interface.
+    let by_subnet = vips.iter().take(1).chain(&eip.gateways).find_map(|hint| on_subnet_of(*hint, eip, interfaces));
+    by_subnet.or_else(|| interfaces.by_name.values().find(|nic| is_named(nic, eip)))
+}
+
+/// Of several interfaces on the subnet, one that is up comes first, and then one that the Eip names.
+fn on_subnet_of<'a>(address: IpAddr, eip: &Eip, interfaces: &'a Interfaces) -> Option<&'a Interface> {
+    let nics = interfaces.by_name.values().filter(|nic| !nic.loopback);
+    let on_subnet = nics.filter(|nic| subnets(&nic.prefixes).any(|subnet| subnet.contains(&address)));
+    on_subnet.min_by_key(|nic| (!nic.up, !is_named(nic, eip)))
+}
+
+fn is_named(nic: &Interface, eip: &Eip) -> bool {
+    eip.named_interfaces().iter().any(|name| nic.is_called(name))
+}
+
+impl fmt::Display for GatewayProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotOnLink => f.write_str(
+                "it is in no subnet of this node; correct spec.gateways, or give the node an address in that subnet (for a link-local \
+                 gateway, set spec.interface)",
+            ),
+            Self::OtherInterface { of_gateway, of_vip } => {
+                write!(f, "it is on {of_gateway}, but the node answers on {of_vip}; put the router's address on {of_vip} into spec.gateways")
+            }
+            Self::TooMany => write!(f, "a node can use {} gateways of one IP family; use fewer", ReturnPath::MAX),
+            Self::OtherProxy(plugin) => {
+                write!(f, "{plugin} can handle Services before kube-proxy, and its replies then ignore the gateway; let kube-proxy handle Services")
+            }
+            Self::NoRules(why) => f.write_str(why),
+            Self::Filter(filter) => filter.fmt(f),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

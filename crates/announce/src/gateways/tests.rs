@@ -1,0 +1,99 @@
+use ironlb_model::{Snapshot, Timestamp};
+
+use super::*;
+use crate::site::{edit_eip, eip, interface, interfaces, ip, node_name, put_service, service, site, variant, vip};
+use crate::{LocalView, Memory, step};
+
+/// Node 0 of two owns the first vip on eth0, and also has a VLAN.
+fn view() -> LocalView {
+    let mut view = LocalView {
+        interfaces: interfaces(0),
+        candidates: [0, 1].map(node_name).into(),
+        owners: [(vip(0), node_name(0))].into(),
+        ..LocalView::new(node_name(0))
+    };
+    let vlan = Interface { index: 77, ..interface("vlan", &["172.16.0.200/24", "fd00:77::200/64", "fe80::2/64"]) };
+    view.interfaces.by_name.insert(vlan.name.clone(), vlan);
+    view
+}
+
+fn with_gateway(gateway: &str) -> Snapshot {
+    let mut site = site(2, 1);
+    edit_eip(&mut site, |eip| eip.gateways = vec![ip(gateway)]);
+    site
+}
+
+fn add_pool(site: &mut Snapshot, name: &str, prefix: &str, gateways: &[&str]) {
+    let eip = Eip { gateways: gateways.iter().map(|gateway| ip(gateway)).collect(), ..eip(name, prefix) };
+    put_service(site, service(name, &[eip.span.first().unwrap()]));
+    site.eips.insert(name.into(), eip.into());
+}
+
+fn plan(site: &Snapshot, view: &LocalView) -> Gateways {
+    step(site, view, &mut Memory::default(), Timestamp::ZERO).announcements.gateways
+}
+
+#[test]
+fn path_stays_when_the_vip_moves_and_when_its_eip_is_deleted() {
+    let (mut site, mut view, mut memory) = (with_gateway("10.255.255.254"), view(), Memory::default());
+    let paths = step(&site, &view, &mut memory, Timestamp::ZERO).announcements.gateways.paths;
+    assert_eq!(paths[0].vips, [vip(0)]);
+    view.owners.insert(vip(0), node_name(1));
+    site.eips.clear();
+    assert_eq!(step(&site, &view, &mut memory, Timestamp::ZERO).announcements.gateways.paths, paths);
+}
+
+#[test]
+fn each_gateway_has_its_own_number_until_none_is_left() {
+    let mut site = site(2, 0);
+    let mut before = Vec::new();
+    for n in 10..50 {
+        let gateway = format!("172.16.0.{n}");
+        add_pool(&mut site, &format!("p{n}a"), &format!("172.17.0.{n}/32"), &[&gateway]);
+        add_pool(&mut site, &format!("p{n}b"), &format!("172.18.0.{n}/32"), &[&gateway]);
+        let paths = plan(&site, &view()).paths;
+        assert!(paths.starts_with(&before) && paths.iter().all(|path| path.vips.len() == 2), "{paths:?}");
+        before = paths;
+    }
+    before.sort_by_key(|path| path.number);
+    assert!(before.iter().map(|path| path.number).eq(1..=ReturnPath::MAX));
+}
+
+#[test]
+fn link_local_gateway_is_on_the_interface_of_the_vip_or_of_the_other_gateway() {
+    for (prefix, gateways, interface) in [
+        ("fd00:77::9/128", &["fe80::1"][..], Some(77)),
+        ("fd00:99::9/128", &["fe80::1", "172.16.0.1"], Some(77)),
+        ("fd00:99::9/128", &["fe80::1"], None),
+    ] {
+        let mut site = site(2, 0);
+        add_pool(&mut site, "six", prefix, gateways);
+        assert_eq!(plan(&site, &view()).paths.first().map(|path| path.interface), interface, "{prefix} {gateways:?}");
+    }
+}
+
+#[test]
+fn node_that_cannot_use_the_gateway_says_why_and_still_announces() {
+    let good = "10.255.255.254";
+    for (gateway, rp_filter, no_rules, has_cilium, wanted) in [
+        (good, 2, None, false, None),
+        ("192.0.2.1", 0, None, false, Some("NotOnLink")),
+        ("172.16.0.1", 0, None, false, Some("OtherInterface")),
+        (good, 1, None, false, Some("Filter")),
+        (good, 0, Some("off"), false, Some("NoRules")),
+        (good, 0, None, true, Some("OtherProxy")),
+    ] {
+        let mut view = view();
+        if has_cilium {
+            view.interfaces.by_name.insert("cilium_host".into(), interface("cilium_host", &[]));
+        }
+        let routes = [(ip("198.51.100.1"), ["vlan".into()].into())].into();
+        let kernel = KernelPaths { rp_filter: [("all".into(), rp_filter)].into(), routes };
+        let decided = step(&with_gateway(gateway), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
+        let problems = decided.gateways.problems(&view.interfaces, &kernel, no_rules);
+        assert_eq!(problems.values().next().map(|(_, problem)| variant(problem)), wanted);
+        assert!(decided.layer2.contains_key(&vip(0)));
+    }
+    let bystander = LocalView { owners: [(vip(0), node_name(1))].into(), ..view() };
+    assert_eq!(plan(&with_gateway("192.0.2.1"), &bystander), Gateways::default());
+}
