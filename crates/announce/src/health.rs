@@ -121,12 +121,14 @@ pub(crate) fn remember_services(vips: &[Vip<'_>], view: &LocalView, memory: &mut
 impl Vip<'_> {
     /// True if only nodes with an endpoint can serve the vip.
     pub(crate) fn is_local(&self) -> bool {
-        self.served.iter().all(|(service, _)| service.traffic_policy == TrafficPolicy::Local)
+        !self.is_served_without_endpoints
+            && self.served.iter().all(|(service, _)| service.traffic_policy == TrafficPolicy::Local)
     }
 
     fn has_endpoint_besides(&self, is_on: impl Fn(&NodeName) -> bool) -> bool {
         let mut all = self.served.iter().filter_map(|(_, endpoints)| *endpoints);
-        all.any(|endpoints| endpoints.any_usable_besides(IpFamily::of(self.address), &is_on))
+        self.is_served_without_endpoints
+            || all.any(|endpoints| endpoints.any_usable_besides(IpFamily::of(self.address), &is_on))
     }
 
     fn has_endpoint_on(&self, node: &NodeName) -> bool {

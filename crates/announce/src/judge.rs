@@ -278,6 +278,9 @@ fn with_endpoints<'a>(
     vip: &Vip<'_>,
     remarks: &mut BTreeSet<Remark>,
 ) -> Result<Cow<'a, NodeSet>, Cause> {
+    if vip.is_served_without_endpoints {
+        return Ok(Cow::Borrowed(&candidates.all));
+    }
     let family = IpFamily::of(vip.address);
     let mut union: Option<Cow<'_, NodeSet>> = None;
     for (service, endpoints) in &vip.served {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
-    ADDRESS_ASSIGNED, Announcement, ConflictDetection, Eip, Endpoints, NodeName, Pools, Port, Reason, Service,
-    Snapshot, is_subnet,
+    ADDRESS_ASSIGNED, Announcement, ConflictDetection, Eip, Endpoints, IpFamily, NodeName, Pools, Port, Reason,
+    Service, Snapshot, is_subnet,
 };
 
 use crate::{Cause, Memory};
@@ -28,6 +28,8 @@ pub(crate) struct Vip<'a> {
     /// The Eip of the address. After that Eip was deleted: its last settings, if they are known.
     pub(crate) eip: Option<Arc<Eip>>,
     pub(crate) is_eip_deleted: bool,
+    /// True if no endpoint is usable, and all Services have `ironlb.io/announce: Always`. Each node then serves the vip by itself.
+    pub(crate) is_served_without_endpoints: bool,
     /// True if no node has announced the vip yet, and the Eip forbids conflicts with other hosts.
     pub(crate) is_new: bool,
     /// The node that has this address itself.
@@ -65,6 +67,9 @@ pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> 
     let vip = |holders: &[(IpAddr, Served<'a>)]| {
         let address = holders.first()?.0;
         let holders: Vec<Served<'_>> = holders.iter().map(|(_, served)| *served).collect();
+        let is_served_without_endpoints = holders.iter().all(|(service, endpoints)| {
+            service.is_always_announced && !endpoints.is_some_and(|all| all.any_usable(IpFamily::of(address)))
+        });
         let (served, clashes) = if holders.len() > 1 { by_ports(holders) } else { (holders, Vec::new()) };
         let (service, _) = *served.first()?;
         let own = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
@@ -84,6 +89,7 @@ pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> 
             clashes,
             eip: known.or_else(|| of_deleted_eip(snapshot, service, address).map(Arc::new)),
             is_eip_deleted: own.is_none(),
+            is_served_without_endpoints,
             is_new: is_enforced && served.iter().all(|(service, _)| service.record.unannounced.contains(&address)),
             node: nodes.get(&address).copied(),
             served,

@@ -190,6 +190,8 @@ pub struct Service {
     pub traffic_policy: TrafficPolicy,
     /// `spec.healthCheckNodePort`. On this port kube-proxy reports whether the node has local endpoints.
     pub health_check_node_port: Option<u16>,
+    /// True if annotation `ironlb.io/announce` is `Always`.
+    pub is_always_announced: bool,
     /// The first valid entries of `loadBalancerSourceRanges`, without host bits. `None` if the Service allows all sources.
     pub source_ranges: Option<Box<[Prefix]>>,
     /// The ports.

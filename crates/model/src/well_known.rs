@@ -36,6 +36,8 @@ pub mod annotation {
     /// On an Eip: `true` makes it the default Eip, for Services that name none.
     pub const DEFAULT_EIP: &str = "eip.openelb.kubesphere.io/is-default-eip";
 
+    /// On a Service: `Always` announces its addresses also while it has no usable endpoint.
+    pub const ANNOUNCE: &str = "ironlb.io/announce";
     /// On a Service: the [`Record`](crate::Record) of its addresses, in JSON. ironlb writes it.
     pub const ALLOCATION: &str = "ironlb.io/allocation";
     /// On a Node: drains the node. Its speaker hands over its vips and takes no new ones.

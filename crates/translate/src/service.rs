@@ -86,6 +86,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
             _ => TrafficPolicy::Cluster,
         },
         health_check_node_port: spec.health_check_node_port.and_then(|p| u16::try_from(p).ok()).filter(|p| *p != 0),
+        is_always_announced: is_always_announced(meta, &mut problems),
         source_ranges: spec.load_balancer_source_ranges.as_deref().filter(|all| !all.is_empty()).map(source_ranges),
         ports: spec.ports.iter().flatten().filter_map(port).collect(),
         selector: metadata::pairs(spec.selector.as_ref()),
@@ -104,6 +105,17 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
     };
     requests::read(meta, spec, &mut read, &mut problems);
     (read, problems.issues)
+}
+
+fn is_always_announced(meta: &ObjectMeta, problems: &mut Problems) -> bool {
+    let value = metadata::annotation(meta, annotation::ANNOUNCE).unwrap_or_default().trim();
+    // No schema checks an annotation, so the case does not matter.
+    let is_always = value.eq_ignore_ascii_case("Always");
+    if !is_always && !value.is_empty() {
+        let message = format!("{} is ignored: write Always, or remove the annotation", quoted(value));
+        problems.invalid(&metadata::annotation_path(annotation::ANNOUNCE), message);
+    }
+    is_always
 }
 
 /// The last other controller that wrote the status. A controller that owns the addresses comes first.

@@ -72,6 +72,7 @@ pub fn service(id: &str) -> Service {
         family_policy: FamilyPolicy::SingleStack,
         traffic_policy: TrafficPolicy::Cluster,
         health_check_node_port: None,
+        is_always_announced: false,
         source_ranges: None,
         ports: [tcp(80)].into(),
         selector: Labels::default(),

@@ -689,3 +689,26 @@ fn preference_orders_healthy_nodes_and_replaces_no_owner() {
     edit_node(&mut site, 2, |node| node.cordoned = true);
     ranks_are(&site, [0, 1, 2]);
 }
+
+#[test]
+fn announce_always_counts_only_without_endpoints_and_if_all_services_agree() {
+    // Whether each of two Services with one vip has the annotation, the nodes with pods, and the nodes that may announce.
+    for (annotated, pods, nodes) in [
+        ([true, true], &[][..], &[0, 1, 2][..]),
+        ([true, false], &[], &[]),
+        ([false, true], &[], &[]),
+        ([true, true], &[1], &[1]),
+    ] {
+        let mut site = site(3, 1);
+        put_service(&mut site, service("s1", &[vip(0)]));
+        for (name, is_annotated) in ["s0", "s1"].into_iter().zip(annotated) {
+            edit_service(&mut site, name, |service| {
+                (service.is_always_announced, service.traffic_policy) = (is_annotated, TrafficPolicy::Local);
+                service.ports.clear();
+            });
+            put_endpoints(&mut site, name, pods);
+        }
+        let candidates: Vec<u32> = (0..3).filter(|n| !decide_at(*n, 3, &site).candidacies.is_empty()).collect();
+        assert_eq!(candidates, nodes, "{annotated:?} {pods:?}");
+    }
+}

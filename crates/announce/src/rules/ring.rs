@@ -190,7 +190,7 @@ impl<'a> Rings<'a> {
                 .zip(node)
                 .is_none_or(|(eip, node)| selects(eip, node) && (eip.in_layer2() || has_peer(self.inputs, node)))
         };
-        vip.served.iter().any(has_pod) && is_selected()
+        (vip.is_served_without_endpoints || vip.served.iter().any(has_pod)) && is_selected()
     }
 }
 

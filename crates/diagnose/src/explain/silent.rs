@@ -69,7 +69,7 @@ pub(crate) fn nodes(
 fn without_endpoint(snapshot: &Snapshot, node: &Node, service: &Service, family: IpFamily) -> Option<Obstacle> {
     let endpoints = snapshot.endpoints.get(&service.id)?;
     if !endpoints.any_usable(family) {
-        return Some(Obstacle::NoEndpoints);
+        return (!service.is_always_announced).then_some(Obstacle::NoEndpoints);
     }
     (service.traffic_policy == TrafficPolicy::Local && !endpoints.usable_on(&node.name, family))
         .then_some(Obstacle::NoLocalEndpoint)

@@ -238,7 +238,7 @@ reasons! {
         NotYetAnnounced: Error, "No node has reported yet that it announces the address.", "Wait a few seconds. If it stays, run `ironlb explain service NAMESPACE/NAME`.";
         NotAnnounced: Error, "No node announces the address, and the reports do not have the cause.", "Run `ironlb explain service NAMESPACE/NAME`.";
         NoEndpoints: Error, "No pod of the Service can take a connection.",
-            "Check that the selector matches pods, that they are ready, and that they have an address of this IP family.";
+            "Check that the selector matches pods, that they are ready, and that they have an address of this IP family. If the nodes serve the address without pods, annotate all its Services with `ironlb.io/announce: Always`.";
         NoLocalEndpoint: Error, "`externalTrafficPolicy` is `Local`, and no node that could announce the address has a ready pod.",
             "Run a pod on such a node, or set the policy to `Cluster`. `ironlb explain` lists the nodes.", "concepts.md#traffic-policy";
         NoArpReply: Error, "A node answers for the address, but other nodes get no ARP or NDP reply.",

@@ -64,6 +64,7 @@ fn the_service_of_the_quick_start_is_read() {
             family_policy: FamilyPolicy::SingleStack,
             traffic_policy: TrafficPolicy::Local,
             health_check_node_port: Some(30123),
+            is_always_announced: false,
             source_ranges: None,
             ports: [Port { transport: Transport::Tcp, number: 80 }, Port { transport: Transport::Udp, number: 53 }]
                 .into(),

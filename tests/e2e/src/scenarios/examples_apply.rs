@@ -27,6 +27,8 @@ pub const SCENARIO: Scenario = Scenario {
 enum Serves {
     /// None on this site. The address is for routers.
     Elsewhere,
+    /// None, but a node announces the address.
+    NoPods,
     /// All pods.
     AllPods,
     /// Only the pods on the node that owns the vip.
@@ -36,7 +38,8 @@ enum Serves {
 }
 
 /// The Services of the examples, with their expected addresses.
-const SERVICES: [(&str, [u8; 4], Serves); 11] = [
+const SERVICES: [(&str, [u8; 4], Serves); 12] = [
+    ("node-proxy", [192, 168, 0, 56], Serves::NoPods),
     ("web", [192, 168, 0, 91], Serves::AllPods),
     ("web-fixed", [192, 168, 0, 100], Serves::AllPods),
     ("web-openelb", [192, 168, 0, 108], Serves::AllPods),
@@ -79,7 +82,7 @@ async fn has_address(ns: &TestNamespace<'_>, service: &str, vip: Ipv4Addr, serve
     .await?;
     ensure!(given == [vip.to_string()], "{service} got {given:?} instead of {vip}");
     // Two checks of one address at the same time would count each other's replies.
-    if matches!(serves, Serves::AllPods | Serves::OwnPods) {
+    if matches!(serves, Serves::NoPods | Serves::AllPods | Serves::OwnPods) {
         owner::of(ns.cluster(), vip).await?;
     }
     Ok(())
@@ -87,7 +90,7 @@ async fn has_address(ns: &TestNamespace<'_>, service: &str, vip: Ipv4Addr, serve
 
 async fn answers(ns: &TestNamespace<'_>, vip: Ipv4Addr, serves: Serves) -> Result<()> {
     match serves {
-        Serves::Elsewhere => Ok(()),
+        Serves::Elsewhere | Serves::NoPods => Ok(()),
         Serves::AllPods => web::answers_come_from_all(ns, vip, 2).await.map(drop),
         Serves::OwnPods => {
             let node = owner::of(ns.cluster(), vip).await?.name().to_owned();
