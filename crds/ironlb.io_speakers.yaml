@@ -249,7 +249,7 @@ spec:
                     type: array
                 type: object
               conditions:
-                description: Conditions.
+                description: "`Ready`, and a condition for each problem of the node."
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -496,6 +496,23 @@ spec:
               ready:
                 description: "True while this report counts: the speaker has started, and its report has not expired."
                 type: boolean
+              unusableGateways:
+                description: The Eips whose `spec.gateways` the node cannot use.
+                items:
+                  description: An Eip whose replies do not return through its gateway.
+                  properties:
+                    eip:
+                      description: The name of the Eip.
+                      type: string
+                    message:
+                      description: The cause and the fix.
+                      type: string
+                  required:
+                  - eip
+                  - message
+                  type: object
+                maxItems: 32
+                type: array
               version:
                 description: The speaker's version of ironlb.
                 type: string

@@ -21,7 +21,7 @@ spec:
     - jsonPath: .spec['conf','config'].peerAs
       name: as
       type: integer
-    - jsonPath: .status.conditions[?(@.type=='Accepted')].status
+    - jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: ready
       type: string
     - jsonPath: .status.conditions[?(@.type=='Established')].status
@@ -43,12 +43,12 @@ spec:
                 description: ADD-PATH as v1alpha1 spells it; in v1alpha2 it stands under `afiSafis`.
                 properties:
                   sendMax:
-                    description: "The number of paths for one prefix in v1alpha1. Default: 10."
+                    description: "The number of paths for one prefix in v1alpha1. Default: 1."
                     format: int64
                     type: integer
                 type: object
               afiSafis:
-                description: "The address families. Default: the family of the router's address, and ADD-PATH with 10 paths."
+                description: "The address families. Default: the family of the router's address."
                 items:
                   description: One address family of a session.
                   properties:
@@ -62,7 +62,7 @@ spec:
                               description: "Accepted and without effect: no routes of the peer's are used."
                               type: boolean
                             sendMax:
-                              description: "How many paths to send for one prefix. Default: 1."
+                              description: "How many paths to send for one prefix. Above 1, a node also advertises nodes outside `nodeSelector` as next hops. Default: 1."
                               format: int64
                               type: integer
                           type: object
@@ -103,6 +103,8 @@ spec:
                   detectMultiplier:
                     description: "The number of missing packets that ends the session (`DetectMult`). Default: 3."
                     format: int64
+                    maximum: 255.0
+                    minimum: 1.0
                     type: integer
                   enabled:
                     description: "True: use BFD."
@@ -110,20 +112,26 @@ spec:
                   minimumTtl:
                     description: "The smallest TTL a packet of a multihop session may arrive with. Default: 254."
                     format: int64
+                    maximum: 255.0
+                    minimum: 1.0
                     type: integer
                   multihop:
                     description: The peer is not directly connected (RFC 5883).
                     type: boolean
-                  receiveInterval:
-                    description: "The shortest interval between packets of the router, in milliseconds (`RequiredMinRxInterval`). Default: 300."
+                  receiveIntervalMilliseconds:
+                    description: "The shortest interval between packets of the router (`RequiredMinRxInterval`). Default: 300."
                     format: int64
+                    maximum: 60000.0
+                    minimum: 1.0
                     type: integer
                   strict:
                     description: "True: no BGP session before BFD is up."
                     type: boolean
-                  transmitInterval:
-                    description: "The shortest interval between packets of the node, in milliseconds (`DesiredMinTxInterval`). Default: 300."
+                  transmitIntervalMilliseconds:
+                    description: "The shortest interval between packets of the node (`DesiredMinTxInterval`). Default: 300."
                     format: int64
+                    maximum: 60000.0
+                    minimum: 1.0
                     type: integer
                 type: object
               conf:
@@ -262,11 +270,8 @@ spec:
                     format: int64
                     type: integer
                 type: object
-              nextHopSelf:
-                description: "True: the node advertises only itself as next hop, and no paths to other nodes."
-                type: boolean
               nodeSelector:
-                description: "The nodes that have this session. Default: all."
+                description: "The nodes that have this session. Only they get traffic from the router, unless `sendMax` is above 1. Default: all."
                 properties:
                   matchExpressions:
                     description: >-
@@ -316,13 +321,19 @@ spec:
                 properties:
                   key:
                     description: "The key. Default: `password`."
+                    pattern: ^[-._a-zA-Z0-9]{1,253}$
                     type: string
                   name:
                     description: The Secret's name.
+                    pattern: ^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$
                     type: string
+                required:
+                - name
                 type: object
               sourceAddress:
                 description: "The node's address for the connection. Default: the kernel chooses."
+                pattern: >-
+                  ^(((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))$
                 type: string
               timers:
                 description: The timers of the session.
@@ -366,11 +377,17 @@ spec:
                     type: integer
                 type: object
               ttlSecurity:
-                description: >-
-                  Refuse packets that came over more hops than this (GTSM, RFC 5082); 1 is a
-                  directly connected peer.
-                format: int64
-                type: integer
+                description: "TTL security (GTSM, RFC 5082): refuse packets from hosts that are further away than the router."
+                properties:
+                  hops:
+                    description: The distance to the router. 1 is a directly connected router.
+                    format: int64
+                    maximum: 254.0
+                    minimum: 1.0
+                    type: integer
+                required:
+                - hops
+                type: object
               usingPortForward:
                 description: Accepted and without effect, as in OpenELB since 0.4 (a field of v1alpha1).
                 type: boolean
@@ -613,7 +630,7 @@ spec:
     - jsonPath: .spec['conf','config'].peerAs
       name: as
       type: integer
-    - jsonPath: .status.conditions[?(@.type=='Accepted')].status
+    - jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: ready
       type: string
     - jsonPath: .status.conditions[?(@.type=='Established')].status
@@ -635,12 +652,12 @@ spec:
                 description: ADD-PATH as v1alpha1 spells it; in v1alpha2 it stands under `afiSafis`.
                 properties:
                   sendMax:
-                    description: "The number of paths for one prefix in v1alpha1. Default: 10."
+                    description: "The number of paths for one prefix in v1alpha1. Default: 1."
                     format: int64
                     type: integer
                 type: object
               afiSafis:
-                description: "The address families. Default: the family of the router's address, and ADD-PATH with 10 paths."
+                description: "The address families. Default: the family of the router's address."
                 items:
                   description: One address family of a session.
                   properties:
@@ -654,7 +671,7 @@ spec:
                               description: "Accepted and without effect: no routes of the peer's are used."
                               type: boolean
                             sendMax:
-                              description: "How many paths to send for one prefix. Default: 1."
+                              description: "How many paths to send for one prefix. Above 1, a node also advertises nodes outside `nodeSelector` as next hops. Default: 1."
                               format: int64
                               type: integer
                           type: object
@@ -695,6 +712,8 @@ spec:
                   detectMultiplier:
                     description: "The number of missing packets that ends the session (`DetectMult`). Default: 3."
                     format: int64
+                    maximum: 255.0
+                    minimum: 1.0
                     type: integer
                   enabled:
                     description: "True: use BFD."
@@ -702,20 +721,26 @@ spec:
                   minimumTtl:
                     description: "The smallest TTL a packet of a multihop session may arrive with. Default: 254."
                     format: int64
+                    maximum: 255.0
+                    minimum: 1.0
                     type: integer
                   multihop:
                     description: The peer is not directly connected (RFC 5883).
                     type: boolean
-                  receiveInterval:
-                    description: "The shortest interval between packets of the router, in milliseconds (`RequiredMinRxInterval`). Default: 300."
+                  receiveIntervalMilliseconds:
+                    description: "The shortest interval between packets of the router (`RequiredMinRxInterval`). Default: 300."
                     format: int64
+                    maximum: 60000.0
+                    minimum: 1.0
                     type: integer
                   strict:
                     description: "True: no BGP session before BFD is up."
                     type: boolean
-                  transmitInterval:
-                    description: "The shortest interval between packets of the node, in milliseconds (`DesiredMinTxInterval`). Default: 300."
+                  transmitIntervalMilliseconds:
+                    description: "The shortest interval between packets of the node (`DesiredMinTxInterval`). Default: 300."
                     format: int64
+                    maximum: 60000.0
+                    minimum: 1.0
                     type: integer
                 type: object
               conf:
@@ -854,11 +879,8 @@ spec:
                     format: int64
                     type: integer
                 type: object
-              nextHopSelf:
-                description: "True: the node advertises only itself as next hop, and no paths to other nodes."
-                type: boolean
               nodeSelector:
-                description: "The nodes that have this session. Default: all."
+                description: "The nodes that have this session. Only they get traffic from the router, unless `sendMax` is above 1. Default: all."
                 properties:
                   matchExpressions:
                     description: >-
@@ -908,13 +930,19 @@ spec:
                 properties:
                   key:
                     description: "The key. Default: `password`."
+                    pattern: ^[-._a-zA-Z0-9]{1,253}$
                     type: string
                   name:
                     description: The Secret's name.
+                    pattern: ^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$
                     type: string
+                required:
+                - name
                 type: object
               sourceAddress:
                 description: "The node's address for the connection. Default: the kernel chooses."
+                pattern: >-
+                  ^(((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))$
                 type: string
               timers:
                 description: The timers of the session.
@@ -958,11 +986,17 @@ spec:
                     type: integer
                 type: object
               ttlSecurity:
-                description: >-
-                  Refuse packets that came over more hops than this (GTSM, RFC 5082); 1 is a
-                  directly connected peer.
-                format: int64
-                type: integer
+                description: "TTL security (GTSM, RFC 5082): refuse packets from hosts that are further away than the router."
+                properties:
+                  hops:
+                    description: The distance to the router. 1 is a directly connected router.
+                    format: int64
+                    maximum: 254.0
+                    minimum: 1.0
+                    type: integer
+                required:
+                - hops
+                type: object
               usingPortForward:
                 description: Accepted and without effect, as in OpenELB since 0.4 (a field of v1alpha1).
                 type: boolean

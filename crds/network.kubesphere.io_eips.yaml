@@ -62,9 +62,6 @@ spec:
                   True: a Service can get an address that is on a node, if `address` lists it singly and not only in a range. ironlb does not announce
                   such an address, so there is no failover. The Service can take a port of the node, such as SSH. Default: false.
                 type: boolean
-              alsoBgp:
-                description: "True: with protocol `layer2` or `vip`, the nodes also advertise the addresses by BGP. Default: false."
-                type: boolean
               autoAssign:
                 description: "False: only for Services that name this Eip, request one of its addresses, or have a reservation. Default: true."
                 type: boolean
@@ -72,42 +69,65 @@ spec:
                 description: "True: no Service gets an IPv4 address that ends in .0 or .255."
                 type: boolean
               bgp:
-                description: Settings for `bgp` and `alsoBgp`.
+                description: Settings for BGP.
                 properties:
                   aggregationLength:
                     description: "Prefix length of the IPv4 routes. Default: 32."
                     format: int64
+                    maximum: 32.0
+                    minimum: 1.0
                     type: integer
                   aggregationLengthV6:
                     description: "Prefix length of the IPv6 routes. Default: 128."
                     format: int64
+                    maximum: 128.0
+                    minimum: 1.0
                     type: integer
                   asPathPrepend:
                     description: How many more times the cluster's AS number is put before the path.
                     format: int64
+                    maximum: 32.0
+                    minimum: 0.0
                     type: integer
                   communities:
                     description: Communities, `65000:1` or a well-known name such as `no-export`.
                     items:
+                      pattern: >-
+                        ^(no-export|no-advertise|no-export-subconfed|no-peer|graceful-shutdown|blackhole|accept-own|llgr-stale|no-llgr|((6553[0-5]|655[0-2]\d|65[0-4]\d\d|6[0-4]\d{3}|[1-5]?\d{1,4}):?\b){2})$
                       type: string
+                    maxItems: 128
                     type: array
+                  enabled:
+                    description: |-
+                      True: the nodes advertise the addresses by BGP, also with protocol `layer2` or `vip`. False with protocol `bgp`: ironlb only allocates,
+                      and other software announces. Default: true only with protocol `bgp`.
+                    type: boolean
                   largeCommunities:
                     description: Large communities, `64496:1:2`.
                     items:
+                      pattern: >-
+                        ^((429496729[0-5]|42949672[0-8]\d|4294967[01]\d\d|429496[0-6]\d{3}|42949[0-5]\d{4}|4294[0-8]\d{5}|429[0-3]\d{6}|42[0-8]\d{7}|4[01]\d{8}|[1-3]?\d{1,9}):?\b){3}$
                       type: string
+                    maxItems: 128
                     type: array
                   localPref:
                     description: "`LOCAL_PREF` towards internal peers."
                     format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
                     type: integer
                   med:
                     description: "`MULTI_EXIT_DISC`."
                     format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
                     type: integer
                   peers:
                     description: "The names of the BgpPeers that get the routes. Default: all."
                     items:
+                      pattern: ^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$
                       type: string
+                    maxItems: 10000
                     type: array
                   weighted:
                     description: |-
@@ -124,7 +144,31 @@ spec:
               exclude:
                 description: Addresses that no Service gets, in the format of `address`.
                 items:
+                  maxLength: 4096
+                  pattern: >-
+                    ^ *((((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}(/(3[0-2]|[12]?\d)| *-
+                    *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?) *(, *\b|$))+$
                   type: string
+                maxItems: 10000
+                type: array
+              gateways:
+                anyOf:
+                - maxItems: 1
+                - allOf:
+                  - not:
+                      items:
+                        pattern: "[.]"
+                  - not:
+                      items:
+                        pattern: ":"
+                description: |-
+                  The router through which replies return, at most one for each IP family. It applies to connections that arrive on the node's interface
+                  to this router, except from the subnet of the Service's address. Default: replies follow the routes of the node.
+                items:
+                  pattern: >-
+                    ^(((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))$
+                  type: string
+                maxItems: 2
                 type: array
               interface:
                 description: |-
@@ -138,14 +182,90 @@ spec:
                   conflictDetection:
                     description: |-
                       What happens if another host uses an address. `Enforce` (default): no further Service gets the address. `Warn`: ironlb only reports
-                      the conflict. `Off`: ironlb does not report it.
+                      the conflict. `Disabled`: ironlb does not report it.
+                    enum:
+                    - Enforce
+                    - Warn
+                    - Disabled
                     type: string
                   interfaces:
                     description: >-
                       Names or alternative names of network interfaces, for nodes with different
                       names. With this list, `interface` has no effect.
                     items:
+                      pattern: ^[^:/\s]{1,127}$
                       type: string
+                    maxItems: 256
+                    type: array
+                  preferredNodeSelectors:
+                    description: |-
+                      The preferred owners of the addresses, best first. A healthy node comes before any preference. An address returns to a preferred node
+                      only with `ironlb rebalance`. Default: all nodes are equal.
+                    items:
+                      description: >-
+                        A label selector is a label query over a set of resources. The result of
+                        matchLabels and matchExpressions are ANDed. An empty label selector matches all
+                        objects. A null label selector matches no objects.
+                      properties:
+                        matchExpressions:
+                          description: >-
+                            matchExpressions is a list of label selector requirements. The requirements are
+                            ANDed.
+                          items:
+                            anyOf:
+                            - properties:
+                                values:
+                                  minItems: 1
+                              required:
+                              - values
+                            - properties:
+                                operator:
+                                  enum:
+                                  - Exists
+                                  - DoesNotExist
+                              required:
+                              - operator
+                            description: >-
+                              A label selector requirement is a selector that contains values, a key, and an
+                              operator that relates the key and values.
+                            properties:
+                              key:
+                                description: key is the label key that the selector applies to.
+                                type: string
+                              operator:
+                                description: >-
+                                  operator represents a key's relationship to a set of values. Valid operators
+                                  are In, NotIn, Exists and DoesNotExist.
+                                enum:
+                                - In
+                                - NotIn
+                                - Exists
+                                - DoesNotExist
+                                type: string
+                              values:
+                                description: >-
+                                  values is an array of string values. If the operator is In or NotIn, the values
+                                  array must be non-empty. If the operator is Exists or DoesNotExist, the values
+                                  array must be empty. This array is replaced during a strategic merge patch.
+                                items:
+                                  type: string
+                                type: array
+                            required:
+                            - key
+                            - operator
+                            type: object
+                          type: array
+                        matchLabels:
+                          additionalProperties:
+                            type: string
+                          description: >-
+                            matchLabels is a map of {key,value} pairs. A single {key,value} in the
+                            matchLabels map is equivalent to an element of matchExpressions, whose key field is
+                            "key", the operator is "In", and the values array contains only "value". The
+                            requirements are ANDed.
+                          type: object
+                      type: object
+                    maxItems: 64
                     type: array
                 type: object
               namespaceSelector:
@@ -166,6 +286,19 @@ spec:
                       matchExpressions is a list of label selector requirements. The requirements are
                       ANDed.
                     items:
+                      anyOf:
+                      - properties:
+                          values:
+                            minItems: 1
+                        required:
+                        - values
+                      - properties:
+                          operator:
+                            enum:
+                            - Exists
+                            - DoesNotExist
+                        required:
+                        - operator
                       description: >-
                         A label selector requirement is a selector that contains values, a key, and an
                         operator that relates the key and values.
@@ -177,6 +310,11 @@ spec:
                           description: >-
                             operator represents a key's relationship to a set of values. Valid operators
                             are In, NotIn, Exists and DoesNotExist.
+                          enum:
+                          - In
+                          - NotIn
+                          - Exists
+                          - DoesNotExist
                           type: string
                         values:
                           description: >-
@@ -207,6 +345,7 @@ spec:
                 format: int64
                 type: integer
               protocol:
+                default: bgp
                 description: >-
                   How the addresses of an Eip are announced. The default is `bgp`. ironlb serves
                   `vip` as `layer2`.
@@ -221,23 +360,37 @@ spec:
                   addressesPerNamespace:
                     description: "The limit for each namespace. An address that Services of one namespace share counts once. Default: no limit."
                     format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
                     type: integer
                 type: object
               reservations:
                 description: Addresses for certain Services, also while these Services do not exist.
                 items:
                   description: An address, or several, kept for a Service by name, or for Services by label.
+                  oneOf:
+                  - required:
+                    - namespace
+                    - name
+                  - required:
+                    - serviceSelector
                   properties:
                     address:
                       description: The reserved addresses, in the format of the Eip's `address`.
+                      maxLength: 4096
+                      pattern: >-
+                        ^ *((((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}(/(3[0-2]|[12]?\d)| *-
+                        *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?) *(, *\b|$))+$
                       type: string
                     name:
                       description: The name of the Service.
+                      pattern: ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$
                       type: string
                     namespace:
                       description: >-
                         The namespace of the Service. With `serviceSelector`, the default is any
                         namespace.
+                      pattern: ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$
                       type: string
                     serviceSelector:
                       description: The labels of the Services, instead of a name.
@@ -247,6 +400,19 @@ spec:
                             matchExpressions is a list of label selector requirements. The requirements are
                             ANDed.
                           items:
+                            anyOf:
+                            - properties:
+                                values:
+                                  minItems: 1
+                              required:
+                              - values
+                            - properties:
+                                operator:
+                                  enum:
+                                  - Exists
+                                  - DoesNotExist
+                              required:
+                              - operator
                             description: >-
                               A label selector requirement is a selector that contains values, a key, and an
                               operator that relates the key and values.
@@ -258,6 +424,11 @@ spec:
                                 description: >-
                                   operator represents a key's relationship to a set of values. Valid operators
                                   are In, NotIn, Exists and DoesNotExist.
+                                enum:
+                                - In
+                                - NotIn
+                                - Exists
+                                - DoesNotExist
                                 type: string
                               values:
                                 description: >-
@@ -283,7 +454,10 @@ spec:
                           type: object
                       type: object
                       x-kubernetes-map-type: atomic
+                  required:
+                  - address
                   type: object
+                maxItems: 10000
                 type: array
               serviceSelector:
                 description: Services with these labels get an address of this Eip if they name no Eip.
@@ -293,6 +467,19 @@ spec:
                       matchExpressions is a list of label selector requirements. The requirements are
                       ANDed.
                     items:
+                      anyOf:
+                      - properties:
+                          values:
+                            minItems: 1
+                        required:
+                        - values
+                      - properties:
+                          operator:
+                            enum:
+                            - Exists
+                            - DoesNotExist
+                        required:
+                        - operator
                       description: >-
                         A label selector requirement is a selector that contains values, a key, and an
                         operator that relates the key and values.
@@ -304,6 +491,11 @@ spec:
                           description: >-
                             operator represents a key's relationship to a set of values. Valid operators
                             are In, NotIn, Exists and DoesNotExist.
+                          enum:
+                          - In
+                          - NotIn
+                          - Exists
+                          - DoesNotExist
                           type: string
                         values:
                           description: >-
@@ -332,7 +524,11 @@ spec:
               sharing:
                 description: |-
                   Which Services may share an address: those of one namespace (`Namespace`, also when absent), of all namespaces (`Cluster`), or none
-                  (`Never`). In every case each of them requests the address, and no two use the same port.
+                  (`Never`). They request the address or have the same sharing key, and no two use the same port.
+                enum:
+                - Namespace
+                - Cluster
+                - Never
                 type: string
               usingKnownIPs:
                 description: Accepted and without effect, as in OpenELB.
@@ -478,9 +674,6 @@ spec:
                   True: a Service can get an address that is on a node, if `address` lists it singly and not only in a range. ironlb does not announce
                   such an address, so there is no failover. The Service can take a port of the node, such as SSH. Default: false.
                 type: boolean
-              alsoBgp:
-                description: "True: with protocol `layer2` or `vip`, the nodes also advertise the addresses by BGP. Default: false."
-                type: boolean
               autoAssign:
                 description: "False: only for Services that name this Eip, request one of its addresses, or have a reservation. Default: true."
                 type: boolean
@@ -488,42 +681,65 @@ spec:
                 description: "True: no Service gets an IPv4 address that ends in .0 or .255."
                 type: boolean
               bgp:
-                description: Settings for `bgp` and `alsoBgp`.
+                description: Settings for BGP.
                 properties:
                   aggregationLength:
                     description: "Prefix length of the IPv4 routes. Default: 32."
                     format: int64
+                    maximum: 32.0
+                    minimum: 1.0
                     type: integer
                   aggregationLengthV6:
                     description: "Prefix length of the IPv6 routes. Default: 128."
                     format: int64
+                    maximum: 128.0
+                    minimum: 1.0
                     type: integer
                   asPathPrepend:
                     description: How many more times the cluster's AS number is put before the path.
                     format: int64
+                    maximum: 32.0
+                    minimum: 0.0
                     type: integer
                   communities:
                     description: Communities, `65000:1` or a well-known name such as `no-export`.
                     items:
+                      pattern: >-
+                        ^(no-export|no-advertise|no-export-subconfed|no-peer|graceful-shutdown|blackhole|accept-own|llgr-stale|no-llgr|((6553[0-5]|655[0-2]\d|65[0-4]\d\d|6[0-4]\d{3}|[1-5]?\d{1,4}):?\b){2})$
                       type: string
+                    maxItems: 128
                     type: array
+                  enabled:
+                    description: |-
+                      True: the nodes advertise the addresses by BGP, also with protocol `layer2` or `vip`. False with protocol `bgp`: ironlb only allocates,
+                      and other software announces. Default: true only with protocol `bgp`.
+                    type: boolean
                   largeCommunities:
                     description: Large communities, `64496:1:2`.
                     items:
+                      pattern: >-
+                        ^((429496729[0-5]|42949672[0-8]\d|4294967[01]\d\d|429496[0-6]\d{3}|42949[0-5]\d{4}|4294[0-8]\d{5}|429[0-3]\d{6}|42[0-8]\d{7}|4[01]\d{8}|[1-3]?\d{1,9}):?\b){3}$
                       type: string
+                    maxItems: 128
                     type: array
                   localPref:
                     description: "`LOCAL_PREF` towards internal peers."
                     format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
                     type: integer
                   med:
                     description: "`MULTI_EXIT_DISC`."
                     format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
                     type: integer
                   peers:
                     description: "The names of the BgpPeers that get the routes. Default: all."
                     items:
+                      pattern: ^[a-z0-9]([-.a-z0-9]{0,251}[a-z0-9])?$
                       type: string
+                    maxItems: 10000
                     type: array
                   weighted:
                     description: |-
@@ -540,7 +756,31 @@ spec:
               exclude:
                 description: Addresses that no Service gets, in the format of `address`.
                 items:
+                  maxLength: 4096
+                  pattern: >-
+                    ^ *((((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}(/(3[0-2]|[12]?\d)| *-
+                    *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?) *(, *\b|$))+$
                   type: string
+                maxItems: 10000
+                type: array
+              gateways:
+                anyOf:
+                - maxItems: 1
+                - allOf:
+                  - not:
+                      items:
+                        pattern: "[.]"
+                  - not:
+                      items:
+                        pattern: ":"
+                description: |-
+                  The router through which replies return, at most one for each IP family. It applies to connections that arrive on the node's interface
+                  to this router, except from the subnet of the Service's address. Default: replies follow the routes of the node.
+                items:
+                  pattern: >-
+                    ^(((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))$
+                  type: string
+                maxItems: 2
                 type: array
               interface:
                 description: |-
@@ -554,14 +794,90 @@ spec:
                   conflictDetection:
                     description: |-
                       What happens if another host uses an address. `Enforce` (default): no further Service gets the address. `Warn`: ironlb only reports
-                      the conflict. `Off`: ironlb does not report it.
+                      the conflict. `Disabled`: ironlb does not report it.
+                    enum:
+                    - Enforce
+                    - Warn
+                    - Disabled
                     type: string
                   interfaces:
                     description: >-
                       Names or alternative names of network interfaces, for nodes with different
                       names. With this list, `interface` has no effect.
                     items:
+                      pattern: ^[^:/\s]{1,127}$
                       type: string
+                    maxItems: 256
+                    type: array
+                  preferredNodeSelectors:
+                    description: |-
+                      The preferred owners of the addresses, best first. A healthy node comes before any preference. An address returns to a preferred node
+                      only with `ironlb rebalance`. Default: all nodes are equal.
+                    items:
+                      description: >-
+                        A label selector is a label query over a set of resources. The result of
+                        matchLabels and matchExpressions are ANDed. An empty label selector matches all
+                        objects. A null label selector matches no objects.
+                      properties:
+                        matchExpressions:
+                          description: >-
+                            matchExpressions is a list of label selector requirements. The requirements are
+                            ANDed.
+                          items:
+                            anyOf:
+                            - properties:
+                                values:
+                                  minItems: 1
+                              required:
+                              - values
+                            - properties:
+                                operator:
+                                  enum:
+                                  - Exists
+                                  - DoesNotExist
+                              required:
+                              - operator
+                            description: >-
+                              A label selector requirement is a selector that contains values, a key, and an
+                              operator that relates the key and values.
+                            properties:
+                              key:
+                                description: key is the label key that the selector applies to.
+                                type: string
+                              operator:
+                                description: >-
+                                  operator represents a key's relationship to a set of values. Valid operators
+                                  are In, NotIn, Exists and DoesNotExist.
+                                enum:
+                                - In
+                                - NotIn
+                                - Exists
+                                - DoesNotExist
+                                type: string
+                              values:
+                                description: >-
+                                  values is an array of string values. If the operator is In or NotIn, the values
+                                  array must be non-empty. If the operator is Exists or DoesNotExist, the values
+                                  array must be empty. This array is replaced during a strategic merge patch.
+                                items:
+                                  type: string
+                                type: array
+                            required:
+                            - key
+                            - operator
+                            type: object
+                          type: array
+                        matchLabels:
+                          additionalProperties:
+                            type: string
+                          description: >-
+                            matchLabels is a map of {key,value} pairs. A single {key,value} in the
+                            matchLabels map is equivalent to an element of matchExpressions, whose key field is
+                            "key", the operator is "In", and the values array contains only "value". The
+                            requirements are ANDed.
+                          type: object
+                      type: object
+                    maxItems: 64
                     type: array
                 type: object
               namespaceSelector:
@@ -582,6 +898,19 @@ spec:
                       matchExpressions is a list of label selector requirements. The requirements are
                       ANDed.
                     items:
+                      anyOf:
+                      - properties:
+                          values:
+                            minItems: 1
+                        required:
+                        - values
+                      - properties:
+                          operator:
+                            enum:
+                            - Exists
+                            - DoesNotExist
+                        required:
+                        - operator
                       description: >-
                         A label selector requirement is a selector that contains values, a key, and an
                         operator that relates the key and values.
@@ -593,6 +922,11 @@ spec:
                           description: >-
                             operator represents a key's relationship to a set of values. Valid operators
                             are In, NotIn, Exists and DoesNotExist.
+                          enum:
+                          - In
+                          - NotIn
+                          - Exists
+                          - DoesNotExist
                           type: string
                         values:
                           description: >-
@@ -623,6 +957,7 @@ spec:
                 format: int64
                 type: integer
               protocol:
+                default: bgp
                 description: >-
                   How the addresses of an Eip are announced. The default is `bgp`. ironlb serves
                   `vip` as `layer2`.
@@ -637,23 +972,37 @@ spec:
                   addressesPerNamespace:
                     description: "The limit for each namespace. An address that Services of one namespace share counts once. Default: no limit."
                     format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
                     type: integer
                 type: object
               reservations:
                 description: Addresses for certain Services, also while these Services do not exist.
                 items:
                   description: An address, or several, kept for a Service by name, or for Services by label.
+                  oneOf:
+                  - required:
+                    - namespace
+                    - name
+                  - required:
+                    - serviceSelector
                   properties:
                     address:
                       description: The reserved addresses, in the format of the Eip's `address`.
+                      maxLength: 4096
+                      pattern: >-
+                        ^ *((((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}(/(3[0-2]|[12]?\d)| *-
+                        *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?) *(, *\b|$))+$
                       type: string
                     name:
                       description: The name of the Service.
+                      pattern: ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$
                       type: string
                     namespace:
                       description: >-
                         The namespace of the Service. With `serviceSelector`, the default is any
                         namespace.
+                      pattern: ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$
                       type: string
                     serviceSelector:
                       description: The labels of the Services, instead of a name.
@@ -663,6 +1012,19 @@ spec:
                             matchExpressions is a list of label selector requirements. The requirements are
                             ANDed.
                           items:
+                            anyOf:
+                            - properties:
+                                values:
+                                  minItems: 1
+                              required:
+                              - values
+                            - properties:
+                                operator:
+                                  enum:
+                                  - Exists
+                                  - DoesNotExist
+                              required:
+                              - operator
                             description: >-
                               A label selector requirement is a selector that contains values, a key, and an
                               operator that relates the key and values.
@@ -674,6 +1036,11 @@ spec:
                                 description: >-
                                   operator represents a key's relationship to a set of values. Valid operators
                                   are In, NotIn, Exists and DoesNotExist.
+                                enum:
+                                - In
+                                - NotIn
+                                - Exists
+                                - DoesNotExist
                                 type: string
                               values:
                                 description: >-
@@ -699,7 +1066,10 @@ spec:
                           type: object
                       type: object
                       x-kubernetes-map-type: atomic
+                  required:
+                  - address
                   type: object
+                maxItems: 10000
                 type: array
               serviceSelector:
                 description: Services with these labels get an address of this Eip if they name no Eip.
@@ -709,6 +1079,19 @@ spec:
                       matchExpressions is a list of label selector requirements. The requirements are
                       ANDed.
                     items:
+                      anyOf:
+                      - properties:
+                          values:
+                            minItems: 1
+                        required:
+                        - values
+                      - properties:
+                          operator:
+                            enum:
+                            - Exists
+                            - DoesNotExist
+                        required:
+                        - operator
                       description: >-
                         A label selector requirement is a selector that contains values, a key, and an
                         operator that relates the key and values.
@@ -720,6 +1103,11 @@ spec:
                           description: >-
                             operator represents a key's relationship to a set of values. Valid operators
                             are In, NotIn, Exists and DoesNotExist.
+                          enum:
+                          - In
+                          - NotIn
+                          - Exists
+                          - DoesNotExist
                           type: string
                         values:
                           description: >-
@@ -748,7 +1136,11 @@ spec:
               sharing:
                 description: |-
                   Which Services may share an address: those of one namespace (`Namespace`, also when absent), of all namespaces (`Cluster`), or none
-                  (`Never`). In every case each of them requests the address, and no two use the same port.
+                  (`Never`). They request the address or have the same sharing key, and no two use the same port.
+                enum:
+                - Namespace
+                - Cluster
+                - Never
                 type: string
               usingKnownIPs:
                 description: Accepted and without effect, as in OpenELB.
