@@ -6,6 +6,7 @@ version=0.7.7
 root=${XDG_CACHE_HOME:-$HOME/.cache}/ironlb/tools/cargo-auditable-$version
 if [[ ! -x $root/bin/cargo-auditable ]]; then
     echo "  building cargo-auditable $version (once)"
-    PATH=$root/bin:$PATH cargo install --quiet --locked --debug --root "$root" "cargo-auditable@$version"
+    # The empty RUSTFLAGS overrides the flags for a static image, with which cargo cannot build macros.
+    RUSTFLAGS='' PATH=$root/bin:$PATH cargo install --quiet --locked --debug --root "$root" "cargo-auditable@$version"
 fi
 exec "$root/bin/cargo-auditable" auditable "$@"
