@@ -58,7 +58,8 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         is_load_balancer: spec.type_.as_deref() == Some("LoadBalancer"),
         load_balancer_class: spec.load_balancer_class.clone(),
         opt_in: match metadata::annotation(meta, annotation::OPT_IN) {
-            None => OptIn::Absent,
+            // Charts write an empty text for a value that is not set.
+            None | Some("") => OptIn::Absent,
             Some(annotation::OPT_IN_IRONLB) => OptIn::Ours,
             Some(annotation::OPT_IN_VALUE) => OptIn::OpenElb,
             Some(value) if OWN_NAMES.iter().any(|name| value.trim().eq_ignore_ascii_case(name)) => OptIn::Mistaken,
@@ -103,8 +104,24 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
             .copied(),
         id,
     };
+    report_unknown_annotation(meta, &mut problems);
     requests::read(meta, spec, &mut read, &mut problems);
     (read, problems.issues)
+}
+
+/// Reports only the first one, because a tenant chooses their number.
+fn report_unknown_annotation(meta: &ObjectMeta, problems: &mut Problems) {
+    const FOR_USERS: [&str; 4] =
+        [annotation::ADDRESSES, annotation::EIP, annotation::SHARING_KEY, annotation::ANNOUNCE];
+    let names = meta.annotations.iter().flatten().map(|(name, _)| name.as_str());
+    let mut own = names.filter(|name| name.starts_with("ironlb.io/") && *name != annotation::ALLOCATION);
+    if let Some(name) = own.find(|name| !FOR_USERS.contains(name)) {
+        problems.without_effect(
+            &metadata::annotation_path(name),
+            true,
+            &format!("ironlb reads only {}", FOR_USERS.join(", ")),
+        );
+    }
 }
 
 fn is_always_announced(meta: &ObjectMeta, problems: &mut Problems) -> bool {

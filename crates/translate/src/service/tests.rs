@@ -106,7 +106,7 @@ fn the_annotation_opts_in_only_with_its_exact_value() {
         ("OpenELB", OptIn::Mistaken),
         ("openelb ", OptIn::Mistaken),
         ("metallb", OptIn::Other),
-        ("", OptIn::Other),
+        ("", OptIn::Absent),
     ] {
         let (read, _) = read(json!({"metadata": {"name": "s", "annotations": {"lb.kubesphere.io/v1alpha1": value}}}));
         assert_eq!(read.opt_in, want, "{value:?}");
@@ -234,4 +234,17 @@ fn long_annotations_and_lists_do_not_reach_the_decisions() {
     let size = |service: &Service| format!("{service:?}{issues:?}").len();
     assert!(size(&Service { ports: [].into(), ..read.clone() }) < 8000);
     assert!(size(&read.trimmed().unwrap()) < 8000);
+}
+
+#[test]
+fn misspelled_annotation_of_ironlb_is_reported() {
+    for (name, value, issues) in [
+        ("ironlb.io/eip", "a", 0),
+        ("ironlb.io/pool", "a", 1),
+        ("ironlb.io/announce", "Always", 0),
+        ("ironlb.io/announce", "true", 1),
+    ] {
+        let object = serde_json::from_value(json!({"metadata": {"annotations": {name: value}}})).unwrap();
+        assert_eq!(service(&object).1.len(), issues, "{name}: {value}");
+    }
 }
