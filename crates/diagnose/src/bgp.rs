@@ -18,7 +18,7 @@ use crate::text::{MAX_NAMED, counted};
 const EXPIRED: &str =
     "its speaker has exited or cannot reach the API server; if the node is to have no speaker, delete its Speaker";
 
-const NO_CONF: &str = "there is no BgpConf named default with an AS number";
+pub(crate) const NO_CONF: &str = "there is no BgpConf named default with an AS number";
 const NOT_REPORTED: &str = "no node that it selects has reported a session yet";
 
 /// The sessions with one BgpPeer, by node. The error says why a session is down.
@@ -79,7 +79,7 @@ fn use_by_nodes(snapshot: &Snapshot, peer: &str, peering: &Peering) -> Result<St
     Err(problem)
 }
 
-fn is_bgp_configured(snapshot: &Snapshot) -> bool {
+pub(crate) fn is_bgp_configured(snapshot: &Snapshot) -> bool {
     snapshot.bgp_confs.values().filter_map(|conf| conf.local_config.as_ref()).any(has_as_number)
 }
 

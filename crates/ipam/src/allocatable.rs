@@ -81,6 +81,12 @@ impl<'a> AllocatablePools<'a> {
         self.in_use.by(address)
     }
 
+    /// True if a Service has an address of this Eip in its spec. Tenants can cause that.
+    #[must_use]
+    pub fn is_blocked_by_service(&self, index: EipIndex) -> bool {
+        self.in_use.has_service_in(&self.eip(index).pool)
+    }
+
     /// The addresses in the pool of this Eip that no Service can get.
     #[must_use]
     pub fn in_use(&self, index: EipIndex) -> Pool {

@@ -150,6 +150,10 @@ impl InUse {
         self.pool.contains(address).then(|| self.users.get(&address).unwrap_or(&User::NoHost))
     }
 
+    pub(crate) fn has_service_in(&self, pool: &Pool) -> bool {
+        self.users.iter().any(|(address, user)| matches!(user, User::Service(_)) && pool.contains(*address))
+    }
+
     /// The addresses that are in use only by the report of a speaker, with its node.
     pub(crate) fn reported(&self) -> impl Iterator<Item = (IpAddr, &NodeName)> {
         self.users.iter().filter_map(|(address, user)| match user {

@@ -4,8 +4,9 @@
 
 use ironlb_ipam::AllocatablePools;
 use ironlb_model::well_known::condition::ACCEPTED;
-use ironlb_model::{Condition, ConditionStatus, Eip, EipIndex, PoolSize, Reason, Snapshot};
+use ironlb_model::{Condition, ConditionStatus, Eip, EipIndex, Peering, PoolSize, Reason, Snapshot};
 
+use crate::bgp::{NO_CONF, is_bgp_configured};
 use crate::causes::Found;
 use crate::condition::{check_fields, condition};
 use crate::obstacle::is_selected;
@@ -47,7 +48,8 @@ pub(super) fn readiness(
         return Ok(format!("spec.disable is set, so {NO_NEW_ADDRESS}"));
     }
     let unavailable = unavailable(pools, index).unwrap_or_default();
-    if pools.pool(index).is_empty() {
+    // An Eip whose addresses are in `externalIPs` is only full. No tenant may make it unready.
+    if pools.pool(index).is_empty() && !pools.is_blocked_by_service(index) {
         let reason = if pools.overlaps(index).is_empty() { Reason::EipUnavailable } else { Reason::EipOverlap };
         let message = "each of its addresses is excluded, belongs to another Eip, or is used by the network";
         return Err((reason, format!("{message}{unavailable}; change spec.address")));
@@ -58,6 +60,7 @@ pub(super) fn readiness(
     if PoolSize::try_from(on_nodes.count()).is_ok_and(|count| count < eip.pool.size()) {
         check_nodes(snapshot, eip)?;
         check_peers(snapshot, eip)?;
+        check_sessions(snapshot, eip)?;
         check_interface(snapshot, eip)?;
     }
     Ok(format!("spec.address {} is valid{unavailable}", eip.address_text))
@@ -93,6 +96,36 @@ pub(crate) fn check_peers(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
         "it has the protocol bgp, and no BgpPeer gets its routes; create one, or set spec.protocol: layer2"
     };
     Err((Reason::NoBgpPeer, message.to_owned()))
+}
+
+/// Fails if the Eip uses BGP, and the objects give none of its nodes a session for its routes.
+fn check_sessions(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
+    if !eip.in_bgp() {
+        return Ok(());
+    }
+    if !is_bgp_configured(snapshot) {
+        return Err((Reason::BgpNotConfigured, NO_CONF.to_owned()));
+    }
+    let allowed = snapshot.bgp_peers.values().filter(|peer| eip.routes.allows(&peer.name));
+    let mut peerings: Vec<&Peering> = allowed.filter_map(|peer| peer.peering.as_ref()).collect();
+    if !snapshot.nodes.is_empty() {
+        peerings.retain(|peering| snapshot.nodes.values().any(|node| peering.selects(node) && is_selected(node, eip)));
+    }
+    if peerings.is_empty() {
+        return Err((
+            Reason::NoBgpPeer,
+            "no BgpPeer selects one of its nodes; compare their spec.nodeSelector".to_owned(),
+        ));
+    }
+    // With both protocols, Layer 2 is enough for a family.
+    let mut families = peerings.iter().flat_map(|peering| peering.families.keys());
+    if !eip.in_layer2() && !families.any(|family| eip.span.size_of(*family) > 0) {
+        return Err((
+            Reason::AddressFamilyNotEnabled,
+            "no BgpPeer has its IP family; list it in spec.afiSafis of one".to_owned(),
+        ));
+    }
+    Ok(())
 }
 
 /// Fails if the Eip names interfaces for Layer 2, and no node has one of them.

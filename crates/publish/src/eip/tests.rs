@@ -411,3 +411,11 @@ fn conflict_names_the_address_and_the_host() {
 }
 
 mod properties;
+
+#[test]
+fn tenant_cannot_make_an_eip_unready() {
+    let squatter =
+        service("n/s").with(|s| (s.is_load_balancer, s.external_ips) = (false, [ip("10.0.0.1")].into_iter().collect()));
+    let site = snapshot(&[eip("a", "10.0.0.1")], &[squatter]);
+    assert_eq!(conditions_of(&site, "a"), ["Ready True Ready", "EipExhausted True EipExhausted"]);
+}

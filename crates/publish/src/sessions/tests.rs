@@ -232,3 +232,20 @@ fn data_of_a_deleted_node_is_removed_after_a_minute() {
         "its Speaker object still exists"
     );
 }
+
+#[test]
+fn bgp_eip_is_ready_if_the_objects_give_it_a_session() {
+    let reason = |site: &Snapshot, address: &str| {
+        let pool = eip("a", address).with(|e| e.announcement = ironlb_model::Announcement::Bgp);
+        let site = Snapshot { eips: [("a".into(), pool.into())].into(), ..site.clone() };
+        let all = ironlb_diagnose::project_eips(&site, &Default::default()).remove(0).conditions;
+        all.into_iter().find(|one| one.kind == "Ready").unwrap().reason
+    };
+    let mut site = site(&[("n1", Err("no answer"))]);
+    assert_eq!([reason(&site, "10.0.0.1"), reason(&site, "fd00::1")], ["Ready", "AddressFamilyNotEnabled"]);
+    let peer = Arc::make_mut(site.bgp_peers.get_mut("leaf").unwrap());
+    peer.peering.as_mut().unwrap().node_selector = Some(ironlb_model::Selector::never());
+    assert_eq!(reason(&site, "10.0.0.1"), "NoBgpPeer");
+    site.bgp_confs.clear();
+    assert_eq!(reason(&site, "10.0.0.1"), "BgpNotConfigured");
+}
