@@ -452,7 +452,7 @@ impl fmt::Display for Cause {
             Self::HeldInOtherEip { address, eip, named } => write!(
                 f,
                 "{address} is in {}, but this Service names Eip {named}, and the Service keeps the address; to move it, remove \
-                 annotation {EIP} and then set it again, but not with kubectl replace; to keep it, name the Eip that has it",
+                 annotation {EIP} and then set it again, without a request for this address and not with kubectl replace; to keep it, name the Eip that has it",
                 eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"))
             ),
             Self::HeldAgainstReservation { address, eip, index } => write!(
@@ -473,7 +473,7 @@ impl fmt::Display for Cause {
                 requested.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
             ),
             Self::RequestsDisagree { counts, ignored } => {
-                write!(f, "{counts} counts, and {ignored} requests something else; remove one of the two")
+                write!(f, "{counts} counts, and {ignored} requests something else; remove the latter to change nothing, or the former to follow the latter")
             }
             Self::SharedClash { address, with, port: Some(port) } => write!(
                 f,

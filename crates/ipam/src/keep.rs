@@ -277,9 +277,11 @@ impl Draft<'_> {
                 }
                 Some(_) => {}
             }
+            // A request for the address keeps it, also after the user has named another Eip.
+            let stays = !self.verdict.outdated.contains(&address) || self.service.requested.contains(&address);
             // The first comparison only saves time: it skips the search in the usual case.
             if self.service.wanted_eip != vip.eip
-                && !self.verdict.outdated.contains(&address)
+                && stays
                 && !is_in_named_eip(self.service, address, view)
                 && let Some(named) =
                     names(self.service).find(|name| vip.eip.is_some() || view.pools.named(name).is_some())

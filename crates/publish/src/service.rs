@@ -108,8 +108,10 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
         }
         // The condition stays `True`, so a user would not look at it.
         for note in &verdict.notes {
-            if matches!(note, Cause::VipInExternalIps { .. } | Cause::NoLongerSelected { .. }) {
-                events.push(event(service, EventType::Warning, note.reason(), note.to_string()));
+            if matches!(note, Cause::VipInExternalIps { .. } | Cause::NoLongerSelected { .. })
+                || note.reason() == Reason::RequestIgnored
+            {
+                events.push(event(service, EventType::Warning, note.reason(), note.message(service)));
             }
         }
     }

@@ -181,3 +181,12 @@ fn only_a_key_or_openelbs_annotations_share_across_namespaces() {
         }
     }
 }
+
+#[test]
+fn eip_that_contradicts_the_requested_address_is_reported() {
+    let mut object = Object::new(service("n/s"), &[(ADDRESSES, HELD), (EIP, "a")]).reconciled();
+    object.annotations.insert(EIP, "b");
+    let after = object.reconciled();
+    assert_eq!(after.addresses(), [ip(HELD)]);
+    assert_eq!(after.stored.condition(ironlb_model::ADDRESS_ASSIGNED).unwrap().reason, "RequestIgnored");
+}
