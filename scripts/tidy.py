@@ -30,7 +30,7 @@ DEBUG_FILES = {
 }
 DEBUG_OUTPUT = re.compile(r"\{(\w*):#?\?\}|(?:[(,=]\s*)\?([\w.]+)")
 # Kubernetes or an RFC has these names, too.
-NOT_ONLY_REASONS = {"Ready", "Established", "OOMKilled"}
+NOT_ONLY_REASONS = {"Ready", "Established", "External", "OOMKilled"}
 # With the number 1, such a text says "1 nodes".
 FIXED_PLURAL = re.compile(r"(?<!two )\{(?!family\})\w*\} (?:more |other |\{family\} )?(?:nodes|Services|Eips|addresses|ranges|vips|sessions|peers|routes|pods)\b")
 

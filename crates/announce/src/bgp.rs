@@ -9,6 +9,7 @@
 mod advertised;
 mod aggregates;
 mod as_path;
+mod discovery;
 mod identity;
 mod policy;
 mod routers;
@@ -69,7 +70,7 @@ pub(crate) fn plan<'v>(
     let (sessions, refused) = match &own {
         Ok(own) => {
             let awaited = if vips.clone().next().is_none() { sessions::awaited(snapshot) } else { None };
-            sessions::sessions(snapshot, view, own, awaited)
+            sessions::sessions(snapshot, view, memory, own, awaited)
         }
         Err(_) => (BTreeMap::new(), BTreeMap::new()),
     };

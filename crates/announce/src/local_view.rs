@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use ironlb_model::{BlockedPath, Health, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix, Timestamp};
+use ironlb_model::{
+    BlockedPath, DefaultGateway, Health, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
+    RouterIdentity, Timestamp,
+};
 
 /// What the label `node.kubernetes.io/exclude-from-external-load-balancers` does (`--exclude-label`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -34,6 +37,7 @@ impl ExcludeLabel {
 pub struct Established {
     pub local_address: IpAddr,
     pub families: BTreeSet<IpFamily>,
+    pub router: RouterIdentity,
 }
 
 /// A probe to kube-proxy on this node: does it serve this Service?
@@ -54,6 +58,8 @@ pub struct LocalView {
     pub can_reach: BTreeMap<IpAddr, InterfaceName>,
     /// The default gateways of this node.
     pub gateways: BTreeSet<IpAddr>,
+    /// All next hops of the default routes. `gateways` has only one for each family.
+    pub default_next_hops: BTreeSet<DefaultGateway>,
     /// The nodes that are alive and ready, including this node.
     pub candidates: BTreeSet<NodeName>,
     /// The nodes whose link to the cluster has a fault, by their hellos. This node may be one of them.
@@ -94,6 +100,7 @@ impl LocalView {
             interfaces: Interfaces::default(),
             can_reach: BTreeMap::new(),
             gateways: BTreeSet::new(),
+            default_next_hops: BTreeSet::new(),
             candidates: BTreeSet::new(),
             faults: BTreeMap::new(),
             current_since: None,

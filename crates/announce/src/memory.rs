@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use ironlb_model::{Eip, InterfaceName, NodeName, Timestamp};
 
-use crate::Boot;
 use crate::owners::Owners;
+use crate::{Boot, SessionSpec};
 
 /// What a speaker remembers from one decision to the next. Lost when the process ends.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -27,6 +27,8 @@ pub struct Memory {
     pub services: Option<Vec<(IpAddr, u64)>>,
     /// The vips that got their Service while another node owned them: that node, and the time.
     pub reallocated: BTreeMap<IpAddr, (NodeName, Timestamp)>,
+    /// The BGP sessions of the last decision, by the name of the BgpPeer.
+    pub sessions: BTreeMap<String, SessionSpec>,
     /// The vips that were advertised in BGP after the last decision.
     pub advertised: BTreeSet<IpAddr>,
     /// The vips that this node will withdraw, each with the time.

@@ -74,6 +74,7 @@ fn listed(mut withheld: Vec<(IpAddr, Cause)>, vips: &[Vip<'_>]) -> Vec<(IpAddr, 
 fn bgp_report(plan: &BgpPlan, view: &LocalView, advertised: &[IpAddr]) -> BgpReport {
     BgpReport {
         established: view.established.iter().map(|(peer, up)| (peer.clone(), up.families.clone())).collect(),
+        routers: plan.sessions.iter().filter_map(|(peer, session)| Some((peer.clone(), session.router?))).collect(),
         booting: plan.is_booting,
         down: BTreeMap::new(),
         refused: BTreeMap::new(),

@@ -181,7 +181,11 @@ mod tests {
         let decided = crate::decide::decide(&site, &view, &crate::Memory::default(), ironlb_model::Timestamp::ZERO);
         assert_eq!(decided.arrivals, [("eth0".into(), [ip("10.0.0.0"), ip("10.15.255.255"), FAR].into())].into());
 
-        let session = crate::Established { local_address: node_address(0), families: [IpFamily::V4].into() };
+        let session = crate::Established {
+            local_address: node_address(0),
+            families: [IpFamily::V4].into(),
+            router: crate::site::router(0),
+        };
         view.established.insert("leaf".to_owned(), session);
         let route = crate::bgp::VipRoute {
             is_last_resort: false,

@@ -125,10 +125,11 @@ impl RuleInputs<'_> {
         let mut names: BTreeSet<&InterfaceName> = decided.interfaces.iter().chain(decided.arrivals.keys()).collect();
         let mut hosts = self.report.gateways.clone();
         hosts.extend(self.snapshot.nodes.get(&self.report.node).iter().flat_map(|node| &node.addresses));
-        for peering in decided.bgp.sessions.values().filter_map(|session| session.peering()) {
-            match &peering.neighbor {
+        for session in decided.bgp.sessions.values() {
+            match &session.peering.neighbor {
                 Neighbor::Address(address) => hosts.insert(*address),
                 Neighbor::LinkLocal { interface, .. } | Neighbor::Interface(interface) => names.insert(interface),
+                Neighbor::DefaultGateway { .. } => continue,
             };
         }
         // A single address may be on a dummy interface, where no packet arrives.

@@ -33,6 +33,7 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
     let probes = kube_proxy::ask(&vips, snapshot, view, memory, now);
     let mut announcements = decide_on(&vips, snapshot, view, memory, now);
     remember_routes(&announcements, memory);
+    memory.sessions.clone_from(&announcements.bgp.sessions);
     let before = memory.owners.take().unwrap_or_else(|| Arc::new(Owners::reported(snapshot, &view.node)));
     let owners = Arc::clone(memory.owners.insert(Arc::new(before.updated(&vips, view, now))));
     announcements.report.recently_owned =

@@ -70,6 +70,9 @@ pub struct BgpPeerSpec {
     /// The node's address for the connection. Default: the kernel chooses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_address: Option<String>,
+    /// Each node connects from its address on this interface. An alternative to `sourceAddress`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_interface: Option<String>,
 }
 
 /// The peer itself.
@@ -79,7 +82,7 @@ pub struct PeerConf {
     /// The router's address, IPv4 or IPv6. Default: the router at the other end of `neighborInterface`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub neighbor_address: Option<String>,
-    /// The router's AS number. Required.
+    /// The router's AS number. Required, unless `dynamicAs` is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_as: Option<Asn>,
     /// ironlb's AS number towards this peer. Default: that of the BgpConf.
@@ -107,7 +110,8 @@ pub struct PeerConf {
     /// Accepted and without effect: communities are always sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub send_community: Option<i64>,
-    /// The node's interface to the router, for a link-local address or without an address (unnumbered).
+    /// The node's interface to the router, for a link-local address or without an address (unnumbered). With `neighborDiscovery`, it
+    /// selects one of several default gateways.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub neighbor_interface: Option<String>,
     /// Accepted and without effect: there are no VRFs.
@@ -122,6 +126,12 @@ pub struct PeerConf {
     /// True: no session.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub admin_down: Option<bool>,
+    /// Instead of `neighborAddress`: each node peers with its default gateway, of IPv4 (`DefaultGateway`) or IPv6 (`DefaultGatewayV6`).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub neighbor_discovery: Option<String>,
+    /// Instead of `peerAs`: `External` accepts any AS number except the node's own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dynamic_as: Option<String>,
 }
 
 /// The peer itself, as v1alpha1 spells it.

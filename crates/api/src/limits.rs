@@ -96,6 +96,9 @@ pub(crate) fn of(kind: &str) -> Vec<(&'static str, Limit)> {
             ("spec.ttlSecurity", Required("hops")),
             ("spec.ttlSecurity.hops", Range(1, 254)),
             ("spec.sourceAddress", Address),
+            ("spec.sourceInterface", Pattern(INTERFACE.into())),
+            ("spec.conf.neighborDiscovery", Enum(&["DefaultGateway", "DefaultGatewayV6"])),
+            ("spec.conf.dynamicAs", Enum(&["External"])),
         ],
         _ => Vec::new(),
     }

@@ -372,6 +372,12 @@ pub struct SpeakerSession {
     /// The router's end of the connection, or the address that is tried.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remote_address: Option<String>,
+    /// The router's AS number in this session, or else in the last one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peer_as: Option<Asn>,
+    /// The router's BGP identifier in this session, or else in the last one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peer_router_id: Option<String>,
     /// The interface through which the router is reached.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interface: Option<String>,

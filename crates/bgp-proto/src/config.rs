@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use std::num::{NonZeroU8, NonZeroU32};
 use std::time::Duration;
 
-use ironlb_model::{Asn, IpFamily};
+use ironlb_model::{Asn, IpFamily, PeerAs};
 
 use crate::codec::attribute::two_octets;
 use crate::codec::iana::afi_safi;
@@ -165,7 +165,7 @@ pub struct Config {
     /// Our AS number in the session with this peer.
     pub local_as: Asn,
     /// The peer's AS number.
-    pub peer_as: Asn,
+    pub peer_as: PeerAs,
     /// Our BGP Identifier. A node uses the same one for all peers.
     pub router_id: RouterId,
     /// True if ironlb never connects, but waits for a connection from the peer.
@@ -187,10 +187,10 @@ pub struct Config {
 impl Config {
     /// Returns the default configuration: ironlb connects, IPv4 and IPv6 unicast, no graceful restart.
     #[must_use]
-    pub fn new(local_as: Asn, peer_as: Asn, router_id: RouterId) -> Self {
+    pub fn new(local_as: Asn, peer_as: impl Into<PeerAs>, router_id: RouterId) -> Self {
         Self {
             local_as,
-            peer_as,
+            peer_as: peer_as.into(),
             router_id,
             passive: false,
             timing: Timing::default(),
@@ -205,7 +205,7 @@ impl Config {
     /// True if the peer is in our autonomous system.
     #[must_use]
     pub fn is_internal(&self) -> bool {
-        self.local_as == self.peer_as
+        self.peer_as.is_internal(self.local_as)
     }
 
     /// True if a change to `new` ends the session. Only changes that need a new negotiation do.

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::num::NonZeroU8;
 use std::time::Duration;
 
-use ironlb_model::{Asn, IpFamily};
+use ironlb_model::{Asn, IpFamily, PeerAs};
 
 use crate::codec::iana::{afi_safi, error, open};
 use crate::codec::{Abilities, MAX_EXTENDED_MESSAGE_LEN, MAX_MESSAGE_LEN, Notification, Open, UpdateContext};
@@ -76,6 +76,8 @@ impl Negotiated {
 pub enum Refusal {
     #[error("the peer's OPEN has AS number {received}, but {configured} is configured")]
     PeerAs { received: u32, configured: Asn },
+    #[error("the peer's OPEN has this node's AS number {0}, but an external peer is configured")]
+    NotExternal(Asn),
     #[error("the peer's OPEN has AS number 0")]
     ZeroAs,
     /// The peer's BGP Identifier is zero. Or the peer is internal and has our identifier.
@@ -93,7 +95,9 @@ impl Refusal {
             //= https://www.rfc-editor.org/rfc/rfc4271#section-6.2
             //# If the Autonomous System field of the OPEN message is unacceptable,
             //# then the Error Subcode MUST be set to Bad Peer AS.
-            Self::PeerAs { .. } | Self::ZeroAs => Notification::new(error::OPEN, open::BAD_PEER_AS, Vec::new()),
+            Self::PeerAs { .. } | Self::NotExternal(_) | Self::ZeroAs => {
+                Notification::new(error::OPEN, open::BAD_PEER_AS, Vec::new())
+            }
             Self::Identifier(_) => Notification::new(error::OPEN, open::BAD_IDENTIFIER, Vec::new()),
             //= https://www.rfc-editor.org/rfc/rfc4271#section-6.2
             //# If the Hold Time field of the OPEN message is unacceptable, then the
@@ -115,7 +119,7 @@ impl Refusal {
 
     pub(crate) const fn category(self) -> &'static str {
         match self {
-            Self::PeerAs { .. } => "bad_peer_as",
+            Self::PeerAs { .. } | Self::NotExternal(_) => "bad_peer_as",
             Self::ZeroAs => "zero_as",
             Self::Identifier(_) => "bad_identifier",
             Self::HoldTime(_) => "bad_hold_time",
@@ -180,7 +184,11 @@ fn peer_as(config: &Config, theirs: &Open, abilities: &Abilities) -> Result<Asn,
     //# System" field of the OPEN message.
     let received = abilities.four_octet_as.unwrap_or_else(|| u32::from(theirs.my_as));
     let number = Asn::new(received).filter(|_| theirs.my_as != 0).ok_or(Refusal::ZeroAs)?;
-    if number == config.peer_as { Ok(number) } else { Err(Refusal::PeerAs { received, configured: config.peer_as }) }
+    match config.peer_as {
+        PeerAs::Number(configured) if number != configured => Err(Refusal::PeerAs { received, configured }),
+        PeerAs::External if number == config.local_as => Err(Refusal::NotExternal(number)),
+        PeerAs::Number(_) | PeerAs::External => Ok(number),
+    }
 }
 
 fn peer_id(config: &Config, theirs: &Open) -> Result<RouterId, Refusal> {

@@ -82,7 +82,7 @@ impl Connector {
         match &self.neighbor {
             Neighbor::Address(address) => Some(SocketAddr::new(*address, self.port)),
             Neighbor::LinkLocal { address, .. } => Some(SocketAddr::new((*address).into(), self.port)),
-            Neighbor::Interface(_) => None,
+            Neighbor::Interface(_) | Neighbor::DefaultGateway { .. } => None,
         }
     }
 

@@ -37,7 +37,9 @@ pub(crate) fn is_from(neighbor: &Neighbor, remote: SocketAddr) -> bool {
         (Neighbor::Address(address), remote) => *address == remote,
         (Neighbor::LinkLocal { address, interface }, IpAddr::V6(remote)) => *address == remote && is_by(interface),
         (Neighbor::Interface(interface), IpAddr::V6(remote)) => remote.is_unicast_link_local() && is_by(interface),
-        (Neighbor::LinkLocal { .. } | Neighbor::Interface(_), IpAddr::V4(_)) => false,
+        (Neighbor::LinkLocal { .. } | Neighbor::Interface(_), IpAddr::V4(_)) | (Neighbor::DefaultGateway { .. }, _) => {
+            false
+        }
     }
 }
 
@@ -50,6 +52,8 @@ pub(crate) async fn address_of(neighbor: &Neighbor, port: u16) -> Result<SocketA
     match neighbor {
         Neighbor::Address(address) => Ok(SocketAddr::new(*address, port)),
         Neighbor::LinkLocal { address, interface } => on_link(*address, interface),
+        // Only the speaker knows the gateway. Without its address, the attempt times out.
+        Neighbor::DefaultGateway { .. } => std::future::pending().await,
         Neighbor::Interface(interface) => {
             let address = wait_for_router(interface).await?;
             on_link(address, interface)

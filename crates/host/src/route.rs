@@ -5,9 +5,11 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use futures::TryStreamExt as _;
-use ironlb_model::{InterfaceName, IpFamily};
+use ironlb_model::{DefaultGateway, InterfaceName, IpFamily};
 use nix::errno::Errno;
-use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteType};
+use rtnetlink::packet_route::route::{
+    RouteAddress, RouteAttribute, RouteFlags, RouteMessage, RouteNextHopFlags, RouteType, RouteVia,
+};
 use rtnetlink::{Handle, RouteMessageBuilder, new_connection};
 use tokio::task::JoinSet;
 
@@ -76,13 +78,7 @@ impl Netlink {
     /// # Errors
     /// [`RouteError::Netlink`]: the kernel does not answer.
     pub async fn interfaces_to(&self, address: IpAddr) -> Result<Option<BTreeSet<InterfaceName>>, RouteError> {
-        let mut query = match address {
-            IpAddr::V4(to) => v4(to).build(),
-            IpAddr::V6(to) => v6(to).build(),
-        };
-        // Without this flag, the kernel names only one of several next hops.
-        query.header.flags |= RouteFlags::FibMatch;
-        let Some(route) = self.ask(query).await? else { return Ok(Some(BTreeSet::new())) };
+        let Some(route) = self.whole_route_to(address).await? else { return Ok(Some(BTreeSet::new())) };
         let hops = route.attributes.iter().flat_map(|attribute| match attribute {
             RouteAttribute::MultiPath(hops) => hops.as_slice(),
             _ => &[],
@@ -90,6 +86,16 @@ impl Netlink {
         let indexes = hops.map(|hop| hop.interface_index).chain(interface_of(&route));
         let names: BTreeSet<InterfaceName> = indexes.filter_map(name_of_index).collect();
         Ok((route.header.kind == RouteType::Unicast && !names.is_empty()).then_some(names))
+    }
+
+    async fn whole_route_to(&self, address: IpAddr) -> Result<Option<RouteMessage>, RouteError> {
+        let mut query = match address {
+            IpAddr::V4(to) => v4(to).build(),
+            IpAddr::V6(to) => v6(to).build(),
+        };
+        // Without this flag, the kernel names only one of several next hops.
+        query.header.flags |= RouteFlags::FibMatch;
+        self.ask(query).await
     }
 
     async fn ask(&self, query: RouteMessage) -> Result<Option<RouteMessage>, RouteError> {
@@ -150,18 +156,53 @@ pub async fn route_interface(address: IpAddr) -> Result<InterfaceName, RouteErro
 /// # Errors
 /// [`RouteError::Connect`] and [`RouteError::Netlink`] are for the node's administrator.
 pub async fn default_gateway(family: IpFamily) -> Result<Option<IpAddr>, RouteError> {
-    // These addresses are for documentation (RFC 5737, RFC 3849), so only the default route leads there. The kernel sends nothing.
-    let far = match family {
-        IpFamily::V4 => IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
-        IpFamily::V6 => IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
-    };
     let netlink = Netlink::connect()?;
-    let route = netlink.route_to(far, None).await?;
+    let route = netlink.route_to(far(family), None).await?;
     Ok(route.into_iter().flat_map(|route| route.attributes).find_map(|attribute| match attribute {
         RouteAttribute::Gateway(RouteAddress::Inet(address)) => Some(address.into()),
         RouteAttribute::Gateway(RouteAddress::Inet6(address)) => Some(address.into()),
         _ => None,
     }))
+}
+
+fn far(family: IpFamily) -> IpAddr {
+    // These addresses are for documentation (RFC 5737, RFC 3849), so only the default route leads there. The kernel sends nothing.
+    match family {
+        IpFamily::V4 => IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
+        IpFamily::V6 => IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
+    }
+}
+
+/// All next hops of the default route. Of several next hops, those whose link is down are left out.
+///
+/// # Errors
+/// [`RouteError::Connect`] and [`RouteError::Netlink`] are for the node's administrator.
+pub async fn default_next_hops(family: IpFamily) -> Result<BTreeSet<DefaultGateway>, RouteError> {
+    let mut gateways = BTreeSet::new();
+    let Some(route) = Netlink::connect()?.whole_route_to(far(family)).await? else { return Ok(gateways) };
+    if let Some(interface) = interface_of(&route) {
+        gateways.extend(next_hop(family, &route.attributes, interface));
+    }
+    for attribute in &route.attributes {
+        let RouteAttribute::MultiPath(hops) = attribute else { continue };
+        for hop in hops {
+            if !hop.flags.intersects(RouteNextHopFlags::Dead | RouteNextHopFlags::Linkdown) {
+                gateways.extend(next_hop(family, &hop.attributes, hop.interface_index));
+            }
+        }
+    }
+    Ok(gateways)
+}
+
+fn next_hop(family: IpFamily, attributes: &[RouteAttribute], interface: u32) -> Option<DefaultGateway> {
+    let address = attributes.iter().find_map(|attribute| match attribute {
+        RouteAttribute::Gateway(RouteAddress::Inet(address)) => Some(IpAddr::V4(*address)),
+        RouteAttribute::Gateway(RouteAddress::Inet6(address)) | RouteAttribute::Via(RouteVia::Inet6(address)) => {
+            Some(IpAddr::V6(*address))
+        }
+        _ => None,
+    })?;
+    Some(DefaultGateway { family, address, interface: name_of_index(interface)? })
 }
 
 /// True if this node would forward a packet for `address` to a router. ironlb checks this for unused addresses of an advertised aggregate.

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use ironlb_announce::{Drain, Established, ProxyProbe, Step};
 use ironlb_membership::Notice;
 use ironlb_model::{
-    BlockedPath, Carrier, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix, ServiceId,
-    Snapshot, SpeakerReport, Timestamp, WallTime,
+    BlockedPath, Carrier, DefaultGateway, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
+    ServiceId, Snapshot, SpeakerReport, Timestamp, WallTime,
 };
 
 use crate::HandOver;
@@ -19,6 +19,7 @@ use crate::HandOver;
 pub struct Facts {
     pub can_reach: BTreeMap<IpAddr, InterfaceName>,
     pub gateways: BTreeSet<IpAddr>,
+    pub default_next_hops: BTreeSet<DefaultGateway>,
     pub established: BTreeMap<String, Established>,
     pub looping: BTreeSet<Prefix>,
     pub proxy_serves: BTreeSet<ProxyProbe>,
@@ -38,6 +39,7 @@ pub struct Facts {
 
 /// What a speaker sees.
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "only a few inputs wait at a time")]
 pub enum Input<'a> {
     /// All objects of the cluster that matter, from the watches.
     Snapshot(Arc<Snapshot>),

@@ -142,8 +142,9 @@ pub(crate) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
     let peer_as = match dynamic.text().as_deref() {
         None => spec.get("peerASN").required().number(),
         Some("internal") => peer.my_asn(),
+        Some("external") => None,
         Some(_) => {
-            dynamic.lose("ironlb needs the router's AS number: there is no session until you set conf.peerAs");
+            dynamic.error("must be internal or external");
             None
         }
     };
@@ -179,6 +180,7 @@ pub(crate) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
             "neighborAddress": address.text(),
             "neighborInterface": interface,
             "peerAs": peer_as,
+            "dynamicAs": (*dynamic.value == "external").then_some("External"),
             "localAs": local_as.filter(|asn| Some(*asn) != around.asn),
             "adminDown": vrf.is_set().then_some(true),
         },

@@ -349,7 +349,7 @@ fn a_peer_gets_no_session_that_metallb_did_not_have() {
     let table: &[(&str, &str, &[&str])] = &[
         ("myASN: 4200000000, peerASN: 2, interface: e1", "neighborInterface: e1, peerAs: 2, localAs: 4200000000", &[]),
         ("myASN: 1, dynamicASN: internal, interface: e1", "neighborInterface: e1, peerAs: 1", &[]),
-        ("myASN: 1, dynamicASN: external, interface: e1", "neighborInterface: e1", &["spec.dynamicASN"]),
+        ("myASN: 1, dynamicASN: external, interface: e1", "neighborInterface: e1, dynamicAs: External", &[]),
         (
             "myASN: 1, peerASN: 2, interface: e1, vrf: red",
             "neighborInterface: e1, peerAs: 2, adminDown: true",

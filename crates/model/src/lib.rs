@@ -69,8 +69,8 @@ pub use patch::{
     Change, ConditionWrite, EipPatch, EipStatusText, ObjectPatch, ServicePatch, TimedCondition, WriteOutcome,
 };
 pub use peering::{
-    AsPathSettings, Asn, BGP_PORT, BfdSettings, Distance, FamilySettings, GracefulRestart, LocalBgpConfig, Neighbor,
-    Password, Peering, PrivateAs, RouteSettings, SessionTimers,
+    AsPathSettings, Asn, BGP_PORT, BfdSettings, DefaultGateway, Distance, FamilySettings, GracefulRestart,
+    LocalBgpConfig, Neighbor, Password, PeerAs, Peering, PrivateAs, RouteSettings, RouterIdentity, SessionTimers,
 };
 pub use policy::{
     Chain, Comparison, Disposition, MatchOption, Pattern, Policy, PrefixRange, RouteAction, RouteCondition, SetOption,

@@ -43,6 +43,58 @@ impl fmt::Display for Asn {
     }
 }
 
+/// The AS numbers that a peer may have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PeerAs {
+    /// `conf.peerAs`.
+    Number(Asn),
+    /// `conf.dynamicAs`: any number except our own.
+    External,
+}
+
+impl PeerAs {
+    /// `None` if only the peer's OPEN shows the number.
+    #[must_use]
+    pub fn number(self) -> Option<Asn> {
+        match self {
+            Self::Number(number) => Some(number),
+            Self::External => None,
+        }
+    }
+
+    /// True if the peer is in the AS `local`.
+    #[must_use]
+    pub fn is_internal(self, local: Asn) -> bool {
+        self == Self::Number(local)
+    }
+}
+
+impl From<Asn> for PeerAs {
+    fn from(number: Asn) -> Self {
+        Self::Number(number)
+    }
+}
+
+/// A router, as its OPEN names it. Unlike an address, this pair is unique (RFC 6286 section 2.1).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RouterIdentity {
+    /// The AS number.
+    pub asn: Asn,
+    /// The BGP identifier.
+    pub id: Ipv4Addr,
+}
+
+/// A next hop of a node's default route.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct DefaultGateway {
+    /// The family of the route. An IPv4 route may have an IPv6 next hop (RFC 8950).
+    pub family: IpFamily,
+    /// The address of the router.
+    pub address: IpAddr,
+    /// The node's interface to the router.
+    pub interface: InterfaceName,
+}
+
 /// The cluster's side of BGP: the spec of a BgpConf.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LocalBgpConfig {
@@ -70,8 +122,8 @@ pub struct LocalBgpConfig {
 pub struct Peering {
     /// The address or interface of the peer.
     pub neighbor: Neighbor,
-    /// `conf.peerAs`.
-    pub asn: Asn,
+    /// `conf.peerAs` or `conf.dynamicAs`.
+    pub asn: PeerAs,
     /// `conf.localAs`. `None` means `as` of the BgpConf.
     pub local_asn: Option<Asn>,
     /// The password of TCP MD5 (RFC 2385).
@@ -96,6 +148,8 @@ pub struct Peering {
     pub bfd: Option<BfdSettings>,
     /// `sourceAddress`.
     pub source_address: Option<IpAddr>,
+    /// `sourceInterface`.
+    pub source_interface: Option<InterfaceName>,
     /// `conf.removePrivateAs` and `conf.replacePeerAs`.
     pub as_path: AsPathSettings,
 }
@@ -103,11 +157,11 @@ pub struct Peering {
 impl Peering {
     /// A peering with only neighbour and AS number. All other fields have the defaults of a BgpPeer.
     #[must_use]
-    pub fn new(neighbor: Neighbor, asn: Asn) -> Self {
+    pub fn new(neighbor: Neighbor, asn: impl Into<PeerAs>) -> Self {
         let families = neighbor.families().into_iter().map(|family| (family, FamilySettings::UNLISTED)).collect();
         Self {
             neighbor,
-            asn,
+            asn: asn.into(),
             local_asn: None,
             password: None,
             admin_down: false,
@@ -120,6 +174,7 @@ impl Peering {
             node_selector: None,
             bfd: None,
             source_address: None,
+            source_interface: None,
             as_path: AsPathSettings::default(),
         }
     }
@@ -153,13 +208,20 @@ pub enum Neighbor {
     },
     /// By an interface alone: an unnumbered peer. Its router advertisements give its address.
     Interface(InterfaceName),
+    /// By its default route: `conf.neighborDiscovery`. Each node replaces this with an address before it starts a session.
+    DefaultGateway {
+        /// The family of the route.
+        family: IpFamily,
+        /// `conf.neighborInterface`. `None` means any.
+        interface: Option<InterfaceName>,
+    },
 }
 
 impl Neighbor {
     /// True if the TCP connection uses IPv4.
     #[must_use]
     pub fn is_ipv4(&self) -> bool {
-        matches!(self, Self::Address(IpAddr::V4(_)))
+        matches!(self, Self::Address(IpAddr::V4(_)) | Self::DefaultGateway { family: IpFamily::V4, .. })
     }
 
     /// The families to negotiate if the BgpPeer lists none.
@@ -168,6 +230,7 @@ impl Neighbor {
         match self {
             Self::Address(address) => [IpFamily::of(*address)].into(),
             Self::LinkLocal { .. } => [IpFamily::V6].into(),
+            Self::DefaultGateway { family, .. } => [*family].into(),
             // An unnumbered peer has no address family. RFC 8950 allows IPv4 routes with an IPv6 next hop.
             Self::Interface(_) => [IpFamily::V4, IpFamily::V6].into(),
         }
@@ -180,6 +243,8 @@ impl fmt::Display for Neighbor {
             Self::Address(address) => address.fmt(f),
             Self::LinkLocal { address, interface } => write!(f, "{address}%{interface}"),
             Self::Interface(interface) => interface.fmt(f),
+            Self::DefaultGateway { family, interface: None } => write!(f, "{family} default gateway"),
+            Self::DefaultGateway { family, interface: Some(name) } => write!(f, "{family} default gateway on {name}"),
         }
     }
 }

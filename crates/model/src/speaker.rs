@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{EipName, InterfaceName, IpFamily, MacAddr, NodeName, Prefix, Reason, WallTime};
+use crate::{EipName, InterfaceName, IpFamily, MacAddr, NodeName, Prefix, Reason, RouterIdentity, WallTime};
 
 /// A conflict counts for this long after the other host was last heard. Chosen: common hosts send an ARP request, which names their own
 /// address, about once a minute. So the conflict stays while the host uses the address, and ends soon after the host has stopped.
@@ -126,6 +126,8 @@ pub struct ReportedInterface {
 pub struct BgpReport {
     /// The BgpPeers with an established session, by name, and the negotiated families.
     pub established: BTreeMap<String, BTreeSet<IpFamily>>,
+    /// The router of each BgpPeer, by name. If the session is down, the last router.
+    pub routers: BTreeMap<String, RouterIdentity>,
     /// True if the node has just booted. It then advertises only the vips that its routers do not have from other nodes.
     pub booting: bool,
     /// The BgpPeers whose session is not established, by name, and the cause if it is known. Only set in reports that were read
@@ -227,7 +229,12 @@ impl SpeakerReport {
     #[must_use]
     pub fn trimmed(self) -> Self {
         let Self { node, ready, macs, interfaces, kube_proxy, key_id, withheld, .. } = self;
-        let bgp = BgpReport { established: self.bgp.established, booting: self.bgp.booting, ..BgpReport::default() };
+        let bgp = BgpReport {
+            established: self.bgp.established,
+            routers: self.bgp.routers,
+            booting: self.bgp.booting,
+            ..BgpReport::default()
+        };
         let hears = self.hears.into_keys().map(|interface| (interface, BTreeSet::new())).collect();
         Self {
             node,

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_announce::BgpPlan;
-use ironlb_host::route::{default_gateway, forwards_to_router, route_interface};
-use ironlb_model::{InterfaceChoice, InterfaceName, IpFamily, Prefix, Snapshot, Timestamp};
+use ironlb_host::route::{default_gateway, default_next_hops, forwards_to_router, route_interface};
+use ironlb_model::{DefaultGateway, InterfaceChoice, InterfaceName, IpFamily, Prefix, Snapshot, Timestamp};
 use ironlb_telemetry::fields;
 use tracing::{debug, info};
 
@@ -25,6 +25,7 @@ const MAX_AGGREGATES: usize = 1000;
 pub(crate) struct Routes {
     interfaces: BTreeMap<IpAddr, InterfaceName>,
     gateways: BTreeSet<IpAddr>,
+    default_next_hops: BTreeSet<DefaultGateway>,
     asked_at: Option<Timestamp>,
     targets: BTreeSet<IpAddr>,
 }
@@ -39,6 +40,10 @@ impl Routes {
         &self.gateways
     }
 
+    pub(crate) fn default_next_hops(&self) -> &BTreeSet<DefaultGateway> {
+        &self.default_next_hops
+    }
+
     /// An interface changed: ask again.
     pub(crate) fn expire(&mut self) {
         self.asked_at = None;
@@ -46,9 +51,10 @@ impl Routes {
 
     /// Asks again now. Returns true if an answer has changed.
     pub(crate) async fn renew(&mut self, now: Timestamp) -> bool {
-        let before = (self.interfaces.clone(), self.gateways.clone());
+        let (interfaces, gateways, next_hops) =
+            (self.interfaces.clone(), self.gateways.clone(), self.default_next_hops.clone());
         self.look_up(self.targets.clone(), now).await;
-        (&before.0, &before.1) != (&self.interfaces, &self.gateways)
+        interfaces != self.interfaces || gateways != self.gateways || next_hops != self.default_next_hops
     }
 
     /// Asks again for new targets and expired answers. Targets without a route are left out.
@@ -66,8 +72,10 @@ impl Routes {
 
     async fn look_up(&mut self, targets: BTreeSet<IpAddr>, now: Timestamp) {
         self.gateways.clear();
+        self.default_next_hops.clear();
         for family in [IpFamily::V4, IpFamily::V6] {
             self.gateways.extend(default_gateway(family).await.ok().flatten());
+            self.default_next_hops.extend(default_next_hops(family).await.unwrap_or_default());
         }
         let mut interfaces = BTreeMap::new();
         for target in &targets {

@@ -156,6 +156,7 @@ impl Worker {
             rules_pending: rules.is_pending,
             can_reach: self.routes.known().clone(),
             gateways: self.routes.gateways().clone(),
+            default_next_hops: self.routes.default_next_hops().clone(),
             established: context.bgp.established(),
             looping: self.aggregates.looping().clone(),
             proxy_serves: context.kube_proxy.serves(),

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use ironlb_api as api;
 use ironlb_model::{
-    BgpReport, BlockedPath, InterfaceName, IpFamily, Issue, NodeName, ObjectRef, ReportedConflict, ReportedInterface,
-    SpeakerReport, Taken, WallTime, WithheldVip,
+    Asn, BgpReport, BlockedPath, InterfaceName, IpFamily, Issue, NodeName, ObjectRef, ReportedConflict,
+    ReportedInterface, RouterIdentity, SpeakerReport, Taken, WallTime, WithheldVip,
 };
 
 use crate::problems::Problems;
@@ -140,6 +140,12 @@ fn bgp(status: &api::SpeakerStatus) -> BgpReport {
     let refused = down.iter().filter_map(|session| Some((session.peer.clone(), session.reason.clone()?))).collect();
     BgpReport {
         refused,
+        routers: given
+            .sessions
+            .iter()
+            .flatten()
+            .filter_map(|session| Some((session.peer.clone(), router(session)?)))
+            .collect(),
         booting: given.booting.unwrap_or(false),
         established: established.into_iter().map(|session| (session.peer.clone(), families(session))).collect(),
         down: down.into_iter().map(|session| (session.peer.clone(), why_down(session))).collect(),
@@ -147,6 +153,10 @@ fn bgp(status: &api::SpeakerStatus) -> BgpReport {
         advertised,
         looping: given.looping_aggregates.iter().flatten().filter_map(|text| text.parse().ok()).collect(),
     }
+}
+
+fn router(session: &api::SpeakerSession) -> Option<RouterIdentity> {
+    Some(RouterIdentity { asn: Asn::new(session.peer_as?.0)?, id: session.peer_router_id.as_ref()?.parse().ok()? })
 }
 
 fn families(session: &api::SpeakerSession) -> BTreeSet<IpFamily> {

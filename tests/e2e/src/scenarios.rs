@@ -10,6 +10,7 @@ pub mod bgp_calm;
 pub mod bgp_disruptions;
 pub mod bgp_families;
 pub mod bgp_quick_start;
+pub mod bgp_racks;
 pub mod bgp_routes;
 pub mod bgp_settings;
 pub mod chart_objects;
@@ -167,6 +168,7 @@ pub fn routers() -> SitePlan {
             router_page::SCENARIO,
             bgp_routes::SCENARIO,
             bgp_settings::SCENARIO,
+            bgp_racks::SCENARIO,
             bgp_families::SCENARIO,
             bgp_announced::SCENARIO,
             layer2_and_bgp::SCENARIO,

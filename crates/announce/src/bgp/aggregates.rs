@@ -24,8 +24,7 @@ impl BgpPlan {
     /// A router of this family, as a possible source of packets. The `ip rule`s of the node may depend on the source.
     #[must_use]
     pub fn router(&self, family: IpFamily) -> Option<IpAddr> {
-        let peerings = self.sessions.values().filter_map(|session| session.peering());
-        peerings.into_iter().find_map(|peering| match peering.neighbor {
+        self.sessions.values().find_map(|session| match session.peering.neighbor {
             Neighbor::Address(address) if IpFamily::of(address) == family => Some(address),
             _ => None,
         })

@@ -28,12 +28,13 @@ pub(super) fn after_own(path: &[Asn], session: &SessionSpec) -> Vec<Asn> {
 /// The number that replaces this one; `None` removes the number.
 fn rewritten(asn: Asn, session: &SessionSpec) -> Option<Asn> {
     let own = session.local_asn;
-    let Some(peering) = session.peering() else { return Some(asn) };
+    let peering = &session.peering;
+    let peer_as = peering.asn.number().or(session.router.map(|router| router.asn));
     let is_private = asn != own && asn.is_private();
     match peering.as_path.private {
         PrivateAs::Remove if is_private => None,
         PrivateAs::Replace if is_private => Some(own),
-        _ if peering.as_path.replace_peer && asn == peering.asn => Some(own),
+        _ if peering.as_path.replace_peer && Some(asn) == peer_as => Some(own),
         PrivateAs::Keep | PrivateAs::Remove | PrivateAs::Replace => Some(asn),
     }
 }

@@ -134,31 +134,36 @@ fn put_both(snapshot: &mut Snapshot, nodes: &BTreeSet<u32>) {
 /// Establishes some of each node's sessions with some of their families, and puts them into the nodes' reports.
 fn establish(fabric: &mut Fabric, up: &[(bool, BTreeSet<IpFamily>)]) {
     let mut up = up.iter().cycle();
-    for view in &mut fabric.views {
+    for (n, view) in (0..).zip(&mut fabric.views) {
         let plan = step(&fabric.snapshot, view, &mut fabric.memory.clone(), NOW).announcements.bgp;
         for (name, spec) in &plan.sessions {
             let Some((true, accepted)) = up.next() else { continue };
             let families = spec.families.keys().copied().filter(|family| accepted.contains(family)).collect();
-            let is_ipv4 = spec.peering().unwrap().neighbor.is_ipv4();
+            let is_ipv4 = spec.peering.neighbor.is_ipv4();
             let local_address = ip(if is_ipv4 { "10.255.0.1" } else { "fe80::1" });
-            view.established.insert(name.clone(), Established { local_address, families });
+            let router = crate::site::router(match spec.peering.neighbor {
+                Neighbor::Address(IpAddr::V4(address)) => address.octets()[3],
+                Neighbor::Address(IpAddr::V6(_)) => 1,
+                // Two racks, each with its own unnumbered router.
+                _ => 100 + n % 2,
+            });
+            view.established.insert(name.clone(), Established { local_address, families, router });
         }
         let report = Arc::make_mut(fabric.snapshot.speakers.get_mut(&view.node).unwrap());
+        report.bgp.routers = view.established.iter().map(|(name, session)| (name.clone(), session.router)).collect();
         report.bgp.established =
             view.established.iter().map(|(name, session)| (name.clone(), session.families.clone())).collect();
     }
 }
 
-/// The vips that each router has, from nodes that are not about to withdraw them. The BgpPeer names an unnumbered router.
+/// The vips that each router has, from nodes that are not about to withdraw them.
 fn vips_by_router(fabric: &Fabric) -> BTreeMap<String, BTreeSet<IpAddr>> {
     let mut vips_by_router: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();
     for view in &fabric.views {
         let plan = step(&fabric.snapshot, view, &mut fabric.memory.clone(), NOW).announcements.bgp;
         assert!(plan.vips.values().all(|route| route.withdraw_at.is_none()), "nothing was advertised before");
         for (name, established) in &view.established {
-            let spec = &plan.sessions[name];
-            let neighbor = &spec.peering().unwrap().neighbor;
-            let router = if let Neighbor::Address(address) = neighbor { address.to_string() } else { name.clone() };
+            let router = established.router.id.to_string();
             let routes = plan.routes(name, Some(established.local_address), &fabric.snapshot, &view.node);
             let vips = routes.keys().map(|key| Prefix::addr(&key.prefix));
             let carried = vips.filter(|vip| established.families.contains(&IpFamily::of(*vip)));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ironlb_model::{BgpPeer, Eip, IpFamily, Neighbor, Snapshot};
+use ironlb_model::{Eip, IpFamily, Neighbor, RouterIdentity, Snapshot};
 
 use super::identity::has_next_hop;
 use super::sessions::SessionSpec;
@@ -13,10 +13,21 @@ use crate::node_set::NodeSet;
 /// The sessions of this node, and those that the other nodes report.
 #[derive(Debug)]
 pub(super) struct Routers<'a> {
-    /// By the name of the BgpPeer, with all BgpPeers of the same router.
-    own: BTreeMap<&'a str, (&'a SessionSpec, Vec<&'a str>)>,
-    /// The other nodes with an established session that carries a family, by the name of their BgpPeer.
-    others: BTreeMap<(&'a str, IpFamily), NodeSet>,
+    /// By the name of the BgpPeer.
+    own: &'a BTreeMap<String, SessionSpec>,
+    others: Vec<OtherSession<'a>>,
+}
+
+/// One family of an established session of another node.
+#[derive(Debug)]
+struct OtherSession<'a> {
+    /// The index of the node among the candidates.
+    node: usize,
+    peer: &'a str,
+    family: IpFamily,
+    /// The neighbor as the BgpPeer names it.
+    requested: &'a Neighbor,
+    router: Option<RouterIdentity>,
 }
 
 impl<'a> Routers<'a> {
@@ -25,31 +36,34 @@ impl<'a> Routers<'a> {
         candidates: &Candidates<'a>,
         sessions: &'a BTreeMap<String, SessionSpec>,
     ) -> Self {
-        let same = |session: &SessionSpec| {
-            let same = snapshot.bgp_peers.iter().filter(|(_, peer)| is_same_router(peer, &session.peer));
-            same.map(|(name, _)| name.as_str()).collect()
-        };
-        let own = sessions.iter().map(|(name, session)| (name.as_str(), (session, same(session)))).collect();
-        let mut others: BTreeMap<(&str, IpFamily), NodeSet> = BTreeMap::new();
+        let mut others = Vec::new();
         for (n, candidate) in candidates.nodes.iter().enumerate().filter(|(n, _)| Some(*n) != candidates.own) {
             // Hellos make a node a candidate, but only a report that counts shows its sessions. A booting node may not use them.
             let report = snapshot.speakers.get(candidate.name).filter(|report| report.ready && !report.bgp.booting);
-            for (peer, families) in report.into_iter().flat_map(|report| &report.bgp.established) {
+            let Some(report) = report else { continue };
+            for (peer, families) in &report.bgp.established {
                 let peering = snapshot.bgp_peers.get(peer).and_then(|peer| peer.peering.as_ref());
                 let Some(peering) = peering.filter(|peering| peering.selects(candidate.node)) else { continue };
+                let router = report.bgp.routers.get(peer).copied();
                 for family in families.iter().filter(|f| has_next_hop(**f, peering, Some(candidate.node))) {
-                    others.entry((peer, *family)).or_insert_with(|| candidates.none()).insert(n);
+                    others.push(OtherSession { node: n, peer, family: *family, requested: &peering.neighbor, router });
                 }
             }
         }
-        Self { own, others }
+        Self { own: sessions, others }
+    }
+
+    /// The sessions of other nodes that can carry the vips of an Eip and family.
+    fn carrying(&self, eip: &Eip, family: IpFamily) -> impl Iterator<Item = &OtherSession<'a>> {
+        self.others.iter().filter(move |other| other.family == family && eip.routes.allows(other.peer))
     }
 
     /// The other nodes that can advertise the vips of an Eip and family to at least one router.
     pub(super) fn others(&self, eip: &Eip, family: IpFamily, candidates: &Candidates<'_>) -> NodeSet {
         let mut nodes = candidates.none();
-        let allowed = self.others.iter().filter(|((peer, of), _)| *of == family && eip.routes.allows(peer));
-        allowed.for_each(|(_, others)| nodes.unite(others));
+        for other in self.carrying(eip, family) {
+            nodes.insert(other.node);
+        }
         nodes
     }
 
@@ -65,31 +79,33 @@ impl<'a> Routers<'a> {
         view: &LocalView,
         candidates: &Candidates<'_>,
     ) -> Vec<NodeSet> {
-        let allowed = || self.own.iter().filter(|(peer, _)| eip.routes.allows(peer));
-        let others = |(_, (_, same)): (&&str, &(&SessionSpec, Vec<&str>))| {
+        let (mut up, mut expected) = (Vec::new(), Vec::new());
+        for (peer, session) in self.own.iter().filter(|(peer, _)| eip.routes.allows(peer)) {
             let mut nodes = candidates.none();
-            let allowed = same.iter().filter(|peer| eip.routes.allows(peer));
-            allowed.filter_map(|peer| self.others.get(&(*peer, family))).for_each(|others| nodes.unite(others));
-            nodes
-        };
-        let is_up = |peer: &str| view.established.get(peer).is_some_and(|session| session.families.contains(&family));
-        let up: Vec<NodeSet> = allowed().filter(|(peer, _)| is_up(peer)).map(others).collect();
-        if !up.is_empty() {
-            return up;
+            for other in self.carrying(eip, family).filter(|other| is_same_router(peer, session, other)) {
+                nodes.insert(other.node);
+            }
+            match view.established.get(peer) {
+                Some(established) if established.families.contains(&family) => up.push(nodes),
+                None if session.families.contains_key(&family) => expected.push(nodes),
+                _ => {}
+            }
         }
-        let may_carry = |(peer, (session, _)): &(&&str, &(&SessionSpec, Vec<&str>))| {
-            !view.established.contains_key(**peer) && session.families.contains_key(&family)
-        };
-        allowed().filter(may_carry).map(others).collect()
+        if up.is_empty() { expected } else { up }
     }
 }
 
-/// True if both BgpPeers are the same router. Only equal global addresses prove this: each node may have another router behind the same
-/// link-local address or interface.
-fn is_same_router(one: &BgpPeer, other: &BgpPeer) -> bool {
-    let address = |peer: &BgpPeer| match peer.peering.as_ref()?.neighbor {
-        Neighbor::Address(address) => Some(address),
-        Neighbor::LinkLocal { .. } | Neighbor::Interface(_) => None,
-    };
-    one.name == other.name || address(one).is_some_and(|own| address(other) == Some(own))
+/// True if the session of this node with the BgpPeer `peer` leads to the same router as the session of another node.
+fn is_same_router(peer: &str, own: &SessionSpec, other: &OtherSession<'_>) -> bool {
+    if let (Neighbor::Address(own_address), Neighbor::Address(other_address)) = (&own.requested, other.requested) {
+        // Two addresses of one router may be in different VRFs. One anycast address may be on the router of each rack.
+        let is_anycast = own.router.is_some() && other.router.is_some() && own.router != other.router;
+        return own_address == other_address && !is_anycast;
+    }
+    if own.router.is_none() {
+        // This node has had no session, so the router cannot lose a route. A drained or booting node waits until it knows the router.
+        return peer == other.peer;
+    }
+    // Each node may have another router behind its default route, an interface or a link-local address.
+    own.router == other.router
 }

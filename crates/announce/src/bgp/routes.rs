@@ -50,13 +50,13 @@ impl<'a> Export<'a> {
         local: Option<IpAddr>,
         node: Option<&'a Node>,
     ) -> Self {
-        let peer = session.peering().and_then(|peering| match peering.neighbor {
+        let peer = match session.peering.neighbor {
             Neighbor::Address(address) => Some(address),
             Neighbor::LinkLocal { address, .. } => Some(address.into()),
-            Neighbor::Interface(_) => None,
-        });
+            Neighbor::Interface(_) | Neighbor::DefaultGateway { .. } => None,
+        };
         let local = local.unwrap_or_else(|| local_address(session, node));
-        let is_on_node = session.peering().is_some_and(|peering| peering.is_on(node));
+        let is_on_node = session.peering.is_on(node);
         let local = address(node, IpFamily::of(local)).filter(|_| is_on_node).unwrap_or(local);
         let addresses = policy::SessionAddresses { local, peer };
         Self { session, node, policy: plan.policy.as_deref(), addresses, attributes: BTreeMap::new() }
@@ -110,7 +110,7 @@ impl BgpPlan {
     #[must_use]
     pub fn routes(&self, peer: &str, local: Option<IpAddr>, snapshot: &Snapshot, own: &NodeName) -> Routes {
         let mut routes = Routes::new();
-        let Some((session, peering)) = self.sessions.get(peer).and_then(|spec| Some((spec, spec.peering()?))) else {
+        let Some(session) = self.sessions.get(peer) else {
             return routes;
         };
         let node = snapshot.nodes.get(own).map(Arc::as_ref);
@@ -125,7 +125,7 @@ impl BgpPlan {
                     routes.entry(key).or_insert(attributes);
                 }
             };
-            if has_next_hop(family, peering, node) {
+            if has_next_hop(family, &session.peering, node) {
                 add(0, NextHop::Own, route.weight);
             }
             if settings.add_path_send > 1 {
@@ -155,14 +155,13 @@ pub(super) fn prefix(vip: IpAddr, route: &VipRoute) -> Prefix {
 
 /// The address that this node will most likely use for the connection.
 fn local_address(session: &SessionSpec, node: Option<&Node>) -> IpAddr {
-    let is_ipv4 = session.peering().is_some_and(|peering| peering.neighbor.is_ipv4());
+    let is_ipv4 = session.peering.neighbor.is_ipv4();
     let (family, unspecified): (_, IpAddr) = if is_ipv4 {
         (IpFamily::V4, Ipv4Addr::UNSPECIFIED.into())
     } else {
         (IpFamily::V6, Ipv6Addr::UNSPECIFIED.into())
     };
-    let source = session.peering().and_then(|peering| peering.source_address);
-    source.or_else(|| address(node, family)).unwrap_or(unspecified)
+    session.peering.source_address.or_else(|| address(node, family)).unwrap_or(unspecified)
 }
 
 fn attributes(

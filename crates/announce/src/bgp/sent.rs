@@ -64,8 +64,7 @@ impl BgpPlan {
         for (peer, session) in allowed() {
             let Some(established) = view.established.get(peer) else { continue };
             peers.push(peer.clone());
-            let is_carried = established.families.contains(&family)
-                && session.peering().is_some_and(|peering| has_next_hop(family, peering, node));
+            let is_carried = established.families.contains(&family) && has_next_hop(family, &session.peering, node);
             if is_carried {
                 let export = Export::new(self, session, Some(established.local_address), node);
                 carrying_sessions.push(CarryingSession { peer, export });

@@ -5,16 +5,24 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Asn, BgpPeer, FamilySettings, GracefulRestart, IpFamily, NodeName, Peering, Reason, Snapshot};
+use ironlb_model::{
+    Asn, BgpPeer, FamilySettings, GracefulRestart, InterfaceName, IpFamily, LocalBgpConfig, Neighbor, NodeName,
+    Peering, Reason, RouterIdentity, Snapshot,
+};
 
+use super::discovery;
 use super::identity::{BgpIdentity, default_conf};
-use crate::LocalView;
+use crate::{LocalView, Memory};
 
 /// A session: a BgpPeer that selects this node, completed from the BgpConf.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionSpec {
-    /// Its `peering` is never `None`.
-    pub peer: Arc<BgpPeer>,
+    /// The spec of the BgpPeer, with the default gateway and the source address of this node filled in.
+    pub peering: Peering,
+    /// The neighbor as the BgpPeer names it.
+    pub(super) requested: Neighbor,
+    /// The router of the established session, or else of the last one.
+    pub router: Option<RouterIdentity>,
     pub local_asn: Asn,
     /// The families to negotiate. Never empty.
     pub families: BTreeMap<IpFamily, FamilySettings>,
@@ -26,13 +34,8 @@ pub struct SessionSpec {
 
 impl SessionSpec {
     #[must_use]
-    pub fn peering(&self) -> Option<&Peering> {
-        self.peer.peering.as_ref()
-    }
-
-    #[must_use]
     pub fn is_internal(&self) -> bool {
-        self.peering().is_some_and(|peering| peering.asn == self.local_asn)
+        self.peering.asn.is_internal(self.local_asn)
     }
 }
 
@@ -53,6 +56,10 @@ pub enum NoSession {
     NoCommonFamily { families: Vec<IpFamily> },
     /// Another load balancer still advertises this address of an Eip, and ironlb has nothing to advertise.
     WaitingForTakeOver { address: IpAddr },
+    /// The default route of this node has no such next hop.
+    NoDefaultGateway { requested: Neighbor },
+    /// The source interface is missing, or has no address of the router's family.
+    NoSourceAddress { interface: InterfaceName, family: IpFamily },
 }
 
 impl NoSession {
@@ -63,6 +70,8 @@ impl NoSession {
             Self::SameNeighbor { .. } => Reason::DuplicateNeighbor,
             Self::NoCommonFamily { .. } => Reason::AddressFamilyNotEnabled,
             Self::WaitingForTakeOver { .. } => Reason::OtherLoadBalancer,
+            Self::NoDefaultGateway { .. } => Reason::NoDefaultGateway,
+            Self::NoSourceAddress { .. } => Reason::NoSourceAddress,
         }
     }
 }
@@ -84,6 +93,13 @@ impl fmt::Display for NoSession {
                     names.join(" and ")
                 )
             }
+            Self::NoDefaultGateway { requested } => {
+                write!(f, "the node has no {requested}; add a default route, or change spec.conf.neighborDiscovery")
+            }
+            Self::NoSourceAddress { interface, family } => write!(
+                f,
+                "the node has no interface {interface} with an {family} address; add one, or change spec.sourceInterface"
+            ),
             Self::WaitingForTakeOver { address } => write!(
                 f,
                 "another load balancer still serves {address}, and a router accepts only one session from a node; remove that load balancer"
@@ -97,6 +113,7 @@ impl fmt::Display for NoSession {
 pub(super) fn sessions(
     snapshot: &Snapshot,
     view: &LocalView,
+    memory: &Memory,
     own: &BgpIdentity,
     awaited: Option<IpAddr>,
 ) -> (BTreeMap<String, SessionSpec>, BTreeMap<String, RefusedPeer>) {
@@ -108,22 +125,22 @@ pub(super) fn sessions(
     for (name, peer) in &snapshot.bgp_peers {
         let Some(peering) = peer.peering.as_ref().filter(|peering| peering.selects(node)) else { continue };
         let local_asn = peering.local_asn.unwrap_or(own.asn);
-        let has_same = |other: &SessionSpec| other.peering().is_some_and(|other| other.neighbor == peering.neighbor);
-        let same = sessions.iter().find(|(_, other)| has_same(other)).map(|(name, _)| name.clone());
-        let families: BTreeMap<IpFamily, FamilySettings> = peering
-            .families
-            .iter()
-            .filter(|(family, _)| conf.families.contains(family))
-            .map(|(family, settings)| (*family, *settings))
-            .collect();
-        let without_family = || NoSession::NoCommonFamily { families: peering.families.keys().copied().collect() };
-        let reason = same.map(|peer| NoSession::SameNeighbor { peer }).or(families.is_empty().then(without_family));
-        if let Some(reason) = reason.or(awaited.map(|address| NoSession::WaitingForTakeOver { address })) {
-            refused.insert(name.clone(), RefusedPeer { peer: Arc::clone(peer), local_asn, reason });
-            continue;
-        }
+        let last = memory.sessions.get(name);
+        let running = if view.established.contains_key(name) { last } else { None };
+        let families = common_families(peering, conf);
+        // Discovery comes first, because a default gateway may be the neighbor of another BgpPeer.
+        let resolved = discovery::resolve(peering, view, running);
+        let resolved = match resolved.and_then(|resolved| admit(resolved, &families, &sessions, awaited)) {
+            Ok(resolved) => resolved,
+            Err(reason) => {
+                refused.insert(name.clone(), RefusedPeer { peer: Arc::clone(peer), local_asn, reason });
+                continue;
+            }
+        };
         let session = SessionSpec {
-            peer: Arc::clone(peer),
+            peering: resolved,
+            requested: peering.neighbor.clone(),
+            router: known_router(name, last, snapshot, view),
             local_asn,
             families,
             graceful_restart: peering.graceful_restart.or(conf.graceful_restart),
@@ -132,6 +149,48 @@ pub(super) fn sessions(
         sessions.insert(name.clone(), session);
     }
     (sessions, refused)
+}
+
+fn common_families(peering: &Peering, conf: &LocalBgpConfig) -> BTreeMap<IpFamily, FamilySettings> {
+    let mut families = peering.families.clone();
+    families.retain(|family, _| conf.families.contains(family));
+    families
+}
+
+/// Returns `peering` if this node can have its session beside the `earlier` ones.
+fn admit(
+    peering: Peering,
+    families: &BTreeMap<IpFamily, FamilySettings>,
+    earlier: &BTreeMap<String, SessionSpec>,
+    awaited: Option<IpAddr>,
+) -> Result<Peering, NoSession> {
+    if let Some((peer, _)) = earlier.iter().find(|(_, other)| other.peering.neighbor == peering.neighbor) {
+        return Err(NoSession::SameNeighbor { peer: peer.clone() });
+    }
+    if families.is_empty() {
+        return Err(NoSession::NoCommonFamily { families: peering.families.into_keys().collect() });
+    }
+    if let Some(address) = awaited {
+        return Err(NoSession::WaitingForTakeOver { address });
+    }
+    Ok(peering)
+}
+
+/// The router that this node has for a BgpPeer, or had last. During a graceful restart, that router still has the routes of this node.
+fn known_router(
+    peer: &str,
+    last: Option<&SessionSpec>,
+    snapshot: &Snapshot,
+    view: &LocalView,
+) -> Option<RouterIdentity> {
+    if let Some(established) = view.established.get(peer) {
+        return Some(established.router);
+    }
+    if let Some(router) = last.and_then(|last| last.router) {
+        return Some(router);
+    }
+    // After a start, the snapshot still has the report of the previous speaker.
+    snapshot.speakers.get(&view.node)?.bgp.routers.get(peer).copied()
 }
 
 /// An address that another load balancer gave to a Service of ours, and that ironlb will advertise after the take-over.

@@ -13,11 +13,12 @@ use super::*;
 use crate::bgp::identity::router_id;
 use crate::kube_proxy::KUBE_PROXY_WAIT;
 use crate::site::{
-    edit_eip, edit_node, edit_service, endpoint, ip, node_name, put_endpoints, put_service, service, site, vip,
+    edit_eip, edit_node, edit_service, endpoint, ip, node_name, put_endpoints, put_service, router, service, site, vip,
 };
 use crate::{Announcements, Established, step};
 
 mod boot;
+mod racks;
 mod take_over;
 mod with_layer2;
 
@@ -63,7 +64,7 @@ fn establish(snapshot: &mut Snapshot, n: u32, peers: &[&str]) {
 
 fn up(peer: &str, families: &[IpFamily]) -> (String, Established) {
     let families = families.iter().copied().collect();
-    (peer.to_owned(), Established { local_address: ip("10.255.0.1"), families })
+    (peer.to_owned(), Established { local_address: ip("10.255.0.1"), families, router: router(0) })
 }
 
 fn view(n: u32, nodes: u32) -> LocalView {

@@ -8,10 +8,10 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use ironlb_model::{
-    ADDRESS_ASSIGNED, AddressRange, Announcement, BgpReport, Condition, ConditionStatus, Eip, EipName, Endpoint,
+    ADDRESS_ASSIGNED, AddressRange, Announcement, Asn, BgpReport, Condition, ConditionStatus, Eip, EipName, Endpoint,
     Endpoints, FamilyPolicy, IngressAddress, Interface, Interfaces, IpFamily, Labels, MacAddr, Node, NodeName, OptIn,
-    PodKey, Pool, Port, Prefix, ReportedConflict, ReportedInterface, ResourceVersion, Service, ServiceId, Snapshot,
-    SpeakerReport, Taken, TrafficPolicy, Transport, WallTime,
+    PodKey, Pool, Port, Prefix, ReportedConflict, ReportedInterface, ResourceVersion, RouterIdentity, Service,
+    ServiceId, Snapshot, SpeakerReport, Taken, TrafficPolicy, Transport, WallTime,
 };
 
 pub(crate) fn ip(text: &str) -> IpAddr {
@@ -243,6 +243,7 @@ pub(crate) fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
             .collect();
         report.bgp = BgpReport {
             established: std::mem::take(&mut report.bgp.established),
+            routers: std::mem::take(&mut report.bgp.routers),
             booting: report.bgp.booting,
             down: [("p0".to_owned(), None)].into(),
             refused: [("p0".to_owned(), "NoAsn".to_owned())].into(),
@@ -291,4 +292,8 @@ pub(crate) fn prefer(site: &mut Snapshot, groups: &[&[u32]]) {
             eip.preferred_nodes.push(ironlb_model::Selector::labels([("rank".to_owned(), rank)].into()))
         });
     }
+}
+
+pub(crate) fn router(n: u8) -> RouterIdentity {
+    RouterIdentity { asn: Asn::new(65001).unwrap(), id: [192, 0, 2, n].into() }
 }

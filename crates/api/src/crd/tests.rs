@@ -111,8 +111,8 @@ fn as_numbers_take_four_bytes() {
             assert_eq!(schema["maximum"], f64::from(u32::MAX), "{version} {path}");
         }
     }
-    // BgpConf: spec.as, spec.asPerRack, status; BgpPeer: conf twice, config, status twice; in two versions. Speaker: one, in one.
-    assert_eq!(seen, 17);
+    // BgpConf: spec.as, spec.asPerRack, status; BgpPeer: conf twice, config, status twice; in two versions. Speaker: two, in one.
+    assert_eq!(seen, 18);
 }
 
 #[test]

@@ -84,6 +84,7 @@ fn path_of(neighbor: &Neighbor, source: Option<IpAddr>, found: Option<SocketAddr
     let (remote, interface) = match neighbor {
         Neighbor::Address(address) => (*address, None),
         Neighbor::LinkLocal { address, interface } => ((*address).into(), Some(index_of(interface)?)),
+        Neighbor::DefaultGateway { .. } => return None,
         Neighbor::Interface(_) => (found?.ip(), Some(scope_of(found?)?)),
     };
     Some(Path { remote, local: source, interface })

@@ -54,6 +54,7 @@ impl Listeners {
             let address = match &session.neighbor {
                 Neighbor::Address(address) => *address,
                 Neighbor::LinkLocal { address, .. } => (*address).into(),
+                Neighbor::DefaultGateway { .. } => return None,
                 Neighbor::Interface(_) => found(name)?.ip(),
             };
             Some((address, Arc::clone(session.password.as_ref()?)))

@@ -112,10 +112,9 @@ fn session(
 /// True if the node sends with TTL 1 to an external router that is not on one of its links.
 fn needs_multihop(snapshot: &Snapshot, report: &SpeakerReport, peering: &Peering) -> bool {
     let Neighbor::Address(router) = peering.neighbor else { return false };
-    let is_internal = snapshot
-        .bgp_confs
-        .values()
-        .any(|conf| conf.local_config.as_ref().is_some_and(|own| own.asn == Some(peering.asn)));
+    let is_internal = snapshot.bgp_confs.values().any(|conf| {
+        conf.local_config.as_ref().is_some_and(|own| own.asn.is_some_and(|asn| peering.asn.is_internal(asn)))
+    });
     let mut subnets = report.interfaces.iter().flat_map(|interface| &interface.prefixes);
     let is_on_link =
         router.is_loopback() || report.gateways.contains(&router) || subnets.any(|subnet| subnet.contains(&router));

@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use ironlb_host::clock::now;
-use ironlb_host::route::{RouteError, default_gateway, route_interface};
+use ironlb_host::route::{RouteError, default_gateway, default_next_hops, route_interface};
 use ironlb_layer2::{Config, DropReason, Heard, Lans, Layer2, Limits, Observation, Rate};
 use ironlb_layer2_proto::datagram;
 use ironlb_layer2_proto::packet::{Packet, arp};
@@ -487,6 +487,30 @@ fn default_gateway_is_found() {
         ip(&format!("-6 route add default via fd77::ff dev {NIC}"));
         let found = ["10.77.0.254", "fd77::ff"].map(|address| address.parse::<IpAddr>().ok());
         assert_eq!([gateway(IpFamily::V4), gateway(IpFamily::V6)], found);
+    });
+}
+
+#[test]
+fn all_next_hops_of_the_default_route_are_found() {
+    in_namespace("all_next_hops_of_the_default_route_are_found", |site| {
+        ip(&format!("address add 10.77.0.1/24 dev {NIC}"));
+        let rows: [(IpFamily, &[&str]); 5] = [
+            (IpFamily::V4, &["10.77.0.254"]),
+            (IpFamily::V4, &["10.77.0.253", "10.77.0.254"]),
+            (IpFamily::V4, &["fe80::1"]),
+            (IpFamily::V6, &["fe80::1"]),
+            (IpFamily::V6, &["fe80::1", "fe80::2"]),
+        ];
+        for (family, hops) in rows {
+            let mut words = vec![if family == IpFamily::V4 { "-4" } else { "-6" }, "route replace default"];
+            for hop in hops {
+                words.extend(["nexthop via", if hop.contains(':') { "inet6" } else { "inet" }, hop, "dev", NIC]);
+            }
+            ip(&words.join(" "));
+            let found = site.runtime.block_on(default_next_hops(family)).unwrap();
+            assert_eq!(found.iter().map(|hop| hop.address.to_string()).collect::<Vec<_>>(), hops);
+            assert!(found.iter().all(|hop| hop.interface.as_str() == NIC), "{found:?}");
+        }
     });
 }
 

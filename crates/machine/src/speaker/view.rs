@@ -39,6 +39,7 @@ impl Speaker {
             interfaces,
             can_reach,
             gateways,
+            default_next_hops: self.facts.default_next_hops.clone(),
             candidates: self.candidates(snapshot),
             faults: faults.map(|(node, health)| (node.clone(), health)).collect(),
             current_since: self.current_since,

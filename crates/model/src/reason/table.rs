@@ -147,6 +147,10 @@ reasons! {
         DuplicateNeighbor: Error, "Two BgpPeers have the same neighbor on one node.", "Delete one of them, or let their `spec.nodeSelector` select different nodes.";
         DuplicateRouterId: Error, "Several nodes have one router ID, so routers may refuse their sessions or use only one of their routes.",
             "Remove `spec.routerId` from the BgpConf, and give each node its own InternalIP.";
+        NoDefaultGateway: Error, "The BgpPeer has `spec.conf.neighborDiscovery`, but the node has no such default gateway.",
+            "Add a default route on the node, or set `spec.conf.neighborAddress` instead.", "bgp.md#one-bgppeer-for-all-racks";
+        NoSourceAddress: Error, "The node has no address for the session on the BgpPeer's `spec.sourceInterface`.",
+            "Correct the name, or give the interface an address of the router's family.", "bgp.md#one-bgppeer-for-all-racks";
         BgpPasswordMissing: Error, "The speaker cannot read a valid password for the session, so it does not connect.",
             "Create the Secret of `spec.passwordSecretRef` in ironlb's namespace, and list it in the chart value `speaker.passwordSecrets`.", "bgp.md#passwords";
         BgpSessionDown: Error, "A BGP session is not established.",

@@ -7,7 +7,7 @@ use ironlb_announce::{BgpIdentity, BgpPlan, Established, SessionSpec};
 use ironlb_bfd_proto as bfd;
 use ironlb_bgp::{Listener, Session, SessionStatus, Setup, Status};
 use ironlb_bgp_proto::{BfdUse, Config, FamilyConfig, HoldTime, OwnAddresses, RestartConfig, RouterId, Timing};
-use ironlb_model::{BfdSettings, IpFamily, Neighbor, Node, Password, Peering, SessionTimers};
+use ironlb_model::{BfdSettings, IpFamily, Neighbor, Node, Password, Peering, RouterIdentity, SessionTimers};
 
 /// Sent to the router when a BgpPeer has `adminDown` (RFC 9003).
 const ADMIN_DOWN: &str = "spec.conf.adminDown of the BgpPeer is set";
@@ -27,11 +27,10 @@ pub(crate) fn wanted(plan: &BgpPlan, node: Option<&Node>, passwords: Passwords<'
     let Ok(own) = &plan.own else { return Wanted::default() };
     let mut wanted = Wanted::default();
     for (name, spec) in &plan.sessions {
-        let Some(peering) = spec.peering() else { continue };
         // On an unnumbered link, only an established session shows whether the peer accepts IPv6 next hops for IPv4 routes.
         let negotiated = status.sessions.get(name).and_then(|status| status.negotiated.as_ref());
         let lacks_extended = negotiated.is_some_and(|negotiated| !negotiated.extended_next_hop);
-        match session(spec, peering, own, node, passwords, lacks_extended) {
+        match session(spec, own, node, passwords, lacks_extended) {
             Ok(session) => _ = wanted.setup.sessions.insert(name.clone(), session),
             Err(error) => _ = wanted.unmet.insert(name.clone(), error),
         }
@@ -44,12 +43,12 @@ pub(crate) fn wanted(plan: &BgpPlan, node: Option<&Node>, passwords: Passwords<'
 
 fn session(
     spec: &SessionSpec,
-    peering: &Peering,
     own: &BgpIdentity,
     node: Option<&Node>,
     passwords: Passwords<'_>,
     lacks_extended: bool,
 ) -> Result<Session, String> {
+    let peering = &spec.peering;
     let password = match &peering.password {
         None => None,
         Some(Password::Plain(text)) => Some(text.as_str().into()),
@@ -103,8 +102,10 @@ fn families(spec: &SessionSpec) -> BTreeMap<IpFamily, FamilyConfig> {
 }
 
 pub(super) fn established(status: &SessionStatus) -> Option<Established> {
-    let families = status.negotiated.as_ref()?.families.keys().copied().collect();
-    Some(Established { local_address: status.local?.ip().to_canonical(), families })
+    let negotiated = status.negotiated.as_ref()?;
+    let router = RouterIdentity { asn: negotiated.peer_as, id: negotiated.peer_id.get().into() };
+    let families = negotiated.families.keys().copied().collect();
+    Some(Established { local_address: status.local?.ip().to_canonical(), families, router })
 }
 
 /// The next hop for the family that the connection does not have. The driver finds the next hop for the other family itself.
@@ -119,7 +120,7 @@ fn own_addresses(peering: &Peering, node: Option<&Node>, lacks_extended: bool) -
         _ if peering.is_on(node) => OwnAddresses { ipv4: ipv4(), ipv6: ipv6(), link_local: None },
         Neighbor::Address(IpAddr::V4(_)) => OwnAddresses { ipv6: ipv6(), ..OwnAddresses::default() },
         Neighbor::Address(IpAddr::V6(_)) => OwnAddresses { ipv4: ipv4(), ..OwnAddresses::default() },
-        Neighbor::LinkLocal { .. } | Neighbor::Interface(_) => {
+        Neighbor::LinkLocal { .. } | Neighbor::Interface(_) | Neighbor::DefaultGateway { .. } => {
             OwnAddresses { ipv4: ipv4().filter(|_| lacks_extended), ..OwnAddresses::default() }
         }
     }

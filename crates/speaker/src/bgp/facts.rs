@@ -18,7 +18,7 @@ use ironlb_bgp_proto::codec::MessageKind;
 use ironlb_bgp_proto::{Down, DownReason, State};
 use ironlb_host::clock;
 use ironlb_k8s::time::api_time;
-use ironlb_model::{Asn, BgpReport, IpFamily, Peering, Reason, Timestamp, WallTime};
+use ironlb_model::{Asn, BgpReport, IpFamily, PeerAs, Peering, Reason, RouterIdentity, Timestamp, WallTime};
 
 pub(super) const EXITED: &str = "the speaker has exited";
 
@@ -37,7 +37,8 @@ pub(crate) struct BgpFacts {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct PeerFacts {
     neighbor: String,
-    asn: Asn,
+    asn: PeerAs,
+    last_router: Option<RouterIdentity>,
     local_asn: Asn,
     admin_down: bool,
     families: Vec<IpFamily>,
@@ -104,6 +105,7 @@ impl BgpFacts {
         let facts = |peering: &Peering, local_asn: Asn, families: Vec<IpFamily>| PeerFacts {
             neighbor: peering.neighbor.to_string(),
             asn: peering.asn,
+            last_router: None,
             local_asn,
             admin_down: peering.admin_down,
             families,
@@ -111,8 +113,9 @@ impl BgpFacts {
             connect_retry: peering.timers.connect_retry,
         };
         let own = plan.own.as_ref().map(|own| (own.asn, own.router_id)).map_err(ToString::to_string);
-        let sessions = plan.sessions.iter().filter_map(|(name, spec)| {
-            Some((name.clone(), facts(spec.peering()?, spec.local_asn, spec.families.keys().copied().collect())))
+        let sessions = plan.sessions.iter().map(|(name, spec)| {
+            let facts = facts(&spec.peering, spec.local_asn, spec.families.keys().copied().collect());
+            (name.clone(), PeerFacts { last_router: spec.router, ..facts })
         });
         let refused = plan.refused.iter().filter_map(|(name, refused)| {
             let facts = facts(refused.peer.peering.as_ref()?, refused.local_asn, Vec::new());
@@ -205,6 +208,13 @@ impl BgpFacts {
     fn session(&self, peer: &str, clocks: ClockPair) -> SpeakerSession {
         let time = |at: Timestamp| api_time(clocks.wall(at));
         let status = self.status.sessions.get(peer).filter(|_| !self.refused.contains_key(peer));
+        // The next speaker of this node reads the last router here, before it has a session.
+        let router = match status.and_then(super::config::established) {
+            Some(established) => Some(established.router),
+            None => self.peers.get(peer).and_then(|facts| facts.last_router),
+        };
+        let peer_as = router.map(|router| router.asn.get().into());
+        let peer_router_id = router.map(|router| router.id.to_string());
         let Some(status) = status else {
             let state = Some(state_name(State::Idle).to_owned());
             return SpeakerSession {
@@ -212,6 +222,8 @@ impl BgpFacts {
                 state,
                 reason: self.refused.get(peer).map(|reason| (*reason).to_owned()),
                 last_error: self.error(peer),
+                peer_as,
+                peer_router_id,
                 ..SpeakerSession::default()
             };
         };
@@ -224,6 +236,8 @@ impl BgpFacts {
             established_time: status.established_at.map(time),
             local_address: status.local.map(|address| address.to_string()),
             remote_address: status.remote.map(|address| address.to_string()),
+            peer_as,
+            peer_router_id,
             interface: status.interface.clone(),
             flaps: Some(count(status.flaps)),
             families: status.negotiated.as_ref().map(|negotiated| {
@@ -256,14 +270,15 @@ impl BgpFacts {
         let time = |at: Timestamp| api_time(clocks.wall(at)).0.to_string();
         let seconds = |length: Duration| length.as_secs().to_string();
         let state = status.map_or(State::Idle, |status| status.state);
+        let peer_as = negotiated.map(|negotiated| negotiated.peer_as).or(facts.asn.number());
         let peer_state = PeerState {
             neighbor_address: Some(facts.neighbor.clone()),
             session_state: Some(state_name(state).to_owned()),
             admin_state: facts.admin_down.then(|| "DOWN".to_owned()),
             router_id: negotiated.map(|negotiated| negotiated.peer_id.to_string()),
             local_as: Some(facts.local_asn.get().into()),
-            peer_as: Some(facts.asn.get().into()),
-            peer_type: (facts.local_asn != facts.asn).then_some(1),
+            peer_as: peer_as.map(|asn| asn.get().into()),
+            peer_type: (!facts.asn.is_internal(facts.local_asn)).then_some(1),
             flops: status.map(|status| count(status.flaps)).filter(|flaps| *flaps > 0),
             out_q: status.map(|status| count(status.pending)).filter(|pending| *pending > 0),
             messages: status.map(messages),

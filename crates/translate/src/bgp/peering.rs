@@ -6,14 +6,16 @@ use std::time::Duration;
 
 use ironlb_api as api;
 use ironlb_model::{
-    AsPathSettings, BGP_PORT, BfdSettings, Distance, FamilySettings, IpFamily, IssueReason, Neighbor, Password,
-    Peering, PrivateAs, SessionTimers,
+    AsPathSettings, Asn, BGP_PORT, BfdSettings, Distance, FamilySettings, InterfaceName, IpFamily, IssueReason,
+    Neighbor, Password, PeerAs, Peering, PrivateAs, SessionTimers,
 };
 
 use super::fields::{asn, graceful_restart, ignored_in_peer};
 use crate::interface;
 use crate::problems::Problems;
 use crate::quote::quoted;
+
+const DISCOVERY: &str = "spec.conf.neighborDiscovery";
 
 /// The key in a Secret if the BgpPeer names none.
 const PASSWORD_KEY: &str = "password";
@@ -37,16 +39,14 @@ pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Optio
     let neighbor = neighbor(
         address.or(old_address).map(String::as_str),
         new.and_then(|c| c.neighbor_interface.as_deref()),
+        new.and_then(|c| c.neighbor_discovery.as_deref()),
         problems,
     );
-    let peer_as = asn(number.or(old_number));
-    if peer_as.is_none() {
-        problems
-            .invalid("spec.conf.peerAs", "the peer's AS number is missing; without it there is no session".to_owned());
-    }
+    let peer_as = peer_as(asn(number.or(old_number)), new.and_then(|c| c.dynamic_as.as_deref()), problems);
     let password = password(spec, problems);
     let families = neighbor.as_ref().map(|neighbor| families(spec, neighbor, problems));
     let source_address = source_address(spec.source_address.as_deref(), neighbor.as_ref(), problems);
+    let source_interface = source_interface(spec, neighbor.as_ref(), problems);
     let node_selector = problems.selector("spec.nodeSelector", spec.node_selector.as_ref());
     let (distance, timers) = (distance(spec, problems), timers(spec.timers.as_ref(), problems));
     let transport = spec.transport.as_ref();
@@ -71,6 +71,7 @@ pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Optio
         node_selector,
         bfd,
         source_address: source_address.ok()?,
+        source_interface: source_interface.ok()?,
         as_path,
     })
 }
@@ -78,7 +79,45 @@ pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Optio
 /// An issue already reports the error.
 struct Reported;
 
-fn neighbor(address: Option<&str>, interface: Option<&str>, problems: &mut Problems) -> Option<Neighbor> {
+fn peer_as(number: Option<Asn>, dynamic: Option<&str>, problems: &mut Problems) -> Option<PeerAs> {
+    const DYNAMIC: &str = "spec.conf.dynamicAs";
+    if let Some(number) = number {
+        problems.without_effect(DYNAMIC, dynamic.is_some(), "spec.conf.peerAs overrides it; remove one of them");
+        return Some(PeerAs::Number(number));
+    }
+    let Some(word) = dynamic else {
+        problems
+            .invalid("spec.conf.peerAs", "the peer's AS number is missing; without it there is no session".to_owned());
+        return None;
+    };
+    if word != "External" {
+        problems
+            .invalid(DYNAMIC, format!("{} is not External; until this is corrected there is no session", quoted(word)));
+        return None;
+    }
+    Some(PeerAs::External)
+}
+
+fn default_gateway(word: &str, interface: Option<InterfaceName>, problems: &mut Problems) -> Option<Neighbor> {
+    let family = match word {
+        "DefaultGateway" => IpFamily::V4,
+        "DefaultGatewayV6" => IpFamily::V6,
+        _ => {
+            let message =
+                format!("{} is neither DefaultGateway nor DefaultGatewayV6, so there is no session", quoted(word));
+            problems.invalid(DISCOVERY, message);
+            return None;
+        }
+    };
+    Some(Neighbor::DefaultGateway { family, interface })
+}
+
+fn neighbor(
+    address: Option<&str>,
+    interface: Option<&str>,
+    discovery: Option<&str>,
+    problems: &mut Problems,
+) -> Option<Neighbor> {
     const ADDRESS: &str = "spec.conf.neighborAddress";
     let interface = match interface.map(str::trim).filter(|name| !name.is_empty()).map(interface::parse_short_name) {
         None => None,
@@ -89,6 +128,14 @@ fn neighbor(address: Option<&str>, interface: Option<&str>, problems: &mut Probl
         }
     };
     let given = address.is_some_and(|text| !text.trim().is_empty());
+    if !given && let Some(word) = discovery {
+        return default_gateway(word, interface, problems);
+    }
+    problems.without_effect(
+        DISCOVERY,
+        discovery.is_some(),
+        "spec.conf.neighborAddress overrides it; remove one of them",
+    );
     match (problems.address(ADDRESS, address, "there is no session"), interface) {
         (Some(IpAddr::V6(address)), Some(interface)) if address.is_unicast_link_local() => {
             Some(Neighbor::LinkLocal { address, interface })
@@ -159,13 +206,39 @@ fn source_address(
     if given && address.is_none() {
         return Err(Reported);
     }
-    if let (Some(own), Some(Neighbor::Address(peer))) = (address, neighbor)
+    if let (Some(own), Some(peer @ (Neighbor::Address(_) | Neighbor::DefaultGateway { .. }))) = (address, neighbor)
         && own.is_ipv4() != peer.is_ipv4()
     {
         problems.invalid(FIELD, format!("{own} cannot reach {peer}, which is of the other family"));
         return Err(Reported);
     }
     Ok(address)
+}
+
+fn source_interface(
+    spec: &api::BgpPeerSpec,
+    neighbor: Option<&Neighbor>,
+    problems: &mut Problems,
+) -> Result<Option<InterfaceName>, Reported> {
+    const FIELD: &str = "spec.sourceInterface";
+    let Some(text) = &spec.source_interface else { return Ok(None) };
+    if spec.source_address.as_ref().is_some_and(|address| !address.trim().is_empty()) {
+        problems.without_effect(FIELD, true, "spec.sourceAddress overrides it; remove one of them");
+        return Ok(None);
+    }
+    if matches!(neighbor, Some(Neighbor::LinkLocal { .. } | Neighbor::Interface(_))) {
+        problems.without_effect(FIELD, true, "a link-local session uses spec.conf.neighborInterface; remove it");
+        return Ok(None);
+    }
+    match interface::parse_name(text) {
+        Ok(name) => Ok(Some(name)),
+        // No packet of a LAN arrives on `lo`, but it is the usual place for a routed address.
+        Err(interface::InterfaceError::Loopback) => Ok(Some(text.as_str().into())),
+        Err(problem) => {
+            problems.invalid(FIELD, format!("{problem}; until this is corrected there is no session"));
+            Err(Reported)
+        }
+    }
 }
 
 fn distance(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Distance {

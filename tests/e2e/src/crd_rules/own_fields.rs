@@ -51,6 +51,9 @@ fn table() -> Value {
         "passwordSecretRef": [[{"name": "a", "key": "B_1"}], [{"key": "a"}, {"name": "a/b"}, {"name": "a", "key": ""}]],
         "ttlSecurity": [[{"hops": 1}, {"hops": 254}], [1, {}, {"hops": 0}, {"hops": 255}]],
         "sourceAddress": [["192.0.2.9", "2001:db8::9"], ["eth0", "192.0.2.9/24"]],
+        "sourceInterface": [["lo", "bond0.100"], ["", "eth0 eth1"]],
+        "conf.neighborDiscovery": [["DefaultGateway", "DefaultGatewayV6"], ["", "defaultGateway"]],
+        "conf.dynamicAs": [["External"], ["", "external", "Internal"]],
     });
     json!({"Eip": eip, "BgpPeer": peer})
 }

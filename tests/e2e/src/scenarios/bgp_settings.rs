@@ -30,7 +30,7 @@ pub const SCENARIO: Scenario = Scenario {
 const OPEN: &str = "172.22.13.1";
 const HELD_BACK: &str = "172.22.13.2";
 /// The Secret that speakers may read by default.
-const PASSWORDS: &str = "ironlb-bgp";
+pub(super) const PASSWORDS: &str = "ironlb-bgp";
 /// The label for nodes that have a session with BIRD, and OpenELB's label for racks.
 const EDGE: &str = "e2e.ironlb.io/edge";
 const RACK: &str = "openelb.kubesphere.io/rack";
@@ -280,7 +280,12 @@ async fn wait_for_conf(ns: &TestNamespace<'_>, kind: &str, status: &str, message
     .await
 }
 
-fn has_condition(conditions: Option<Vec<Condition>>, kind: &str, status: &str, message: &str) -> Result<Option<()>> {
+pub(super) fn has_condition(
+    conditions: Option<Vec<Condition>>,
+    kind: &str,
+    status: &str,
+    message: &str,
+) -> Result<Option<()>> {
     let conditions = conditions.unwrap_or_default();
     let condition = conditions.into_iter().find(|condition| condition.type_ == kind).context("no such condition")?;
     ensure!(condition.status == status && condition.message.contains(message), "{condition:?}");
@@ -297,7 +302,7 @@ async fn label(ns: &TestNamespace<'_>, node: &Node, labels: &[&str]) -> Result<(
     ns.cluster().site.kubectl(&command).await.map(drop)
 }
 
-fn secret(ns: &TestNamespace<'_>, password: &str) -> String {
+pub(super) fn secret(ns: &TestNamespace<'_>, password: &str) -> String {
     let metadata = json!({"name": PASSWORDS, "labels": {LABEL: ns.name()}});
     json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {"password": password}})
         .to_string()
@@ -344,7 +349,7 @@ enabled = true
 }
 
 /// Applies a manifest in ironlb's own namespace. ironlb reads only that one.
-async fn in_own_namespace(ns: &TestNamespace<'_>, manifest: &str) -> Result<()> {
+pub(super) async fn in_own_namespace(ns: &TestNamespace<'_>, manifest: &str) -> Result<()> {
     let command = ["--namespace", release::NAMESPACE, "apply", "-f", "-"];
     ns.cluster().site.kubectl_with(&command, manifest).await.map(drop)
 }

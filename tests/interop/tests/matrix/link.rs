@@ -160,7 +160,7 @@ pub(crate) async fn lost(network: &Network) -> Result<()> {
     let speaker = Speaker::start(&network.host(1), false)?;
     let families = [IpFamily::V4];
     let mut inside = config(peer_as(internal), &families)?;
-    inside.peer_as = Asn::new(OWN_AS).context("AS 0")?;
+    inside.peer_as = Asn::new(OWN_AS).context("AS 0")?.into();
     let sessions = [(external, config(peer_as(external), &families)?), (internal, inside)].map(|(router, config)| {
         (router.name().to_owned(), Session::new(config, Neighbor::Address(router.ipv4().into())))
     });

@@ -53,7 +53,7 @@ fn plain() -> RouteAttributes {
 //# the Transitive bit MUST be set to 1.
 #[test]
 fn internal_peers_get_local_pref_and_external_peers_get_our_as_number() {
-    let internal = Config { peer_as: asn(64_512), ..config() };
+    let internal = Config { peer_as: asn(64_512).into(), ..config() };
     let their_internal = Config::new(asn(64_512), asn(64_512), id(1)).open(false);
     let external: (&[u8], Option<&[u8]>) = (&[2, 1, 0, 0, 0xfc, 0], None);
     for (config, open, (path, local_pref)) in

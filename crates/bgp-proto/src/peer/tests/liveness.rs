@@ -148,7 +148,7 @@ fn link_down_ends_external_session_but_not_internal_one() {
     test.take_outputs();
     test.advance(SECOND);
     assert!(test.last_connect().is_some(), "ironlb connects again");
-    let internal = Config { peer_as: asn(64_512), ..config() };
+    let internal = Config { peer_as: asn(64_512).into(), ..config() };
     let their_internal = Config::new(asn(64_512), asn(64_512), id(1)).open(false);
     let (mut test, connection) = TestPeer::established(internal, &their_internal);
     test.put(Input::LinkDown(connection));

@@ -142,8 +142,19 @@ fn open_with_wrong_as_identifier_or_families_is_refused() {
 }
 
 #[test]
+fn any_external_as_is_accepted_but_not_our_own() {
+    let config = Config { peer_as: ironlb_model::PeerAs::External, ..config() };
+    for (theirs, refusal) in [(1, None), (4_200_000_000, None), (64_512, Some((2, 2)))] {
+        let (mut test, connection) = TestPeer::open_sent(config.clone());
+        test.receive(connection, Config::new(asn(theirs), asn(64_512), id(1)).open(false).encode());
+        assert_eq!(test.notification_codes(), refusal, "{theirs}");
+        assert_eq!(test.peer.state() == State::OpenConfirm, refusal.is_none(), "{theirs}");
+    }
+}
+
+#[test]
 fn only_external_peers_may_have_our_identifier() {
-    let internal = Config { peer_as: asn(64_512), ..config() };
+    let internal = Config { peer_as: asn(64_512).into(), ..config() };
     let (mut test, connection) = TestPeer::open_sent(internal);
     test.receive(connection, Config::new(asn(64_512), asn(64_512), id(10)).open(false).encode());
     assert_eq!(test.notification_codes(), Some((2, 3)));

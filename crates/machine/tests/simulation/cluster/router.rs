@@ -48,7 +48,11 @@ impl Cluster {
             let paths =
                 routes.into_iter().map(|(key, attributes)| (key.prefix.addr(), attributes.as_path.len())).collect();
             self.node_mut(node).routes = Routes { paths, session: Some(pid), expire_at: now + HOLD_TIME };
-            let up = Established { local_address: address(node, lan), families: [IpFamily::V4].into() };
+            let up = Established {
+                local_address: address(node, lan),
+                families: [IpFamily::V4].into(),
+                router: site::router(0),
+            };
             if self.processes[pid].facts.established.insert(PEER.to_owned(), up).is_none() {
                 self.tell(pid, 0, Message::Facts);
             }

@@ -74,7 +74,7 @@ fn session_is_configured_as_its_bgp_peer_demands() {
     let listener = setup.listener.clone().expect("there is a session");
     assert_eq!((listener.port, listener.addresses.len()), (17_900, 0));
     let session = &setup.sessions["leaf"];
-    assert_eq!((session.config.local_as.get(), session.config.peer_as.get()), (64_512, 65_000));
+    assert_eq!((session.config.local_as.get(), session.config.peer_as.number().unwrap().get()), (64_512, 65_000));
     assert_eq!((session.config.timing.hold.seconds(), session.config.passive, session.port), (9, true, 1790));
     let paths: Vec<_> =
         session.config.families.iter().map(|(family, f)| (*family, f.add_path.map(|n| n.get()))).collect();
@@ -292,4 +292,13 @@ async fn speaker_that_ends_names_itself_as_the_cause() {
     assert_eq!(error(&sessions).as_deref(), Some("the speaker has exited"));
     sessions.apply(&plan, &snapshot, &own(), &no_password);
     assert_eq!(error(&sessions), None);
+}
+
+#[test]
+fn report_has_the_last_router_after_the_session_has_ended() {
+    let mut plan = plan(&with_peers(&[("leaf", peering())]));
+    plan.sessions.get_mut("leaf").unwrap().router = Some(site::router(7));
+    let facts = BgpFacts::new(&plan, &BTreeMap::new(), Arc::default());
+    let sessions = facts.speaker(&BgpReport::default(), ClockPair::read()).sessions.unwrap();
+    assert_eq!((sessions[0].peer_as, sessions[0].peer_router_id.as_deref()), (Some(65_001.into()), Some("192.0.2.7")));
 }

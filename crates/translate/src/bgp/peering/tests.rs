@@ -85,6 +85,15 @@ fn a_neighbour_is_an_address_a_link_local_address_or_an_interface() {
         (json!({"neighborAddress": "leaf1", "peerAs": 1}), None),
         (json!({"neighborInterface": "a/b", "peerAs": 1}), None),
         (json!({"peerAs": 1}), None),
+        (json!({"neighborDiscovery": "DefaultGateway", "dynamicAs": "External"}), Some("IPv4 default gateway")),
+        (
+            json!({"neighborDiscovery": "DefaultGatewayV6", "neighborInterface": "eth1", "peerAs": 1}),
+            Some("IPv6 default gateway on eth1"),
+        ),
+        (json!({"neighborDiscovery": "Lldp", "neighborInterface": "eth1", "peerAs": 1}), None),
+        (json!({"neighborDiscovery": "DefaultGateway", "dynamicAs": "Any"}), None),
+        (json!({"neighborDiscovery": "DefaultGateway"}), None),
+        (json!({"dynamicAs": "External"}), None),
     ] {
         let (read, problems) = read(json!({"conf": conf.clone()}));
         assert_eq!(read.as_ref().map(|peering| peering.neighbor.to_string()).as_deref(), want, "{conf}");
@@ -249,4 +258,18 @@ fn descriptions_in_the_crd_name_the_defaults() {
             "{path}: {text:?}, and {default} counts"
         );
     }
+}
+
+#[test]
+fn fixed_values_override_those_that_a_node_finds() {
+    let conf = json!({"neighborDiscovery": "DefaultGateway", "dynamicAs": "External"});
+    let (both, problems) = read(with(json!({"conf": conf, "sourceAddress": "192.0.2.9", "sourceInterface": "lo"})));
+    assert_eq!(both, read(with(json!({"sourceAddress": "192.0.2.9"}))).0);
+    assert_eq!(problems, ["spec.conf.neighborDiscovery", "spec.conf.dynamicAs", "spec.sourceInterface"]);
+}
+
+#[test]
+fn invalid_source_interface_prevents_the_session() {
+    assert_eq!(read(with(json!({"sourceInterface": "lo"}))).0.unwrap().source_interface, Some("lo".into()));
+    assert_eq!(read(with(json!({"sourceInterface": "a/b"}))), (None, vec!["spec.sourceInterface".to_owned()]));
 }

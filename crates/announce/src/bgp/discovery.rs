@@ -1,0 +1,95 @@
+//! The addresses of a session that each node finds itself: the default gateway, and the address of the source interface.
+
+use std::net::IpAddr;
+
+use ironlb_model::{InterfaceName, IpFamily, Neighbor, Peering, Prefix};
+
+use super::sessions::{NoSession, SessionSpec};
+use crate::LocalView;
+
+/// The spec of a BgpPeer with the addresses of this node. `running` is its session, if that is established.
+///
+/// Fails if this node has no such gateway or source address.
+pub(super) fn resolve(
+    requested: &Peering,
+    view: &LocalView,
+    running: Option<&SessionSpec>,
+) -> Result<Peering, NoSession> {
+    // After a user has changed these fields, the old addresses do not count.
+    let in_use = match running {
+        Some(session)
+            if session.requested == requested.neighbor
+                && session.peering.source_interface == requested.source_interface =>
+        {
+            Some(&session.peering)
+        }
+        _ => None,
+    };
+    let mut resolved = requested.clone();
+    if let Neighbor::DefaultGateway { family, interface } = &requested.neighbor {
+        let found = gateways(*family, interface.as_ref(), view);
+        let Some(gateway) = choose(found, in_use.map(|peering| peering.neighbor.clone())) else {
+            return Err(NoSession::NoDefaultGateway { requested: requested.neighbor.clone() });
+        };
+        resolved.neighbor = gateway;
+    }
+    // A session with a link-local gateway uses the link-local address of the same link.
+    if let Some(interface) = &requested.source_interface
+        && let Neighbor::Address(router) = resolved.neighbor
+    {
+        let found = source_addresses(interface, router, view);
+        let Some(source) = choose(found, in_use.and_then(|peering| peering.source_address)) else {
+            return Err(NoSession::NoSourceAddress { interface: interface.clone(), family: IpFamily::of(router) });
+        };
+        resolved.source_address = Some(source);
+    }
+    Ok(resolved)
+}
+
+/// An established session keeps its address until another one replaces it. A DHCP client or a network manager may remove a route or an
+/// address for a moment. If the path is really gone, BFD or the hold time ends the session.
+fn choose<T: Ord>(found: Vec<T>, in_use: Option<T>) -> Option<T> {
+    if let Some(in_use) = in_use
+        && (found.is_empty() || found.contains(&in_use))
+    {
+        return Some(in_use);
+    }
+    // The lowest, so that the next speaker of this node makes the same choice.
+    found.into_iter().min()
+}
+
+fn gateways(family: IpFamily, interface: Option<&InterfaceName>, view: &LocalView) -> Vec<Neighbor> {
+    let mut gateways = Vec::new();
+    for hop in view.default_next_hops.iter().filter(|hop| hop.family == family) {
+        let nic = view.interfaces.by_name.get(&hop.interface);
+        if let Some(name) = interface
+            && !nic.is_some_and(|nic| nic.is_called(name))
+        {
+            continue;
+        }
+        gateways.push(match hop.address {
+            IpAddr::V6(address) if address.is_unicast_link_local() => {
+                Neighbor::LinkLocal { address, interface: hop.interface.clone() }
+            }
+            address => Neighbor::Address(address),
+        });
+    }
+    gateways
+}
+
+/// The addresses of an interface in the router's subnet, or else all to which the router could have a route.
+fn source_addresses(interface: &InterfaceName, router: IpAddr, view: &LocalView) -> Vec<IpAddr> {
+    let Some(nic) = view.interfaces.by_name.values().find(|nic| nic.is_called(interface)) else { return Vec::new() };
+    let on_link: Vec<IpAddr> = nic.prefixes.iter().filter(|own| own.contains(&router)).map(Prefix::addr).collect();
+    if !on_link.is_empty() {
+        return on_link;
+    }
+    nic.prefixes.iter().map(Prefix::addr).filter(|own| own.is_ipv4() == router.is_ipv4() && is_routable(*own)).collect()
+}
+
+fn is_routable(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(address) => !address.is_loopback() && !address.is_link_local(),
+        IpAddr::V6(address) => !address.is_loopback() && !address.is_unicast_link_local(),
+    }
+}
