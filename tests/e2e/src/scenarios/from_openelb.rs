@@ -148,7 +148,8 @@ impl<'a> Guide<'a> {
         let pools = self.shows("List the protocols of your pools.", &[]).await?;
         let has = |table: &str, wanted: &[&str]| table.lines().any(|line| columns(line) == wanted);
         ensure!(has(&pools, &["six-layer2", "layer2", "192.168.0.91-192.168.0.97", "<none>"]), "{pools}");
-        ensure!(has(&pools, &["six-bgp", "<none>", "198.51.100.0/29", "<none>"]), "{pools}");
+        // ironlb's CRD is installed already, and fills in the default.
+        ensure!(has(&pools, &["six-bgp", "bgp", "198.51.100.0/29", "<none>"]), "{pools}");
         let services = self.shows("List the Services that OpenELB serves", &[]).await?;
         let plain = [self.ns.name(), "six-plain", "192.168.0.91", "six-layer2", "openelb", "<none>", "<none>"];
         ensure!(has(&services, &plain), "{services}");
