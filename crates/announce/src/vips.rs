@@ -50,52 +50,106 @@ impl Vip<'_> {
 /// Every vip, in the order of the addresses. A Service that is being deleted has none. An address is none if it is on a node on purpose, or
 /// if other software announces it.
 pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
-    let mut holders: Vec<(IpAddr, Served<'_>)> = Vec::new();
-    // Both maps have the same order, so one pass over both replaces a search for each Service.
-    let mut all_endpoints = snapshot.endpoints.iter().peekable();
-    for (id, service) in snapshot.services.iter().filter(|(_, s)| !s.deleting && snapshot.settings.serves(s)) {
-        while all_endpoints.next_if(|(other, _)| *other < id).is_some() {}
-        let endpoints = all_endpoints.next_if(|(other, _)| *other == id).map(|(_, endpoints)| endpoints.as_ref());
-        for address in service.addresses().filter(|address| is_announced_by_us(service, *address)) {
-            holders.push((address, (service, endpoints)));
+    let pools = Pools::new(snapshot);
+    let nodes = nodes_by_address(snapshot);
+    let mut vips = Vec::new();
+    for of_address in holders(snapshot).chunk_by(|one, other| one.address == other.address) {
+        if let Some(vip) = vip_of(of_address, snapshot, memory, &pools, &nodes) {
+            vips.push(vip);
         }
     }
-    holders.sort_by_key(|(address, _)| *address);
-    let pools = Pools::new(snapshot);
-    let nodes = snapshot.nodes.values().flat_map(|node| node.all_addresses().map(move |a| (a, &node.name)));
-    let nodes: BTreeMap<IpAddr, &NodeName> = nodes.collect();
-    let vip = |holders: &[(IpAddr, Served<'a>)]| {
-        let address = holders.first()?.0;
-        let holders: Vec<Served<'_>> = holders.iter().map(|(_, served)| *served).collect();
-        let is_served_without_endpoints = holders.iter().all(|(service, endpoints)| {
-            service.is_always_announced && !endpoints.is_some_and(|all| all.any_usable(IpFamily::of(address)))
-        });
-        let (served, clashes) = if holders.len() > 1 { by_ports(holders) } else { (holders, Vec::new()) };
-        let (service, _) = *served.first()?;
-        let own = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
-        let known = own.or_else(|| memory.last_eip.get(&address)).cloned();
-        let was_on_node = served.iter().any(|(service, _)| service.shows_on_node());
-        if snapshot.node_with(address, known.as_deref(), was_on_node).is_some() {
-            return None;
+    vips
+}
+
+/// A Service with one of its addresses.
+struct Holder<'a> {
+    address: IpAddr,
+    service: &'a Service,
+    endpoints: Option<&'a Endpoints>,
+}
+
+impl Holder<'_> {
+    fn is_served_without_endpoints(&self) -> bool {
+        self.service.is_always_announced
+            && !self.endpoints.is_some_and(|all| all.any_usable(IpFamily::of(self.address)))
+    }
+}
+
+/// The holders of all addresses of ironlb, in the order of the addresses.
+fn holders(snapshot: &Snapshot) -> Vec<Holder<'_>> {
+    let mut holders = Vec::new();
+    let mut all_endpoints = snapshot.endpoints.iter().peekable();
+    for (id, service) in &snapshot.services {
+        if service.deleting || !snapshot.settings.serves(service) {
+            continue;
         }
+        // Both maps have the same order, so one pass over both replaces a search for each Service.
+        while all_endpoints.next_if(|(other, _)| *other < id).is_some() {}
+        let endpoints = all_endpoints.next_if(|(other, _)| *other == id).map(|(_, endpoints)| endpoints.as_ref());
+        for address in service.addresses() {
+            if is_announced_by_us(service, address) {
+                holders.push(Holder { address, service, endpoints });
+            }
+        }
+    }
+    holders.sort_by_key(|holder| holder.address);
+    holders
+}
+
+fn nodes_by_address(snapshot: &Snapshot) -> BTreeMap<IpAddr, &NodeName> {
+    let mut nodes = BTreeMap::new();
+    for node in snapshot.nodes.values() {
+        for address in node.all_addresses() {
+            nodes.insert(address, &node.name);
+        }
+    }
+    nodes
+}
+
+/// The vip for the holders of one address. `None` if no speaker should announce the address.
+fn vip_of<'a>(
+    holders: &[Holder<'a>],
+    snapshot: &Snapshot,
+    memory: &Memory,
+    pools: &Pools<'_>,
+    nodes: &BTreeMap<IpAddr, &'a NodeName>,
+) -> Option<Vip<'a>> {
+    let address = holders.first()?.address;
+    let all = holders.iter().map(|holder| (holder.service, holder.endpoints)).collect();
+    // Only Services that share an address can clash.
+    let (served, clashes) = if holders.len() > 1 { by_ports(all) } else { (all, Vec::new()) };
+    let (service, _) = *served.first()?;
+
+    // A vip outlives its Eip, with the last settings that this speaker has seen.
+    let current_eip = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
+    let known_eip = current_eip.or_else(|| memory.last_eip.get(&address)).cloned();
+
+    // A node has the address on purpose, so its kernel answers.
+    let was_on_node = served.iter().any(|(service, _)| service.shows_on_node());
+    if snapshot.node_with(address, known_eip.as_deref(), was_on_node).is_some() {
+        return None;
+    }
+    let is_external = match &known_eip {
+        Some(eip) => eip.is_external(),
         // The deletion of an Eip that only allocates must not start an announcement.
-        if known.as_deref().map_or_else(|| service.shows_external(), Eip::is_external) {
-            return None;
-        }
-        let is_enforced = own.is_some_and(|eip| eip.conflict_detection == ConflictDetection::Enforce);
-        Some(Vip {
-            address,
-            service,
-            clashes,
-            eip: known.or_else(|| of_deleted_eip(snapshot, service, address).map(Arc::new)),
-            is_eip_deleted: own.is_none(),
-            is_served_without_endpoints,
-            is_new: is_enforced && served.iter().all(|(service, _)| service.record.unannounced.contains(&address)),
-            node: nodes.get(&address).copied(),
-            served,
-        })
+        None => service.shows_external(),
     };
-    holders.chunk_by(|one, other| one.0 == other.0).filter_map(vip).collect()
+    if is_external {
+        return None;
+    }
+
+    let is_enforced = current_eip.is_some_and(|eip| eip.conflict_detection == ConflictDetection::Enforce);
+    Some(Vip {
+        address,
+        service,
+        clashes,
+        eip: known_eip.or_else(|| of_deleted_eip(snapshot, service, address).map(Arc::new)),
+        is_eip_deleted: current_eip.is_none(),
+        is_served_without_endpoints: holders.iter().all(Holder::is_served_without_endpoints),
+        is_new: is_enforced && served.iter().all(|(service, _)| service.record.unannounced.contains(&address)),
+        node: nodes.get(&address).copied(),
+        served,
+    })
 }
 
 /// True if ironlb or OpenELB allocated this address to the Service. Another load balancer announces the addresses that it wrote itself.
