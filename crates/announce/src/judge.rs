@@ -476,28 +476,44 @@ impl<'a> EipRules<'a> {
     /// All subnets on the LAN that has the subnet of this vip. `None` if no node has that subnet. Dead nodes and interfaces without a
     /// carrier count, because clients still look for the vip there.
     fn lan_of(&self, vip: IpAddr, snapshot: &Snapshot, view: &LocalView) -> Option<&BTreeSet<Prefix>> {
-        let lans = self.lans_of_subnets.get_or_init(|| {
-            let ends = || self.eip.span.ranges().iter().flat_map(|range| [range.first(), range.last()]);
-            let has_vips = |subnet: &Prefix| {
-                is_subnet(subnet) && (self.eip.span.contains(subnet.addr()) || ends().any(|end| subnet.contains(&end)))
-            };
-            let mut lans: BTreeMap<Prefix, BTreeSet<Prefix>> = BTreeMap::new();
-            let nodes =
-                snapshot.speakers.values().filter_map(|report| Some((report, snapshot.nodes.get(&report.node)?)));
-            let nodes = nodes.filter(|(_, node)| !is_never_candidate(node, view));
-            for nic in nodes.flat_map(|(report, node)| self.allowed(&wired_nics(report, view), node)) {
-                let is_heard = |lan: &&BTreeSet<IpAddr>| nic.prefixes.iter().any(|own| lan.contains(&own.addr()));
-                let is_beside =
-                    |subnet: &Prefix| view.lans.iter().filter(is_heard).flatten().any(|a| subnet.contains(a));
-                for subnet in nic.prefixes.iter().filter(|subnet| has_vips(subnet)) {
+        let lans = self.lans_of_subnets.get_or_init(|| self.find_lans_of_subnets(snapshot, view));
+        // Of nested subnets, the smallest is the last.
+        let (_, lan) = lans.iter().rfind(|(subnet, _)| subnet.contains(&vip))?;
+        Some(lan)
+    }
+
+    /// For each subnet with addresses of the Eip: all subnets on its LAN.
+    fn find_lans_of_subnets(&self, snapshot: &Snapshot, view: &LocalView) -> BTreeMap<Prefix, BTreeSet<Prefix>> {
+        let mut lans: BTreeMap<Prefix, BTreeSet<Prefix>> = BTreeMap::new();
+        for report in snapshot.speakers.values() {
+            let Some(node) = snapshot.nodes.get(&report.node) else { continue };
+            if is_never_candidate(node, view) {
+                continue;
+            }
+            for nic in self.allowed(&wired_nics(report, view), node) {
+                for subnet in nic.prefixes.iter().filter(|prefix| self.is_subnet_with_vips(prefix)) {
                     // An interface without a subnet may be on any LAN.
                     let lan = lans.entry(subnet.trunc()).or_insert_with(|| [Prefix::default()].into());
-                    lan.extend(nic.subnets().chain(self.lans.keys().copied().filter(is_beside)));
+                    // The subnets of one interface are on one LAN.
+                    lan.extend(nic.subnets());
+                    // Hellos show the subnets that only other nodes have there.
+                    lan.extend(self.lans.keys().filter(|other| is_heard_beside(&nic, other, view)));
                 }
             }
-            lans
-        });
-        lans.iter().rfind(|(subnet, _)| subnet.contains(&vip)).map(|(_, lan)| lan)
+        }
+        lans
+    }
+
+    fn is_subnet_with_vips(&self, prefix: &Prefix) -> bool {
+        if !is_subnet(prefix) {
+            return false;
+        }
+        // A range may cover the whole subnet.
+        if self.eip.span.contains(prefix.addr()) {
+            return true;
+        }
+        // Any other range that overlaps the subnet starts or ends there.
+        self.eip.span.ranges().iter().any(|range| prefix.contains(&range.first()) || prefix.contains(&range.last()))
     }
 
     /// The nodes that would answer for a vip without a subnet on one of these subnets.
@@ -512,4 +528,15 @@ impl<'a> EipRules<'a> {
         let prefixes = self.lengths.iter().filter_map(move |length| Prefix::new(vip, *length).ok());
         prefixes.filter_map(|prefix| self.subnets.get(&prefix.trunc()))
     }
+}
+
+/// True if hellos show an address of this interface and an address of this subnet on one LAN.
+fn is_heard_beside(nic: &Nic<'_>, subnet: &Prefix, view: &LocalView) -> bool {
+    for lan in &view.lans {
+        let has_nic = nic.prefixes.iter().any(|own| lan.contains(&own.addr()));
+        if has_nic && lan.iter().any(|address| subnet.contains(address)) {
+            return true;
+        }
+    }
+    false
 }
