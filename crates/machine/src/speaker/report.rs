@@ -5,7 +5,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_announce::{Announcements, MAX_OWNED, drain};
-use ironlb_model::{Carrier, InterfaceName, Snapshot, SpeakerReport, Timestamp};
+use ironlb_model::{
+    Carrier, InterfaceName, MacAddr, NodeName, ReportedInterface, Snapshot, SpeakerReport, Timestamp, WallTime,
+};
 
 use super::{Life, Speaker};
 use crate::Report;
@@ -27,41 +29,91 @@ fn listed(mut owned: Vec<(&IpAddr, &InterfaceName)>, snapshot: &Snapshot) -> BTr
 impl Speaker {
     /// Completes the report of a decision with what this node does on its LANs.
     pub(super) fn report(&self, snapshot: &Snapshot, decided: &mut Announcements) -> Report {
-        let interface = |name| self.interfaces.by_name.get(name);
-        let answering = || self.memory.answering.iter().filter(|(_, name)| interface(*name).is_some_and(|own| own.up));
-        let owned = listed(answering().collect(), snapshot);
-        // A LAN without a carrier stays in the last report. Otherwise the next speaker would answer for its vips on another LAN.
-        let last = snapshot.speakers.get(&self.config.node).filter(|_| matches!(self.life, Life::Leaving { .. }));
-        let down =
-            last.into_iter().flat_map(|last| last.hears.keys()).filter(|name| self.down_since.contains_key(*name));
-        let hears = self.lans.iter().map(|(name, lan)| (name.clone(), lan.members().heard().cloned().collect()));
+        let answered = self.answered_with_carrier();
+        let owned_count = u64::try_from(answered.len()).unwrap_or(u64::MAX);
+        let owned = listed(answered, snapshot);
+        let taken = owned.keys().filter_map(|vip| Some((*vip, self.taken.get(vip)?.clone()))).collect();
+        let services = owned.keys().filter_map(|vip| Some((*vip, decided.layer2.get(vip)?.service.clone()))).collect();
         let shared = SpeakerReport {
-            owned_count: u64::try_from(answering().count()).unwrap_or(u64::MAX),
-            taken: owned.keys().filter_map(|vip| Some((*vip, self.taken.get(vip)?.clone()))).collect(),
+            owned_count,
+            taken,
             owned,
-            hears: down.map(|name| (name.clone(), [].into())).chain(hears).collect(),
+            hears: self.heard_nodes(snapshot),
             key_id: self.keys.newest_id().map(str::to_owned),
             conflicts: self.conflicts.counted(),
             ..std::mem::take(&mut decided.report)
         };
-        let mac = |name: &InterfaceName| Some((name.clone(), self.interfaces.by_name.get(name)?.mac?));
-        let missing = self.missing_hellos.iter().filter(|(_, since)| **since + MISSING_HELLOS_AFTER <= self.now);
-        let link = &self.cluster_link;
-        let lost = link.interface.clone().filter(|_| link.carrier != Carrier::Up);
+        let mut members: BTreeSet<NodeName> = self.members().map(|(node, _)| node.clone()).collect();
+        members.insert(self.config.node.clone());
         Report {
-            macs: shared.interfaces.iter().filter_map(|interface| mac(&interface.name)).collect(),
-            members: self.members().map(|(node, _)| node).chain([&self.config.node]).cloned().collect(),
-            services: shared
-                .owned
-                .keys()
-                .filter_map(|vip| Some((*vip, decided.layer2.get(vip)?.service.clone())))
-                .collect(),
-            missing_hellos: missing.map(|(name, since)| (name.clone(), self.wall_time(*since))).collect(),
-            cluster_link: lost.map(|interface| (interface, link.carrier, self.wall_time(link.since))),
+            macs: self.macs_of(&shared.interfaces),
+            members,
+            services,
+            missing_hellos: self.long_missing_hellos(),
+            cluster_link: self.lost_cluster_link(),
             drain: drain(snapshot, &self.config.node, decided),
             staleness: self.staleness,
             shared,
         }
+    }
+
+    /// The vips for which clients get an answer from this node.
+    fn answered_with_carrier(&self) -> Vec<(&IpAddr, &InterfaceName)> {
+        let mut answered = Vec::new();
+        for (vip, name) in &self.memory.answering {
+            if self.interfaces.by_name.get(name).is_some_and(|interface| interface.up) {
+                answered.push((vip, name));
+            }
+        }
+        answered
+    }
+
+    /// For each LAN: the nodes whose hellos arrive.
+    fn heard_nodes(&self, snapshot: &Snapshot) -> BTreeMap<InterfaceName, BTreeSet<NodeName>> {
+        let mut hears = BTreeMap::new();
+        // A LAN without a carrier stays in the last report. Otherwise the next speaker would answer for its vips on another LAN.
+        if matches!(self.life, Life::Leaving { .. })
+            && let Some(last) = snapshot.speakers.get(&self.config.node)
+        {
+            for name in last.hears.keys() {
+                if self.down_since.contains_key(name) {
+                    hears.insert(name.clone(), BTreeSet::new());
+                }
+            }
+        }
+        for (name, lan) in &self.lans {
+            hears.insert(name.clone(), lan.members().heard().cloned().collect());
+        }
+        hears
+    }
+
+    fn macs_of(&self, interfaces: &[ReportedInterface]) -> BTreeMap<InterfaceName, MacAddr> {
+        let mut macs = BTreeMap::new();
+        for ReportedInterface { name, .. } in interfaces {
+            if let Some(mac) = self.interfaces.by_name.get(name).and_then(|interface| interface.mac) {
+                macs.insert(name.clone(), mac);
+            }
+        }
+        macs
+    }
+
+    fn long_missing_hellos(&self) -> BTreeMap<InterfaceName, WallTime> {
+        let mut missing = BTreeMap::new();
+        for (name, &since) in &self.missing_hellos {
+            if since + MISSING_HELLOS_AFTER <= self.now {
+                missing.insert(name.clone(), self.wall_time(since));
+            }
+        }
+        missing
+    }
+
+    /// See [`Report::cluster_link`].
+    fn lost_cluster_link(&self) -> Option<(InterfaceName, Carrier, WallTime)> {
+        let link = &self.cluster_link;
+        if link.carrier == Carrier::Up {
+            return None;
+        }
+        Some((link.interface.clone()?, link.carrier, self.wall_time(link.since)))
     }
 
     /// Finds the LANs on which no hello arrives, although the report of another speaker says that it sends hellos there.
