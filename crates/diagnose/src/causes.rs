@@ -20,7 +20,7 @@ pub(crate) type Found = (Reason, String);
 
 type LazyFound = OnceCell<Option<Found>>;
 
-type Nic<'a> = (&'a Node, &'a ReportedInterface);
+pub(crate) type Nic<'a> = (&'a Node, &'a ReportedInterface);
 
 /// The nodes' interfaces by subnet, and the prefix lengths of the subnets.
 type Subnets<'a> = (BTreeMap<Prefix, Vec<Nic<'a>>>, BTreeSet<u8>);

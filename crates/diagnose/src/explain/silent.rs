@@ -9,6 +9,7 @@ use ironlb_model::{
 };
 
 use crate::announcers::Announcers;
+use crate::causes::Nic;
 use crate::obstacle::{Obstacle, Protocol, unable, without_session};
 
 /// True if a reason may differ from node to node.
@@ -27,43 +28,93 @@ pub(crate) fn nodes(
     service: &Service,
     announcers: &Announcers<'_>,
 ) -> Vec<(NodeName, Obstacle)> {
-    let is_due = !vip.is_new && snapshot.openelb.is_empty() && announcers.causes.node_with(vip).is_none();
-    let Some(eip) = announcers.causes.eip(vip).filter(|_| is_due) else {
-        return Vec::new();
-    };
-    let (advertising, is_answered) = (announcers.advertising(vip), announcers.is_answered(vip));
-    // If one speaker reports for all nodes, the others have no reason of their own.
-    let is_of_all = |(_, why): &(NodeName, WithheldVip)| !is_of_one_node(why);
-    if !is_answered && advertising.is_empty() && announcers.withheld(vip.address).iter().any(is_of_all) {
+    // No speaker should announce the vip: it is not written yet, OpenELB still runs, or a node has the address on purpose.
+    if vip.is_new || !snapshot.openelb.is_empty() || announcers.causes.node_with(vip).is_some() {
         return Vec::new();
     }
-    let has_reported = |node: &Node, protocol| announcers.reasons(vip, protocol).any(|one| *one.node == node.name);
-    let (family, on_subnet) = (IpFamily::of(vip.address), announcers.causes.on_subnet(vip));
-    let in_any =
-        |node: &Node| unable(snapshot, node, eip).or_else(|| without_endpoint(snapshot, node, service, family));
-    let why_not_answered = |node: &Node| {
-        let own = on_subnet.iter().filter(|(other, _)| other.name == node.name).max_by_key(|(_, nic)| nic.up);
-        in_any(node).or(match own {
-            Some((_, nic)) => (!nic.up).then(|| Obstacle::InterfaceDown(nic.name.clone())),
-            None => (!on_subnet.is_empty()).then_some(Obstacle::NotOnSubnet),
-        })
-    };
-    let why_not_advertised = |node: &Node| {
-        in_any(node).or_else(|| Some(in_bgp(snapshot.speakers.get(&node.name)?, node, eip, !advertising.is_empty())))
-    };
-    let is_bgp_of_all = announcers.reasons(vip, Protocol::Bgp).any(|one| !is_of_one_node(one.why));
-    let lists_bgp = eip.in_bgp() && !(advertising.is_empty() && is_bgp_of_all);
+    let Some(eip) = announcers.causes.eip(vip) else { return Vec::new() };
+    let advertising = announcers.advertising(vip);
+    let is_advertised = !advertising.is_empty();
+    let is_answered = announcers.is_answered(vip);
+    // If one speaker reports for all nodes, the others have no reason of their own.
+    if !is_answered && !is_advertised && announcers.withheld(vip.address).iter().any(|(_, why)| !is_of_one_node(why)) {
+        return Vec::new();
+    }
+    // The same holds for BGP alone, while a node answers in Layer 2.
+    let is_bgp_explained = !is_advertised && announcers.reasons(vip, Protocol::Bgp).any(|one| !is_of_one_node(one.why));
+
+    let search = ObstacleSearch { snapshot, vip, service, eip, announcers };
+    let on_subnet = announcers.causes.on_subnet(vip);
     let mut silent = Vec::new();
     for node in snapshot.nodes.values() {
-        if eip.in_layer2() && !is_answered && !has_reported(node, Protocol::Layer2) {
-            silent.extend(why_not_answered(node).map(|why| (node.name.clone(), why)));
+        if eip.in_layer2()
+            && !is_answered
+            && let Some(why) = search.why_not_answered(node, &on_subnet)
+        {
+            silent.push((node.name.clone(), why));
         }
-        if lists_bgp && advertising.iter().all(|(one, _)| *one != node.name) && !has_reported(node, Protocol::Bgp) {
-            silent.extend(why_not_advertised(node).map(|why| (node.name.clone(), why)));
+        if !eip.in_bgp() || is_bgp_explained || advertising.iter().any(|(one, _)| *one == node.name) {
+            continue;
+        }
+        if let Some(why) = search.why_not_advertised(node, is_advertised) {
+            silent.push((node.name.clone(), why));
         }
     }
+    // A node may have the same obstacle in both protocols.
     silent.dedup();
     silent
+}
+
+/// Finds the obstacles of one vip that the speakers have not reported.
+struct ObstacleSearch<'a, 's> {
+    snapshot: &'a Snapshot,
+    vip: &'a Vip,
+    service: &'a Service,
+    eip: &'a Eip,
+    announcers: &'a Announcers<'s>,
+}
+
+impl ObstacleSearch<'_, '_> {
+    /// `on_subnet` has the interfaces of all nodes on the vip's subnet.
+    fn why_not_answered(&self, node: &Node, on_subnet: &[Nic<'_>]) -> Option<Obstacle> {
+        if self.has_reported(node, Protocol::Layer2) {
+            return None;
+        }
+        if let Some(obstacle) = self.in_any_protocol(node) {
+            return Some(obstacle);
+        }
+        // No node has the subnet, so this node does not need it.
+        if on_subnet.is_empty() {
+            return None;
+        }
+        // One interface with a carrier is enough.
+        let own = on_subnet.iter().filter(|(other, _)| other.name == node.name);
+        match own.max_by_key(|(_, nic)| nic.up) {
+            Some((_, nic)) if nic.up => None,
+            Some((_, nic)) => Some(Obstacle::InterfaceDown(nic.name.clone())),
+            None => Some(Obstacle::NotOnSubnet),
+        }
+    }
+
+    fn why_not_advertised(&self, node: &Node, others_do: bool) -> Option<Obstacle> {
+        if self.has_reported(node, Protocol::Bgp) {
+            return None;
+        }
+        if let Some(obstacle) = self.in_any_protocol(node) {
+            return Some(obstacle);
+        }
+        let report = self.snapshot.speakers.get(&node.name)?;
+        Some(in_bgp(report, node, self.eip, others_do))
+    }
+
+    fn has_reported(&self, node: &Node, protocol: Protocol) -> bool {
+        self.announcers.reasons(self.vip, protocol).any(|one| *one.node == node.name)
+    }
+
+    fn in_any_protocol(&self, node: &Node) -> Option<Obstacle> {
+        let family = IpFamily::of(self.vip.address);
+        unable(self.snapshot, node, self.eip).or_else(|| without_endpoint(self.snapshot, node, self.service, family))
+    }
 }
 
 fn without_endpoint(snapshot: &Snapshot, node: &Node, service: &Service, family: IpFamily) -> Option<Obstacle> {
