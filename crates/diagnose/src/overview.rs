@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use ironlb_ipam::{Overlay, Plan, ServiceVerdict};
+use ironlb_ipam::{Overlay, Plan, ServiceVerdict, Verdict, Vip};
 use ironlb_model::{
-    ConditionStatus, EipName, Issue, NamespaceName, NodeName, ObjectRef, Reason, ServiceId, Snapshot, WallTime,
+    ConditionStatus, EipName, Issue, NamespaceName, NodeName, ObjectRef, Reason, Service, ServiceId, Snapshot, WallTime,
 };
 
 use crate::announcers::Announcers;
 use crate::bgp::clash;
-use crate::eip::{Capacity, project_eips};
+use crate::eip::{Capacity, EipProjection, project_eips};
 use crate::service::current_conditions;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -79,6 +79,20 @@ impl Overview {
     pub fn distinct_addresses(&self) -> impl Iterator<Item = &AddressState> {
         self.addresses.chunk_by(|one, other| one.address == other.address).filter_map(<[_]>::first)
     }
+
+    fn count_service(&mut self, service: &Service, verdict: &Verdict, announcers: &Announcers<'_>) {
+        let are_all_written = verdict.vips.iter().all(|vip| is_written(vip, service));
+        // The messages take time, and only a Service with an unwritten address needs more than its verdict.
+        let reason = if are_all_written {
+            verdict.reason()
+        } else {
+            let (assigned, ..) = current_conditions(service, verdict, announcers);
+            Reason::named(&assigned.reason)
+        };
+        let is_assigned = are_all_written && verdict.is_assigned(service);
+        let counts = if is_assigned { &mut self.assigned } else { &mut self.waiting };
+        *counts.entry((service.id.namespace.clone(), reason)).or_default() += 1;
+    }
 }
 
 /// Counts the states of all objects for this plan. `unreadable` are the issues of objects that the snapshot does not have.
@@ -86,59 +100,100 @@ impl Overview {
 pub fn overview(snapshot: &Snapshot, plan: &Plan, overlay: &Overlay, unreadable: &[Issue]) -> Overview {
     let mut all = Overview::default();
     let announcers = Announcers::new(snapshot);
-    for ServiceVerdict { service, verdict } in plan.services.iter().filter(|entry| entry.verdict.ours.is_ok()) {
-        let held = || verdict.vips.iter().filter(|vip| service.addresses().any(|held| held == vip.address));
-        // The messages take time, and only a Service with an unwritten address needs more than its verdict.
-        let (is_assigned, reason) = if held().count() == verdict.vips.len() {
-            (verdict.is_assigned(service), verdict.reason())
-        } else {
-            (false, Reason::named(&current_conditions(service, verdict, &announcers).0.reason))
-        };
-        let counts = if is_assigned { &mut all.assigned } else { &mut all.waiting };
-        *counts.entry((service.id.namespace.clone(), reason)).or_default() += 1;
-        all.addresses.extend(held().map(|vip| {
-            let finding = announcers.finding(vip);
-            let owner = announcers.answering(vip.address).into_iter().next().map(|(node, _)| {
-                let taken = snapshot.speakers.get(&node).and_then(|report| report.taken.get(&vip.address));
-                (node, taken.map(|taken| taken.since))
-            });
-            let announced = (finding.status, finding.reason.to_owned());
-            AddressState { address: vip.address, service: service.id.clone(), eip: vip.eip.clone(), announced, owner }
-        }));
-    }
-    let mut holders: BTreeMap<&EipName, BTreeSet<&ServiceId>> = BTreeMap::new();
-    for (eip, service) in all.addresses.iter().filter_map(|state| Some((state.eip.as_ref()?, &state.service))) {
-        holders.entry(eip).or_default().insert(service);
+    for ServiceVerdict { service, verdict } in &plan.services {
+        if verdict.ours.is_err() {
+            continue;
+        }
+        all.count_service(service, verdict, &announcers);
+        for vip in verdict.vips.iter().filter(|vip| is_written(vip, service)) {
+            all.addresses.push(address_state(snapshot, vip, service, &announcers));
+        }
     }
     let eips = project_eips(snapshot, overlay);
-    let overlaps = eips.iter().flat_map(|eip| &eip.conditions).filter(|one| one.kind == Reason::EipOverlap);
-    let clashes = snapshot.bgp_confs.values().filter_map(|conf| clash(snapshot, conf));
-    for problem in
-        overlaps.map(|_| ("Eip", Reason::EipOverlap)).chain(clashes.map(|_| ("BgpConf", Reason::DuplicateRouterId)))
-    {
-        *all.problems.entry(problem).or_default() += 1;
+    all.problems = problems(snapshot, &eips, unreadable);
+    all.eips = eip_states(eips, &all.addresses);
+    all.addresses.sort_by_key(|state| state.address);
+    for node in snapshot.nodes.values() {
+        all.speakers.push((node.name.clone(), speaker_state(snapshot, &node.name)));
     }
-    all.eips.extend(eips.into_iter().map(|eip| EipState {
+    all
+}
+
+/// True if the status of the Service has this address.
+fn is_written(vip: &Vip, service: &Service) -> bool {
+    service.addresses().any(|held| held == vip.address)
+}
+
+fn address_state(snapshot: &Snapshot, vip: &Vip, service: &Service, announcers: &Announcers<'_>) -> AddressState {
+    let finding = announcers.finding(vip);
+    AddressState {
+        address: vip.address,
+        service: service.id.clone(),
+        eip: vip.eip.clone(),
+        announced: (finding.status, finding.reason.to_owned()),
+        owner: owner(snapshot, vip.address, announcers),
+    }
+}
+
+/// See [`AddressState::owner`].
+fn owner(snapshot: &Snapshot, vip: IpAddr, announcers: &Announcers<'_>) -> Option<(NodeName, Option<WallTime>)> {
+    let (node, _) = announcers.answering(vip).into_iter().next()?;
+    let taken = snapshot.speakers.get(&node).and_then(|report| report.taken.get(&vip));
+    Some((node, taken.map(|taken| taken.since)))
+}
+
+fn eip_states(eips: Vec<EipProjection<'_>>, addresses: &[AddressState]) -> Vec<EipState> {
+    // A Service with two addresses of one Eip counts once.
+    let mut holders: BTreeMap<&EipName, BTreeSet<&ServiceId>> = BTreeMap::new();
+    for state in addresses {
+        if let Some(eip) = &state.eip {
+            holders.entry(eip).or_default().insert(&state.service);
+        }
+    }
+    let states = eips.into_iter().map(|eip| EipState {
         name: eip.eip.name.clone(),
         services: holders.get(eip.name()).map_or(0, BTreeSet::len),
         capacities: eip.capacities,
         conflicts: eip.conflicts,
-    }));
-    all.addresses.sort_by_key(|state| state.address);
-    let issues: BTreeSet<_> =
-        snapshot.issues.iter().chain(unreadable).map(|one| (&one.object, one.reason.reason())).collect();
-    for (object, reason) in issues {
-        *all.problems.entry((kind(object), reason)).or_default() += 1;
+    });
+    states.collect()
+}
+
+/// See [`Overview::problems`].
+fn problems(
+    snapshot: &Snapshot,
+    eips: &[EipProjection<'_>],
+    unreadable: &[Issue],
+) -> BTreeMap<(&'static str, Reason), usize> {
+    let mut counts = BTreeMap::new();
+    // An object that contradicts another one has no issue, because it is valid alone.
+    for condition in eips.iter().flat_map(|eip| &eip.conditions) {
+        if condition.kind == Reason::EipOverlap {
+            *counts.entry(("Eip", Reason::EipOverlap)).or_default() += 1;
+        }
     }
-    all.speakers.extend(snapshot.nodes.values().map(|node| {
-        let state = match snapshot.speakers.get(&node.name) {
-            Some(report) if report.ready => SpeakerState::Ready,
-            Some(_) => SpeakerState::NotReady,
-            None => SpeakerState::Absent,
-        };
-        (node.name.clone(), state)
-    }));
-    all
+    for conf in snapshot.bgp_confs.values() {
+        if clash(snapshot, conf).is_some() {
+            *counts.entry(("BgpConf", Reason::DuplicateRouterId)).or_default() += 1;
+        }
+    }
+    // An object counts once for each reason, however many fields are wrong.
+    let mut seen = BTreeSet::new();
+    for issue in snapshot.issues.iter().chain(unreadable) {
+        let reason = issue.reason.reason();
+        if seen.insert((&issue.object, reason)) {
+            *counts.entry((kind(&issue.object), reason)).or_default() += 1;
+        }
+    }
+    counts
+}
+
+fn speaker_state(snapshot: &Snapshot, node: &NodeName) -> SpeakerState {
+    match snapshot.speakers.get(node) {
+        Some(report) if report.ready => SpeakerState::Ready,
+        Some(_) => SpeakerState::NotReady,
+        None => SpeakerState::Absent,
+    }
 }
 
 fn kind(object: &ObjectRef) -> &'static str {
