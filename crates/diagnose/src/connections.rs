@@ -74,35 +74,72 @@ pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Ta
     let announcers = Announcers::new(snapshot);
     let mut by_address: BTreeMap<IpAddr, Vec<Target>> = BTreeMap::new();
     for entry in plan(snapshot, &visible_overlay(snapshot)).services {
-        let ports = ironlb.services.get(&entry.service.id).map_or(&[][..], |details| &details.tcp_ports);
-        // Without a speaker the cause is known, and a failed connection would only add a wrong one.
-        let is_announced = |vip: &&Vip| {
-            let found = announcers.finding(vip);
-            !vip.is_new && found.status != ConditionStatus::False && found.reason != Reason::SpeakerNotReady
-        };
-        for vip in entry.verdict.vips.iter().filter(is_announced) {
-            let answering = announcers.answering(vip.address).into_iter().map(|(node, _)| node);
-            let nodes = answering.chain(announcers.advertising(vip).into_iter().map(|(node, _)| node));
-            let nodes = nodes.chain(announcers.causes.node_with(vip).map(|(node, _)| node.clone()));
-            let node = nodes.filter_map(|node| snapshot.nodes.get(&node)).flat_map(|node| &node.addresses).copied();
-            let node = node.into_iter().find(|own| own.is_ipv4() == vip.address.is_ipv4());
-            let targets = ports.iter().map(|&(port, node_port)| Target {
-                service: entry.service.id.clone(),
-                eip: vip.eip.clone(),
-                address: (vip.address, port).into(),
-                node_port: node.zip(node_port).map(SocketAddr::from),
-            });
-            by_address.entry(vip.address).or_default().extend(targets);
+        for vip in &entry.verdict.vips {
+            if !should_answer(vip, &announcers) {
+                continue;
+            }
+            // An address without a TCP port keeps its empty list, and is counted below.
+            let targets = by_address.entry(vip.address).or_default();
+            let Some(details) = ironlb.services.get(&entry.service.id) else { continue };
+            let node = announcer_address(snapshot, vip, &announcers);
+            for &(port, node_port) in &details.tcp_ports {
+                targets.push(Target {
+                    service: entry.service.id.clone(),
+                    eip: vip.eip.clone(),
+                    address: SocketAddr::new(vip.address, port),
+                    node_port: node.zip(node_port).map(SocketAddr::from),
+                });
+            }
         }
     }
     let without_tcp = by_address.values().filter(|targets| targets.is_empty()).count();
+    (in_turns(by_address), without_tcp)
+}
+
+/// True if ironlb knows no reason why a connection to this vip would fail.
+fn should_answer(vip: &Vip, announcers: &Announcers<'_>) -> bool {
+    if vip.is_new {
+        return false;
+    }
+    let found = announcers.finding(vip);
+    // Without a speaker the cause is known, and a failed connection would only add a wrong one.
+    found.status != ConditionStatus::False && found.reason != Reason::SpeakerNotReady
+}
+
+/// An InternalIP in the vip's family, of a node that gets the traffic of the vip.
+fn announcer_address(snapshot: &Snapshot, vip: &Vip, announcers: &Announcers<'_>) -> Option<IpAddr> {
+    let mut names = Vec::new();
+    names.extend(announcers.answering(vip.address).into_iter().map(|(node, _)| node));
+    names.extend(announcers.advertising(vip).into_iter().map(|(node, _)| node));
+    if let Some((node, _)) = announcers.causes.node_with(vip) {
+        names.push(node.clone());
+    }
+    let nodes = names.iter().filter_map(|name| snapshot.nodes.get(name));
+    let mut addresses = nodes.flat_map(|node| &node.addresses).copied();
+    addresses.find(|own| own.is_ipv4() == vip.address.is_ipv4())
+}
+
+/// Orders the targets in rounds: the first port of each address, then the second port, and so on.
+fn in_turns(by_address: BTreeMap<IpAddr, Vec<Target>>) -> Vec<Target> {
+    let mut rounds: BTreeMap<usize, Vec<Target>> = BTreeMap::new();
+    for of_address in by_address.into_values() {
+        for (round, target) in of_address.into_iter().enumerate() {
+            rounds.entry(round).or_default().push(target);
+        }
+    }
+    // Within a round, the Eip with the fewest targets so far is next.
     let mut turns: BTreeMap<Option<EipName>, usize> = BTreeMap::new();
-    let mut targets: Vec<(usize, Target)> = by_address.into_values().flat_map(|all| (0..).zip(all)).collect();
-    targets.sort_by_key(|(position, _)| *position);
-    targets.sort_by_cached_key(|(position, target)| {
-        (*position, *turns.entry(target.eip.clone()).and_modify(|turn| *turn += 1).or_default())
-    });
-    (targets.into_iter().map(|(_, target)| target).collect(), without_tcp)
+    let mut ordered = Vec::new();
+    for round in rounds.into_values() {
+        let mut by_turn: BTreeMap<usize, Vec<Target>> = BTreeMap::new();
+        for target in round {
+            let turn = turns.entry(target.eip.clone()).or_default();
+            by_turn.entry(*turn).or_default().push(target);
+            *turn += 1;
+        }
+        ordered.extend(by_turn.into_values().flatten());
+    }
+    ordered
 }
 
 /// The findings for the attempts of a machine with the addresses `own`.
