@@ -117,7 +117,7 @@ fn distinct<'a>(objects: &'a [Object], notes: &'a Notes) -> Vec<Field<'a>> {
     roots
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Configuration<'a> {
     pools: Vec<Pool<'a>>,
     peers: Vec<Peer<'a>>,
@@ -125,37 +125,113 @@ struct Configuration<'a> {
 }
 
 fn read<'a>(roots: &[Field<'a>]) -> Configuration<'a> {
-    let of_kind = |kind: &'static str| roots.iter().filter(move |root| root.object.kind == kind);
-    let named = |kind| of_kind(kind).map(|root| (root.get("metadata").get("name"), root.get("spec")));
-    let old = |key: &'static str| of_kind(OLD_CONFIG).flat_map(move |root| root.get(key).items());
-    let mut all = Configuration::default();
-
-    let listed = named("Community").flat_map(|(_, spec)| spec.get("communities").items());
-    let listed = listed.map(|item| (item.get("name").text().unwrap_or_default(), item.get("value")));
-    let aliases = listed.chain(of_kind(OLD_CONFIG).flat_map(|root| root.get("bgpCommunities").entries()));
-    let aliases: Aliases = aliases.filter_map(|(name, value)| Some((name, value.text()?))).collect();
-
-    all.pools.extend(named("IPAddressPool").map(|(name, spec)| Pool::read(&name, spec)));
-    let older = named("AddressPool").chain(old("addressPools").map(|item| (item.get("name"), item)));
-    all.pools.extend(older.map(|(name, spec)| Pool::read_old(&name, &spec, &aliases)));
-    for (_, spec) in named("L2Advertisement") {
-        let one = Layer2::read(&spec);
-        pools::advertised(&spec, &mut all.pools).into_iter().for_each(|pool| pool.layer2.push(one.clone()));
+    let aliases = read_aliases(roots);
+    let mut pools = read_pools(roots, &aliases);
+    let peers = read_peers(roots);
+    for Entry { spec, .. } in entries(roots, "L2Advertisement") {
+        let advertisement = Layer2::read(&spec);
+        for pool in pools::advertised(&spec, &mut pools) {
+            pool.layer2.push(advertisement.clone());
+        }
     }
-    all.peers.extend(named("BGPPeer").map(|(named, spec)| Peer { name: name(&named), spec }));
-    all.peers.extend((1..).zip(old("peers")).map(|(number, spec)| Peer { name: format!("peer{number}"), spec }));
-    for (_, spec) in named("BGPAdvertisement") {
-        for item in spec.get("peers").items() {
-            if let Some(name) = item.text().filter(|name| all.peers.iter().all(|peer| peer.name != *name)) {
-                item.lacks(&format!("there is no peer {name}"));
+    for Entry { spec, .. } in entries(roots, "BGPAdvertisement") {
+        note_unknown_peers(&spec, &peers);
+        let advertisement = Bgp::read(&spec, &aliases);
+        for pool in pools::advertised(&spec, &mut pools) {
+            pool.bgp.push(advertisement.clone());
+        }
+    }
+    Configuration { pools, peers, profiles: read_profiles(roots) }
+}
+
+/// An object, or an item with a name in the older configuration.
+struct Entry<'a> {
+    name: Field<'a>,
+    spec: Field<'a>,
+}
+
+impl<'a> Entry<'a> {
+    fn of_old_item(item: Field<'a>) -> Self {
+        Self { name: item.get("name"), spec: item }
+    }
+}
+
+fn of_kind<'r, 'a>(roots: &'r [Field<'a>], kind: &str) -> impl Iterator<Item = &'r Field<'a>> {
+    roots.iter().filter(move |root| root.object.kind == kind)
+}
+
+fn entries<'a>(roots: &[Field<'a>], kind: &str) -> impl Iterator<Item = Entry<'a>> {
+    of_kind(roots, kind).map(|root| Entry { name: root.get("metadata").get("name"), spec: root.get("spec") })
+}
+
+/// The items of a list in the older configuration.
+fn old_items<'a>(roots: &[Field<'a>], list: &str) -> impl Iterator<Item = Field<'a>> {
+    of_kind(roots, OLD_CONFIG).flat_map(move |root| root.get(list).items())
+}
+
+fn read_aliases(roots: &[Field<'_>]) -> Aliases {
+    let mut aliases = Aliases::new();
+    for community in entries(roots, "Community") {
+        for item in community.spec.get("communities").items() {
+            let name = item.get("name").text().unwrap_or_default();
+            if let Some(value) = item.get("value").text() {
+                aliases.insert(name, value);
             }
         }
-        let one = Bgp::read(&spec, &aliases);
-        pools::advertised(&spec, &mut all.pools).into_iter().for_each(|pool| pool.bgp.push(one.clone()));
     }
-    let profiles = named("BFDProfile").chain(old("bfdProfiles").map(|item| (item.get("name"), item)));
-    all.profiles.extend(profiles.map(|(name, spec)| (name.text().unwrap_or_default(), peers::bfd(&spec))));
-    all
+    // The older configuration has a map instead of a list.
+    for root in of_kind(roots, OLD_CONFIG) {
+        for (name, value) in root.get("bgpCommunities").entries() {
+            if let Some(value) = value.text() {
+                aliases.insert(name, value);
+            }
+        }
+    }
+    aliases
+}
+
+fn read_pools<'a>(roots: &[Field<'a>], aliases: &Aliases) -> Vec<Pool<'a>> {
+    let mut pools = Vec::new();
+    for entry in entries(roots, "IPAddressPool") {
+        pools.push(Pool::read(&entry.name, entry.spec));
+    }
+    // Both older forms contain their advertisements.
+    let of_config_map = old_items(roots, "addressPools").map(Entry::of_old_item);
+    for entry in entries(roots, "AddressPool").chain(of_config_map) {
+        pools.push(Pool::read_old(&entry.name, &entry.spec, aliases));
+    }
+    pools
+}
+
+fn read_peers<'a>(roots: &[Field<'a>]) -> Vec<Peer<'a>> {
+    let mut peers = Vec::new();
+    for entry in entries(roots, "BGPPeer") {
+        peers.push(Peer { name: name(&entry.name), spec: entry.spec });
+    }
+    // The peers of the older configuration have no names.
+    for (number, spec) in (1..).zip(old_items(roots, "peers")) {
+        peers.push(Peer { name: format!("peer{number}"), spec });
+    }
+    peers
+}
+
+fn note_unknown_peers(advertisement: &Field<'_>, peers: &[Peer<'_>]) {
+    for item in advertisement.get("peers").items() {
+        let Some(name) = item.text() else { continue };
+        if peers.iter().all(|peer| peer.name != name) {
+            item.lacks(&format!("there is no peer {name}"));
+        }
+    }
+}
+
+/// The BFD settings of a BgpPeer, by the name of the profile.
+fn read_profiles(roots: &[Field<'_>]) -> BTreeMap<String, Value> {
+    let mut profiles = BTreeMap::new();
+    let of_config_map = old_items(roots, "bfdProfiles").map(Entry::of_old_item);
+    for entry in entries(roots, "BFDProfile").chain(of_config_map) {
+        profiles.insert(entry.name.text().unwrap_or_default(), peers::bfd(&entry.spec));
+    }
+    profiles
 }
 
 /// Notes a loss for each object and each field that the conversion has not used.
