@@ -311,47 +311,77 @@ fn includes(first: &[Selector], second: &[Selector]) -> bool {
     first.contains(&Selector::default()) || second.iter().all(|selector| first.contains(selector))
 }
 
+/// The field `bgp` of the Eip. An Eip has one kind of route, which follows the advertisement `main`.
 fn routes(main: &Bgp<'_>, pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
-    let is_same_route =
-        |one: &Bgp<'_>| (&one.lengths, &one.nodes, &one.peers) == (&main.lengths, &main.nodes, &main.peers);
-    let same = || pool.bgp.iter().filter(|one| is_same_route(one));
-    let communities: BTreeSet<String> = same().flat_map(|one| one.communities.clone()).collect();
-    let local_pref = same().find_map(|one| one.local_pref);
-    for one in pool.bgp.iter().filter(|one| !is_same_route(one)) {
-        let lose = |field: &str, effect: &str| {
-            one.spec.get(field).lose(&format!("Eip {} has one kind of route for all its peers: {effect}", pool.name));
-        };
+    // Advertisements of the same route add their attributes.
+    let mut communities = BTreeSet::new();
+    let mut local_pref = None;
+    for one in pool.bgp.iter().filter(|one| is_same_route(one, main)) {
+        communities.extend(one.communities.iter().cloned());
+        local_pref = local_pref.or(one.local_pref);
+    }
+    for one in pool.bgp.iter().filter(|one| !is_same_route(one, main)) {
+        // The whole route is lost, so its attributes need no note.
         if one.lengths != main.lengths {
-            lose("aggregationLength", "routers get only the routes with the shortest prefix, and not these");
+            let effect = "routers get only the routes with the shortest prefix, and not these";
+            lose_route_field(pool, one, "aggregationLength", effect);
             continue;
         }
-        for (field, differs) in
-            [("localPref", one.local_pref != local_pref), ("communities", one.communities != communities)]
-        {
-            if differs {
-                lose(field, "the peers of this advertisement get the value of another one");
-            }
+        // The route stays, with the attributes of the main route.
+        let effect = "the peers of this advertisement get the value of another one";
+        if one.local_pref != local_pref {
+            lose_route_field(pool, one, "localPref", effect);
+        }
+        if one.communities != communities {
+            lose_route_field(pool, one, "communities", effect);
         }
     }
-    let peers_of = |all: Vec<&Bgp<'_>>| -> BTreeSet<String> {
-        let is_for_all = all.iter().any(|one| one.peers.is_empty());
-        all.iter().flat_map(|one| one.peers.clone()).filter(|_| !is_for_all).collect()
-    };
-    let peers = peers_of(pool.bgp.iter().collect());
-    for one in &pool.bgp {
-        if peers_of(pool.bgp.iter().filter(|other| includes(&other.nodes, &one.nodes)).collect()) != peers {
-            let text = format!("Eip {} has one list of peers: these nodes also advertise to the others", pool.name);
-            one.spec.get("peers").lose(&text);
-        }
+    if local_pref.is_none() && around.sends_zero_preference {
+        local_pref = Some(0);
     }
     json!({
         "aggregationLength": main.lengths[0],
         "aggregationLengthV6": main.lengths[1],
-        "localPref": local_pref.or(around.sends_zero_preference.then_some(0)),
+        "localPref": local_pref,
         "communities": unless_empty(communities.iter().filter(|one| !one.starts_with("large:")).cloned()),
         "largeCommunities": unless_empty(communities.iter().filter_map(|one| one.strip_prefix("large:"))),
-        "peers": unless_empty(peers),
+        "peers": unless_empty(peers_of_eip(pool)),
     })
+}
+
+/// True if the same nodes send the same prefixes to the same peers.
+fn is_same_route(one: &Bgp<'_>, other: &Bgp<'_>) -> bool {
+    one.lengths == other.lengths && one.nodes == other.nodes && one.peers == other.peers
+}
+
+fn lose_route_field(pool: &Pool<'_>, advertisement: &Bgp<'_>, field: &str, effect: &str) {
+    let text = format!("Eip {} has one kind of route for all its peers: {effect}", pool.name);
+    advertisement.spec.get(field).lose(&text);
+}
+
+/// The peers of all advertisements. Notes a loss for the nodes that had fewer peers.
+fn peers_of_eip(pool: &Pool<'_>) -> BTreeSet<String> {
+    let peers = united_peers(pool.bgp.iter());
+    for one in &pool.bgp {
+        let of_these_nodes = pool.bgp.iter().filter(|other| includes(&other.nodes, &one.nodes));
+        if united_peers(of_these_nodes) != peers {
+            let text = format!("Eip {} has one list of peers: these nodes also advertise to the others", pool.name);
+            one.spec.get("peers").lose(&text);
+        }
+    }
+    peers
+}
+
+fn united_peers<'a>(advertisements: impl Iterator<Item = &'a Bgp<'a>>) -> BTreeSet<String> {
+    let mut peers = BTreeSet::new();
+    for one in advertisements {
+        // An empty list means all peers, in MetalLB and in ironlb.
+        if one.peers.is_empty() {
+            return BTreeSet::new();
+        }
+        peers.extend(one.peers.iter().cloned());
+    }
+    peers
 }
 
 /// What only a live cluster shows.
