@@ -7,8 +7,8 @@ use std::sync::Arc;
 use ironlb_diagnose::{AddressState, counted, overview};
 use ironlb_ipam::{Cause, Overlay, ServiceVerdict, plan};
 use ironlb_model::{
-    AddressRange, BgpPeer, ConditionStatus, Eip, InterfaceChoice, Node, Pool, Product, Reason, Service, ServiceId,
-    ServiceSelection, Severity, Snapshot, is_subnet,
+    AddressRange, BgpPeer, ConditionStatus, Eip, InterfaceChoice, Node, Pool, Product, Reason, ReportedInterface,
+    Service, ServiceId, ServiceSelection, Severity, Snapshot, is_subnet,
 };
 
 use crate::convert::Converted;
@@ -143,46 +143,65 @@ pub fn after(record: &Record, snapshot: &Snapshot) -> Vec<Row> {
 
 /// A line for each Eip that may get the wrong interface. MetalLB answers on every interface, so its pools never had to name one.
 pub fn interfaces(snapshot: &Snapshot, is_installed: bool) -> Vec<(Severity, String)> {
-    let reported = |node: &Node| {
-        snapshot.speakers.get(&node.name).into_iter().flat_map(|report| &report.interfaces).filter(|nic| nic.up)
-    };
-    let with_several = |node: &Node| {
-        let names = reported(node).map(|nic| nic.name.as_str());
-        let names: Vec<_> = names.filter(|name| !INTERNAL.iter().any(|start| name.starts_with(start))).collect();
-        (names.len() > 1).then(|| format!("node {} has {}", node.name, names.join(", ")))
-    };
-    let line = |eip: &Eip| {
-        if snapshot.speakers.values().all(|report| report.interfaces.is_empty()) {
-            let severity = if is_installed { Severity::Error } else { Severity::Warning };
-            return Some((
-                severity,
-                format!("Eip {}: not checked yet: repeat the check when ironlb's speakers run", eip.name),
-            ));
+    let has_reports = snapshot.speakers.values().any(|report| !report.interfaces.is_empty());
+    let mut lines = Vec::new();
+    for eip in snapshot.eips.values() {
+        // The Eip needs no interface, or the user has chosen one.
+        if !eip.in_layer2() || !eip.interfaces.is_empty() || eip.interface != InterfaceChoice::BySubnet {
+            continue;
         }
-        let nodes = snapshot.nodes.values().map(AsRef::<Node>::as_ref);
-        let nodes = nodes.filter(|node| eip.node_selector.as_ref().is_none_or(|one| one.matches(&node.labels)));
-        let subnets = nodes.clone().flat_map(reported).flat_map(|nic| nic.prefixes.iter().copied()).filter(is_subnet);
-        let subnets: Vec<_> = subnets.map(AddressRange::prefix).collect();
-        let outside = Pool::new(eip.pool.ranges(), &subnets).first()?;
-        let mut undecided = nodes.filter(|node| node.layer2_interface.is_none()).peekable();
-        undecided.peek()?;
-        let start = format!(
-            "Eip {}: {outside} is in no node's subnet, so only the interface with the InternalIP answers",
-            eip.name
-        );
-        Some(match undecided.find_map(with_several) {
-            Some(node) => (Severity::Error, format!("{start}, but {node}: set spec.interface")),
-            // Speakers do not report an interface without an address.
-            None => (
-                Severity::Warning,
-                format!("{start}: set spec.interface if clients use an interface without an address"),
-            ),
-        })
-    };
-    let eips = snapshot.eips.values().filter(|eip| eip.in_layer2());
-    eips.filter(|eip| eip.interfaces.is_empty() && eip.interface == InterfaceChoice::BySubnet)
-        .filter_map(|eip| line(eip))
-        .collect()
+        if has_reports {
+            lines.extend(uncertain_interface(snapshot, eip));
+        } else {
+            // Only the speakers know the interfaces, and they cannot report before the installation.
+            let severity = if is_installed { Severity::Error } else { Severity::Warning };
+            let text = format!("Eip {}: not checked yet: repeat the check when ironlb's speakers run", eip.name);
+            lines.push((severity, text));
+        }
+    }
+    lines
+}
+
+/// The line for an Eip with an address whose interface follows neither from a subnet nor from an annotation.
+fn uncertain_interface(snapshot: &Snapshot, eip: &Eip) -> Option<(Severity, String)> {
+    let mut subnets = Vec::new();
+    let mut undecided = Vec::new();
+    for node in snapshot.nodes.values() {
+        if eip.node_selector.as_ref().is_some_and(|selector| !selector.matches(&node.labels)) {
+            continue;
+        }
+        for nic in interfaces_with_carrier(snapshot, node) {
+            subnets.extend(nic.prefixes.iter().copied().filter(is_subnet).map(AddressRange::prefix));
+        }
+        if node.layer2_interface.is_none() {
+            undecided.push(node);
+        }
+    }
+    // Each node names its interface.
+    if undecided.is_empty() {
+        return None;
+    }
+    let outside = Pool::new(eip.pool.ranges(), &subnets).first()?;
+    let start = format!(
+        "Eip {}: {outside} is in no node's subnet, so only the interface with the InternalIP answers",
+        eip.name
+    );
+    for node in undecided {
+        let mut names: Vec<&str> = interfaces_with_carrier(snapshot, node).map(|nic| nic.name.as_str()).collect();
+        names.retain(|name| !INTERNAL.iter().any(|prefix| name.starts_with(prefix)));
+        // The clients may be on the other interface.
+        if names.len() > 1 {
+            let text = format!("{start}, but node {} has {}: set spec.interface", node.name, names.join(", "));
+            return Some((Severity::Error, text));
+        }
+    }
+    // Speakers do not report an interface without an address.
+    Some((Severity::Warning, format!("{start}: set spec.interface if clients use an interface without an address")))
+}
+
+fn interfaces_with_carrier<'a>(snapshot: &'a Snapshot, node: &Node) -> impl Iterator<Item = &'a ReportedInterface> {
+    let report = snapshot.speakers.get(&node.name);
+    report.into_iter().flat_map(|report| &report.interfaces).filter(|nic| nic.up)
 }
 
 /// A BgpPeer that should get the route to this address, and with which no node has a session.
