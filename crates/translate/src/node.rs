@@ -14,10 +14,47 @@ use crate::{metadata, other_load_balancer};
 pub fn node(object: &core::Node) -> (Node, Vec<Issue>) {
     let meta = &object.metadata;
     let name = NodeName::from(meta.name.clone().unwrap_or_default());
-    let (spec, status) = (object.spec.as_ref(), object.status.as_ref());
     let mut problems = Problems::of(ObjectRef::Node(name.clone()));
+    let read = Node {
+        labels: metadata::labels(meta),
+        addresses: addresses(object, "InternalIP"),
+        external_addresses: addresses(object, "ExternalIP"),
+        ready: is_true(object, "Ready"),
+        cordoned: object.spec.as_ref().is_some_and(|spec| spec.unschedulable == Some(true)),
+        excluded: meta.labels.as_ref().is_some_and(|labels| labels.contains_key(label::EXCLUDE_FROM_LOAD_BALANCERS)),
+        network_unavailable: has_taint(object, taint::NETWORK_UNAVAILABLE) || is_true(object, "NetworkUnavailable"),
+        drain: drain_cause(object, &mut problems),
+        runs_service_lb: metadata::annotation(meta, annotation::K3S_ARGUMENTS)
+            .is_some_and(other_load_balancer::runs_service_lb),
+        layer2_interface: layer2_interface(object, &mut problems),
+        takes: metadata::annotation(meta, annotation::TAKES)
+            .map(|text| text.split(',').filter_map(|part| part.trim().parse().ok()).collect())
+            .unwrap_or_default(),
+        name,
+    };
+    (read, problems.issues)
+}
 
-    let asked = match metadata::annotation(meta, annotation::DRAIN).map(str::trim) {
+fn drain_cause(object: &core::Node, problems: &mut Problems) -> Option<DrainCause> {
+    if is_drain_requested(object, problems) {
+        return Some(DrainCause::Annotation);
+    }
+    // An administrator has declared the node dead.
+    if has_taint(object, taint::OUT_OF_SERVICE) {
+        return Some(DrainCause::OutOfService);
+    }
+    // The cluster autoscaler removes the node.
+    if has_taint(object, taint::TO_BE_DELETED) {
+        return Some(DrainCause::ToBeDeleted);
+    }
+    if condition(object, "Ready").is_some_and(says_shutting_down) {
+        return Some(DrainCause::Shutdown);
+    }
+    None
+}
+
+fn is_drain_requested(object: &core::Node, problems: &mut Problems) -> bool {
+    match metadata::annotation(&object.metadata, annotation::DRAIN).map(str::trim) {
         None | Some("false" | "") => false,
         Some("true") => true,
         Some(other) => {
@@ -26,57 +63,40 @@ pub fn node(object: &core::Node) -> (Node, Vec<Issue>) {
             problems.invalid(&field, format!("{} is treated as true: write true or false", quoted(other)));
             true
         }
-    };
-    let tainted =
-        |key: &str| spec.and_then(|s| s.taints.as_ref()).is_some_and(|taints| taints.iter().any(|t| t.key == key));
-    let drain = if asked {
-        Some(DrainCause::Annotation)
-    } else if tainted(taint::OUT_OF_SERVICE) {
-        Some(DrainCause::OutOfService)
-    } else if tainted(taint::TO_BE_DELETED) {
-        Some(DrainCause::ToBeDeleted)
-    } else if condition(object, "Ready").is_some_and(says_shutting_down) {
-        Some(DrainCause::Shutdown)
-    } else {
-        None
-    };
+    }
+}
 
-    let wanted =
-        metadata::annotation(meta, annotation::LAYER2_INTERFACE).map(str::trim).filter(|text| !text.is_empty());
-    let layer2_interface = wanted.and_then(|text| {
-        let address = text.parse::<IpAddr>().ok().map(Prefix::from);
-        let prefix = address.or_else(|| text.parse().ok());
-        if prefix.is_none() {
-            let field = metadata::annotation_path(annotation::LAYER2_INTERFACE);
-            problems
-                .invalid(&field, format!("{} is ignored: write an address of the node or its subnet", quoted(text)));
-        }
-        prefix
-    });
+/// The address or the subnet by which an annotation chooses the node's interface.
+fn layer2_interface(object: &core::Node, problems: &mut Problems) -> Option<Prefix> {
+    let text = metadata::annotation(&object.metadata, annotation::LAYER2_INTERFACE)?.trim();
+    if text.is_empty() {
+        return None;
+    }
+    if let Ok(address) = text.parse::<IpAddr>() {
+        return Some(Prefix::from(address));
+    }
+    if let Ok(subnet) = text.parse() {
+        return Some(subnet);
+    }
+    let field = metadata::annotation_path(annotation::LAYER2_INTERFACE);
+    problems.invalid(&field, format!("{} is ignored: write an address of the node or its subnet", quoted(text)));
+    None
+}
 
-    let addresses = |kind: &str| -> Vec<IpAddr> {
-        let all = status.and_then(|s| s.addresses.as_deref()).unwrap_or_default().iter();
-        all.filter(|address| address.type_ == kind).filter_map(|address| address.address.parse().ok()).collect()
-    };
-    let read = Node {
-        labels: metadata::labels(meta),
-        addresses: addresses("InternalIP"),
-        external_addresses: addresses("ExternalIP"),
-        ready: condition(object, "Ready").is_some_and(|condition| condition.status == "True"),
-        cordoned: spec.and_then(|s| s.unschedulable).unwrap_or(false),
-        excluded: meta.labels.as_ref().is_some_and(|labels| labels.contains_key(label::EXCLUDE_FROM_LOAD_BALANCERS)),
-        network_unavailable: tainted(taint::NETWORK_UNAVAILABLE)
-            || condition(object, "NetworkUnavailable").is_some_and(|condition| condition.status == "True"),
-        drain,
-        runs_service_lb: metadata::annotation(meta, annotation::K3S_ARGUMENTS)
-            .is_some_and(other_load_balancer::runs_service_lb),
-        layer2_interface,
-        takes: metadata::annotation(meta, annotation::TAKES)
-            .map(|text| text.split(',').filter_map(|part| part.trim().parse().ok()).collect())
-            .unwrap_or_default(),
-        name,
-    };
-    (read, problems.issues)
+fn addresses(object: &core::Node, kind: &str) -> Vec<IpAddr> {
+    let Some(status) = &object.status else { return Vec::new() };
+    let of_kind = status.addresses.iter().flatten().filter(|entry| entry.type_ == kind);
+    of_kind.filter_map(|entry| entry.address.parse().ok()).collect()
+}
+
+fn has_taint(object: &core::Node, key: &str) -> bool {
+    let Some(spec) = &object.spec else { return false };
+    spec.taints.iter().flatten().any(|taint| taint.key == key)
+}
+
+/// True if the node has this condition with the status `True`.
+fn is_true(object: &core::Node, kind: &str) -> bool {
+    condition(object, kind).is_some_and(|condition| condition.status == "True")
 }
 
 fn condition<'a>(object: &'a core::Node, kind: &str) -> Option<&'a core::NodeCondition> {
