@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use anyhow::Context;
-use ironlb_k8s::crds::apply_crds;
-use ironlb_k8s::objects::apply_objects;
+use ironlb_k8s::write::crds::apply_crds;
+use ironlb_k8s::write::objects::apply_objects;
 use ironlb_k8s::{Clients, Source};
 use kube::api::DynamicObject;
 

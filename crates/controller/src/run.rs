@@ -45,7 +45,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
 
     let clients = Clients::connect(&cluster.source()).await?;
     let stores = Arc::new(Stores::start(&clients, &cluster.namespace, cluster.scope(Scope::controller()), &mut tasks));
-    ironlb_k8s::hello_key::provide(clients.ordinary.clone(), &cluster.namespace, &mut tasks);
+    ironlb_k8s::poll::hello_key::provide(clients.ordinary.clone(), &cluster.namespace, &mut tasks);
     let reporter = Reporter { controller: "ironlb-controller".to_owned(), instance: pod_name.clone() };
     let events = Events::start(&clients, reporter, &mut tasks);
     let counted = ControllerMetrics::add_to(&mut metrics, events.clone(), &telemetry);

@@ -1,7 +1,10 @@
 //! Connections to the API server.
 
+pub(crate) mod counters;
 mod kubeconfig;
 mod proxy;
+pub(crate) mod throttle;
+mod utf8;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,9 +23,8 @@ use kube::runtime::watcher;
 use kube::{Client, Config};
 use tower::{BoxError, Service, ServiceBuilder};
 
-use crate::counters::Requests;
-use crate::throttle::Throttle;
-use crate::utf8;
+use self::counters::Requests;
+use self::throttle::Throttle;
 
 /// The time limit of a request. A leader stops 10 s after its last renewal, and another one may start after 15 s. A request of the old
 /// leader must end in these 5 s, and 1 s is reserve.

@@ -3,6 +3,16 @@
 //! An object is translated into a value of `ironlb_model` when it arrives, and then dropped. A write carries out what the controller or the
 //! speaker decided. This crate decides nothing and knows no rule about Services or Eips.
 //!
+//! The parts:
+//! - [`client`] connects to the API server.
+//! - [`watch`] follows the objects of one kind, and keeps their values.
+//! - [`poll`] reads Secrets and ConfigMaps by name.
+//! - [`search`] finds OpenELB and other load balancers.
+//! - [`Stores`] makes a snapshot from the watches, the polled objects and the search.
+//! - [`once`] reads the cluster once, for the commands.
+//! - [`mod@write`] sends patches and Events, and installs the CRDs.
+//! - [`leases`] elects the active controller, and finds the speakers that have stopped.
+//!
 //! Invariants:
 //! - No snapshot exists until every watch has finished its first list ([`Stores::snapshot`]).
 //! - A store keeps the last complete state while its watch is broken. [`Stores::out_of_date_since`] says how old it is.
@@ -14,47 +24,28 @@
 
 mod args;
 pub mod client;
-mod contact;
-mod counters;
-pub mod crds;
-pub mod election;
-pub mod events;
-mod freshness;
-pub mod hello_key;
-pub mod kind;
-mod leadership;
+pub mod leases;
 mod metrics;
-pub mod objects;
 pub mod once;
-pub mod openelb;
-pub mod other_load_balancers;
-mod outcome;
-mod page;
-mod received;
-mod references;
-mod signal;
-mod silence;
-mod speaker_leases;
-mod store;
+pub mod poll;
+pub mod search;
 mod stores;
-mod throttle;
+mod sync;
 pub mod time;
-mod trusted;
-mod utf8;
-mod watch;
+pub mod watch;
 pub mod write;
 
 pub use args::{ClusterArgs, Selection, duration, duration_within};
+pub use client::counters::WatchCounters;
+pub use client::throttle::Throttle;
 pub use client::{Clients, Source};
-pub use counters::WatchCounters;
-pub use election::Timing;
-pub use events::{Events, Reporter};
-pub use kind::NodeStatus;
-pub use leadership::{Candidacy, Leadership, Term};
+pub use leases::election::Timing;
+pub use leases::leadership::{Candidacy, Leadership, Term};
+pub use leases::speaker_leases::{Holder, SpeakerLease, expire_reports};
 pub use metrics::{API_METRICS, ApiUse};
-pub use outcome::Outcome;
-pub use speaker_leases::{Holder, SpeakerLease, expire_reports};
+pub use search::trusted::TrustedNamespaces;
 pub use stores::{Scope, Stores};
-pub use throttle::Throttle;
-pub use trusted::TrustedNamespaces;
+pub use watch::kind::NodeStatus;
 pub use write::Writer;
+pub use write::events::{Events, Reporter};
+pub use write::outcome::Outcome;

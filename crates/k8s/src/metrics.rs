@@ -5,8 +5,9 @@ use std::sync::Arc;
 use ironlb_host::clock::now;
 use ironlb_telemetry::{Metric, Series};
 
-use crate::counters::{Counter, Requests, WatchCounters};
-use crate::{Clients, Stores};
+use crate::client::Clients;
+use crate::client::counters::{Counter, Requests, WatchCounters};
+use crate::stores::Stores;
 
 /// The source of [`API_METRICS`].
 #[derive(Debug, Clone)]

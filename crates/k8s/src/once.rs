@@ -22,16 +22,16 @@ use kube::{Api, Client, Resource};
 use tokio::time::timeout;
 
 pub use self::details::{Details, POD_LABELS, SpeakerStatuses, read_details, read_speaker_set, speaker_statuses};
+use crate::client::throttle::Throttle;
 use crate::client::{REQUEST_TIMEOUT, WatchError, answered};
-use crate::kind::{Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers};
-use crate::received::ReceivedObject;
-use crate::signal::Signal;
-use crate::silence::lease_name;
-use crate::store::Store;
-use crate::throttle::Throttle;
-use crate::trusted::{TrustedNamespaces, namespaces_with};
+use crate::leases::silence::lease_name;
+use crate::search::trusted::{TrustedNamespaces, namespaces_with};
+use crate::search::{openelb, other_load_balancers};
+use crate::sync::Signal;
 use crate::watch::Watch;
-use crate::{openelb, other_load_balancers};
+use crate::watch::kind::{Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers};
+use crate::watch::received::ReceivedObject;
+use crate::watch::store::Store;
 
 /// The name of the Deployment, the Lease and the ClusterRoleBinding of the controller.
 const CONTROLLER: &str = "ironlb-controller";

@@ -8,16 +8,16 @@ use kube::Api;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
+use crate::client::counters::WatchCounters;
 use crate::client::{Clients, WatchError};
-use crate::contact::{Contact, Followed};
-use crate::counters::WatchCounters;
-use crate::kind::{BgpConfs, BgpPeers, Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers};
-use crate::openelb::{Detection, Search};
-use crate::references::References;
-use crate::signal::Signal;
-use crate::speaker_leases::Doubted;
-use crate::store::Store;
-use crate::trusted::TrustedNamespaces;
+use crate::leases::speaker_leases::Doubted;
+use crate::poll::references::References;
+use crate::search::openelb::{Detection, Search};
+use crate::search::trusted::TrustedNamespaces;
+use crate::sync::Signal;
+use crate::watch::contact::{Contact, Followed};
+use crate::watch::kind::{BgpConfs, BgpPeers, Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers};
+use crate::watch::store::Store;
 use crate::watch::{Relist, Watch};
 
 /// Which kinds a process watches. Services, Eips and Nodes are always watched.

@@ -1,4 +1,14 @@
-//! One watch: `kube_runtime::watcher` lists everything and follows the changes, and a [`Store`] keeps the result.
+//! One watch: `kube_runtime::watcher` lists everything and follows the changes, and a `Store` keeps the result.
+//!
+//! `received.rs` parses an object, `kind.rs` translates it, and `store.rs` keeps the value. `freshness.rs` and `contact.rs` say whether the
+//! values are current.
+
+pub(crate) mod contact;
+mod freshness;
+pub mod kind;
+pub(crate) mod page;
+pub(crate) mod received;
+pub(crate) mod store;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,12 +27,12 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 use tower::{BoxError, service_fn};
 
+use self::kind::{BgpConfs, BgpPeers, Kind};
+use self::page::PageSize;
+use self::received::ReceivedObject;
+use self::store::{Listing, Store};
+use crate::client::throttle::Throttle;
 use crate::client::{LIST_TIMEOUT, REQUEST_TIMEOUT, WatchError};
-use crate::kind::{BgpConfs, BgpPeers, Kind};
-use crate::page::PageSize;
-use crate::received::ReceivedObject;
-use crate::store::{Listing, Store};
-use crate::throttle::Throttle;
 
 /// The API server ends a watch after this time, plus up to as much again so that watches do not end together. `watcher` closes a silent
 /// connection 5 s later. Its default is 290 s.

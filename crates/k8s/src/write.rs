@@ -1,9 +1,14 @@
-//! Writes to all objects except Leases. Each write is one request, and returns its outcome.
+//! Writes to all objects except Leases. Each write of a [`Writer`] is one request, and returns its outcome.
 //!
-//! The patches are plain JSON, so tests can compare them.
+//! The patches are plain JSON, so tests can compare them. [`events`] has a queue of its own. [`crds`] and [`objects`] apply what the
+//! chart installs.
 
 mod condition;
+pub mod crds;
 mod eip;
+pub mod events;
+pub mod objects;
+pub(crate) mod outcome;
 mod service;
 mod speaker;
 
@@ -20,8 +25,8 @@ use kube::core::PartialObjectMeta;
 use kube::{Api, Client, Resource};
 use serde_json::Value;
 
+use self::outcome::{Outcome, described, of_error, outcome_of, outcome_of_request};
 use crate::client::REQUEST_TIMEOUT;
-use crate::outcome::{Outcome, described, of_error, outcome_of, outcome_of_request};
 
 /// The field manager of the controller in `managedFields`.
 pub const CONTROLLER_MANAGER: &str = ironlb_api::names::manager::CONTROLLER;

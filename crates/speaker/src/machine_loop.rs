@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use ironlb_host::clock;
-use ironlb_k8s::hello_key;
+use ironlb_k8s::poll::hello_key;
 use ironlb_layer2::{Heard, Lans, Layer2, Observation};
 use ironlb_machine::{Event, HandOver, Input, Output, Speaker};
 use ironlb_membership::{Cause, Notice};

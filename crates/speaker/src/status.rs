@@ -6,7 +6,7 @@ use ironlb_api::{
     BlockedPath, OwnedVip, SpeakerForwarding, SpeakerInterface, SpeakerLayer2, SpeakerStatus, UnusableGateway,
     VipConflict, WithheldVip,
 };
-use ironlb_k8s::hello_key::NoKey;
+use ironlb_k8s::poll::hello_key::NoKey;
 use ironlb_machine::{Report, Staleness};
 use ironlb_model::well_known::condition::READY;
 use ironlb_model::{

@@ -15,7 +15,7 @@ use futures::stream::{self, StreamExt, TryStreamExt};
 use ironlb_api::names::annotation;
 use ironlb_api::{Eip, crds};
 use ironlb_apiserver::{ApiServer, PATIENCE};
-use ironlb_k8s::crds::apply_crds;
+use ironlb_k8s::write::crds::apply_crds;
 use k8s_openapi::api::core::v1::{Namespace, Service};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{Api, DeleteParams, DynamicObject, ListParams, PostParams, WatchEvent, WatchParams};

@@ -14,9 +14,9 @@ use kube::{Api, Client, ResourceExt};
 
 use super::{ClusterView, fill, missing, note, objects, read};
 use crate::client::{WatchError, answered};
-use crate::kind::{BgpConfs, BgpPeers, Kind, Reading, Services, Speakers};
-use crate::other_load_balancers::{self, Forbidden};
-use crate::trusted::TrustedNamespaces;
+use crate::search::other_load_balancers::{self, Forbidden};
+use crate::search::trusted::TrustedNamespaces;
+use crate::watch::kind::{BgpConfs, BgpPeers, Kind, Reading, Services, Speakers};
 
 /// Selects the pods of the controller and of the speakers.
 pub const POD_LABELS: &str = "app.kubernetes.io/name=ironlb,app.kubernetes.io/component in (controller,speaker)";

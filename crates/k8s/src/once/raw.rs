@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::client::{LIST_TIMEOUT, WatchError, answered};
-use crate::page::PageSize;
+use crate::watch::page::PageSize;
 
 /// The end of a log that is read. Chosen: ironlb logs only changes, so these lines reach back for days, and 200 logs fit into memory.
 const LOG_LINES: i64 = 2000;

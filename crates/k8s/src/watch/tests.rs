@@ -7,8 +7,8 @@ use kube::api::ListParams;
 use serde_json::json;
 
 use super::*;
-use crate::kind::{BgpPeers, Eips, Nodes};
-use crate::signal::Signal;
+use crate::sync::Signal;
+use crate::watch::kind::{BgpPeers, Eips, Nodes};
 
 /// The answer of the API server: a status and a text, or no answer.
 type Answer = Option<(u16, &'static str)>;

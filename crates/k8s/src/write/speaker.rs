@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::SPEAKER_MANAGER;
-use crate::outcome::{Outcome, outcome_of_request};
+use crate::write::outcome::{Outcome, outcome_of_request};
 
 /// The operation of a JSON patch that sets a value. Not one of `json_patch`, which would copy the texts of 1,000 vips.
 #[derive(Serialize)]

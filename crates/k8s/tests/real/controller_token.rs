@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 use ironlb_api::names::{finalizer, label};
-use ironlb_k8s::hello_key::{SECRET, provide};
+use ironlb_k8s::poll::hello_key::{SECRET, provide};
 use ironlb_k8s::{Candidacy, Clients, Events, Leadership, Outcome, Reporter, Scope, Stores, Timing, Writer};
 use ironlb_model::{
     Change, ConditionStatus, ConditionWrite, EipPatch, Event, EventType, IngressAddress, ObjectPatch, ObjectRef,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use ironlb_k8s::crds::{CrdOutcome, apply_crds};
+use ironlb_k8s::write::crds::{CrdOutcome, apply_crds};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Api;
 use kube::api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams};

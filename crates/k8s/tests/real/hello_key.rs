@@ -1,7 +1,7 @@
 //! The Secret with the keys for hellos.
 
 use anyhow::Result;
-use ironlb_k8s::hello_key::{NoKey, SECRET, follow, provide};
+use ironlb_k8s::poll::hello_key::{NoKey, SECRET, follow, provide};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::Api;
 use kube::api::DeleteParams;

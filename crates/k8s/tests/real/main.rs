@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ironlb_apiserver::{ApiServer, PATIENCE};
-use ironlb_k8s::crds::apply_crds;
+use ironlb_k8s::write::crds::apply_crds;
 use ironlb_k8s::{Clients, Source, Stores};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Api;

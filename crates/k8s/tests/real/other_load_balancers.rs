@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use ironlb_k8s::TrustedNamespaces;
-use ironlb_k8s::other_load_balancers::{find, removal};
+use ironlb_k8s::search::other_load_balancers::{find, removal};
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use ironlb_k8s::openelb::{Search, find};
+use ironlb_k8s::search::openelb::{Search, find};
 use ironlb_k8s::{Scope, Stores, TrustedNamespaces};
 use ironlb_model::{IssueReason, ServiceId, Settings};
 use k8s_openapi::api::admissionregistration::v1::ValidatingWebhookConfiguration;

@@ -1,6 +1,6 @@
 //! A slow API server, for longer than a leader may lead without a renewal.
 //!
-//! On a busy machine the leader may lose its Lease and take it again. `make bench` and `crates/k8s/src/election/tests.rs` show that slow
+//! On a busy machine the leader may lose its Lease and take it again. `make bench` and `crates/k8s/src/leases/election/tests.rs` show that slow
 //! answers alone do not cause this.
 
 use std::cell::Cell;

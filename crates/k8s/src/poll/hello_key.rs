@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use crate::client::{WatchError, answered};
-use crate::references::INTERVAL;
+use crate::poll::references::INTERVAL;
 use crate::write::CONTROLLER_MANAGER;
 
 /// The name of the Secret, in the namespace of ironlb.

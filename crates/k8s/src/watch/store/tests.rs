@@ -1,5 +1,5 @@
 use super::*;
-use crate::kind::{Eips, EndpointSlices, Nodes, Services, Speakers};
+use crate::watch::kind::{Eips, EndpointSlices, Nodes, Services, Speakers};
 use serde_json::{Value, json};
 
 impl<K: Kind> Store<K> {
@@ -122,7 +122,7 @@ async fn unreadable_object_is_an_issue_and_others_are_read() {
     let signal = Signal::default();
     let store: Store<Eips> = Store::new(signal.clone());
     let bad = json!({"metadata": {"name": "bad", "uid": "u", "resourceVersion": "1"}, "spec": {"address": 7}});
-    let bad = crate::received::parse_object(&bad.to_string()).unwrap().reading;
+    let bad = crate::watch::received::parse_object(&bad.to_string()).unwrap().reading;
     store.reset(vec![bad, eip(json!({"address": "192.0.2.1"}))], ResourceVersion(1));
     assert!(is_raised(&signal).await);
     assert_eq!(store.objects().len(), 1);
@@ -238,7 +238,7 @@ mod properties {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kind::{EndpointsByService, SliceKey};
+    use crate::watch::kind::{EndpointsByService, SliceKey};
 
     /// An event of a watch: an object belongs to a Service and has these nodes, or belongs to no Service, or is deleted. Or a list
     /// replaces all objects.

@@ -19,9 +19,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use crate::client::with_causes;
-use crate::election::{Election, Failure, LeaseTerm, LeaseUpdate, Next, Record, Timing};
-use crate::outcome::{Outcome, described, outcome_of};
+use crate::leases::election::{Election, Failure, LeaseTerm, LeaseUpdate, Next, Record, Timing};
 use crate::write::CONTROLLER_MANAGER;
+use crate::write::outcome::{Outcome, described, outcome_of};
 
 /// The Lease, and the identity of this candidate.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,7 +6,7 @@
 //!
 //! The objects of OpenELB count, even without pods: a person, a GitOps tool or an autoscaler can scale them up at any time.
 //!
-//! The controller also searches for other load balancers, see [`crate::other_load_balancers`].
+//! The controller also searches for other load balancers, see [`crate::search::other_load_balancers`].
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -24,9 +24,9 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use crate::client::{WatchError, answered};
-use crate::other_load_balancers;
-use crate::signal::Signal;
-use crate::trusted::{TrustedNamespaces, namespaces_with};
+use crate::search::other_load_balancers;
+use crate::search::trusted::{TrustedNamespaces, namespaces_with};
+use crate::sync::Signal;
 
 /// The ConfigMap that records the take-over. The chart creates it, so the record ends with the installation.
 const RECORD: &str = "ironlb-take-over";

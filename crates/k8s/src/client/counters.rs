@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use http::{Response, StatusCode};
 
-use crate::kind::locked;
+use crate::sync::locked;
 
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);

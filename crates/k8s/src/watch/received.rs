@@ -17,7 +17,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::client::WatchError;
-use crate::kind::{Kind, Reading};
+use crate::watch::kind::{Kind, Reading};
 use crate::write::CONTROLLER_MANAGER;
 
 /// An object from `kube_runtime::watcher`, already translated.
@@ -181,7 +181,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::kind::{BgpPeers, Eips, Services};
+    use crate::watch::kind::{BgpPeers, Eips, Services};
 
     fn service(conditions: Value) -> String {
         json!({

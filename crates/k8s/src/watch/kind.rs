@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use ironlb_api as api;
 use ironlb_model as model;
@@ -13,6 +13,8 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Resource;
 use serde::de::DeserializeOwned;
+
+use crate::sync::locked;
 
 /// A kind that ironlb watches. Its objects are translated when they arrive, and then dropped.
 pub trait Kind: Clone + Debug + Send + Sync + 'static {
@@ -191,11 +193,6 @@ impl EndpointsByService {
     pub(crate) fn merged(&self) -> BTreeMap<ServiceId, Arc<model::Endpoints>> {
         locked(&self.merged).clone()
     }
-}
-
-/// No caller panics while it holds a lock. So the contents are complete even if the lock is poisoned.
-pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn merge(slices: &Slices) -> Arc<model::Endpoints> {

@@ -23,13 +23,13 @@ use tokio::time::{Interval, MissedTickBehavior, interval, sleep};
 use tracing::{debug, info, warn};
 
 use crate::client::{WatchError, answered};
-use crate::kind::{Speakers, locked};
-use crate::leadership::Leadership;
-use crate::outcome::{Outcome, described, outcome_of_request};
-use crate::signal::Signal;
-use crate::silence::{EXPIRES_AFTER, LIST_INTERVAL, Leases, RENEW_INTERVAL, Renewal, Silence, lease_name};
-use crate::store::Store;
+use crate::leases::leadership::Leadership;
+use crate::leases::silence::{EXPIRES_AFTER, LIST_INTERVAL, Leases, RENEW_INTERVAL, Renewal, Silence, lease_name};
 use crate::stores::Stores;
+use crate::sync::{Signal, locked};
+use crate::watch::kind::Speakers;
+use crate::watch::store::Store;
+use crate::write::outcome::{Outcome, described, outcome_of_request};
 use crate::write::{SPEAKER_MANAGER, Writer};
 
 /// The pause after a failed renewal. Chosen: several attempts fit into the time before the report expires.

@@ -8,11 +8,11 @@ use ironlb_host::clock::now;
 use ironlb_model::{Issue, NodeName, ResourceVersion, Timestamp};
 use tokio::time::Instant;
 
-use crate::contact::Followed;
-use crate::counters::WatchCounters;
-use crate::freshness::{Doubt, Freshness};
-use crate::kind::{Kind, NodeStatus, Reading, locked};
-use crate::signal::Signal;
+use crate::client::counters::WatchCounters;
+use crate::sync::{Signal, locked};
+use crate::watch::contact::Followed;
+use crate::watch::freshness::{Doubt, Freshness};
+use crate::watch::kind::{Kind, NodeStatus, Reading};
 
 /// The objects of one kind, translated.
 ///

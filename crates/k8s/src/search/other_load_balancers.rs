@@ -19,7 +19,7 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 
 use crate::client::{WatchError, answered};
-use crate::trusted::{TrustedNamespaces, by_name};
+use crate::search::trusted::{TrustedNamespaces, by_name};
 
 /// The pause between two requests of [`removal`]. Chosen: no node may announce the addresses in this time, and the request is small.
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(1);

@@ -18,9 +18,9 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::client::counters::Counter;
 use crate::client::{Clients, REQUEST_TIMEOUT};
-use crate::counters::Counter;
-use crate::outcome::{Outcome, described, outcome_of};
+use crate::write::outcome::{Outcome, described, outcome_of};
 
 /// An Event is tried for a minute or two. The number of attempts and the longest delay are those of client-go's recorder.
 const ATTEMPTS: u32 = 12;

@@ -1,8 +1,13 @@
-//! Wakes a loop after a change.
+//! What tasks share: locks, and the signal that wakes a loop after a change.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
+
+/// No caller panics while it holds a lock. So the contents are complete even if the lock is poisoned.
+pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// Wakes one loop. The signal carries no data, and ten signals wake the loop once. So a lost or repeated watch event does no harm. Clones
 /// are the same signal.

@@ -15,11 +15,10 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
+use crate::client::throttle::Throttle;
 use crate::client::{Clients, WatchError, answered};
-use crate::freshness::{CURRENT_FOR, Doubt, Reads};
-use crate::kind::locked;
-use crate::signal::Signal;
-use crate::throttle::Throttle;
+use crate::sync::{Signal, locked};
+use crate::watch::freshness::{CURRENT_FOR, Doubt, Reads};
 
 /// The time between two reads. Chosen: 500 speakers send 100 requests a second, and no answer contains an object.
 const INTERVAL: Duration = Duration::from_secs(5);

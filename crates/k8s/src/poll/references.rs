@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::client::{REQUEST_TIMEOUT, WatchError};
-use crate::signal::Signal;
+use crate::sync::Signal;
 
 /// The pause between two reads. Chosen: a new password is used after this time, and a hundred speakers with two objects each send only
 /// twenty requests a second.
