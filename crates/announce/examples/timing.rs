@@ -11,7 +11,7 @@ mod site;
 
 use std::time::{Duration, Instant};
 
-use ironlb_announce::{Cause, LocalView, Memory, step};
+use ironlb_announce::{LocalView, Memory, WithholdCause, step};
 use ironlb_model::{Snapshot, Timestamp, TrafficPolicy};
 
 fn main() {
@@ -28,7 +28,7 @@ fn main() {
             let unowned = median(&site, &view);
             let elected = step(&site, &view, &mut Memory::default(), Timestamp::ZERO).announcements;
             let elsewhere = elected.withheld.into_iter().filter_map(|(vip, reason)| match reason {
-                Cause::ElectedElsewhere { node } => Some((vip, node)),
+                WithholdCause::ElectedElsewhere { node } => Some((vip, node)),
                 _ => None,
             });
             view.owners = elsewhere.chain(elected.layer2.into_keys().map(|vip| (vip, view.node.clone()))).collect();

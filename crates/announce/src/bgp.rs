@@ -25,7 +25,7 @@ use std::time::Duration;
 use ironlb_model::{Policy, Snapshot, Timestamp};
 
 use crate::vips::Vip;
-use crate::{Cause, LocalView, Memory};
+use crate::{LocalView, Memory, WithholdCause};
 pub(crate) use advertised::VipRoute;
 pub(crate) use advertised::advertised;
 pub use identity::BgpIdentity;
@@ -39,7 +39,7 @@ pub const SHUTDOWN_WAIT: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, PartialEq)]
 pub struct BgpPlan {
     /// This node's AS number and router ID. The error is the reason why this node has no sessions.
-    pub own: Result<BgpIdentity, Cause>,
+    pub own: Result<BgpIdentity, WithholdCause>,
     /// The sessions that this node should have, by the name of the BgpPeer.
     pub sessions: BTreeMap<String, SessionSpec>,
     /// The BgpPeers that select this node and have no session, by name.
@@ -53,7 +53,7 @@ pub struct BgpPlan {
 /// The plan, and the reason for each vip in BGP that this node does not advertise.
 pub(crate) struct BgpDecision {
     pub(crate) plan: BgpPlan,
-    pub(crate) withheld: BTreeMap<IpAddr, Cause>,
+    pub(crate) withheld: BTreeMap<IpAddr, WithholdCause>,
     /// The vips in `withheld` whose reason this node reports, although other nodes may have another one.
     pub(crate) reported: BTreeSet<IpAddr>,
     pub(crate) wake_at: Option<Timestamp>,
@@ -78,7 +78,7 @@ pub(crate) fn plan<'v>(
     let policy = policy_of(snapshot);
     let mut reported = BTreeSet::new();
     // With `asPerRack`, other nodes may have an AS number.
-    if own == Err(Cause::BgpNotConfigured) && identity::default_conf(snapshot).is_some() {
+    if own == Err(WithholdCause::BgpNotConfigured) && identity::default_conf(snapshot).is_some() {
         reported.extend(vips.clone().map(|vip| vip.address));
     }
     match own.as_ref().err().or(policy.as_ref().err()) {
@@ -102,10 +102,10 @@ pub(crate) fn plan<'v>(
 }
 
 /// The policy that the BgpConf names. If that policy is missing, this node advertises nothing, because the policy might reject any route.
-fn policy_of(snapshot: &Snapshot) -> Result<Option<Arc<Policy>>, Cause> {
+fn policy_of(snapshot: &Snapshot) -> Result<Option<Arc<Policy>>, WithholdCause> {
     let Some(name) = identity::default_conf(snapshot).and_then(|conf| conf.policy.as_ref()) else { return Ok(None) };
     let read = snapshot.policies.get(name).cloned();
-    read.map(Some).ok_or_else(|| Cause::PolicyUnreadable { config_map: name.clone() })
+    read.map(Some).ok_or_else(|| WithholdCause::PolicyUnreadable { config_map: name.clone() })
 }
 
 #[cfg(test)]

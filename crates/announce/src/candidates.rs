@@ -12,7 +12,7 @@ use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
 use crate::node_set::NodeSet;
 use crate::rules::{blocked_paths, other_proxy};
-use crate::{Cause, ExcludeLabel, LocalView, Memory};
+use crate::{ExcludeLabel, LocalView, Memory, WithholdCause};
 
 /// How long a node must be NotReady before other nodes are preferred. Chosen, because the restart of a kubelet is no outage.
 pub(crate) const NOT_READY_FOR: Duration = Duration::from_secs(60);
@@ -77,7 +77,7 @@ pub(crate) struct Candidates<'a> {
     /// This node's index in `nodes`, if it is a candidate.
     pub(crate) own: Option<usize>,
     /// The reason if this node is no candidate.
-    pub(crate) why_not_candidate: Cause,
+    pub(crate) why_not_candidate: WithholdCause,
     pub(crate) all: NodeSet,
     /// The nodes of each preference, best first.
     pub(crate) by_preference: Vec<NodeSet>,
@@ -191,11 +191,11 @@ fn list<'a>(snapshot: &'a Snapshot, view: &'a LocalView, memory: &Memory, now: T
     candidates
 }
 
-fn why_not_candidate(snapshot: &Snapshot, view: &LocalView) -> Cause {
+fn why_not_candidate(snapshot: &Snapshot, view: &LocalView) -> WithholdCause {
     match snapshot.nodes.get(&view.node) {
-        None => Cause::NodeMissing,
-        Some(node) if is_never_candidate(node, view) => Cause::ExcludedByLabel,
-        Some(_) => Cause::SpeakerNotReady,
+        None => WithholdCause::NodeMissing,
+        Some(node) if is_never_candidate(node, view) => WithholdCause::ExcludedByLabel,
+        Some(_) => WithholdCause::SpeakerNotReady,
     }
 }
 

@@ -8,7 +8,7 @@ use ironlb_model::{DrainCause, EipName, InterfaceName, IpFamily, MacAddr, NodeNa
 
 /// Why this node does not announce a vip.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Cause {
+pub enum WithholdCause {
     /// OpenELB still runs here, so ironlb only observes. A workload is named like "Deployment openelb-system/openelb-controller".
     OpenElbRunning { workload: String },
     /// No Eip holds or lists the address, and this speaker has never seen one that did.
@@ -79,7 +79,7 @@ pub enum Cause {
     PortClash { service: ServiceId, older: ServiceId, port: Port },
 }
 
-impl Cause {
+impl WithholdCause {
     /// The reason for a vip of another node for which not exactly one host answers.
     pub(crate) fn of_wrong_answers(hosts: &BTreeSet<MacAddr>) -> Self {
         if hosts.is_empty() {
@@ -139,7 +139,7 @@ impl Cause {
     }
 }
 
-impl fmt::Display for Cause {
+impl fmt::Display for WithholdCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::OpenElbRunning { workload } => write!(

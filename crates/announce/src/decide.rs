@@ -13,7 +13,7 @@ use crate::report::report;
 use crate::reporter::reports_for;
 use crate::return_path::{Arrivals, arrivals};
 use crate::vips::Vip;
-use crate::{Cause, Gateways, LocalView, Memory, health};
+use crate::{Gateways, LocalView, Memory, WithholdCause, health};
 
 /// What this node announces, and why it does not announce the rest. Every vip is in exactly one of `layer2`, `bgp` and `withheld`.
 ///
@@ -33,9 +33,9 @@ pub struct Announcements {
     pub gateways: Gateways,
     /// What this node does in BGP.
     pub bgp: BgpPlan,
-    pub withheld: BTreeMap<IpAddr, Cause>,
+    pub withheld: BTreeMap<IpAddr, WithholdCause>,
     /// Services for which a vip is not announced, because an older Service has the same port on the vip.
-    pub clashes: Vec<(IpAddr, Cause)>,
+    pub clashes: Vec<(IpAddr, WithholdCause)>,
     /// The part of the report that follows from the decision alone.
     pub report: SpeakerReport,
     /// The time at which the decision may change without any other event.

@@ -13,7 +13,7 @@ use ironlb_model::{
     SpeakerReport, is_link_local, is_subnet, subnets,
 };
 
-use crate::{Cause, LocalView};
+use crate::{LocalView, WithholdCause};
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Nic<'a> {
@@ -166,28 +166,28 @@ impl<'a> Choice<'a> {
     }
 
     /// Why this node has no allowed interface.
-    pub(crate) fn reason(&self, view: &LocalView) -> Cause {
+    pub(crate) fn reason(&self, view: &LocalView) -> WithholdCause {
         let known = |name: &InterfaceName| view.interfaces.by_name.values().find(|i| i.is_called(name));
         let unusable = |interface: &Interface| {
             let interface_name = interface.name.clone();
             if is_suitable(interface) {
-                Cause::InterfaceDown { interface: interface_name }
+                WithholdCause::InterfaceDown { interface: interface_name }
             } else {
-                Cause::InterfaceUnsuitable { interface: interface_name }
+                WithholdCause::InterfaceUnsuitable { interface: interface_name }
             }
         };
         match self {
-            Self::Any => Cause::NoSubnet,
+            Self::Any => WithholdCause::NoSubnet,
             Self::Named(names) => match names.iter().find_map(|name| known(name)) {
                 Some(interface) => unusable(interface),
-                None => Cause::InterfaceMissing { wanted: names.iter().copied().cloned().collect() },
+                None => WithholdCause::InterfaceMissing { wanted: names.iter().copied().cloned().collect() },
             },
             Self::CanReach(target) => {
                 let all = view.interfaces.by_name.values();
                 let having = all.filter(|i| is_suitable(i)).find(|i| Nic::from(*i).has(*target));
                 match having.or_else(|| view.can_reach.get(target).and_then(known)) {
                     Some(interface) if !interface.loopback => unusable(interface),
-                    _ => Cause::CannotReach { target: *target },
+                    _ => WithholdCause::CannotReach { target: *target },
                 }
             }
         }

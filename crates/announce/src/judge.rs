@@ -18,7 +18,7 @@ use crate::cause::Remark;
 use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
 use crate::node_set::NodeSet;
 use crate::vips::Vip;
-use crate::{Cause, LocalView};
+use crate::{LocalView, WithholdCause};
 
 /// The rules for a node, in order: the first rule that the node fails gives the reason. BGP has only `Selector` and `Endpoint`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -142,24 +142,24 @@ impl Judgement<'_> {
     }
 
     /// Why this node may not announce the vip. `None` if it may, or if the only reason is that it is not on the owner's LAN.
-    pub(crate) fn of_own(&self) -> Option<Cause> {
+    pub(crate) fn of_own(&self) -> Option<WithholdCause> {
         self.candidates.own.map_or_else(|| Some(self.candidates.why_not_candidate.clone()), |own| self.of(own))
     }
 
     /// Why a candidate may not announce the vip. If its interface is missing, the reason is the one that this node would have.
-    pub(crate) fn of(&self, node: usize) -> Option<Cause> {
+    pub(crate) fn of(&self, node: usize) -> Option<WithholdCause> {
         if self.nodes.contains(node) {
             return None;
         }
         let (rule, _) = self.rules.iter().find(|(_, passing)| !passing.contains(node))?;
         Some(match rule {
-            Rule::Selector => Cause::NodeNotSelected { eip: self.eip.eip.name.clone() },
+            Rule::Selector => WithholdCause::NodeNotSelected { eip: self.eip.eip.name.clone() },
             Rule::Interface => self.eip.no_interface.clone(),
-            Rule::Endpoint => Cause::NoLocalEndpoint { service: self.vip.service.id.clone() },
-            Rule::Subnet => Cause::NotOnSubnet,
-            Rule::Health => Cause::NoCarrier,
-            Rule::Network => Cause::NetworkUnavailable,
-            Rule::Drain => Cause::Draining { cause: self.candidates.nodes.get(node)?.node.drain? },
+            Rule::Endpoint => WithholdCause::NoLocalEndpoint { service: self.vip.service.id.clone() },
+            Rule::Subnet => WithholdCause::NotOnSubnet,
+            Rule::Health => WithholdCause::NoCarrier,
+            Rule::Network => WithholdCause::NetworkUnavailable,
+            Rule::Drain => WithholdCause::Draining { cause: self.candidates.nodes.get(node)?.node.drain? },
             // The node is only preferred less. The election gives the reason.
             Rule::Label | Rule::Proxy | Rule::Cordon | Rule::Contact => return None,
         })
@@ -188,7 +188,7 @@ impl<'a> Judge<'a> {
     }
 
     /// The nodes that may announce this vip. The error is a reason that all nodes have.
-    pub(crate) fn judge(&mut self, vip: &'a Vip<'a>) -> Result<Judgement<'_>, Cause> {
+    pub(crate) fn judge(&mut self, vip: &'a Vip<'a>) -> Result<Judgement<'_>, WithholdCause> {
         let eip = self.check(vip)?;
         let Self { snapshot, view, candidates, is_layer2, .. } = *self;
         let mut remarks = BTreeSet::new();
@@ -220,16 +220,16 @@ impl<'a> Judge<'a> {
     }
 
     /// The Eip of the vip. The error is a reason that all nodes have.
-    fn check(&self, vip: &'a Vip<'a>) -> Result<&'a Arc<Eip>, Cause> {
+    fn check(&self, vip: &'a Vip<'a>) -> Result<&'a Arc<Eip>, WithholdCause> {
         if let Some(workload) = self.snapshot.openelb.first() {
-            return Err(Cause::OpenElbRunning { workload: workload.clone() });
+            return Err(WithholdCause::OpenElbRunning { workload: workload.clone() });
         }
-        let eip = vip.eip.as_ref().ok_or(Cause::NoPool)?;
+        let eip = vip.eip.as_ref().ok_or(WithholdCause::NoPool)?;
         if let Some(host) = self.view.used.get(&vip.address).filter(|_| vip.is_new) {
-            return Err(Cause::InConflict { host: *host });
+            return Err(WithholdCause::InConflict { host: *host });
         }
         // A node that announced this address would take the traffic of the node that has the address.
-        vip.node.map_or(Ok(eip), |node| Err(Cause::NodeAddress { node: node.clone() }))
+        vip.node.map_or(Ok(eip), |node| Err(WithholdCause::NodeAddress { node: node.clone() }))
     }
 
     /// The interfaces of this node on which it could answer for an address of an Eip, each with such an address.
@@ -277,7 +277,7 @@ fn with_endpoints<'a>(
     candidates: &'a Candidates<'_>,
     vip: &Vip<'_>,
     remarks: &mut BTreeSet<Remark>,
-) -> Result<Cow<'a, NodeSet>, Cause> {
+) -> Result<Cow<'a, NodeSet>, WithholdCause> {
     if vip.is_served_without_endpoints {
         return Ok(Cow::Borrowed(&candidates.all));
     }
@@ -307,7 +307,7 @@ fn with_endpoints<'a>(
             Some(_) => {}
         }
     }
-    union.ok_or_else(|| Cause::NoEndpoints { service: vip.service.id.clone(), family })
+    union.ok_or_else(|| WithholdCause::NoEndpoints { service: vip.service.id.clone(), family })
 }
 
 pub(crate) fn selects(eip: &Eip, node: &Node) -> bool {
@@ -338,7 +338,7 @@ struct EipRules<'a> {
     /// The interfaces of this node that the Eip allows.
     own_nics: Vec<Nic<'a>>,
     /// The reason for vips for which this node has no interface. Computed once, because a node has hundreds of interfaces.
-    no_interface: Cause,
+    no_interface: WithholdCause,
 }
 
 impl<'a> EipRules<'a> {

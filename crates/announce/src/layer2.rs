@@ -13,7 +13,7 @@ use crate::judge::Judge;
 use crate::node_set::NodeSet;
 use crate::reporter::reports_for;
 use crate::vips::Vip;
-use crate::{Cause, LocalView, Memory, health};
+use crate::{LocalView, Memory, WithholdCause, health};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layer2Spec {
@@ -32,10 +32,10 @@ pub(crate) struct Layer2Decision {
     pub(crate) interfaces: BTreeSet<InterfaceName>,
     /// The ends of the Eips' ranges, each with the interface on which this node would answer.
     pub(crate) eip_interfaces: Vec<(IpAddr, InterfaceName)>,
-    pub(crate) withheld: Vec<(IpAddr, Cause)>,
+    pub(crate) withheld: Vec<(IpAddr, WithholdCause)>,
     /// The entries of `withheld` that the Speaker of this node shows.
-    pub(crate) to_report: Vec<(IpAddr, Cause)>,
-    pub(crate) clashes: Vec<(IpAddr, Cause)>,
+    pub(crate) to_report: Vec<(IpAddr, WithholdCause)>,
+    pub(crate) clashes: Vec<(IpAddr, WithholdCause)>,
     elections: Vec<VipCandidates>,
 }
 
@@ -71,7 +71,7 @@ pub(crate) fn decide(
 struct Standing<'a> {
     vip: &'a Vip<'a>,
     /// Why this node may not announce the vip.
-    refusal: Option<Cause>,
+    refusal: Option<WithholdCause>,
     remarks: BTreeSet<Remark>,
     /// If no node passes all rules: the nodes that pass the most. One of them reports its cause.
     nearest: Option<NodeSet>,
@@ -200,16 +200,16 @@ impl<'a> Round<'a> {
     }
 
     /// A problem that this node must report, because the owner cannot.
-    fn problem_of_owner(&self, vip: IpAddr, owner: Option<&NodeName>) -> Option<Cause> {
+    fn problem_of_owner(&self, vip: IpAddr, owner: Option<&NodeName>) -> Option<WithholdCause> {
         // The probes of this node got no answer, or several.
         if let Some(hosts) = self.view.wrong_answers.get(&vip) {
-            return Some(Cause::of_wrong_answers(hosts));
+            return Some(WithholdCause::of_wrong_answers(hosts));
         }
         // The owner has lost the API server.
         let owner = owner?;
         if health::may_replace(self.view, owner) && reports_for(&self.with_api_server, vip, self.candidates, self.view)
         {
-            return Some(Cause::OwnerCutOff { node: owner.clone() });
+            return Some(WithholdCause::OwnerCutOff { node: owner.clone() });
         }
         None
     }
@@ -230,10 +230,14 @@ fn candidacy(vip: &VipCandidates, elected: usize, view: &LocalView, candidates: 
 }
 
 /// The reason if another node owns the vip or is elected to own it.
-fn reason_of_other_owner(candidates: &Candidates<'_>, winner: Option<usize>, owner: Option<&NodeName>) -> Cause {
+fn reason_of_other_owner(
+    candidates: &Candidates<'_>,
+    winner: Option<usize>,
+    owner: Option<&NodeName>,
+) -> WithholdCause {
     match winner.and_then(|n| candidates.nodes.get(n)).map(|c| c.name) {
-        Some(node) if Some(node) == owner => Cause::OwnedElsewhere { node: node.clone() },
-        Some(node) => Cause::ElectedElsewhere { node: node.clone() },
-        None => Cause::SpeakerNotReady,
+        Some(node) if Some(node) == owner => WithholdCause::OwnedElsewhere { node: node.clone() },
+        Some(node) => WithholdCause::ElectedElsewhere { node: node.clone() },
+        None => WithholdCause::SpeakerNotReady,
     }
 }

@@ -15,7 +15,7 @@
 //! with different views may elect two. Then the node with the worse claim stops (crate `membership`).
 //!
 //! Invariants:
-//! - Every vip is in exactly one of `layer2`, `bgp` and `withheld`. Each withheld vip has a [`Cause`].
+//! - Every vip is in exactly one of `layer2`, `bgp` and `withheld`. Each withheld vip has a [`WithholdCause`].
 //! - Among nodes with one view, exactly one has a vip in `layer2` if any node may announce the vip. There is one exception, before the
 //!   first claim: if a router leads to a `can_reach` target, each node knows only its own route and elects itself.
 //! - An owner that still may announce the vip is never replaced.
@@ -55,7 +55,7 @@ mod site;
 
 pub use bgp::{BgpIdentity, BgpPlan, SHUTDOWN_WAIT, SessionSpec};
 pub use boot::Boot;
-pub use cause::Cause;
+pub use cause::WithholdCause;
 pub use decide::Announcements;
 pub use drain::{Drain, drain};
 pub use gateways::{GatewayProblem, Gateways};

@@ -9,7 +9,7 @@ use ironlb_model::{
 
 use crate::interface::{has_ipvs, other_addresses, reported, to_report};
 use crate::vips::Vip;
-use crate::{BgpPlan, Cause, LocalView};
+use crate::{BgpPlan, LocalView, WithholdCause};
 
 // How many owned vips, withheld vips and aggregates a report lists. The schema of the Speaker has these limits.
 pub const MAX_OWNED: usize = SpeakerReport::MAX_OWNED;
@@ -21,7 +21,7 @@ pub(crate) fn report(
     view: &LocalView,
     bgp: &BgpPlan,
     advertised: &[IpAddr],
-    withheld: Vec<(IpAddr, Cause)>,
+    withheld: Vec<(IpAddr, WithholdCause)>,
     vips: &[Vip<'_>],
 ) -> SpeakerReport {
     let named = named_interfaces(snapshot);
@@ -53,9 +53,9 @@ pub(crate) fn report(
 
 /// The reasons that fit into the report, sorted by vip. The namespaces take turns, so one tenant cannot displace the reasons of others.
 /// `NoEndpoints` comes last in a namespace and in a turn, because many Services are scaled to zero on purpose.
-fn listed(mut withheld: Vec<(IpAddr, Cause)>, vips: &[Vip<'_>]) -> Vec<(IpAddr, Cause)> {
+fn listed(mut withheld: Vec<(IpAddr, WithholdCause)>, vips: &[Vip<'_>]) -> Vec<(IpAddr, WithholdCause)> {
     if withheld.len() > MAX_WITHHELD {
-        withheld.sort_by_key(|(vip, reason)| (matches!(reason, Cause::NoEndpoints { .. }), *vip));
+        withheld.sort_by_key(|(vip, reason)| (matches!(reason, WithholdCause::NoEndpoints { .. }), *vip));
         let mut turns: BTreeMap<Option<&NamespaceName>, usize> = BTreeMap::new();
         let mut in_turns = Vec::with_capacity(withheld.len());
         for entry in withheld {

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use crate::candidates::Candidates;
 use crate::elect::preferred;
 use crate::node_set::NodeSet;
-use crate::{Cause, LocalView};
+use crate::{LocalView, WithholdCause};
 
 /// True if this node reports the vip for these nodes.
 pub(crate) fn reports_for(nodes: &NodeSet, vip: IpAddr, candidates: &Candidates<'_>, view: &LocalView) -> bool {
@@ -16,7 +16,7 @@ pub(crate) fn reports_for(nodes: &NodeSet, vip: IpAddr, candidates: &Candidates<
         // The label excludes every node.
         None => {
             candidates.nodes.is_empty()
-                && candidates.why_not_candidate == Cause::ExcludedByLabel
+                && candidates.why_not_candidate == WithholdCause::ExcludedByLabel
                 && view.candidates.first() == Some(&view.node)
         }
     }

@@ -198,7 +198,7 @@ mod tests {
             withdraw_at: None,
             remarks: Vec::new(),
         };
-        let (own, vips) = (Err(crate::Cause::BgpNotConfigured), [(ip("10.0.0.0"), route)].into());
+        let (own, vips) = (Err(crate::WithholdCause::BgpNotConfigured), [(ip("10.0.0.0"), route)].into());
         let plan =
             BgpPlan { own, sessions: BTreeMap::new(), refused: BTreeMap::new(), vips, policy: None, is_booting: false };
         assert_eq!(arrivals(&[], &plan, &view), [("eth0".into(), [FAR].into())].into());

@@ -19,7 +19,7 @@ pub(crate) use self::paths::blocked_paths;
 pub use self::probes::NodeProbes;
 use self::ring::Rings;
 use crate::vips::{Vip, vips};
-use crate::{Cause, Memory, Step};
+use crate::{Memory, Step, WithholdCause};
 
 /// The limit for the ports of a family, and for its source ranges, because tenants choose these numbers. Further addresses reject nothing,
 /// or stay silent. Chosen: five for each of 10,000 Services.
@@ -113,7 +113,8 @@ impl RuleInputs<'_> {
         let mut vips = vips(self.snapshot, &Memory::default());
         vips.retain(|vip| {
             let reason = self.step.announcements.withheld.get(&vip.address);
-            let is_foreign = vip.node.is_some() || matches!(reason, Some(Cause::InConflict { .. } | Cause::NoPool));
+            let is_foreign =
+                vip.node.is_some() || matches!(reason, Some(WithholdCause::InConflict { .. } | WithholdCause::NoPool));
             self.snapshot.openelb.is_empty() && !is_foreign
         });
         vips

@@ -10,7 +10,7 @@ use ironlb_model::{
     Service, Snapshot, is_subnet,
 };
 
-use crate::{Cause, Memory};
+use crate::{Memory, WithholdCause};
 
 /// A Service and its endpoints.
 pub(crate) type Served<'a> = (&'a Service, Option<&'a Endpoints>);
@@ -23,8 +23,8 @@ pub(crate) struct Vip<'a> {
     pub(crate) service: &'a Service,
     /// The Services for which the vip is announced, in the order in which they got it.
     pub(crate) served: Vec<Served<'a>>,
-    /// A [`Cause::PortClash`] for each other Service.
-    pub(crate) clashes: Vec<Cause>,
+    /// A [`WithholdCause::PortClash`] for each other Service.
+    pub(crate) clashes: Vec<WithholdCause>,
     /// The Eip of the address. After that Eip was deleted: its last settings, if they are known.
     pub(crate) eip: Option<Arc<Eip>>,
     pub(crate) is_eip_deleted: bool,
@@ -164,14 +164,14 @@ fn is_announced_by_us(service: &Service, vip: IpAddr) -> bool {
 ///
 /// Services may share an address while their ports are disjoint. But two leaders may allocate one address at the same time, and users
 /// change ports. Then the Service that got the address first is served.
-fn by_ports(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<Cause>) {
+fn by_ports(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<WithholdCause>) {
     holders.sort_by(|(a, _), (b, _)| a.compare_allocation_time(b));
     holders.dedup_by_key(|(service, _)| &service.id);
-    let (mut served, mut clashes): (Vec<Served<'_>>, Vec<Cause>) = Default::default();
+    let (mut served, mut clashes): (Vec<Served<'_>>, Vec<WithholdCause>) = Default::default();
     let mut users: BTreeMap<Port, &Service> = BTreeMap::new();
     for (service, endpoints) in holders {
         if let Some((port, older)) = service.ports.iter().find_map(|port| Some((*port, users.get(port)?))) {
-            clashes.push(Cause::PortClash { service: service.id.clone(), older: older.id.clone(), port });
+            clashes.push(WithholdCause::PortClash { service: service.id.clone(), older: older.id.clone(), port });
         } else {
             users.extend(service.ports.iter().map(|port| (*port, service)));
             served.push((service, endpoints));
@@ -256,7 +256,7 @@ mod tests {
         };
         let services: Vec<Service> = (1..65_000).map(|n| with_port(n, n)).chain([with_port(65_000, 7)]).collect();
         let (served, clashes) = by_ports(services.iter().map(|service| (service, None)).collect());
-        let [Cause::PortClash { service, older, .. }] = clashes.as_slice() else { panic!("{clashes:?}") };
+        let [WithholdCause::PortClash { service, older, .. }] = clashes.as_slice() else { panic!("{clashes:?}") };
         assert_eq!((served.len(), service, older), (64_999, &services[64_999].id, &services[6].id));
     }
 }

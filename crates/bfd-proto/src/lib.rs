@@ -6,7 +6,7 @@
 //! - keeps all sessions of a node, and finds the session of a datagram and the session with the next deadline ([`Sessions`]).
 //!
 //! The crate has no socket, no clock and no source of randomness; the caller passes a seed. It does not decide what a failed
-//! session means for BGP (RFC 5882). Each change of state carries its [`Cause`], and the caller decides.
+//! session means for BGP (RFC 5882). Each change of state carries its [`StateChangeCause`], and the caller decides.
 //!
 //! Standards: RFC 5880 in asynchronous mode, RFC 5881 (single hop), RFC 5883 (multihop). A peer may use Demand mode. Not
 //! implemented: Demand mode of our own, the Echo function, concatenated paths, and authentication.
@@ -46,5 +46,5 @@ pub use config::{Config, Hops, Interval, OutOfRange};
 pub use drop_reason::DropReason;
 pub use iana::{Diagnostic, MULTI_HOP_PORT, SINGLE_HOP_PORT, State, TTL};
 pub use packet::Discriminator;
-pub use session::{Cause, Input, Output, Session};
+pub use session::{Input, Output, Session, StateChangeCause};
 pub use sessions::{AddError, Datagram, Notice, Path, Sessions};

@@ -35,7 +35,7 @@ pub enum Input<'a> {
 
 /// Why a session changed its state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Cause {
+pub enum StateChangeCause {
     /// A packet of the peer continued the handshake.
     Handshake,
     /// No packet arrived during the Detection Time.
@@ -48,7 +48,7 @@ pub enum Cause {
     Disabled,
 }
 
-impl Cause {
+impl StateChangeCause {
     /// The value of the metric label.
     #[must_use]
     pub const fn category(self) -> &'static str {
@@ -74,7 +74,7 @@ pub enum Output {
         /// The new state.
         to: State,
         /// Why the state changed.
-        cause: Cause,
+        cause: StateChangeCause,
     },
     /// Our Poll Sequence ended: both sides now use the intervals of our last packets.
     PollEnded,
@@ -314,7 +314,7 @@ impl Session {
         //# the remote system is aware of the state change.
         //
         // The session continues to send until it is removed. Silence would look like a failure to the peer.
-        self.change(State::AdminDown, Diagnostic::ADMINISTRATIVELY_DOWN, Cause::Disabled);
+        self.change(State::AdminDown, Diagnostic::ADMINISTRATIVELY_DOWN, StateChangeCause::Disabled);
     }
 
     fn lose_peer(&mut self) {
@@ -335,11 +335,11 @@ impl Session {
             //# remote system, and bfd.SessionState is Init or Up, the session has
             //# gone down -- the local system MUST set bfd.SessionState to Down and
             //# bfd.LocalDiag to 1 (Control Detection Time Expired).
-            self.change(State::Down, Diagnostic::DETECTION_TIME_EXPIRED, Cause::DetectionTimeExpired);
+            self.change(State::Down, Diagnostic::DETECTION_TIME_EXPIRED, StateChangeCause::DetectionTimeExpired);
         }
     }
 
-    fn change(&mut self, to: State, diagnostic: Diagnostic, cause: Cause) {
+    fn change(&mut self, to: State, diagnostic: Diagnostic, cause: StateChangeCause) {
         let from = self.state;
         if from == to && self.diagnostic == diagnostic {
             return;

@@ -5,7 +5,7 @@ use std::num::NonZeroU8;
 use std::time::Duration;
 
 use ironlb_bfd_proto::packet::Packet;
-use ironlb_bfd_proto::{Cause, Config, Discriminator, DropReason, Input, Interval, Output, Session, State};
+use ironlb_bfd_proto::{Config, Discriminator, DropReason, Input, Interval, Output, Session, State, StateChangeCause};
 use ironlb_model::Timestamp;
 use proptest::prelude::*;
 
@@ -16,7 +16,7 @@ struct Change {
     at: Timestamp,
     end: usize,
     to: State,
-    cause: Cause,
+    cause: StateChangeCause,
 }
 
 struct Pair {
@@ -152,7 +152,7 @@ fn check_silence(configs: [Config; 2], seed: u64, faulty: bool) -> Result<(), Te
     let down = pair.changes.get(before..).unwrap_or_default().iter().find(|change| change.end == 0);
     let took = down.map(|change| change.at.since(silent_from));
     prop_assert!(took.is_some_and(|took| took <= promised + MILLISECOND), "{took:?} of {promised:?}");
-    prop_assert_eq!(down.map(|change| change.cause), Some(Cause::DetectionTimeExpired));
+    prop_assert_eq!(down.map(|change| change.cause), Some(StateChangeCause::DetectionTimeExpired));
     // The session must not go down before `detect_mult - 1` packets are missing.
     let mult = pair.ends[1].config().detect_mult.get();
     let least = promised * 3 / 4 * u32::from(mult - 1) / u32::from(mult);
@@ -221,7 +221,7 @@ proptest! {
         let was_up = |end| pair.changes.iter().any(|change| change.end == end && change.to == State::Up);
         prop_assert!(percent > 40 || (was_up(0) && was_up(1)), "{:?}", pair.states());
         for down in pair.downs() {
-            prop_assert!(matches!(down.cause, Cause::DetectionTimeExpired | Cause::NeighborDown));
+            prop_assert!(matches!(down.cause, StateChangeCause::DetectionTimeExpired | StateChangeCause::NeighborDown));
         }
     }
 }
@@ -268,8 +268,8 @@ fn admin_down_reaches_the_peer_as_admin_down() {
     pair.input(0, Input::Disable);
     pair.run(Duration::from_secs(10));
     assert_eq!(pair.states(), [State::AdminDown, State::Down]);
-    let causes: Vec<Cause> = pair.downs().iter().map(|change| change.cause).collect();
-    assert_eq!(causes, [Cause::Disabled, Cause::NeighborAdminDown]);
+    let causes: Vec<StateChangeCause> = pair.downs().iter().map(|change| change.cause).collect();
+    assert_eq!(causes, [StateChangeCause::Disabled, StateChangeCause::NeighborAdminDown]);
 }
 
 #[test]

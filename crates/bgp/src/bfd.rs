@@ -21,7 +21,7 @@ use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use ironlb_bfd_proto::{Cause, Config, Diagnostic, MULTI_HOP_PORT, Path, SINGLE_HOP_PORT, State};
+use ironlb_bfd_proto::{Config, Diagnostic, MULTI_HOP_PORT, Path, SINGLE_HOP_PORT, State, StateChangeCause};
 use ironlb_bgp_proto::BfdState;
 use ironlb_host::thread::Waker;
 use ironlb_model::Timestamp;
@@ -48,7 +48,7 @@ pub struct Status {
     /// Before jitter; `None` while no packets are sent.
     pub transmit_interval: Option<Duration>,
     pub downs: u64,
-    pub last_down: Option<(Cause, Timestamp)>,
+    pub last_down: Option<(StateChangeCause, Timestamp)>,
     /// Why BFD cannot work, for example: another daemon uses the port, or there is no route to the peer.
     pub trouble: Option<Arc<str>>,
 }

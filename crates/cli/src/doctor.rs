@@ -7,7 +7,7 @@ mod tcp;
 use std::process::ExitCode;
 
 use crate::cluster::Connection;
-use crate::facts::Facts;
+use crate::facts::ClusterFacts;
 use crate::output::Output;
 
 pub(crate) use self::findings::Findings;
@@ -28,7 +28,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let clients = args.connection.connect().await?;
-    let facts = Facts::read_all(&args.connection, &clients).await;
+    let facts = ClusterFacts::read_all(&args.connection, &clients).await;
     let mut findings = examine(&facts);
     if !args.no_connect {
         let (found, test) = connect::test(&facts).await;
@@ -39,7 +39,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
 }
 
 /// Runs all checks that open no connection.
-pub(crate) fn examine(facts: &Facts) -> Findings {
+pub(crate) fn examine(facts: &ClusterFacts) -> Findings {
     Findings::new(ironlb_diagnose::findings(&facts.snapshot, &facts.installation))
 }
 

@@ -12,7 +12,7 @@ use crate::cluster::{Connection, Running};
 
 /// The cluster at about one moment.
 #[derive(Debug)]
-pub(crate) struct Facts {
+pub(crate) struct ClusterFacts {
     pub(crate) running: Running,
     pub(crate) snapshot: Snapshot,
     pub(crate) installation: Installation,
@@ -20,7 +20,7 @@ pub(crate) struct Facts {
     pub(crate) now: Timestamp,
 }
 
-impl Facts {
+impl ClusterFacts {
     /// Reads what `status` shows. The details and the BGP objects stay empty, because they need more permissions.
     pub(crate) async fn read_overview(connection: &Connection, clients: &Clients) -> Self {
         Self::read(connection, clients, false).await

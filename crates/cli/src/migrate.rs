@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use crate::cluster::Connection;
 use crate::docs::help_footer;
-use crate::facts::Facts;
+use crate::facts::ClusterFacts;
 use crate::output::{Screen, Tone, escaped, print};
 use crate::table::Table;
 
@@ -72,9 +72,9 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
     let speakers = input::speakers(&client).await?;
     if args.check {
         // The overview has no BgpPeers.
-        return check(&args, &client, &speakers, Facts::read_all(&args.connection, &clients).await).await;
+        return check(&args, &client, &speakers, ClusterFacts::read_all(&args.connection, &clients).await).await;
     }
-    let facts = Facts::read_overview(&args.connection, &clients).await;
+    let facts = ClusterFacts::read_overview(&args.connection, &clients).await;
     let converted = convert_cluster(&args, &client, &speakers, &facts).await?;
     // After the migration, the addresses are not those from before it.
     let is_recorded = facts.has(&[Part::Services]) && is_before(&speakers, &facts);
@@ -83,7 +83,7 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
 }
 
 /// True if ironlb has not taken over yet.
-fn is_before(speakers: &[Value], facts: &Facts) -> bool {
+fn is_before(speakers: &[Value], facts: &ClusterFacts) -> bool {
     let trusted = facts.running.trusted();
     // A tenant can create a DaemonSet that looks like MetalLB's.
     let is_trusted = |namespace: &Value| *namespace == trusted.own || trusted.others.iter().any(|one| namespace == one);
@@ -92,7 +92,12 @@ fn is_before(speakers: &[Value], facts: &Facts) -> bool {
         || speakers.iter().any(|one| !has_taken_over || is_trusted(&one["metadata"]["namespace"]))
 }
 
-async fn convert_cluster(args: &Args, client: &Client, speakers: &[Value], facts: &Facts) -> anyhow::Result<Converted> {
+async fn convert_cluster(
+    args: &Args,
+    client: &Client,
+    speakers: &[Value],
+    facts: &ClusterFacts,
+) -> anyhow::Result<Converted> {
     let Snapshot { nodes, namespaces, services, .. } = &facts.snapshot;
     let cluster = Cluster {
         nodes: nodes.values().map(|node| (node.name.to_string(), node.labels.clone())).collect(),
@@ -188,7 +193,7 @@ fn renewed(directory: &Path, snapshot: &Snapshot, converted: &Converted) -> anyh
     Ok(recorded(directory)?.unwrap_or_default().renewed(snapshot, converted.class.as_deref()))
 }
 
-async fn check(args: &Args, client: &Client, speakers: &[Value], facts: Facts) -> anyhow::Result<ExitCode> {
+async fn check(args: &Args, client: &Client, speakers: &[Value], facts: ClusterFacts) -> anyhow::Result<ExitCode> {
     let (is_before, is_installed) = (is_before(speakers, &facts), facts.running.controller.is_some());
     // Without ironlb, the cluster does not have its kinds.
     let is_needed = |part| match part {

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 
 use self::secrets::{Collected, Content};
 use crate::cluster::Connection;
-use crate::facts::Facts;
+use crate::facts::ClusterFacts;
 use crate::output::escaped;
 use crate::{COMMIT, bgp, doctor, status};
 
@@ -46,7 +46,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let is_piped = path.as_os_str() == "-";
     ensure!(!is_piped || !std::io::stdout().is_terminal(), "the archive is no text: redirect it into a file");
     let clients = args.connection.connect().await?;
-    let facts = Facts::read_all(&args.connection, &clients).await;
+    let facts = ClusterFacts::read_all(&args.connection, &clients).await;
     let (collected, left_out) = collect(&clients.ordinary, &facts).await;
     let archive = archive(&name, now, collected)?;
     if is_piped {
@@ -70,7 +70,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
 }
 
 /// The files of the report, still with secrets, and a line for each file that could not be read.
-async fn collect(client: &Client, facts: &Facts) -> (Collected, Vec<String>) {
+async fn collect(client: &Client, facts: &ClusterFacts) -> (Collected, Vec<String>) {
     let namespace = facts.running.trusted().own;
     let findings = doctor::examine(facts);
     let server = tokio::time::timeout(ironlb_k8s::client::REQUEST_TIMEOUT, client.apiserver_version()).await;
@@ -138,7 +138,7 @@ fn lists(namespace: &str) -> Vec<(&'static str, String, ListParams)> {
     ]
 }
 
-fn is_of_load_balancer(slice: &Value, facts: &Facts) -> bool {
+fn is_of_load_balancer(slice: &Value, facts: &ClusterFacts) -> bool {
     let metadata = &slice["metadata"];
     let service = metadata["labels"][ironlb_model::well_known::label::SERVICE_NAME].as_str();
     let id = metadata["namespace"].as_str().zip(service).map(|(namespace, name)| ServiceId::new(namespace, name));

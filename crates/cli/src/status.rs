@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::cluster::{Connection, Running};
 use crate::doctor::{Findings, examine};
-use crate::facts::Facts;
+use crate::facts::ClusterFacts;
 use crate::output::{Output, Screen, Tone, escaped};
 use crate::table::Table;
 
@@ -50,10 +50,10 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let clients = args.connection.connect().await?;
     let (connection, client) = (&args.connection, &clients);
     let (facts, findings) = if args.wait {
-        let (facts, findings) = wait(args.timeout, async || Facts::read_all(connection, client).await).await;
+        let (facts, findings) = wait(args.timeout, async || ClusterFacts::read_all(connection, client).await).await;
         (facts, Some(findings))
     } else {
-        (Facts::read_overview(connection, client).await, None)
+        (ClusterFacts::read_overview(connection, client).await, None)
     };
     let text = || {
         let mut screen = screen(&facts);
@@ -77,7 +77,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
 /// Reads the cluster until it is healthy or the time is over. Returns the last result.
 ///
 /// It must be healthy twice in a row, because the statuses do not yet show a change that was made just before the command.
-pub(crate) async fn wait(timeout: Duration, mut read: impl AsyncFnMut() -> Facts) -> (Facts, Findings) {
+pub(crate) async fn wait(timeout: Duration, mut read: impl AsyncFnMut() -> ClusterFacts) -> (ClusterFacts, Findings) {
     let (start, mut was_healthy, mut shown) = (Instant::now(), false, String::new());
     loop {
         let facts = read().await;
@@ -95,7 +95,7 @@ pub(crate) async fn wait(timeout: Duration, mut read: impl AsyncFnMut() -> Facts
     }
 }
 
-pub(crate) fn screen(facts: &Facts) -> Screen {
+pub(crate) fn screen(facts: &ClusterFacts) -> Screen {
     render(&facts.snapshot, &facts.running, facts.installation.leader.as_ref(), &facts.installation.missing)
 }
 
@@ -157,7 +157,7 @@ fn others(snapshot: &Snapshot) -> Lines {
     });
     let what = snapshot.late_openelb.clone();
     let openelb =
-        (!what.is_empty()).then(|| (Tone::Bad, ironlb_ipam::Cause::OpenElbAfterTakeOver { what }.to_string()));
+        (!what.is_empty()).then(|| (Tone::Bad, ironlb_ipam::RefusalCause::OpenElbAfterTakeOver { what }.to_string()));
     openelb.into_iter().chain(lines).collect()
 }
 

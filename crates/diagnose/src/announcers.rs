@@ -68,13 +68,13 @@ pub struct Announcers<'a> {
     pub(crate) causes: Causes<'a>,
 }
 
-pub(crate) struct Finding<'a> {
+pub(crate) struct VipFinding<'a> {
     pub(crate) status: ConditionStatus,
     pub(crate) reason: &'a str,
     message: String,
 }
 
-impl Finding<'_> {
+impl VipFinding<'_> {
     /// The worst finding has the lowest rank. A problem says more than a wait.
     fn rank(&self) -> u8 {
         match self.status {
@@ -87,8 +87,8 @@ impl Finding<'_> {
     }
 }
 
-fn found(status: ConditionStatus, reason: Reason, message: String) -> Finding<'static> {
-    Finding { status, reason: reason.name(), message }
+fn found(status: ConditionStatus, reason: Reason, message: String) -> VipFinding<'static> {
+    VipFinding { status, reason: reason.name(), message }
 }
 
 impl<'a> Announcers<'a> {
@@ -142,10 +142,10 @@ impl<'a> Announcers<'a> {
     /// The condition of a Service with these vips. `None` if it has no vip.
     pub(crate) fn condition(&self, verdict: &Verdict) -> Option<Condition> {
         if let [vip] = verdict.vips.as_slice() {
-            let Finding { status, reason, message } = self.finding(vip);
+            let VipFinding { status, reason, message } = self.finding(vip);
             return Some(condition(ANNOUNCED, status, reason, message));
         }
-        let findings: Vec<(IpAddr, Finding<'_>)> =
+        let findings: Vec<(IpAddr, VipFinding<'_>)> =
             verdict.vips.iter().map(|vip| (vip.address, self.finding(vip))).collect();
         let (_, worst) = findings.iter().min_by_key(|(_, finding)| finding.rank())?;
         let text = joined(findings.iter().map(|(vip, finding)| format!("{vip}: {}", finding.message)), "; ");
@@ -220,7 +220,7 @@ impl<'a> Announcers<'a> {
     }
 
     /// What the condition says about this vip. With both protocols it is `True` only if both work, because each has its own clients.
-    pub(crate) fn finding(&self, of: &Vip) -> Finding<'a> {
+    pub(crate) fn finding(&self, of: &Vip) -> VipFinding<'a> {
         if let Some((node, is_alive)) = self.causes.node_with(of) {
             return if is_alive {
                 found(
@@ -256,18 +256,18 @@ impl<'a> Announcers<'a> {
         let message = format!("Layer 2: {}; {BGP_PART}{}", layer2.message, bgp.message);
         if bgp.reason == Reason::AddressFamilyNotEnabled {
             // An Eip with both families is often routed only in IPv4.
-            return Finding { message, ..layer2 };
+            return VipFinding { message, ..layer2 };
         }
-        let worst = std::cmp::min_by_key(layer2, bgp, Finding::rank);
+        let worst = std::cmp::min_by_key(layer2, bgp, VipFinding::rank);
         if worst.status == ConditionStatus::True {
             found(worst.status, Reason::Layer2AndBgp, message)
         } else {
-            Finding { message, ..worst }
+            VipFinding { message, ..worst }
         }
     }
 
     /// `None` if no node answers for the vip in Layer 2.
-    fn answered(&self, of: &Vip) -> Option<Finding<'a>> {
+    fn answered(&self, of: &Vip) -> Option<VipFinding<'a>> {
         let vip = of.address;
         let answering = Some(of_vip(&self.answering, vip, |(vip, ..)| *vip)).filter(|all| !all.is_empty())?;
         let is_off = |(_, node, _): &&Answering<'a>| self.off_subnet.contains(&(vip, node));
@@ -286,7 +286,7 @@ impl<'a> Announcers<'a> {
         let is_heard = |tester: &NodeName| reached.iter().any(|(_, owner, on)| self.causes.may_hear(owner, on, tester));
         if let Some(Withholding { node, why: problem }) = problems.find(|one| is_heard(one.node)) {
             let message = format!("{answers}, but node {node} reports: {}", problem.message);
-            return Some(Finding { status: ConditionStatus::False, reason: &problem.reason, message });
+            return Some(VipFinding { status: ConditionStatus::False, reason: &problem.reason, message });
         }
         if reached.iter().all(is_off) {
             // No node can see whether clients reach the address.
@@ -298,7 +298,7 @@ impl<'a> Announcers<'a> {
     }
 
     /// `None` if no node advertises the vip by BGP.
-    fn advertised(&self, of: &Vip) -> Option<Finding<'a>> {
+    fn advertised(&self, of: &Vip) -> Option<VipFinding<'a>> {
         let advertising =
             Some(of_vip(&self.advertising, of.address, |(vip, ..)| *vip)).filter(|all| !all.is_empty())?;
         let message = if self.advertised > NAMED_UP_TO {
@@ -319,7 +319,7 @@ impl<'a> Announcers<'a> {
     }
 
     /// Why no node announces the vip in this protocol.
-    fn missing(&self, of: &Vip, protocol: Protocol) -> Finding<'a> {
+    fn missing(&self, of: &Vip, protocol: Protocol) -> VipFinding<'a> {
         // `PortConflict` names other Services that hold the vip. The owner of this Service must not read their names.
         let mut reports: Vec<Withholding<'a>> =
             self.reasons(of, protocol).filter(|one| one.why.reason != Reason::PortConflict).collect();
@@ -366,7 +366,7 @@ impl<'a> Announcers<'a> {
     }
 
     /// Quotes the nodes that report the reason with this name.
-    fn as_reported(&self, of: &Vip, name: &'a str, reports: &[Withholding<'_>]) -> Finding<'a> {
+    fn as_reported(&self, of: &Vip, name: &'a str, reports: &[Withholding<'_>]) -> VipFinding<'a> {
         let alike = reports.iter().filter(|one| one.why.reason == name);
         let mut parts: Vec<String> = alike.take(MAX_NAMED).map(Withholding::text).collect();
         if reports.len() > parts.len() {
@@ -380,7 +380,7 @@ impl<'a> Announcers<'a> {
         }
         if reason == Reason::Unrecognized && is_condition_reason(name) {
             // A later version has reported this reason.
-            return Finding { status: ConditionStatus::False, reason: name, message };
+            return VipFinding { status: ConditionStatus::False, reason: name, message };
         }
         if reason == Reason::Unrecognized || reason.severity() != Severity::Error {
             // A reason that is harmless on one node does not explain why no node announces.
@@ -390,7 +390,7 @@ impl<'a> Announcers<'a> {
     }
 
     /// The state of a vip that no current report mentions.
-    fn without_report(&self, vip: IpAddr) -> Finding<'a> {
+    fn without_report(&self, vip: IpAddr) -> VipFinding<'a> {
         if let Some(node) = self.cut {
             let message =
                 format!("not among the vips listed in Speaker {node}, whose list is cut; see that node's metrics");

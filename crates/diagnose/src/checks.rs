@@ -10,11 +10,11 @@ mod services;
 
 use ironlb_model::Snapshot;
 
-use crate::finding::{Finding, Findings, Installation};
+use crate::finding::{Findings, Installation, ObjectFinding};
 
 /// Runs all checks that need no connection to an address.
 #[must_use]
-pub fn findings(snapshot: &Snapshot, installation: &Installation) -> Vec<Finding> {
+pub fn findings(snapshot: &Snapshot, installation: &Installation) -> Vec<ObjectFinding> {
     let mut found = Findings::default();
     for check in [installation::check, nodes::check, bgp::check, eips::check, services::check] {
         check(snapshot, installation, &mut found);

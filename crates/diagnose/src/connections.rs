@@ -15,7 +15,7 @@ use ironlb_model::{
 
 use self::failure::Failure;
 use crate::announcers::Announcers;
-use crate::finding::{Finding, Findings, Installation};
+use crate::finding::{Findings, Installation, ObjectFinding};
 use crate::service::visible_overlay;
 
 /// An announced address, and a TCP port of one of its Services.
@@ -144,7 +144,7 @@ fn in_turns(by_address: BTreeMap<IpAddr, Vec<Target>>) -> Vec<Target> {
 
 /// The findings for the attempts of a machine with the addresses `own`.
 #[must_use]
-pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Prefix]) -> Vec<Finding> {
+pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Prefix]) -> Vec<ObjectFinding> {
     let mut found = Findings::default();
     for attempt in attempts.iter().filter(|attempt| attempt.outcome != Outcome::Works) {
         let Attempt { target, outcome, node_port } = attempt;

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 pub use capacity::Capacity;
-use conditions::{Facts, conditions, looping_aggregates, looping_message};
+use conditions::{ConditionFacts, conditions, looping_aggregates, looping_message};
 use ironlb_ipam::{AllocatablePools, Overlay, Reserved, by_priority, is_held};
 use ironlb_model::{
     Condition, ConflictDetection, Eip, EipIndex, EipName, IpFamily, ObjectRef, PoolSize, Reason, ServiceId, Snapshot,
@@ -55,7 +55,7 @@ pub fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipPro
     let pools = AllocatablePools::new(snapshot);
     let reserved = Reserved::new(&pools);
     let mut used = vec![Used::new(); snapshot.eips.len()];
-    let mut facts: BTreeMap<EipIndex, Facts<'_, '_>> = BTreeMap::new();
+    let mut facts: BTreeMap<EipIndex, ConditionFacts<'_, '_>> = BTreeMap::new();
     for service in snapshot.services.values() {
         for address in service.addresses() {
             if let Some(eip) =
@@ -91,7 +91,7 @@ pub fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipPro
         .map(|((index, eip), used)| {
             let issues = issues.remove(&ObjectRef::Eip(eip.name.clone())).unwrap_or_default();
             let looping = looping_message(eip, &looping);
-            let facts = Facts { looping, issues, ..facts.remove(&index).unwrap_or_default() };
+            let facts = ConditionFacts { looping, issues, ..facts.remove(&index).unwrap_or_default() };
             project(snapshot, &pools, &reserved, index, used, &first_defaults, facts)
         })
         .collect();
@@ -106,7 +106,7 @@ fn project<'a>(
     index: EipIndex,
     mut used: Used<'a>,
     first_defaults: &[(IpFamily, &Eip)],
-    facts: Facts<'_, '_>,
+    facts: ConditionFacts<'_, '_>,
 ) -> EipProjection<'a> {
     let eip = pools.eip(index);
     used.sort_unstable();

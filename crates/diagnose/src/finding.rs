@@ -11,7 +11,7 @@ use ironlb_model::{
 
 /// A problem of one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Finding {
+pub struct ObjectFinding {
     pub reason: Reason,
     /// The name of the reason. It differs from that of `reason` if a later version has reported it.
     pub name: String,
@@ -22,7 +22,7 @@ pub struct Finding {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Findings(pub(crate) Vec<Finding>);
+pub(crate) struct Findings(pub(crate) Vec<ObjectFinding>);
 
 impl Findings {
     pub(crate) fn add(&mut self, reason: Reason, object: impl Display, message: impl Display) {
@@ -33,7 +33,7 @@ impl Findings {
     pub(crate) fn add_named(&mut self, name: &str, object: impl Display, message: impl Display) {
         let reason = Reason::named(name);
         if reason.severity() != Severity::Info {
-            self.0.push(Finding {
+            self.0.push(ObjectFinding {
                 reason,
                 name: name.to_owned(),
                 object: object.to_string(),

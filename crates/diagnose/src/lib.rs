@@ -38,7 +38,7 @@ pub use condition::{condition, is_own_condition};
 pub use connections::{Attempt, Outcome, Target, connection_findings, connection_targets};
 pub use eip::{Capacity, EipProjection, MAX_USED_BYTES, MAX_USED_ENTRIES, project_eips};
 pub use explain::{Explanation, VipReport, explain};
-pub use finding::{Finding, Installation, SessionDetails, SpeakerDetails};
+pub use finding::{Installation, ObjectFinding, SessionDetails, SpeakerDetails};
 pub use overview::{AddressState, EipState, Overview, SpeakerState, overview};
 pub use service::{ServiceState, service_conditions, service_states};
 pub use text::{MAX_NAMED, counted, escaped, named, needs_escape};

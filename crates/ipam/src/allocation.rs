@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ironlb_model::{EipIndex, IpFamily, NodeName, Reason, Service, Snapshot};
 
 use crate::allocatable::{AllocatablePools, most_first};
-use crate::cause::Cause;
+use crate::cause::RefusalCause;
 use crate::keep::{Need, Pass};
 use crate::overlay::{AddressConflict, Overlay};
 use crate::precedence::Precedence;
@@ -19,7 +19,7 @@ use crate::verdict::Vip;
 /// `EipFull` names at most this many nodes for each Eip. Chosen, as in other messages.
 const MAX_REPORTERS: usize = 3;
 
-pub(crate) type AllocationResult = Result<(IpAddr, EipIndex), Cause>;
+pub(crate) type AllocationResult = Result<(IpAddr, EipIndex), RefusalCause>;
 
 /// Records how a plan is made, for `ironlb explain`. An observer does not change the plan.
 pub(crate) trait Observer {
@@ -108,10 +108,10 @@ impl<'a> Allocation<'a> {
         address: IpAddr,
         eip: EipIndex,
         replaces: &[IpAddr],
-    ) -> Result<(), Cause> {
+    ) -> Result<(), RefusalCause> {
         let given = self.pools.eip(eip);
         if let Some(entry) = self.reserved.against(address, service) {
-            return Err(Cause::Reserved { address, eip: given.name.clone(), index: entry.reservation.index });
+            return Err(RefusalCause::Reserved { address, eip: given.name.clone(), index: entry.reservation.index });
         }
         // A reservation overrides the quota, because the administrator made it for certain Services.
         if self.reserved.of(address).is_some() {
@@ -121,11 +121,11 @@ impl<'a> Allocation<'a> {
     }
 
     /// Error if another host uses this address and the Eip enforces conflict detection.
-    pub(crate) fn check_conflict(&self, address: IpAddr, eip: EipIndex) -> Result<(), Cause> {
+    pub(crate) fn check_conflict(&self, address: IpAddr, eip: EipIndex) -> Result<(), RefusalCause> {
         match self.overlay.conflicts.get(&address).filter(|_| self.taken.is_in_conflict(address)) {
             None => Ok(()),
             Some(AddressConflict { mac, node }) => {
-                Err(Cause::InConflict { address, eip: self.precedence.name(eip), mac: *mac, node: node.clone() })
+                Err(RefusalCause::InConflict { address, eip: self.precedence.name(eip), mac: *mac, node: node.clone() })
             }
         }
     }
@@ -136,7 +136,7 @@ impl<'a> Allocation<'a> {
         let address = need.remembered?;
         let may_wait = need.outcome.is_none() && !self.overlay.waited.contains(&service.id);
         if may_wait && self.taken.is_free(address) && self.precedence.lacks_eip_of(service, address) {
-            return Some(Err(Cause::WaitingForEip { address }));
+            return Some(Err(RefusalCause::WaitingForEip { address }));
         }
         let eip = self.precedence.for_remembered(service, address, &self.taken)?;
         self.check_address(service, address, eip, &need.replaces).ok()?;
@@ -183,7 +183,7 @@ impl<'a> Allocation<'a> {
             Ok(candidates) => candidates,
             Err(reason) => return Some(Err(reason)),
         };
-        let mut refused: Option<Cause> = None;
+        let mut refused: Option<RefusalCause> = None;
         for eip in candidates {
             match self.allocate_from(eip, service, need) {
                 Ok(address) => return Some(Ok((address, eip))),
@@ -199,7 +199,12 @@ impl<'a> Allocation<'a> {
     }
 
     /// The lowest free address of this Eip. Error if the quota of the namespace is used up, or the Eip is full.
-    pub(crate) fn allocate_from(&mut self, eip: EipIndex, service: &Service, need: &Need) -> Result<IpAddr, Cause> {
+    pub(crate) fn allocate_from(
+        &mut self,
+        eip: EipIndex,
+        service: &Service,
+        need: &Need,
+    ) -> Result<IpAddr, RefusalCause> {
         self.quotas.check(self.pools, &self.taken, eip, service, None, &need.replaces)?;
         let (given, family) = (self.pools.eip(eip), need.family);
         let (place, pool) = (PoolPart::Open(eip), self.reserved.open(self.pools, eip));
@@ -219,7 +224,7 @@ impl<'a> Allocation<'a> {
                     most_first(&reported).into_iter().take(MAX_REPORTERS).map(|(node, _)| node.clone()).collect(),
                 )
             });
-            Cause::EipFull {
+            RefusalCause::EipFull {
                 eips: vec![given.name.clone()],
                 used,
                 total,
@@ -239,11 +244,11 @@ impl<'a> Allocation<'a> {
 
 /// The reason to report if two Eips have no address. Full Eips are reported together. An exceeded quota comes before a full Eip, because a
 /// larger Eip would not help. Otherwise the first reason is reported.
-fn both(before: Cause, next: Cause) -> Cause {
+fn both(before: RefusalCause, next: RefusalCause) -> RefusalCause {
     match (before, next) {
         (
-            Cause::EipFull { mut eips, used, total, reserved, in_conflict, mut reporters },
-            Cause::EipFull {
+            RefusalCause::EipFull { mut eips, used, total, reserved, in_conflict, mut reporters },
+            RefusalCause::EipFull {
                 eips: more,
                 used: also,
                 total: of,
@@ -255,7 +260,7 @@ fn both(before: Cause, next: Cause) -> Cause {
             eips.extend(more);
             other_reporters.retain(|node| !reporters.contains(node));
             reporters.extend(other_reporters);
-            Cause::EipFull {
+            RefusalCause::EipFull {
                 eips,
                 used: used.saturating_add(also),
                 total: total.saturating_add(of),
@@ -264,7 +269,7 @@ fn both(before: Cause, next: Cause) -> Cause {
                 reporters,
             }
         }
-        (Cause::EipFull { .. }, next @ Cause::QuotaExceeded { .. }) => next,
+        (RefusalCause::EipFull { .. }, next @ RefusalCause::QuotaExceeded { .. }) => next,
         (before, _) => before,
     }
 }

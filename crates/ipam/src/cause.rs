@@ -39,7 +39,7 @@ impl fmt::Display for OtherService {
 /// `Display` is the message for users: what is
 /// wrong, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Cause {
+pub enum RefusalCause {
     /// No Eip serves the Service, and the Service names none.
     NoEip { family: IpFamily },
     /// No Eip has the protocol that the Service requests.
@@ -137,7 +137,7 @@ pub enum Cause {
     SecondFamilyMissing { family: IpFamily, because: Box<Self> },
 }
 
-impl Cause {
+impl RefusalCause {
     /// The row of this case in the table of reasons.
     #[must_use]
     pub fn reason(&self) -> Reason {
@@ -232,7 +232,7 @@ impl Cause {
 
 const ALLOW_NODE_ADDRESS: &str = "to use it on purpose, list it singly in spec.address of the Eip and set spec.allowNodeAddresses: true (docs/eip.md has the risks)";
 
-impl fmt::Display for Cause {
+impl fmt::Display for RefusalCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoEip { family } => write!(

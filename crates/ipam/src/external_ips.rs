@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_model::Pools;
 
-use crate::cause::{Cause, OtherService};
+use crate::cause::{OtherService, RefusalCause};
 use crate::verdict::ServiceVerdict;
 
 /// Adds notes about the entries of the Services at the places `listing`. A Service gets each kind of note once, however long the lists are.
@@ -21,7 +21,7 @@ pub(crate) fn note(services: &mut [ServiceVerdict], listing: &[usize], pools: &P
     }
     // For each listed vip, the first Service that lists it.
     let mut listed: BTreeMap<IpAddr, usize> = BTreeMap::new();
-    let mut notes: Vec<(usize, Cause)> = Vec::new();
+    let mut notes: Vec<(usize, RefusalCause)> = Vec::new();
     let other =
         |of: usize, reader: usize| OtherService::new(services[of].service.id.clone(), &services[reader].service);
     for place in listing.iter().copied() {
@@ -30,10 +30,10 @@ pub(crate) fn note(services: &mut [ServiceVerdict], listing: &[usize], pools: &P
         for address in service.external_ips.iter().copied().filter(|a| verdict.addresses().all(|own| own != *a)) {
             if let Some(holder) = holders.get(&address).and_then(|holders| holders.first()) {
                 listed.entry(address).or_insert(place);
-                taken.get_or_insert_with(|| Cause::ExternalIpTaken { address, by: other(*holder, place) });
+                taken.get_or_insert_with(|| RefusalCause::ExternalIpTaken { address, by: other(*holder, place) });
             } else if let Some(eip) = pools.spanning(address).filter(|_| service.requested.is_empty()) {
                 let eip = &pools.eip(eip).name;
-                unannounced.get_or_insert_with(|| Cause::ExternalIpNotAnnounced { address, eip: eip.clone() });
+                unannounced.get_or_insert_with(|| RefusalCause::ExternalIpNotAnnounced { address, eip: eip.clone() });
             }
         }
         if verdict.ours.is_ok() {
@@ -42,7 +42,9 @@ pub(crate) fn note(services: &mut [ServiceVerdict], listing: &[usize], pools: &P
     }
     for (address, by) in listed {
         let holders = holders.get(&address).into_iter().flatten();
-        notes.extend(holders.map(|holder| (*holder, Cause::VipInExternalIps { address, by: other(by, *holder) })));
+        notes.extend(
+            holders.map(|holder| (*holder, RefusalCause::VipInExternalIps { address, by: other(by, *holder) })),
+        );
     }
     for (place, note) in notes {
         services[place].verdict.notes.push(note);

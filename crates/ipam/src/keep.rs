@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use ironlb_model::{ADDRESS_ASSIGNED, Eip, IpFamily, OptIn, Reason, Service, ServiceId, ShortVec, Snapshot};
 
 use crate::allocatable::AllocatablePools;
-use crate::cause::{Cause, OtherService};
+use crate::cause::{OtherService, RefusalCause};
 use crate::overlay::Overlay;
 use crate::requested::{has_changed_eip, names, wanted_families};
 use crate::reserved::Reserved;
@@ -44,7 +44,7 @@ pub(crate) struct Need {
     /// The address that the Service held before its status was lost. It comes before any other address.
     pub(crate) remembered: Option<IpAddr>,
     pub(crate) replaces: Vec<IpAddr>,
-    pub(crate) outcome: Option<Result<(), Cause>>,
+    pub(crate) outcome: Option<Result<(), RefusalCause>>,
 }
 
 impl Need {
@@ -116,26 +116,26 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
         }
     }
     if only_observes {
-        draft.verdict.unmet.push(Cause::OpenElbRunning { what: view.snapshot.openelb.clone() });
+        draft.verdict.unmet.push(RefusalCause::OpenElbRunning { what: view.snapshot.openelb.clone() });
     } else if is_contended {
         let by = view.overlay.contended.get(&service.id).cloned().flatten();
-        draft.refuse(Cause::StatusContended { by }, view);
+        draft.refuse(RefusalCause::StatusContended { by }, view);
     } else if let Some(foreign) = draft.foreign().filter(|_| draft.verdict.vips.is_empty()) {
         let by = view.snapshot.also_served_by(service).cloned();
-        draft.verdict.unmet.push(Cause::HeldByOther { service: service.id.clone(), address: foreign, by });
+        draft.verdict.unmet.push(RefusalCause::HeldByOther { service: service.id.clone(), address: foreign, by });
     } else if let Some(text) = &service.requested_unreadable {
         draft.note_sharing(view);
-        draft.refuse(Cause::RequestUnreadable { text: text.clone() }, view);
+        draft.refuse(RefusalCause::RequestUnreadable { text: text.clone() }, view);
     } else {
         draft.note_sharing(view);
         draft.note_needs(view);
     }
     draft.note_ignored_requests();
     if !view.snapshot.settings.judge(service).1 {
-        draft
-            .verdict
-            .notes
-            .push(Cause::NoLongerSelected { class: service.load_balancer_class.clone(), opt_in: service.opt_in });
+        draft.verdict.notes.push(RefusalCause::NoLongerSelected {
+            class: service.load_balancer_class.clone(),
+            opt_in: service.opt_in,
+        });
     }
     draft
 }
@@ -167,11 +167,11 @@ impl Draft<'_> {
                         Some(Clash::Port(port)) => Some(port),
                         Some(Clash::Owner) | None => None,
                     };
-                    notes.push(Cause::SharedClash { address: vip.address, with: with_other(with), port });
+                    notes.push(RefusalCause::SharedClash { address: vip.address, with: with_other(with), port });
                     true
                 }
                 SharingState::Tolerated { with } => {
-                    notes.push(Cause::SharedByOlderRule { address: vip.address, with: with_other(with) });
+                    notes.push(RefusalCause::SharedByOlderRule { address: vip.address, with: with_other(with) });
                     true
                 }
                 SharingState::MustRelease => {
@@ -190,13 +190,13 @@ impl Draft<'_> {
         let (served, other_family): (Vec<IpAddr>, Vec<IpAddr>) =
             self.service.requested.iter().partition(|requested| families.contains(&IpFamily::of(**requested)));
         if let Some(address) = other_family.first().copied() {
-            let reason = Cause::RequestWrongFamily { address };
+            let reason = RefusalCause::RequestWrongFamily { address };
             if served.is_empty() {
                 self.verdict.unmet.push(reason);
                 return;
             }
             let (family, because) = (IpFamily::of(address), Box::new(reason));
-            self.verdict.notes.push(Cause::SecondFamilyMissing { family, because });
+            self.verdict.notes.push(RefusalCause::SecondFamilyMissing { family, because });
         }
         for family in families.iter().copied() {
             if let Some(need) = self.need(family, view) {
@@ -206,7 +206,7 @@ impl Draft<'_> {
     }
 
     /// The Service gets no new address. It still gets back the addresses that it held before its status was lost.
-    fn refuse(&mut self, reason: Cause, view: &View<'_>) {
+    fn refuse(&mut self, reason: RefusalCause, view: &View<'_>) {
         let needs = wanted_families(self.service).iter().filter_map(|family| self.need(*family, view));
         let lost = needs.filter(|need| need.remembered.is_some());
         self.needs = lost.map(|need| Need { outcome: Some(Err(reason.clone())), ..need }).collect();
@@ -241,15 +241,16 @@ impl Draft<'_> {
         let requested =
             held.and_then(|held| self.service.requested.iter().find(|w| IpFamily::of(**w) == IpFamily::of(held)));
         if let (Some(address), Some(requested)) = (held, requested) {
-            self.verdict.notes.insert(0, Cause::HeldByOlderRule { address, requested: *requested });
+            self.verdict.notes.insert(0, RefusalCause::HeldByOlderRule { address, requested: *requested });
         }
     }
 
     fn note_ignored_requests(&mut self) {
         let Some(details) = &self.service.details else { return };
         let ignored =
-            details.ignored.as_ref().map(|(by, all)| Cause::RequestIgnored { by: *by, requested: all.to_vec() });
-        let disagreement = details.disagreement.map(|(counts, ignored)| Cause::RequestsDisagree { counts, ignored });
+            details.ignored.as_ref().map(|(by, all)| RefusalCause::RequestIgnored { by: *by, requested: all.to_vec() });
+        let disagreement =
+            details.disagreement.map(|(counts, ignored)| RefusalCause::RequestsDisagree { counts, ignored });
         self.verdict.notes.extend(ignored.into_iter().chain(disagreement));
     }
 
@@ -271,9 +272,9 @@ impl Draft<'_> {
         for vip in &self.verdict.vips {
             let address = vip.address;
             match &vip.eip {
-                None => self.verdict.notes.push(Cause::PoolMissing { address }),
+                None => self.verdict.notes.push(RefusalCause::PoolMissing { address }),
                 Some(eip) if view.pools.spanning(address).is_none() => {
-                    self.verdict.notes.push(Cause::HeldOutsideEip { address, eip: eip.clone() });
+                    self.verdict.notes.push(RefusalCause::HeldOutsideEip { address, eip: eip.clone() });
                 }
                 Some(_) => {}
             }
@@ -287,13 +288,13 @@ impl Draft<'_> {
                     names(self.service).find(|name| vip.eip.is_some() || view.pools.named(name).is_some())
             {
                 let (eip, named) = (vip.eip.clone(), named.into());
-                self.verdict.notes.push(Cause::HeldInOtherEip { address, eip, named });
+                self.verdict.notes.push(RefusalCause::HeldInOtherEip { address, eip, named });
             }
             if let Some(by) = view.pools.user(address) {
-                self.verdict.notes.push(Cause::HeldInUse { address, by: by.clone() });
+                self.verdict.notes.push(RefusalCause::HeldInUse { address, by: by.clone() });
             }
             if let Some(entry) = view.reserved.against(address, self.service) {
-                self.verdict.notes.push(Cause::HeldAgainstReservation {
+                self.verdict.notes.push(RefusalCause::HeldAgainstReservation {
                     address,
                     eip: view.pools.eip(entry.eip).name.clone(),
                     index: entry.reservation.index,
@@ -317,12 +318,12 @@ impl Draft<'_> {
 }
 
 /// The refusal for a Service that another load balancer serves, too. OpenELB goes by the annotation and ignores the class.
-fn other_server(service: &Service, snapshot: &Snapshot) -> Option<Cause> {
+fn other_server(service: &Service, snapshot: &Snapshot) -> Option<RefusalCause> {
     if service.opt_in == OptIn::OpenElb && !snapshot.late_openelb.is_empty() {
-        return Some(Cause::OpenElbAfterTakeOver { what: snapshot.late_openelb.clone() });
+        return Some(RefusalCause::OpenElbAfterTakeOver { what: snapshot.late_openelb.clone() });
     }
     let other = snapshot.also_served_by(service)?.clone();
-    Some(Cause::OtherLoadBalancer { other, class: snapshot.settings.first_class().to_owned() })
+    Some(RefusalCause::OtherLoadBalancer { other, class: snapshot.settings.first_class().to_owned() })
 }
 
 /// True if ironlb keeps this address of the status. Either ironlb or OpenELB allocated it, or an Eip can allocate it and no other load

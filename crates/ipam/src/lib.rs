@@ -15,7 +15,7 @@
 //! 5. Then reserved addresses.
 //! 6. Then any address: the lowest free one of the first Eip with room. The order of Eips: named by the Service, bound to it, default, of
 //!    the requested protocol (OpenELB 0.5), bound to no Service. Within each group the priority decides, then the name.
-//! 7. A Service that does not get what it requests has a [`Cause`], which says what to do.
+//! 7. A Service that does not get what it requests has a [`RefusalCause`], which says what to do.
 //!
 //! Invariants:
 //! - Two Services hold one address only if sharing allows it, or if they held it before ironlb was installed.
@@ -53,7 +53,7 @@ mod verdict;
 
 pub use allocatable::AllocatablePools;
 pub use binding::by_priority;
-pub use cause::{Cause, OtherService};
+pub use cause::{OtherService, RefusalCause};
 pub use conflict::{ConflictMemory, reported_conflicts};
 pub use in_use::User;
 pub use keep::is_held;
@@ -65,7 +65,7 @@ pub use reserved::Reserved;
 pub use restore::RestoreWaits;
 pub use selection::{NotOurs, check_ours, how_to_opt_in};
 pub use taken::{buggy_in, is_buggy};
-pub use trace::{AddressSearch, EipReport, Finding, LostAddress, Sought, trace};
+pub use trace::{AddressSearch, EipFinding, EipReport, LostAddress, Sought, trace};
 pub use verdict::{ServiceVerdict, Verdict, Vip};
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use ironlb_model::{FamilyPolicy, IpFamily, Service, ServiceId, ShortVec, Snapsho
 
 use crate::allocatable::AllocatablePools;
 use crate::allocation::{Allocation, AllocationResult, Observer};
-use crate::cause::Cause;
+use crate::cause::RefusalCause;
 use crate::external_ips;
 use crate::keep::{self, Draft, Need, Pass, View};
 use crate::overlay::Overlay;
@@ -151,7 +151,9 @@ fn conclude(verdict: &mut Verdict, service: &Service, needs: impl Iterator<Item 
                     && need.requested.is_none()
                     && need.replaces.is_empty() =>
             {
-                verdict.notes.push(Cause::SecondFamilyMissing { family: need.family, because: Box::new(because) });
+                verdict
+                    .notes
+                    .push(RefusalCause::SecondFamilyMissing { family: need.family, because: Box::new(because) });
             }
             Some(Err(reason)) => {
                 // `push` alone would allocate room for four reasons, for each of thousands of pending Services.

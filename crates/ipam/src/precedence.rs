@@ -9,7 +9,7 @@ use ironlb_model::{
 
 use crate::allocatable::{AllocatablePools, most_first};
 use crate::binding::{by_priority, is_bound, matches_namespace, matches_service};
-use crate::cause::Cause;
+use crate::cause::RefusalCause;
 use crate::in_use::User;
 use crate::requested::{has_changed_eip, names};
 use crate::taken::{Taken, is_buggy};
@@ -73,7 +73,7 @@ impl<'a> Precedence<'a> {
     }
 
     /// The Eips to try for an address of this family, in order. Error if there is none.
-    pub(crate) fn candidates(&mut self, service: &'a Service, family: IpFamily) -> Result<Vec<EipIndex>, Cause> {
+    pub(crate) fn candidates(&mut self, service: &'a Service, family: IpFamily) -> Result<Vec<EipIndex>, RefusalCause> {
         let mut refused = None;
         for (_, offered) in self.offers(service)? {
             if offered.is_empty() {
@@ -86,13 +86,13 @@ impl<'a> Precedence<'a> {
             }
         }
         Err(refused.unwrap_or(match wanted_protocol(service) {
-            Some(protocol) => Cause::NoEipForProtocol { protocol, family },
-            None => Cause::NoEip { family },
+            Some(protocol) => RefusalCause::NoEipForProtocol { protocol, family },
+            None => RefusalCause::NoEip { family },
         }))
     }
 
     /// The Eips that are offered to this Service. A Service that names Eips is offered no other. Error if a named Eip does not exist.
-    pub(crate) fn offers(&mut self, service: &'a Service) -> Result<Offers, Cause> {
+    pub(crate) fn offers(&mut self, service: &'a Service) -> Result<Offers, RefusalCause> {
         let named = self.named(service)?;
         let (bound, defaults, of_protocol, open) = match wanted_protocol(service) {
             _ if !named.is_empty() => (Vec::new(), Vec::new(), Vec::new(), Vec::new()),
@@ -129,34 +129,36 @@ impl<'a> Precedence<'a> {
     }
 
     /// The Eip that must allocate this requested address.
-    pub(crate) fn eip_of_request(&self, service: &Service, address: IpAddr) -> Result<EipIndex, Cause> {
+    pub(crate) fn eip_of_request(&self, service: &Service, address: IpAddr) -> Result<EipIndex, RefusalCause> {
         let named = self.named(service)?;
         if let Some(one) = named.first() {
-            let outside = || Cause::RequestOutsideEip { address, eip: self.name(*one) };
+            let outside = || RefusalCause::RequestOutsideEip { address, eip: self.name(*one) };
             named.iter().copied().find(|i| self.pools.eip(*i).spans(address)).ok_or_else(outside)
         } else {
-            self.pools.spanning(address).ok_or(Cause::RequestOutsideEveryEip { address })
+            self.pools.spanning(address).ok_or(RefusalCause::RequestOutsideEveryEip { address })
         }
     }
 
     /// The Eip from which the Service can get this address. Error if no Eip can allocate the address to the Service.
-    pub(crate) fn for_requested(&self, service: &Service, address: IpAddr) -> Result<EipIndex, Cause> {
+    pub(crate) fn for_requested(&self, service: &Service, address: IpAddr) -> Result<EipIndex, RefusalCause> {
         self.check_requested(self.eip_of_request(service, address)?, service, address)
     }
 
-    fn check_requested(&self, eip: EipIndex, service: &Service, address: IpAddr) -> Result<EipIndex, Cause> {
+    fn check_requested(&self, eip: EipIndex, service: &Service, address: IpAddr) -> Result<EipIndex, RefusalCause> {
         let first = self.pools.spanning(address);
         self.check(eip, service)?;
         // A Service may list its own vip in spec.externalIPs.
         if let Some(by) = self.pools.user(address).filter(|by| **by != User::Service(service.id.clone())) {
-            return Err(Cause::InfrastructureAddress { address, by: by.clone() });
+            return Err(RefusalCause::InfrastructureAddress { address, by: by.clone() });
         }
         let pool = self.pools.eip(eip);
         if !pool.pool.contains(address) || pool.avoid_buggy_ips && is_buggy(address) {
-            return Err(Cause::RequestExcluded { address, eip: self.name(eip) });
+            return Err(RefusalCause::RequestExcluded { address, eip: self.name(eip) });
         }
         match first.filter(|first| *first != eip) {
-            Some(first) => Err(Cause::RequestInOverlap { address, eip: self.name(eip), first: self.name(first) }),
+            Some(first) => {
+                Err(RefusalCause::RequestInOverlap { address, eip: self.name(eip), first: self.name(first) })
+            }
             None => Ok(eip),
         }
     }
@@ -184,9 +186,9 @@ impl<'a> Precedence<'a> {
     }
 
     /// The Eips that the annotation names. Error if one does not exist.
-    fn named(&self, service: &Service) -> Result<Vec<EipIndex>, Cause> {
+    fn named(&self, service: &Service) -> Result<Vec<EipIndex>, RefusalCause> {
         names(service)
-            .map(|name| self.pools.named(name).ok_or_else(|| Cause::EipNotFound { eip: name.into() }))
+            .map(|name| self.pools.named(name).ok_or_else(|| RefusalCause::EipNotFound { eip: name.into() }))
             .collect::<Result<_, _>>()
     }
 
@@ -201,7 +203,12 @@ impl<'a> Precedence<'a> {
     }
 
     /// The Eips in this list that can serve this Service. Error with the first reason if none can.
-    fn usable(&self, mut eips: Vec<EipIndex>, service: &Service, family: IpFamily) -> Result<Vec<EipIndex>, Cause> {
+    fn usable(
+        &self,
+        mut eips: Vec<EipIndex>,
+        service: &Service,
+        family: IpFamily,
+    ) -> Result<Vec<EipIndex>, RefusalCause> {
         let mut refused = None;
         eips.retain(|eip| {
             let Err(reason) = self.may_serve(*eip, service, family) else { return true };
@@ -222,32 +229,32 @@ impl<'a> Precedence<'a> {
     }
 
     /// Error if this Eip can never allocate an address of this family to this Service. A full Eip is no error.
-    pub(crate) fn may_serve(&self, index: EipIndex, service: &Service, family: IpFamily) -> Result<(), Cause> {
+    pub(crate) fn may_serve(&self, index: EipIndex, service: &Service, family: IpFamily) -> Result<(), RefusalCause> {
         self.check(index, service)?;
         self.check_family(index, family)
     }
 
     /// Error if this Eip allocates no new address, or none to this Service.
-    fn check(&self, index: EipIndex, service: &Service) -> Result<(), Cause> {
+    fn check(&self, index: EipIndex, service: &Service) -> Result<(), RefusalCause> {
         let eip = self.pools.eip(index);
         let name = || eip.name.clone();
         if eip.deleting {
-            return Err(Cause::EipDeleting { eip: name() });
+            return Err(RefusalCause::EipDeleting { eip: name() });
         }
         if eip.disabled {
-            return Err(Cause::EipDisabled { eip: name() });
+            return Err(RefusalCause::EipDisabled { eip: name() });
         }
         if eip.span.is_empty() || eip.withholds {
-            return Err(Cause::EipUnreadable { eip: name() });
+            return Err(RefusalCause::EipUnreadable { eip: name() });
         }
         let matches = || matches_namespace(eip, &service.id.namespace, self.snapshot) && matches_service(eip, service);
         if eip.enforce_selectors && !matches() {
-            return Err(Cause::EipNotForService { eip: name() });
+            return Err(RefusalCause::EipNotForService { eip: name() });
         }
         Ok(())
     }
 
-    fn check_family(&self, index: EipIndex, family: IpFamily) -> Result<(), Cause> {
+    fn check_family(&self, index: EipIndex, family: IpFamily) -> Result<(), RefusalCause> {
         if self.pools.pool(index).size_of(family) > 0 {
             return Ok(());
         }
@@ -258,9 +265,9 @@ impl<'a> Precedence<'a> {
         let reported = self.pools.reported(index, family).and_then(|all| most_first(all).first()?.1.first().copied());
         let in_use = reported.or(in_use);
         Err(match (overlap, in_use.and_then(|address| Some((address, self.pools.user(address)?)))) {
-            (Some(overlap), _) => Cause::EipInOverlap { eip, first: self.name(overlap.owner) },
-            (None, Some((address, by))) => Cause::InfrastructureAddress { address, by: by.clone() },
-            (None, None) => Cause::WrongFamily { eip, family },
+            (Some(overlap), _) => RefusalCause::EipInOverlap { eip, first: self.name(overlap.owner) },
+            (None, Some((address, by))) => RefusalCause::InfrastructureAddress { address, by: by.clone() },
+            (None, None) => RefusalCause::WrongFamily { eip, family },
         })
     }
 }

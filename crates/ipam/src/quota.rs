@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use ironlb_model::{EipIndex, NamespaceName, Service, Snapshot};
 
 use crate::allocatable::AllocatablePools;
-use crate::cause::Cause;
+use crate::cause::RefusalCause;
 use crate::keep::is_held;
 use crate::taken::Taken;
 
@@ -52,7 +52,7 @@ impl<'a> Quotas<'a> {
         service: &Service,
         address: Option<IpAddr>,
         replaces: &[IpAddr],
-    ) -> Result<(), Cause> {
+    ) -> Result<(), RefusalCause> {
         let given = pools.eip(eip);
         let (Some(limit), Some(namespaces)) = (given.addresses_per_namespace, self.held.get(&eip)) else {
             return Ok(());
@@ -71,7 +71,7 @@ impl<'a> Quotas<'a> {
         if used < limit {
             return Ok(());
         }
-        Err(Cause::QuotaExceeded { eip: given.name.clone(), namespace: namespace.clone(), used, limit })
+        Err(RefusalCause::QuotaExceeded { eip: given.name.clone(), namespace: namespace.clone(), used, limit })
     }
 }
 

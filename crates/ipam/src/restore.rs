@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ironlb_model::{Service, ServiceId, Snapshot, Timestamp};
 
-use crate::cause::Cause;
+use crate::cause::RefusalCause;
 use crate::overlay::RESTORE_WAIT;
 use crate::plan::Plan;
 
@@ -33,7 +33,7 @@ impl RestoreWaits {
     /// Begins the wait of the Services that wait in this plan for the first time. Returns the time at which the next wait ends.
     pub fn note(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
         for entry in &plan.services {
-            if entry.verdict.unmet.iter().chain(&entry.verdict.notes).any(Cause::is_wait_for_eip) {
+            if entry.verdict.unmet.iter().chain(&entry.verdict.notes).any(RefusalCause::is_wait_for_eip) {
                 self.waits
                     .entry(entry.service.id.clone())
                     .or_insert_with(|| (entry.service.uid.clone(), now + RESTORE_WAIT));

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use ironlb_model::{Port, Reason, Service, ServiceId, Settings, Sharing};
 
 use crate::allocatable::AllocatablePools;
-use crate::cause::{Cause, OtherService};
+use crate::cause::{OtherService, RefusalCause};
 use crate::selection::check_ours;
 use crate::sharers::{has_reason, has_reason_assigned, have_same_nodes, offers_without_key, order};
 use crate::taken::Taken;
@@ -61,27 +61,27 @@ pub(crate) fn may_join(
     sharing: Sharing,
     taken: &Taken<'_>,
     settings: &Settings,
-) -> Result<(), Cause> {
+) -> Result<(), RefusalCause> {
     for holder in taken.compared(address, service) {
         let by = || OtherService::new(holder.id.clone(), service);
         if check_ours(holder, settings).is_err() {
-            return Err(Cause::RequestTaken { address, by: by(), port: None });
+            return Err(RefusalCause::RequestTaken { address, by: by(), port: None });
         }
         if !lets_share(sharing, holder, service) {
-            return Err(Cause::SharingForbidden { address, by: by(), sharing });
+            return Err(RefusalCause::SharingForbidden { address, by: by(), sharing });
         }
         let consents = both_consent(holder, service, address);
         // The other refusals reveal which ports the holder uses. Only its own namespace may learn them before the holder consents.
         if !consents && holder.id.namespace != service.id.namespace {
-            return Err(Cause::SharingNotRequested { address, by: by() });
+            return Err(RefusalCause::SharingNotRequested { address, by: by() });
         }
         match Clash::between(holder, service) {
             None => {}
-            Some(Clash::Port(port)) => return Err(Cause::RequestTaken { address, by: by(), port: Some(port) }),
-            Some(Clash::Owner) => return Err(Cause::SharingWouldMoveOwner { address, by: by() }),
+            Some(Clash::Port(port)) => return Err(RefusalCause::RequestTaken { address, by: by(), port: Some(port) }),
+            Some(Clash::Owner) => return Err(RefusalCause::SharingWouldMoveOwner { address, by: by() }),
         }
         if !consents {
-            return Err(Cause::SharingNotRequested { address, by: by() });
+            return Err(RefusalCause::SharingNotRequested { address, by: by() });
         }
     }
     Ok(())

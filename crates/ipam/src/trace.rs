@@ -11,7 +11,7 @@ use ironlb_model::{Eip, EipIndex, IpFamily, PoolSize, Service, ServiceId, Snapsh
 
 use crate::allocation::{Allocation, AllocationResult, Observer};
 use crate::binding::by_priority;
-use crate::cause::Cause;
+use crate::cause::RefusalCause;
 use crate::keep::{Need, Pass};
 use crate::overlay::Overlay;
 use crate::plan::{Plan, observed_plan};
@@ -40,7 +40,7 @@ pub struct AddressSearch {
     pub lost: Option<LostAddress>,
     /// Every Eip. Those that are offered come first, in the order in which they are tried. The others follow by priority and name.
     pub eips: Vec<EipReport>,
-    pub outcome: Option<Result<IpAddr, Cause>>,
+    pub outcome: Option<Result<IpAddr, RefusalCause>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub enum Sought {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LostAddress {
     pub address: IpAddr,
-    pub because: Option<Cause>,
+    pub because: Option<RefusalCause>,
     pub held_by: Vec<ServiceId>,
 }
 
@@ -77,16 +77,16 @@ pub struct EipReport {
     pub total: PoolSize,
     /// The number of reserved addresses of the family.
     pub reserved: PoolSize,
-    pub finding: Finding,
+    pub finding: EipFinding,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Finding {
+pub enum EipFinding {
     /// The Service holds these addresses of the Eip.
     Holds(Vec<IpAddr>),
     Gives(IpAddr),
     /// The Eip was tried and has no address for the Service.
-    Refused(Cause),
+    Refused(RefusalCause),
     /// An Eip before this one allocated an address.
     AfterGiver,
     /// Eips with this kind of offer can serve the Service, so only those are tried.
@@ -150,7 +150,7 @@ impl Observer for Trace<'_> {
     fn ended(&mut self, allocation: &mut Allocation<'_>) {
         let Some(service) = allocation.snapshot.services.get(self.id) else { return };
         for family in [IpFamily::V4, IpFamily::V6] {
-            let reports = report_all(allocation, service, family, |_, _, _| Finding::NotAsked);
+            let reports = report_all(allocation, service, family, |_, _, _| EipFinding::NotAsked);
             self.idle.insert(family, reports);
         }
     }
@@ -171,7 +171,7 @@ impl Trace<'_> {
                 .map(|vip| vip.address)
                 .collect();
             if !held.is_empty() {
-                report.finding = Finding::Holds(held);
+                report.finding = EipFinding::Holds(held);
             }
         }
         AddressSearch { family, sought: Sought::Nothing, lost: None, eips, outcome: None }
@@ -183,7 +183,7 @@ fn report_all<'a>(
     allocation: &mut Allocation<'a>,
     service: &'a Service,
     family: IpFamily,
-    mut find: impl FnMut(&mut Allocation<'a>, EipIndex, Option<Offer>) -> Finding,
+    mut find: impl FnMut(&mut Allocation<'a>, EipIndex, Option<Offer>) -> EipFinding,
 ) -> Vec<EipReport> {
     let mut order: Vec<(EipIndex, Option<Offer>)> = Vec::new();
     // If a named Eip does not exist, no Eip is offered.
@@ -218,23 +218,23 @@ fn tried<'a>(allocation: &mut Allocation<'a>, service: &'a Service, need: &Need)
     let mut has_given = false;
     report_all(allocation, service, family, |allocation, eip, offer| {
         let Some(offer) = offer else {
-            return Finding::NotOffered(allocation.precedence.why_not_offered(eip, service));
+            return EipFinding::NotOffered(allocation.precedence.why_not_offered(eip, service));
         };
         if let Some(first) = tried.filter(|first| *first < offer) {
-            return Finding::AfterOffer(first);
+            return EipFinding::AfterOffer(first);
         }
         if let Err(reason) = allocation.precedence.may_serve(eip, service, family) {
-            return Finding::Refused(reason);
+            return EipFinding::Refused(reason);
         }
         if has_given {
-            return Finding::AfterGiver;
+            return EipFinding::AfterGiver;
         }
         match allocation.allocate_from(eip, service, need) {
             Ok(address) => {
                 has_given = true;
-                Finding::Gives(address)
+                EipFinding::Gives(address)
             }
-            Err(reason) => Finding::Refused(reason),
+            Err(reason) => EipFinding::Refused(reason),
         }
     })
 }
@@ -251,15 +251,15 @@ fn eip_of_request<'a>(
     report_all(allocation, service, family, |allocation, eip, _| {
         if asked == Some(eip) {
             return match outcome {
-                Ok((address, _)) => Finding::Gives(*address),
-                Err(reason) => Finding::Refused(reason.clone()),
+                Ok((address, _)) => EipFinding::Gives(*address),
+                Err(reason) => EipFinding::Refused(reason.clone()),
             };
         }
         match asked {
             Some(first) if allocation.pools.eip(eip).spans(address) => {
-                Finding::RequestIsIn(Arc::clone(allocation.pools.eip(first)))
+                EipFinding::RequestIsIn(Arc::clone(allocation.pools.eip(first)))
             }
-            _ => Finding::WithoutRequest,
+            _ => EipFinding::WithoutRequest,
         }
     })
 }
@@ -272,7 +272,7 @@ fn without_search<'a>(
     outcome: &AllocationResult,
 ) -> Vec<EipReport> {
     report_all(allocation, service, family, |_, eip, _| match outcome {
-        Ok((address, from)) if *from == eip => Finding::Gives(*address),
-        _ => Finding::NotAsked,
+        Ok((address, from)) if *from == eip => EipFinding::Gives(*address),
+        _ => EipFinding::NotAsked,
     })
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ironlb_model::{Allocated, EipName, FamilyPolicy, IpFamily, Reason, Record, Service, ServiceId, ShortVec};
 
-use crate::cause::Cause;
+use crate::cause::RefusalCause;
 use crate::requested::wanted_families;
 use crate::selection::NotOurs;
 
@@ -54,9 +54,9 @@ pub struct Verdict {
     /// Held addresses that ironlb replaces as soon as the Eip that the user names now has a free address.
     pub outdated: Vec<IpAddr>,
     /// Why the Service does not get what it requests, the most important reason first.
-    pub unmet: Vec<Cause>,
+    pub unmet: Vec<RefusalCause>,
     /// Remarks on a Service that has what it requests.
-    pub notes: Vec<Cause>,
+    pub notes: Vec<RefusalCause>,
     /// True if the Service was ours or OpenELB's and is not ours now. ironlb then removes everything that ironlb or OpenELB wrote on it.
     pub no_longer_ours: bool,
     /// True if the snapshot does not show the last write on this Service yet. Nothing is decided until then.
@@ -97,8 +97,8 @@ impl Verdict {
     /// race of two leaders.
     #[must_use]
     pub fn reason(&self) -> Reason {
-        let notes = self.notes.iter().filter(|note| !matches!(note, Cause::SecondFamilyMissing { .. }));
-        let note = notes.min_by_key(|note| matches!(note, Cause::NoLongerSelected { .. }));
+        let notes = self.notes.iter().filter(|note| !matches!(note, RefusalCause::SecondFamilyMissing { .. }));
+        let note = notes.min_by_key(|note| matches!(note, RefusalCause::NoLongerSelected { .. }));
         // The commands learn only from the reason that a wait is not over.
         let unmet = self.unmet.iter().min_by_key(|cause| cause.reason() != Reason::WaitingForEip);
         match unmet.or(note) {
@@ -146,7 +146,7 @@ impl Verdict {
     fn inherited(&self, service: &Service) -> Vec<IpAddr> {
         match self.unmet.first() {
             _ if !self.vips.is_empty() => Vec::new(),
-            Some(Cause::HeldByOther { by: Some(_), .. }) => {
+            Some(RefusalCause::HeldByOther { by: Some(_), .. }) => {
                 let first_of = |family| service.addresses().find(|address| IpFamily::of(*address) == family);
                 IpFamily::ALL.into_iter().filter_map(first_of).collect()
             }

@@ -16,7 +16,7 @@ use crate::HandOver;
 /// Facts that the kernel, the watches, the BGP sessions and kube-proxy know.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[expect(missing_docs, reason = "`LocalView` describes the other fields")]
-pub struct Facts {
+pub struct LocalFacts {
     pub can_reach: BTreeMap<IpAddr, InterfaceName>,
     pub gateways: BTreeSet<IpAddr>,
     pub default_next_hops: BTreeSet<DefaultGateway>,
@@ -48,7 +48,7 @@ pub enum Input<'a> {
     /// The interfaces of this node.
     Interfaces(Arc<Interfaces>),
     /// Other facts about this node.
-    Facts(Facts),
+    Facts(LocalFacts),
     /// The keys of the cluster, the newest first: those that the last speaker of this node used, then those of the Secret. An empty list
     /// changes nothing.
     Keys(&'a [HelloKey]),

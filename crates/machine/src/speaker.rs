@@ -18,7 +18,7 @@ use self::life::{Life, RingExit, Sessions};
 use crate::cluster_link::ClusterLink;
 use crate::conflicts::HeardConflicts;
 use crate::planned_moves::PlannedMoves;
-use crate::{Decision, Event, Facts, Input, Output, Staleness};
+use crate::{Decision, Event, Input, LocalFacts, Output, Staleness};
 
 /// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user notices the delay.
 const MERGE: Duration = Duration::from_millis(5);
@@ -75,7 +75,7 @@ pub struct Speaker {
     /// Since when an interface is down. A short loss of the carrier changes no owner.
     down_since: BTreeMap<InterfaceName, Timestamp>,
     cluster_link: ClusterLink,
-    facts: Facts,
+    facts: LocalFacts,
     keys: Keys,
     memory: Memory,
     planned_moves: PlannedMoves,
@@ -123,7 +123,7 @@ impl Speaker {
             interfaces: Arc::default(),
             down_since: BTreeMap::new(),
             cluster_link: ClusterLink::default(),
-            facts: Facts { booted, ..Facts::default() },
+            facts: LocalFacts { booted, ..LocalFacts::default() },
             keys: Keys::default(),
             memory: Memory { follows_another: boot.is_none(), boot, ..Memory::default() },
             planned_moves: PlannedMoves::default(),

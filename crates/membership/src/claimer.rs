@@ -9,7 +9,7 @@ use ironlb_model::{Candidacy, MacAddr, NodeName, Timestamp};
 use crate::claims::Claim;
 use crate::io::Output;
 use crate::members::Members;
-use crate::notice::{Cause, Notice};
+use crate::notice::{ClaimCause, Notice};
 use crate::owners::Owners;
 use crate::prober::{NEW_VIP_PROBED_AFTER, Prober, Purpose};
 use crate::timing::{BETWEEN_CANDIDATES, BETWEEN_CANDIDATES_OF_OFFERED, CHANGE_ARRIVES, LAST_RESORT_AFTER};
@@ -116,8 +116,8 @@ impl Claimer {
             self.free.remove(&vip);
             let (epoch, free_since) = (owners.epochs.next(vip), now - awake.saturating_sub(since));
             owners.epochs.note(vip, epoch);
-            let replaced = owners.others.get(&vip).map(|(_, owner)| Cause::Replaced(owner.clone()));
-            let cause = replaced.or(owners.causes.remove(&vip)).unwrap_or(Cause::New);
+            let replaced = owners.others.get(&vip).map(|(_, owner)| ClaimCause::Replaced(owner.clone()));
+            let cause = replaced.or(owners.causes.remove(&vip)).unwrap_or(ClaimCause::New);
             outputs.push_back(Output::Notice(Notice::Gained { vip, epoch, cause, free_since }));
             claims.push((vip, Some(Claim { epoch, is_offered: false })));
         }
@@ -137,8 +137,8 @@ impl Claimer {
             if rank > 0 && is_probed && self.new.contains(&vip) { NEW_VIP_PROBED_AFTER } else { Duration::ZERO };
         let (between, change) = match owners.causes.get(&vip) {
             _ if owners.others.contains_key(&vip) => (BETWEEN_CANDIDATES_OF_OFFERED, Duration::ZERO),
-            Some(Cause::Withdrawn(_)) => (BETWEEN_CANDIDATES, CHANGE_ARRIVES),
-            Some(Cause::HandedOver(owner)) if members.offers(owner, vip) => {
+            Some(ClaimCause::Withdrawn(_)) => (BETWEEN_CANDIDATES, CHANGE_ARRIVES),
+            Some(ClaimCause::HandedOver(owner)) if members.offers(owner, vip) => {
                 (BETWEEN_CANDIDATES_OF_OFFERED, Duration::ZERO)
             }
             _ => (BETWEEN_CANDIDATES, Duration::ZERO),

@@ -52,6 +52,6 @@ pub use io::{Config, Election, Expected, Link, Output};
 pub use keys::Keys;
 pub use lan::Lan;
 pub use members::Members;
-pub use notice::{Cause, Notice};
+pub use notice::{ClaimCause, Notice};
 pub use owners::Owners;
 pub use timing::Timing;

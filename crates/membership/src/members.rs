@@ -10,7 +10,7 @@ use crate::claims::{Claim, Epoch};
 use crate::hello::{Hello, State};
 use crate::io::Expected;
 use crate::member::{Heard, Member};
-use crate::notice::{Cause, Notice};
+use crate::notice::{ClaimCause, Notice};
 use crate::prober::Prober;
 use crate::table::{MAX_CLAIMS, ReceivedTable};
 use crate::timing::{DEAF, LONGEST_TICK, START, Timing, pause};
@@ -310,14 +310,18 @@ impl Members {
     }
 
     /// Why `node` does not own this vip any more. `is_offered`: the node did not withdraw the vip.
-    pub(crate) fn cause(&self, node: NodeName, vip: IpAddr, is_offered: bool) -> Cause {
+    pub(crate) fn cause(&self, node: NodeName, vip: IpAddr, is_offered: bool) -> ClaimCause {
         if self.is_alive(&node) {
             let offers = |member: &Member| !member.is_ready() || member.table.claims.contains_key(&vip);
-            if is_offered || self.of(&node).any(offers) { Cause::HandedOver(node) } else { Cause::Withdrawn(node) }
+            if is_offered || self.of(&node).any(offers) {
+                ClaimCause::HandedOver(node)
+            } else {
+                ClaimCause::Withdrawn(node)
+            }
         } else if self.of(&node).any(Member::has_left) {
-            Cause::Ended(node)
+            ClaimCause::Ended(node)
         } else {
-            Cause::Dead(node)
+            ClaimCause::Dead(node)
         }
     }
 

@@ -10,7 +10,7 @@ use crate::claims::Epoch;
 
 /// Why this node took a vip.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Cause {
+pub enum ClaimCause {
     /// This node has heard of no earlier owner.
     New,
     /// The owner is dead.
@@ -25,7 +25,7 @@ pub enum Cause {
     Replaced(NodeName),
 }
 
-impl fmt::Display for Cause {
+impl fmt::Display for ClaimCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::New => write!(f, "no node answered for it"),
@@ -65,7 +65,7 @@ pub enum Notice {
         /// The epoch of the claim.
         epoch: Epoch,
         /// Why the vip had no owner.
-        cause: Cause,
+        cause: ClaimCause,
         /// Since when.
         free_since: Timestamp,
     },

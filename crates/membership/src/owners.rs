@@ -10,7 +10,7 @@ use crate::claims::{Claim, Epoch, wins};
 use crate::hello::room;
 use crate::io::Output;
 use crate::members::Members;
-use crate::notice::{Cause, Notice};
+use crate::notice::{ClaimCause, Notice};
 use crate::table::{Epochs, OwnTable};
 use crate::timing::START;
 
@@ -24,7 +24,7 @@ pub struct Owners {
     pub(crate) others: BTreeMap<IpAddr, (Epoch, NodeName)>,
     pub(crate) epochs: Epochs,
     /// Why a vip has no owner.
-    pub(crate) causes: BTreeMap<IpAddr, Cause>,
+    pub(crate) causes: BTreeMap<IpAddr, ClaimCause>,
     /// When this node yielded a vip in the last second.
     yielded: BTreeMap<IpAddr, Duration>,
     /// Since when another speaker has a claim that loses to this node's.

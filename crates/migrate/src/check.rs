@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_diagnose::{AddressState, counted, overview};
-use ironlb_ipam::{Cause, Overlay, ServiceVerdict, plan};
+use ironlb_ipam::{Overlay, RefusalCause, ServiceVerdict, plan};
 use ironlb_model::{
     AddressRange, BgpPeer, ConditionStatus, Eip, InterfaceChoice, Node, Pool, Product, Reason, ReportedInterface,
     Service, ServiceId, ServiceSelection, Severity, Snapshot, is_subnet,
@@ -85,13 +85,13 @@ pub fn before(record: &Record, mut snapshot: Snapshot) -> Vec<Row> {
         let (before, after): (_, BTreeSet<IpAddr>) =
             (record.0.get(&service.id)?.clone(), verdict.addresses().collect());
         let mut reasons = verdict.unmet.iter().chain(&verdict.notes);
-        let reason = reasons.find(|reason| !matches!(reason, Cause::SecondFamilyMissing { .. }));
+        let reason = reasons.find(|reason| !matches!(reason, RefusalCause::SecondFamilyMissing { .. }));
         let because = reason.map_or_else(String::new, |reason| format!(": {}: {reason}", reason.reason()));
         let (severity, result) = match (verdict.ours, reason) {
             (Err(_), _) => (Severity::Error, "NOT SERVED: check serviceSelection and loadBalancerClass".to_owned()),
             _ if !before.is_subset(&after) => (Severity::Error, format!("ADDRESS CHANGES{because}")),
             _ if after.is_empty() => (Severity::Warning, format!("still has no address{because}")),
-            (_, Some(Cause::SharedByOlderRule { .. } | Cause::SharedClash { .. })) => {
+            (_, Some(RefusalCause::SharedByOlderRule { .. } | RefusalCause::SharedClash { .. })) => {
                 (Severity::Error, format!("SHARING CHANGES{because}"))
             }
             (_, Some(_)) => (Severity::Error, format!("AT RISK{because}")),

@@ -10,7 +10,7 @@ mod unserved;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ironlb_ipam::{Cause, ConflictMemory, Overlay, Plan, RestoreWaits};
+use ironlb_ipam::{ConflictMemory, Overlay, Plan, RefusalCause, RestoreWaits};
 use ironlb_model::{
     EipName, Event, EventType, NodeName, ObjectRef, Reason, ResourceVersion, Snapshot, Timestamp, WriteOutcome,
 };
@@ -47,7 +47,7 @@ pub struct Memory {
     unserved: Unserved,
     sessions: KnownSessions,
     /// The reason of the last Events about OpenELB, and the Eips with such an Event.
-    reported_openelb: (Option<Cause>, BTreeSet<EipName>),
+    reported_openelb: (Option<RefusalCause>, BTreeSet<EipName>),
 }
 
 impl Memory {
@@ -221,8 +221,8 @@ impl Memory {
     pub(crate) fn report_openelb(&mut self, snapshot: &Snapshot) {
         let reason = match (&snapshot.openelb[..], &snapshot.late_openelb[..]) {
             ([], []) => None,
-            ([], what) => Some(Cause::OpenElbAfterTakeOver { what: what.to_vec() }),
-            (what, _) => Some(Cause::OpenElbRunning { what: what.to_vec() }),
+            ([], what) => Some(RefusalCause::OpenElbAfterTakeOver { what: what.to_vec() }),
+            (what, _) => Some(RefusalCause::OpenElbRunning { what: what.to_vec() }),
         };
         if self.reported_openelb.0 != reason {
             self.reported_openelb = (reason, BTreeSet::new());

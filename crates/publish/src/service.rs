@@ -1,7 +1,7 @@
 //! What a Service shows: its status, label, record and conditions, and the Events about them.
 
 use ironlb_diagnose::{Announcers, BGP_PART, condition, service_conditions};
-use ironlb_ipam::{Cause, Verdict};
+use ironlb_ipam::{RefusalCause, Verdict};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN};
 use ironlb_model::{
     Change, Condition, ConditionStatus, EipName, Event, EventType, IngressAddress, ObjectRef, Reason, Record, Service,
@@ -108,7 +108,7 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
         }
         // The condition stays `True`, so a user would not look at it.
         for note in &verdict.notes {
-            if matches!(note, Cause::VipInExternalIps { .. } | Cause::NoLongerSelected { .. })
+            if matches!(note, RefusalCause::VipInExternalIps { .. } | RefusalCause::NoLongerSelected { .. })
                 || note.reason() == Reason::RequestIgnored
             {
                 events.push(event(service, EventType::Warning, note.reason(), note.message(service)));

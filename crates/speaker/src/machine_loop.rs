@@ -10,7 +10,7 @@ use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
 use ironlb_layer2::{Heard, Lans, Layer2, Observation};
 use ironlb_machine::{Event, HandOver, Input, Output, Speaker};
-use ironlb_membership::{Cause, Notice};
+use ironlb_membership::{ClaimCause, Notice};
 use ironlb_model::{Carrier, HelloKey, InterfaceName, NodeName, Timestamp};
 use ironlb_telemetry::{Gate, Pings, fields};
 use tokio::sync::{mpsc, watch};
@@ -239,7 +239,7 @@ impl Loop {
                 }
                 // A withdrawn vip is unused for a while on purpose, see `CHANGE_ARRIVES` in crate `membership`.
                 if let Notice::Gained { vip, cause, free_since, .. } = notice
-                    && !matches!(cause, Cause::New | Cause::Withdrawn(_))
+                    && !matches!(cause, ClaimCause::New | ClaimCause::Withdrawn(_))
                 {
                     self.taken_over.insert(vip, free_since);
                 }

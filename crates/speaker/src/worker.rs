@@ -11,7 +11,7 @@ use ironlb_host::clock;
 use ironlb_k8s::poll::hello_key;
 use ironlb_k8s::{SpeakerLease, Stores};
 use ironlb_layer2::Layer2;
-use ironlb_machine::{Decision, Facts, Input, pause_after};
+use ironlb_machine::{Decision, Input, LocalFacts, pause_after};
 use ironlb_model::{NodeName, Settings, Timestamp, WallTime};
 use ironlb_telemetry::{Pings, fields};
 use tokio::sync::{mpsc, watch};
@@ -149,7 +149,7 @@ impl Worker {
         self.aggregates.refresh(now).await;
         context.layer2.set_gateways(self.routes.gateways());
         let rules = context.rules.status.borrow().clone();
-        let facts = Facts {
+        let facts = LocalFacts {
             forwards: rules.forwards,
             receives_forwarded: rules.is_receiving,
             blocked_paths: rules.blocked_paths,

@@ -16,7 +16,7 @@ use crate::judge::{Judge, Judgement};
 use crate::node_set::NodeSet;
 use crate::reporter::reports_for;
 use crate::vips::Vip;
-use crate::{Cause, LocalView, Memory};
+use crate::{LocalView, Memory, WithholdCause};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct VipRoute {
@@ -49,7 +49,7 @@ pub(crate) fn advertised<'v>(
     sessions: &BTreeMap<String, SessionSpec>,
     reported: &mut BTreeSet<IpAddr>,
     now: Timestamp,
-) -> Vec<(IpAddr, Result<VipRoute, Cause>)> {
+) -> Vec<(IpAddr, Result<VipRoute, WithholdCause>)> {
     let candidates = Candidates::new(snapshot, view, memory, now);
     let mut judge = Judge::bgp(snapshot, view, &candidates);
     let inputs = Inputs::new(snapshot, view, memory, &candidates, sessions, now);
@@ -57,7 +57,7 @@ pub(crate) fn advertised<'v>(
     let mut facts: BTreeMap<(*const Eip, IpFamily), EipFacts> = BTreeMap::new();
     let mut route = |vip: &'v Vip<'v>| {
         let judgement = judge.judge(vip)?;
-        let eip = vip.eip.as_ref().ok_or(Cause::NoPool)?;
+        let eip = vip.eip.as_ref().ok_or(WithholdCause::NoPool)?;
         let family = IpFamily::of(vip.address);
         let facts = facts.entry((Arc::as_ptr(eip), family)).or_insert_with(|| inputs.facts(eip, family));
         if (judgement.nodes.is_empty() || !facts.has_session)
@@ -156,21 +156,21 @@ impl<'a> Inputs<'a> {
         eip: &Arc<Eip>,
         judgement: Judgement<'_>,
         facts: &EipFacts,
-    ) -> Result<VipRoute, Cause> {
+    ) -> Result<VipRoute, WithholdCause> {
         let Self { view, memory, now, candidates, .. } = *self;
         if let Some(reason) = judgement.of_own() {
             return Err(reason);
         }
-        let own = candidates.own.ok_or(Cause::NodeMissing)?;
+        let own = candidates.own.ok_or(WithholdCause::NodeMissing)?;
         let Judgement { nodes, mut remarks, .. } = judgement;
         if !facts.has_session {
-            return Err(Cause::NoBgpPeer { eip: eip.name.clone() });
+            return Err(WithholdCause::NoBgpPeer { eip: eip.name.clone() });
         }
         if self.waits_after_boot(vip.address, &nodes, &facts.served_by) {
-            return Err(Cause::NodeBooting);
+            return Err(WithholdCause::NodeBooting);
         }
         if memory.waits_for_kube_proxy(vip.address) {
-            return Err(Cause::KubeProxyNotReady { service: vip.service.id.clone() });
+            return Err(WithholdCause::KubeProxyNotReady { service: vip.service.id.clone() });
         }
         let mut withdraw_at = None;
         if let Some(reason) = self.leaves_to_others(own, &nodes, &facts.served_by) {
@@ -212,13 +212,13 @@ impl<'a> Inputs<'a> {
 
     /// Why this node withdraws a vip; `None` if this node advertises the vip. It withdraws the vip only if each router has a better node
     /// that can take the vip.
-    fn leaves_to_others(&self, own: usize, nodes: &NodeSet, served_by: &[NodeSet]) -> Option<Cause> {
+    fn leaves_to_others(&self, own: usize, nodes: &NodeSet, served_by: &[NodeSet]) -> Option<WithholdCause> {
         let better = nodes.both(&self.better)?;
         if served_by.iter().any(|others| others.both(&better).is_none()) {
             return None;
         }
         let drain = self.candidates.nodes.get(own)?.node.drain;
-        Some(drain.map_or(Cause::OthersPreferred, |cause| Cause::Draining { cause }))
+        Some(drain.map_or(WithholdCause::OthersPreferred, |cause| WithholdCause::Draining { cause }))
     }
 
     /// The other nodes of the best preference that could take the vip. OpenELB advertised paths to all of them.

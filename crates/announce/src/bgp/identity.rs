@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use ironlb_model::{Asn, IpFamily, LocalBgpConfig, Node, Peering, Snapshot};
 
-use crate::{Cause, LocalView};
+use crate::{LocalView, WithholdCause};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BgpIdentity {
@@ -22,18 +22,18 @@ pub struct BgpIdentity {
 /// OpenELB's label for the rack of a node.
 const RACK: &str = "openelb.kubesphere.io/rack";
 
-pub(super) fn own(snapshot: &Snapshot, view: &LocalView) -> Result<BgpIdentity, Cause> {
+pub(super) fn own(snapshot: &Snapshot, view: &LocalView) -> Result<BgpIdentity, WithholdCause> {
     if let Some(workload) = snapshot.openelb.first() {
-        return Err(Cause::OpenElbRunning { workload: workload.clone() });
+        return Err(WithholdCause::OpenElbRunning { workload: workload.clone() });
     }
-    let conf = default_conf(snapshot).ok_or(Cause::BgpNotConfigured)?;
-    let node = snapshot.nodes.get(&view.node).ok_or(Cause::NodeMissing)?;
+    let conf = default_conf(snapshot).ok_or(WithholdCause::BgpNotConfigured)?;
+    let node = snapshot.nodes.get(&view.node).ok_or(WithholdCause::NodeMissing)?;
     let rack = rack_of(node, conf);
     let of_rack = rack.and_then(|rack| conf.as_per_rack.as_ref()?.get(rack).copied());
     // As in OpenELB: nodes of a rack with an AS number use their own router IDs.
     let configured = if rack.is_some() { None } else { conf.router_id };
     Ok(BgpIdentity {
-        asn: of_rack.or(conf.asn).ok_or(Cause::BgpNotConfigured)?,
+        asn: of_rack.or(conf.asn).ok_or(WithholdCause::BgpNotConfigured)?,
         router_id: configured.unwrap_or_else(|| router_id(node)),
         listen_port: conf.listen_port,
         listen_addresses: conf.listen_addresses.clone(),

@@ -8,7 +8,7 @@ use ironlb_model::{Eip, IpFamily, NextHop, Node, RouteKey};
 
 use super::identity::has_next_hop;
 use super::routes::{Export, prefix};
-use crate::{BgpPlan, Cause, LocalView};
+use crate::{BgpPlan, LocalView, WithholdCause};
 
 /// An established session that carries the routes of this node in one family.
 struct CarryingSession<'a> {
@@ -21,9 +21,9 @@ impl BgpPlan {
     ///
     /// Without a policy, all vips of one Eip and family have the same result. With a policy, each vip is checked for each session until the
     /// policy accepts it for one.
-    pub(crate) fn sent(&self, view: &LocalView, node: Option<&Node>) -> (Vec<IpAddr>, Vec<(IpAddr, Cause)>) {
+    pub(crate) fn sent(&self, view: &LocalView, node: Option<&Node>) -> (Vec<IpAddr>, Vec<(IpAddr, WithholdCause)>) {
         // By the address of the Eip in memory. Never iterated.
-        let mut carrying_sessions: BTreeMap<(*const Eip, IpFamily), Result<Vec<CarryingSession<'_>>, Cause>> =
+        let mut carrying_sessions: BTreeMap<(*const Eip, IpFamily), Result<Vec<CarryingSession<'_>>, WithholdCause>> =
             BTreeMap::new();
         let (mut sent, mut unsent) = (Vec::new(), Vec::new());
         for (vip, route) in &self.vips {
@@ -42,7 +42,7 @@ impl BgpPlan {
                         sent.push(*vip);
                     } else {
                         let peers = carrying_sessions.iter().map(|carrying| carrying.peer.to_owned()).collect();
-                        unsent.push((*vip, Cause::RejectedByPolicy { peers }));
+                        unsent.push((*vip, WithholdCause::RejectedByPolicy { peers }));
                     }
                 }
             }
@@ -57,7 +57,7 @@ impl BgpPlan {
         family: IpFamily,
         view: &LocalView,
         node: Option<&'a Node>,
-    ) -> Result<Vec<CarryingSession<'a>>, Cause> {
+    ) -> Result<Vec<CarryingSession<'a>>, WithholdCause> {
         let allowed = || self.sessions.iter().filter(|(peer, _)| eip.routes.allows(peer));
         let mut peers = Vec::new();
         let mut carrying_sessions = Vec::new();
@@ -71,9 +71,9 @@ impl BgpPlan {
             }
         }
         if peers.is_empty() {
-            Err(Cause::NoSession { peers: allowed().map(|(peer, _)| peer.clone()).collect() })
+            Err(WithholdCause::NoSession { peers: allowed().map(|(peer, _)| peer.clone()).collect() })
         } else if carrying_sessions.is_empty() {
-            Err(Cause::FamilyNotCarried { family, peers })
+            Err(WithholdCause::FamilyNotCarried { family, peers })
         } else {
             Ok(carrying_sessions)
         }

@@ -176,7 +176,10 @@ fn one_owner_or_a_reason_each(site: &Site, decide: Decide) -> Result<(), String>
 fn a_vip_without_an_owner_is_not_elsewhere(site: &Site, decide: Decide) -> Result<(), String> {
     let found = all(site, decide);
     let says_elsewhere = |found: &Announcements, vip: &IpAddr| {
-        matches!(found.withheld.get(vip), None | Some(Cause::OwnedElsewhere { .. } | Cause::ElectedElsewhere { .. }))
+        matches!(
+            found.withheld.get(vip),
+            None | Some(WithholdCause::OwnedElsewhere { .. } | WithholdCause::ElectedElsewhere { .. })
+        )
     };
     for vip in vips(site).into_iter().filter(|vip| owners_of(site, &found, *vip).is_empty()) {
         if found.iter().any(|found| says_elsewhere(found, &vip)) {
@@ -331,7 +334,7 @@ const BROKEN: &[Broken] = &[
         "no node owns any vip",
         |s, v, m, n| {
             let mut found = decide(s, v, m, n);
-            let elsewhere = |vip: &IpAddr| (*vip, Cause::OwnedElsewhere { node: "x".into() });
+            let elsewhere = |vip: &IpAddr| (*vip, WithholdCause::OwnedElsewhere { node: "x".into() });
             found.withheld.extend(found.layer2.keys().map(elsewhere).collect::<Vec<_>>());
             found.layer2.clear();
             found
@@ -342,7 +345,7 @@ const BROKEN: &[Broken] = &[
         "withheld vips without endpoints are forgotten",
         |s, v, m, n| {
             let mut found = decide(s, v, m, n);
-            found.withheld.retain(|_, reason| !matches!(reason, Cause::NoEndpoints { .. }));
+            found.withheld.retain(|_, reason| !matches!(reason, WithholdCause::NoEndpoints { .. }));
             found
         },
         each_vip_is_in_exactly_one,

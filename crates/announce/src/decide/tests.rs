@@ -12,7 +12,7 @@ use crate::site::{
     edit_eip, edit_node, edit_service, eip, endpoint, interface, interfaces, ip, node_address, node_name,
     put_endpoints, put_service, reports, service, site, vip,
 };
-use crate::{Cause, ExcludeLabel, LocalView, Memory};
+use crate::{ExcludeLabel, LocalView, Memory, WithholdCause};
 
 const NOW: Timestamp = Timestamp::from_millis(1_000_000);
 
@@ -138,7 +138,7 @@ fn a_speaker_that_is_not_ready_announces_nothing() {
     view.candidates.remove(&node_name(0));
     let found = decide(&site(2, 3), &view, &Memory::default(), NOW);
     assert!(found.layer2.is_empty());
-    assert!(found.withheld.values().all(|reason| *reason == Cause::SpeakerNotReady));
+    assert!(found.withheld.values().all(|reason| *reason == WithholdCause::SpeakerNotReady));
     assert!(found.report.withheld.is_empty(), "other nodes report");
 }
 
@@ -226,7 +226,7 @@ fn exclude_label_has_the_effect_of_the_flag() {
         assert_eq!(nodes.len(), want, "{setting:?} {all_excluded}");
         if want == 0 {
             let found = decide(&site, &views[0], &Memory::default(), NOW);
-            assert_eq!(found.withheld.get(&vip(0)), Some(&Cause::ExcludedByLabel));
+            assert_eq!(found.withheld.get(&vip(0)), Some(&WithholdCause::ExcludedByLabel));
         }
     }
 }
@@ -303,7 +303,7 @@ fn only_nodes_on_the_subnet_are_taken_if_there_are_any() {
         }
         assert_eq!(owners(&site, vip(0), &views), [node_name(n)], "even the owner loses the vip");
         let found = decide(&site, &views[1], &Memory::default(), NOW);
-        assert_eq!(found.withheld.get(&vip(0)), Some(&Cause::NotOnSubnet));
+        assert_eq!(found.withheld.get(&vip(0)), Some(&WithholdCause::NotOnSubnet));
     }
     // Without other nodes, a node off the subnet announces the vip.
     site.nodes.retain(|name, _| *name == node_name(1));
@@ -401,7 +401,7 @@ fn vip_of_a_deleted_eip_keeps_its_last_settings() {
     let found = crate::step(&site, &view(0, 1), &mut memory, NOW).announcements;
     assert_eq!(found.layer2.get(&vip(0)).unwrap().remarks, [Remark::PoolMissing, Remark::VipAsLayer2]);
     assert_eq!(found.interfaces, ["eth0".into()].into(), "speakers still hear each other there");
-    assert_eq!(decide_at(0, 1, &site).withheld.get(&vip(0)), Some(&Cause::NoPool), "the Eip was never seen");
+    assert_eq!(decide_at(0, 1, &site).withheld.get(&vip(0)), Some(&WithholdCause::NoPool), "the Eip was never seen");
 }
 
 #[test]
@@ -409,7 +409,7 @@ fn a_vip_outside_every_spec_belongs_to_the_eip_that_lists_it() {
     let mut site = site(1, 1);
     let vip = ip("203.0.113.7");
     put_service(&mut site, service("s0", &[vip]));
-    assert_eq!(decide_at(0, 1, &site).withheld.get(&vip), Some(&Cause::NoPool));
+    assert_eq!(decide_at(0, 1, &site).withheld.get(&vip), Some(&WithholdCause::NoPool));
     let mut lists = eip("lists", "198.51.100.0/24");
     lists.status.used.insert(vip, [ServiceId::new("default", "s0")].into());
     site.eips.insert("lists".into(), lists.into());

@@ -4,7 +4,7 @@ use std::time::Duration;
 use ironlb_model::{ADDRESS_ASSIGNED, Announcement, Condition, ConditionStatus, IngressAddress, TrafficPolicy};
 
 use super::*;
-use crate::Cause;
+use crate::WithholdCause;
 use crate::kube_proxy::KUBE_PROXY_WAIT;
 use crate::site::{edit_node, edit_service, interfaces, node_address, node_name, put_endpoints, site, vip};
 
@@ -38,7 +38,7 @@ fn the_memory_forgets_vips_that_are_gone() {
     let found = step(&site, &view, &mut memory, at(0) + Duration::from_secs(1));
     assert_eq!(memory.last_eip.len(), 2);
     assert_eq!(found.announcements.layer2.len(), 2);
-    assert!(found.announcements.withheld.values().all(|r| *r != Cause::NoPool));
+    assert!(found.announcements.withheld.values().all(|r| *r != WithholdCause::NoPool));
 }
 
 #[test]

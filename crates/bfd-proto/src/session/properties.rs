@@ -243,7 +243,10 @@ impl Subject {
                     prop_assert_eq!(from, self.model.state);
                     self.model.state = to;
                     self.model.settle();
-                    prop_assert!(cause != Cause::DetectionTimeExpired || is_lost, "a packet arrived in time");
+                    prop_assert!(
+                        cause != StateChangeCause::DetectionTimeExpired || is_lost,
+                        "a packet arrived in time"
+                    );
                 }
                 Output::PollEnded => {
                     (self.model.tx, self.model.rx) = {

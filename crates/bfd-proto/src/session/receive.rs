@@ -1,6 +1,6 @@
 //! Handles a received datagram: RFC 5880 §6.8.6, in the order of the RFC.
 
-use super::{Cause, Output, Session};
+use super::{Output, Session, StateChangeCause};
 use crate::packet::Packet;
 use crate::{Diagnostic, DropReason, State};
 
@@ -96,10 +96,12 @@ impl Session {
         //#             Set bfd.LocalDiag to 3 (Neighbor signaled session down)
         //#             Set bfd.SessionState to Down
         let (to, cause) = match (self.state, received) {
-            (State::Init | State::Up, State::AdminDown) => (State::Down, Cause::NeighborAdminDown),
-            (State::Up, State::Down) => (State::Down, Cause::NeighborDown),
-            (State::Down, State::Down) => (State::Init, Cause::Handshake),
-            (State::Down, State::Init) | (State::Init, State::Init | State::Up) => (State::Up, Cause::Handshake),
+            (State::Init | State::Up, State::AdminDown) => (State::Down, StateChangeCause::NeighborAdminDown),
+            (State::Up, State::Down) => (State::Down, StateChangeCause::NeighborDown),
+            (State::Down, State::Down) => (State::Init, StateChangeCause::Handshake),
+            (State::Down, State::Init) | (State::Init, State::Init | State::Up) => {
+                (State::Up, StateChangeCause::Handshake)
+            }
             (State::AdminDown, _)
             | (State::Down, State::AdminDown | State::Up)
             | (State::Init, State::Down)

@@ -45,7 +45,7 @@ struct Bench {
     session: Session,
     now: Timestamp,
     sent: Vec<(Timestamp, Packet)>,
-    changes: Vec<(State, Cause)>,
+    changes: Vec<(State, StateChangeCause)>,
     dropped: Vec<DropReason>,
     polls_ended: usize,
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ironlb_bfd_proto::{Cause, Path, Session, State};
+use ironlb_bfd_proto::{Path, Session, State, StateChangeCause};
 use ironlb_bgp_proto::BfdState;
 use ironlb_model::Timestamp;
 
@@ -18,7 +18,7 @@ pub(super) struct Entry {
     bfd: BfdState,
     since: Timestamp,
     downs: u64,
-    last_down: Option<(Cause, Timestamp)>,
+    last_down: Option<(StateChangeCause, Timestamp)>,
     reported: Option<(BfdState, Status)>,
 }
 
@@ -42,7 +42,7 @@ impl Entry {
         self.path == *path && self.setup.config.hops.port() == setup.config.hops.port()
     }
 
-    pub(super) fn changed(&mut self, from: State, to: State, cause: Cause, now: Timestamp) {
+    pub(super) fn changed(&mut self, from: State, to: State, cause: StateChangeCause, now: Timestamp) {
         self.since = now;
         self.bfd = state_for_bgp(self.bfd, from, to, cause);
         if from == State::Up {
@@ -74,14 +74,14 @@ impl Entry {
 }
 
 /// The BFD state that BGP uses. Only a failed path may end the BGP session.
-fn state_for_bgp(before: BfdState, from: State, to: State, cause: Cause) -> BfdState {
+fn state_for_bgp(before: BfdState, from: State, to: State, cause: StateChangeCause) -> BfdState {
     match cause {
         // An operator took the session down. This says nothing about the path.
-        Cause::NeighborAdminDown | Cause::Disabled => BfdState::Unknown,
+        StateChangeCause::NeighborAdminDown | StateChangeCause::Disabled => BfdState::Unknown,
         _ if to == State::Up => BfdState::Up,
         _ if from == State::Up => BfdState::Down,
         // The handshake is not complete, or it failed.
-        Cause::Handshake | Cause::DetectionTimeExpired | Cause::NeighborDown => before,
+        StateChangeCause::Handshake | StateChangeCause::DetectionTimeExpired | StateChangeCause::NeighborDown => before,
     }
 }
 
@@ -93,19 +93,19 @@ mod tests {
     fn bgp_sees_only_failures_of_sessions_that_were_up() {
         use BfdState::{Down as Failed, Unknown, Up as Works};
         use State::{AdminDown, Down, Init, Up};
-        let timeout = Cause::DetectionTimeExpired;
+        let timeout = StateChangeCause::DetectionTimeExpired;
         for (before, from, to, cause, after) in [
-            (Unknown, Down, Init, Cause::Handshake, Unknown),
-            (Unknown, Init, Up, Cause::Handshake, Works),
+            (Unknown, Down, Init, StateChangeCause::Handshake, Unknown),
+            (Unknown, Init, Up, StateChangeCause::Handshake, Works),
             (Unknown, Init, Down, timeout, Unknown),
             (Works, Up, Down, timeout, Failed),
-            (Works, Up, Down, Cause::NeighborDown, Failed),
-            (Works, Up, Down, Cause::NeighborAdminDown, Unknown),
-            (Works, Up, AdminDown, Cause::Disabled, Unknown),
-            (Failed, Down, Init, Cause::Handshake, Failed),
+            (Works, Up, Down, StateChangeCause::NeighborDown, Failed),
+            (Works, Up, Down, StateChangeCause::NeighborAdminDown, Unknown),
+            (Works, Up, AdminDown, StateChangeCause::Disabled, Unknown),
+            (Failed, Down, Init, StateChangeCause::Handshake, Failed),
             (Failed, Init, Down, timeout, Failed),
-            (Failed, Init, Up, Cause::Handshake, Works),
-            (Failed, Init, Down, Cause::NeighborAdminDown, Unknown),
+            (Failed, Init, Up, StateChangeCause::Handshake, Works),
+            (Failed, Init, Down, StateChangeCause::NeighborAdminDown, Unknown),
         ] {
             assert_eq!(state_for_bgp(before, from, to, cause), after, "{before:?}: {from} to {to}, {cause:?}");
         }

@@ -108,7 +108,7 @@ async fn sessions_negotiate_intervals_and_detect_silence() {
     assert_eq!((status.remote_state, status.trouble), (Some(State::Up), None));
     drop(two);
     let status = one.reaches("down", |bfd, _| bfd == BfdState::Down).await;
-    assert_eq!(status.last_down.map(|(cause, _)| cause), Some(Cause::DetectionTimeExpired));
+    assert_eq!(status.last_down.map(|(cause, _)| cause), Some(StateChangeCause::DetectionTimeExpired));
     assert_eq!((status.state, status.remote_state, status.downs), (State::Down, None, 1));
     assert_eq!(status.diagnostic.to_string(), "Control Detection Time Expired");
 }
@@ -126,7 +126,7 @@ async fn admin_down_is_not_reported_as_a_failure() {
     // The peer has time to react. Its Detection Time is longer than the limit of one second.
     assert!(begin.elapsed() >= Duration::from_secs(1), "{:?}", begin.elapsed());
     let status = one.reaches("down on purpose", |_, status| status.state == State::Down).await;
-    assert_eq!(status.last_down.map(|(cause, _)| cause), Some(Cause::NeighborAdminDown));
+    assert_eq!(status.last_down.map(|(cause, _)| cause), Some(StateChangeCause::NeighborAdminDown));
     assert!(one.received.iter().all(|(bfd, _)| *bfd != BfdState::Down), "{:?}", one.received);
     assert_eq!(one.received.last().unwrap().0, BfdState::Unknown);
     // A later call of `set` has no effect.

@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::examine;
 use crate::cluster::Running;
-use crate::facts::Facts;
+use crate::facts::ClusterFacts;
 
 /// What the speaker reports about an address: that it answers, nothing, or a reason.
 const REPORTS: [&str; 8] =
@@ -61,7 +61,7 @@ fn settle(snapshot: &mut Snapshot) -> (Step, Vec<Event>) {
 /// `status` is the JSON output of `ironlb status`, or a broken version of it.
 fn views_agree(
     (mut snapshot, reports, (is_current, is_ready)): Cluster,
-    status: fn(&Facts) -> Value,
+    status: fn(&ClusterFacts) -> Value,
 ) -> Result<(), String> {
     settle(&mut snapshot);
     let vips: Vec<String> =
@@ -79,7 +79,8 @@ fn views_agree(
 
     let running =
         Running { settings: snapshot.settings.clone(), source: String::new(), controller: None, missing: None };
-    let facts = Facts::new(running, snapshot.clone(), Details::default(), Vec::new(), jiff::Timestamp::UNIX_EPOCH);
+    let facts =
+        ClusterFacts::new(running, snapshot.clone(), Details::default(), Vec::new(), jiff::Timestamp::UNIX_EPOCH);
     let (doctor, status, metrics) =
         (examine(&facts), status(&facts), overview(&snapshot, &last.plan, &last.overlay, &[]));
     for service in snapshot.services.values() {
@@ -138,13 +139,13 @@ fn views_agree(
     Ok(())
 }
 
-fn status(facts: &Facts) -> Value {
+fn status(facts: &ClusterFacts) -> Value {
     crate::status::json::render(&facts.snapshot, &facts.running, None, &[])
 }
 
 #[test]
 fn property_finds_a_status_that_ignores_expired_reports() {
-    fn broken(facts: &Facts) -> Value {
+    fn broken(facts: &ClusterFacts) -> Value {
         let mut snapshot = facts.snapshot.clone();
         snapshot.speakers.values_mut().for_each(|report| Arc::make_mut(report).ready = true);
         crate::status::json::render(&snapshot, &facts.running, None, &[])

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use futures::StreamExt;
-use ironlb_diagnose::{Attempt, Finding, Outcome, Target, connection_findings, connection_targets};
+use ironlb_diagnose::{Attempt, ObjectFinding, Outcome, Target, connection_findings, connection_targets};
 use ironlb_model::{Prefix, Snapshot};
 
 use super::findings::Test;
 use super::tcp;
-use crate::facts::Facts;
+use crate::facts::ClusterFacts;
 
 /// Chosen: Linux sends a SYN again after 1 s and after 3 s, so two lost packets do not fail the test.
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -16,7 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 const MAX_TARGETS: usize = 200;
 const AT_ONCE: usize = 50;
 
-pub(super) async fn test(facts: &Facts) -> (Vec<Finding>, Test) {
+pub(super) async fn test(facts: &ClusterFacts) -> (Vec<ObjectFinding>, Test) {
     let (mut targets, without_tcp) = connection_targets(&facts.snapshot, &facts.installation);
     // Without the addresses of this host, a failure counts as unknown.
     let own = ironlb_host::own_addresses().unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ironlb_diagnose::{Finding, MAX_NAMED, counted};
+use ironlb_diagnose::{MAX_NAMED, ObjectFinding, counted};
 use ironlb_model::{Reason, Severity};
 use serde_json::{Value, json};
 
@@ -66,14 +66,14 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    pub(super) fn new(found: Vec<Finding>) -> Self {
+    pub(super) fn new(found: Vec<ObjectFinding>) -> Self {
         let mut new = Self::default();
         new.add_test(found, Test::Off);
         new
     }
 
-    pub(super) fn add_test(&mut self, found: Vec<Finding>, test: Test) {
-        for Finding { reason, name, object, message } in found {
+    pub(super) fn add_test(&mut self, found: Vec<ObjectFinding>, test: Test) {
+        for ObjectFinding { reason, name, object, message } in found {
             self.all.entry((reason.severity(), reason, name)).or_default().entry(message).or_default().push(object);
         }
         self.test = test;

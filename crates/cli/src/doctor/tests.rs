@@ -80,7 +80,7 @@ fn merge(value: &mut Value, patch: &Value) {
 }
 
 /// The healthy cluster with this patch.
-fn facts(patch: &Value) -> Facts {
+fn facts(patch: &Value) -> ClusterFacts {
     let (mut objects, mut snapshot, mut details) = (healthy(), Snapshot::default(), Details::default());
     merge(&mut objects, patch);
     for (key, object) in objects.as_object_mut().unwrap() {
@@ -118,13 +118,13 @@ fn facts(patch: &Value) -> Facts {
     let controller = Some(Controller { deployment, arguments: Vec::new(), wanted: 2, ready: 2 });
     let running = Running { settings: Settings::default(), source: String::new(), controller, missing: None };
     let leader = Leader { holder: "a".to_owned(), lasts: Duration::from_secs(15), renewed_ago: Some(Duration::ZERO) };
-    let mut facts = Facts::new(running, snapshot, details, Vec::new(), "2026-01-02T03:04:05Z".parse().unwrap());
+    let mut facts = ClusterFacts::new(running, snapshot, details, Vec::new(), "2026-01-02T03:04:05Z".parse().unwrap());
     facts.installation.leader = Some(leader);
     facts
 }
 
 /// The severity and the name of each finding.
-fn names(facts: &Facts) -> String {
+fn names(facts: &ClusterFacts) -> String {
     let names: Vec<String> =
         examine(facts).all.keys().map(|(severity, _, name)| format!("{severity:?} {name}")).collect();
     names.join(", ")
@@ -162,14 +162,14 @@ fn a_healthy_cluster_has_no_finding() {
 
 #[test]
 fn problems_of_the_installation_are_found() {
-    type Change = fn(&mut Facts);
-    fn set(facts: &mut Facts) -> &mut SpeakerSet {
+    type Change = fn(&mut ClusterFacts);
+    fn set(facts: &mut ClusterFacts) -> &mut SpeakerSet {
         facts.installation.daemon_set.as_mut().unwrap()
     }
-    fn pod(facts: &mut Facts) -> &mut PodState {
+    fn pod(facts: &mut ClusterFacts) -> &mut PodState {
         Arc::make_mut(facts.installation.pods.get_mut("speaker-n1").unwrap())
     }
-    fn metallb(facts: &mut Facts, serves_classless: bool) {
+    fn metallb(facts: &mut ClusterFacts, serves_classless: bool) {
         let object = "DaemonSet metallb-system/speaker".to_owned();
         facts.snapshot.other_load_balancers.push(OtherLoadBalancer {
             product: Product::MetalLb,
@@ -422,7 +422,7 @@ fn problems_of_services_are_found() {
 
 #[test]
 fn a_part_that_cannot_be_read_is_neither_well_nor_a_problem() {
-    type Clear = fn(&mut Facts);
+    type Clear = fn(&mut ClusterFacts);
     let rows: [(Part, Clear); 12] = [
         (Part::Services, |f| f.snapshot.services.clear()),
         (Part::Eips, |f| f.snapshot.eips.clear()),
@@ -493,7 +493,7 @@ async fn a_wait_ends_well_only_if_the_last_looks_were_well() {
 
 #[test]
 fn cause_is_named_if_the_objects_have_it() {
-    let text = |facts: &Facts| examine(facts).text().to_string();
+    let text = |facts: &ClusterFacts| examine(facts).text().to_string();
     let mut refused = facts(&json!({"Service web": {"status": null}}));
     refused
         .installation

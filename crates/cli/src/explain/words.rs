@@ -1,7 +1,7 @@
 //! The texts for the enums of a decision.
 
 use ironlb_api::names::annotation;
-use ironlb_ipam::{AddressSearch, Cause, EipReport, Finding, NotOffered, NotOurs, Offer, Sought};
+use ironlb_ipam::{AddressSearch, EipFinding, EipReport, NotOffered, NotOurs, Offer, RefusalCause, Sought};
 use ironlb_model::{FamilyPolicy, IpFamily, OptIn, SelectionRule, Service, ServiceSelection, Settings};
 
 use crate::explain::Page;
@@ -177,12 +177,14 @@ pub(crate) fn usage(report: &EipReport) -> String {
 
 pub(crate) fn finding(report: &EipReport, search: &AddressSearch, service: &Service) -> String {
     match &report.finding {
-        Finding::Holds(addresses) => format!("the Service has {} from it", list(addresses)),
-        Finding::Gives(address) if search.sought == Sought::Any => format!("gives {address}, its lowest free address"),
-        Finding::Gives(address) => format!("gives {address}"),
-        Finding::Refused(reason) => with_names(reason, service),
-        Finding::AfterGiver => "not tried: one before it gives an address".to_owned(),
-        Finding::AfterOffer(offer) => {
+        EipFinding::Holds(addresses) => format!("the Service has {} from it", list(addresses)),
+        EipFinding::Gives(address) if search.sought == Sought::Any => {
+            format!("gives {address}, its lowest free address")
+        }
+        EipFinding::Gives(address) => format!("gives {address}"),
+        EipFinding::Refused(reason) => with_names(reason, service),
+        EipFinding::AfterGiver => "not tried: one before it gives an address".to_owned(),
+        EipFinding::AfterOffer(offer) => {
             let those = match offer {
                 Offer::Named => "the Eips that the Service names",
                 Offer::Bound => "Eips bound to this namespace or Service",
@@ -192,12 +194,12 @@ pub(crate) fn finding(report: &EipReport, search: &AddressSearch, service: &Serv
             };
             format!("not tried: {those} can serve it, and then only those are tried")
         }
-        Finding::WithoutRequest => "not tried: the requested address is not in it".to_owned(),
-        Finding::RequestIsIn(other) => {
+        EipFinding::WithoutRequest => "not tried: the requested address is not in it".to_owned(),
+        EipFinding::RequestIsIn(other) => {
             format!("not tried: the requested address is in it too, and Eip {} is tried", other.name)
         }
-        Finding::NotOffered(why) => format!("not tried: {}", not_offered(*why, report)),
-        Finding::NotAsked => "not tried".to_owned(),
+        EipFinding::NotOffered(why) => format!("not tried: {}", not_offered(*why, report)),
+        EipFinding::NotAsked => "not tried".to_owned(),
     }
 }
 
@@ -221,7 +223,7 @@ pub(crate) fn list<T: ToString>(things: &[T]) -> String {
 }
 
 /// A reason with the Service that its message does not name. The user has read that Service, or it would not be in the snapshot.
-pub(super) fn with_names(reason: &Cause, service: &Service) -> String {
+pub(super) fn with_names(reason: &RefusalCause, service: &Service) -> String {
     let unnamed = reason.unnamed().map(|other| format!(" (that is Service {other})")).unwrap_or_default();
     format!("{}: {}{unnamed}", reason.reason(), reason.message(service))
 }

@@ -17,7 +17,7 @@ use crate::text::{MAX_NAMED, counted, named};
 
 /// Facts for the conditions of an Eip, except its usage.
 #[derive(Default)]
-pub(super) struct Facts<'a, 'c> {
+pub(super) struct ConditionFacts<'a, 'c> {
     /// Reserved addresses, with the other Services that hold them.
     pub(super) held_against_reservation: BTreeSet<(IpAddr, &'a ServiceId)>,
     /// Sorted by address.
@@ -38,7 +38,7 @@ pub(super) fn conditions(
     index: EipIndex,
     used: &[IpAddr],
     first_defaults: &[(IpFamily, &Eip)],
-    facts: &Facts<'_, '_>,
+    facts: &ConditionFacts<'_, '_>,
 ) -> Vec<Condition> {
     let eip = pools.eip(index);
     let ready = ready(readiness(snapshot, pools, index, &facts.issues));

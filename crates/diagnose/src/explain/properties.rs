@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ironlb_ipam::{Cause, Finding, Sought};
+use ironlb_ipam::{EipFinding, RefusalCause, Sought};
 use ironlb_model::{EipName, ServiceId, Snapshot};
 use proptest::prelude::*;
 use proptest::test_runner::Config;
@@ -35,7 +35,7 @@ fn agrees(explained: &Explanation, verdict: &Verdict, snapshot: &Snapshot) -> Re
         .iter()
         .flat_map(|search| &search.eips)
         .filter_map(|report| match &report.finding {
-            Finding::Gives(address) => Some((*address, report.eip.name.clone())),
+            EipFinding::Gives(address) => Some((*address, report.eip.name.clone())),
             _ => None,
         })
         .collect();
@@ -50,8 +50,7 @@ fn agrees(explained: &Explanation, verdict: &Verdict, snapshot: &Snapshot) -> Re
         check(search.outcome.is_some() || search.sought == Sought::Nothing, || "sought without outcome".to_owned())?;
         if let Some(Err(reason)) = &search.outcome {
             refusal_has_a_source(search, reason)?;
-            let secondary =
-                |note: &Cause| matches!(note, Cause::SecondFamilyMissing { because, .. } if **because == *reason);
+            let secondary = |note: &RefusalCause| matches!(note, RefusalCause::SecondFamilyMissing { because, .. } if **because == *reason);
             let is_reported = verdict.unmet.contains(reason) || verdict.notes.iter().any(secondary);
             check(is_reported, || format!("{reason:?} is not in the verdict"))?;
         }
@@ -61,18 +60,18 @@ fn agrees(explained: &Explanation, verdict: &Verdict, snapshot: &Snapshot) -> Re
 }
 
 /// If a family gets no address, the reason comes from an Eip that was tried, or no Eip could be tried.
-fn refusal_has_a_source(search: &AddressSearch, reason: &Cause) -> Result<(), String> {
-    let refused: Vec<&Cause> = search
+fn refusal_has_a_source(search: &AddressSearch, reason: &RefusalCause) -> Result<(), String> {
+    let refused: Vec<&RefusalCause> = search
         .eips
         .iter()
         .filter_map(|report| match &report.finding {
-            Finding::Refused(reason) => Some(reason),
+            EipFinding::Refused(reason) => Some(reason),
             _ => None,
         })
         .collect();
     let is_reported = match reason {
-        Cause::EipFull { eips, .. } => eips.iter().all(|name| {
-            let names_it = |r: &&Cause| matches!(r, Cause::EipFull { eips, .. } if eips.contains(name));
+        RefusalCause::EipFull { eips, .. } => eips.iter().all(|name| {
+            let names_it = |r: &&RefusalCause| matches!(r, RefusalCause::EipFull { eips, .. } if eips.contains(name));
             refused.iter().any(names_it)
         }),
         _ => {
@@ -91,11 +90,13 @@ fn in_order(search: &AddressSearch) -> Result<(), String> {
     let mut has_given = false;
     for report in &search.eips {
         let fits = match &report.finding {
-            Finding::Gives(_) => !std::mem::replace(&mut has_given, true),
-            Finding::Refused(_) | Finding::AfterOffer(_) => report.offer.is_some(),
-            Finding::AfterGiver => has_given && report.offer.is_some(),
-            Finding::NotOffered(_) => report.offer.is_none(),
-            Finding::Holds(_) | Finding::WithoutRequest | Finding::RequestIsIn(_) | Finding::NotAsked => false,
+            EipFinding::Gives(_) => !std::mem::replace(&mut has_given, true),
+            EipFinding::Refused(_) | EipFinding::AfterOffer(_) => report.offer.is_some(),
+            EipFinding::AfterGiver => has_given && report.offer.is_some(),
+            EipFinding::NotOffered(_) => report.offer.is_none(),
+            EipFinding::Holds(_) | EipFinding::WithoutRequest | EipFinding::RequestIsIn(_) | EipFinding::NotAsked => {
+                false
+            }
         };
         check(fits, || format!("Eip {} is out of order", report.eip.name))?;
     }

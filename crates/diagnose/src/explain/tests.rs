@@ -1,11 +1,11 @@
 //! The result for each Eip, in the order in which the Eips are tried.
 
-use ironlb_ipam::{EipReport, Finding, LostAddress, Sought};
+use ironlb_ipam::{EipFinding, EipReport, LostAddress, Sought};
 use ironlb_model::{Announcement, FamilyPolicy, IpFamily, OptIn, Selector};
 
 use super::*;
 use crate::testing::*;
-use ironlb_ipam::Cause;
+use ironlb_ipam::RefusalCause;
 
 fn explained(snapshot: &Snapshot, id: &str) -> Explanation {
     let id = ServiceId::parse(id).unwrap();
@@ -18,12 +18,12 @@ fn results(snapshot: &Snapshot, id: &str) -> Vec<String> {
     let report = |report: &EipReport| {
         let offer = report.offer.map_or("-".to_owned(), |offer| format!("{offer:?}"));
         let what = match &report.finding {
-            Finding::Holds(addresses) => format!("Holds {addresses:?}"),
-            Finding::Gives(address) => format!("Gives {address}"),
-            Finding::AfterOffer(offer) => format!("AfterOffer {offer:?}"),
-            Finding::NotOffered(why) => format!("{why:?}"),
-            Finding::Refused(cause) => cause.reason().name().to_owned(),
-            Finding::RequestIsIn(_) => "RequestIsIn".to_owned(),
+            EipFinding::Holds(addresses) => format!("Holds {addresses:?}"),
+            EipFinding::Gives(address) => format!("Gives {address}"),
+            EipFinding::AfterOffer(offer) => format!("AfterOffer {offer:?}"),
+            EipFinding::NotOffered(why) => format!("{why:?}"),
+            EipFinding::Refused(cause) => cause.reason().name().to_owned(),
+            EipFinding::RequestIsIn(_) => "RequestIsIn".to_owned(),
             other => format!("{other:?}"),
         };
         format!("{} {offer} {}/{} {what}", report.eip.name, report.used, report.total)
@@ -141,7 +141,7 @@ fn both_families_are_listed_and_the_missing_one_has_a_reason() {
     let [four, six] = &explained.families[..] else { panic!("{:?}", explained.families) };
     assert_eq!((four.family, four.sought, &four.outcome), (IpFamily::V4, Sought::Nothing, &None));
     assert_eq!((six.family, six.sought), (IpFamily::V6, Sought::Any));
-    assert!(matches!(&six.eips[0].finding, Finding::Refused(Cause::WrongFamily { .. })), "{six:?}");
+    assert!(matches!(&six.eips[0].finding, EipFinding::Refused(RefusalCause::WrongFamily { .. })), "{six:?}");
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn contended_status_is_recognised_by_its_condition() {
     let pool = eip("a", "10.0.0.1-10.0.0.4").default_eip();
     let contended = with_reason(service("n/s"), "WritesReverted", 1);
     let explained = explained(&snapshot(&[pool], &[contended]), "n/s");
-    assert_eq!(explained.verdict.unmet, [Cause::StatusContended { by: None }]);
+    assert_eq!(explained.verdict.unmet, [RefusalCause::StatusContended { by: None }]);
     assert_eq!(explained.families[0].sought, Sought::Nothing);
 }
 

@@ -6,7 +6,7 @@ use ironlb_model::{ConflictDetection, Eip, FamilyPolicy, Service, ServiceId};
 
 use super::*;
 use crate::testing::*;
-use crate::{Cause, Overlay, Plan, plan};
+use crate::{Overlay, Plan, RefusalCause, plan};
 
 mod properties;
 
@@ -156,7 +156,7 @@ fn message_of_a_full_eip_mentions_the_conflict() {
     let full = |overlay: &Overlay, services: &[Service]| {
         let plan = plan(&snapshot(&[two(ConflictDetection::Enforce)], services), overlay);
         match plan.verdict(&ServiceId::new("n", "b")).unwrap().unmet.as_slice() {
-            [reason @ Cause::EipFull { used: 2, total: 2, .. }] => reason.to_string(),
+            [reason @ RefusalCause::EipFull { used: 2, total: 2, .. }] => reason.to_string(),
             other => panic!("{other:?}"),
         }
     };

@@ -12,7 +12,7 @@ use proptest::prelude::*;
 use proptest::test_runner::Config;
 
 use crate::Plan;
-use crate::cause::Cause;
+use crate::cause::RefusalCause;
 use crate::sharing::Clash;
 use crate::testing::*;
 
@@ -245,7 +245,7 @@ fn full_eip_has_no_free_address(planner: Planner, snapshot: &Snapshot) -> Result
     for entry in &plan.services {
         let wanted: Vec<IpFamily> = entry.service.families.to_vec();
         for reason in &entry.verdict.unmet {
-            if let Cause::EipFull { eips, used, total, .. } = reason {
+            if let RefusalCause::EipFull { eips, used, total, .. } = reason {
                 for name in eips {
                     let others: Vec<&Arc<Eip>> = snapshot.eips.values().filter(|e| e.name != *name).collect();
                     let free = addresses_of(&snapshot.eips[name].pool).into_iter().find(|a| {

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_announce::Announcements;
-use ironlb_membership::{Cause, Election, Hello, Lan, Link, Notice, Output as LanOutput};
+use ironlb_membership::{ClaimCause, Election, Hello, Lan, Link, Notice, Output as LanOutput};
 use ironlb_model::{InterfaceName, MacAddr, NodeName, Prefix, Snapshot, Taken};
 
 use super::{Life, Speaker};
@@ -155,7 +155,7 @@ impl Speaker {
             // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the vip free.
             if lan.members().lack_hellos() {
                 candidacies.retain(|vip, _| {
-                    !matches!(withheld.get(vip), Some(ironlb_announce::Cause::NoLocalEndpoint { .. }))
+                    !matches!(withheld.get(vip), Some(ironlb_announce::WithholdCause::NoLocalEndpoint { .. }))
                 });
             }
             let new = new.iter().filter(|vip| candidacies.contains_key(vip)).copied().collect();
@@ -236,7 +236,7 @@ impl Speaker {
 /// True if this node claims vips of dead nodes, and neither gains nor yields another vip.
 fn is_failover<'o>(outputs: impl Iterator<Item = &'o LanOutput>) -> bool {
     let mut changes = outputs.filter_map(|output| match output {
-        LanOutput::Notice(Notice::Gained { cause, .. }) => Some(matches!(cause, Cause::Dead(_))),
+        LanOutput::Notice(Notice::Gained { cause, .. }) => Some(matches!(cause, ClaimCause::Dead(_))),
         LanOutput::Notice(Notice::Yielded { .. }) => Some(false),
         _ => None,
     });

@@ -7,7 +7,7 @@ use ironlb_model::Timestamp;
 
 use super::Speaker;
 use crate::planned_moves::PlannedMoves;
-use crate::{Facts, HandOver, Output};
+use crate::{HandOver, LocalFacts, Output};
 
 /// The longest wait for the end of the BGP sessions. They need at most 3 s, and BFD 1 s more.
 const CLOSE_WITHIN: Duration = Duration::from_millis(4500);
@@ -109,7 +109,7 @@ pub(super) struct Sessions {
 }
 
 impl Sessions {
-    pub(super) fn of(plan: &BgpPlan, facts: &Facts) -> Self {
+    pub(super) fn of(plan: &BgpPlan, facts: &LocalFacts) -> Self {
         let routes = || plan.vips.values();
         let withdrawn_at = routes().filter_map(|route| route.withdraw_at).max();
         Self {

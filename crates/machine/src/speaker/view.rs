@@ -8,11 +8,11 @@ use ironlb_membership::{Expected, Lan};
 use ironlb_model::{Health, InterfaceName, NodeName, Prefix, Snapshot, SpeakerReport, is_same_lan, subnets};
 
 use super::Speaker;
-use crate::Facts;
+use crate::LocalFacts;
 
 impl Speaker {
     pub(super) fn view(&self, snapshot: &Snapshot) -> LocalView {
-        let Facts { can_reach, gateways, established, looping, proxy_serves, kube_proxy, .. } = self.facts.clone();
+        let LocalFacts { can_reach, gateways, established, looping, proxy_serves, kube_proxy, .. } = self.facts.clone();
         let mut interfaces = self.interfaces.as_ref().clone();
         for (name, since) in &self.down_since {
             if self.now.since(*since) < self.config.timing.silence()

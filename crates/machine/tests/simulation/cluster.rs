@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::{Boot, ExcludeLabel, PathChecks};
-use ironlb_machine::{Decision, Facts, HandOver, Input, Output, Pace, Speaker};
+use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output, Pace, Speaker};
 use ironlb_membership::{Config, Hello, Keys, Timing};
 use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Snapshot, SpeakerReport, SplitMix64, Timestamp};
 
@@ -115,7 +115,7 @@ pub(crate) struct Process {
     /// The decision that its nftables rules follow.
     rules: Option<Arc<Decision>>,
     path_checks: PathChecks,
-    facts: Facts,
+    facts: LocalFacts,
     /// Set while it waits for the lock. True if it asks for it.
     taking: Option<bool>,
     has_given_lock: bool,
@@ -494,7 +494,7 @@ impl Cluster {
             }
             Message::Facts => {
                 let stale_since = process.facts.stale_since.filter(|_| self.bug != Bug::NeverStale);
-                let facts = Facts { stale_since, ..process.facts.clone() };
+                let facts = LocalFacts { stale_since, ..process.facts.clone() };
                 self.input(pid, Input::Facts(facts));
             }
             Message::Interfaces => {
@@ -615,13 +615,13 @@ impl Cluster {
             decision: None,
             rules: None,
             path_checks: PathChecks::default(),
-            facts: Facts {
+            facts: LocalFacts {
                 gateways: [CLUSTER, FRONT].map(gateway).into(),
                 forwards: IpFamily::ALL.into(),
                 // The program reads these while its first rules are pending.
                 blocked_paths: self.node(node).report.iter().flat_map(|last| last.blocked_paths.clone()).collect(),
                 kube_proxy: Some(!self.node(node).fails_health_check),
-                ..Facts::default()
+                ..LocalFacts::default()
             },
             taking: None,
             has_given_lock: false,

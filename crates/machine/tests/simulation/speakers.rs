@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::{Boot, ExcludeLabel, MAX_OWNED};
-use ironlb_machine::{Decision, Facts, HandOver, Input, Output};
+use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output};
 use ironlb_membership::{Config, Epoch, Hello, Timing};
 use ironlb_model::{InterfaceName, MacAddr, Snapshot, Timestamp, TrafficPolicy, WithheldVip};
 
@@ -258,7 +258,7 @@ fn speakers_with_rare_hellos_answer_all_the_time() {
 fn a_vip_is_defended_once_in_ten_seconds() {
     let site = site(1, 1);
     let mut lan = Lan::new(1, Timing::default(), &site);
-    lan.speakers[0].handle_input(lan.now, Input::Facts(Facts { kube_proxy: Some(true), ..Facts::default() }));
+    lan.speakers[0].handle_input(lan.now, Input::Facts(LocalFacts { kube_proxy: Some(true), ..LocalFacts::default() }));
     lan.run(Duration::from_secs(3), |_| {});
     assert_eq!(lan.answering(vip(0)), [0].into());
     for _ in 0..250 {
@@ -380,7 +380,8 @@ fn the_kept_snapshot_counts_after_five_seconds_and_until_the_watches_have_one() 
     lan.run(Duration::from_millis(100), |_| {});
     assert_eq!(seen(&lan), Some((1, false)));
     lan.show(&site(1, 2));
-    lan.speakers[0].handle_input(lan.now, Input::Facts(Facts { stale_since: Some(lan.now), ..Facts::default() }));
+    lan.speakers[0]
+        .handle_input(lan.now, Input::Facts(LocalFacts { stale_since: Some(lan.now), ..LocalFacts::default() }));
     lan.speakers[0].handle_input(lan.now, kept);
     lan.run(Duration::from_secs(1), |_| {});
     assert_eq!(seen(&lan), Some((2, true)), "also if the API server is lost again");

@@ -24,7 +24,7 @@ pub const SCENARIO: Scenario = Scenario {
 
 /// Why a node hands over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Cause {
+enum HandOverCause {
     /// Its kubelet reports that the node shuts down.
     Shutdown,
     /// The label `node.kubernetes.io/exclude-from-external-load-balancers`.
@@ -35,13 +35,13 @@ enum Cause {
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let vip = ns.serve_web(2).await?;
-    for cause in [Cause::Shutdown, Cause::ExcludeLabel, Cause::Annotation] {
+    for cause in [HandOverCause::Shutdown, HandOverCause::ExcludeLabel, HandOverCause::Annotation] {
         hands_over(ns, vip, cause).await?;
     }
     Ok(())
 }
 
-async fn hands_over(ns: &TestNamespace<'_>, vip: Ipv4Addr, cause: Cause) -> Result<()> {
+async fn hands_over(ns: &TestNamespace<'_>, vip: Ipv4Addr, cause: HandOverCause) -> Result<()> {
     let cluster = ns.cluster();
     let old = owner::of(cluster, vip).await?;
     let probe = web::probe(ns, &format!("{cause:?}-client"), (vip, 80)).await?;
@@ -51,7 +51,7 @@ async fn hands_over(ns: &TestNamespace<'_>, vip: Ipv4Addr, cause: Cause) -> Resu
 
     mark(ns, old, cause, true).await?;
     let new = owner::moved_from(cluster, vip, old).await?;
-    if cause == Cause::Annotation {
+    if cause == HandOverCause::Annotation {
         last_node_keeps(ns, vip, old, new).await?;
     }
     mark(ns, old, cause, false).await?;
@@ -80,32 +80,32 @@ async fn last_node_keeps(ns: &TestNamespace<'_>, vip: Ipv4Addr, drained: &Node, 
     let mut others: Vec<&Node> = cluster.site.nodes().iter().filter(|node| node.name() != drained.name()).collect();
     others.sort_by_key(|node| node.name() == last.name());
     for node in &others {
-        mark(ns, node, Cause::Annotation, true).await?;
+        mark(ns, node, HandOverCause::Annotation, true).await?;
     }
     shows(cluster, last.name(), "Annotation, keeping 1").await?;
     owner::stays_with(cluster, vip, last).await?;
     // The last node first: otherwise it hands over to the others.
     for node in others.into_iter().rev() {
-        mark(ns, node, Cause::Annotation, false).await?;
+        mark(ns, node, HandOverCause::Annotation, false).await?;
     }
     shows(cluster, last.name(), "").await
 }
 
 /// Makes the node hand over, or ends that.
-async fn mark(ns: &TestNamespace<'_>, node: &Node, cause: Cause, is_set: bool) -> Result<()> {
+async fn mark(ns: &TestNamespace<'_>, node: &Node, cause: HandOverCause, is_set: bool) -> Result<()> {
     let site = &ns.cluster().site;
     match cause {
-        Cause::Shutdown if is_set => release::report_shutdown(ns.cluster(), node).await,
-        Cause::Shutdown => {
+        HandOverCause::Shutdown if is_set => release::report_shutdown(ns.cluster(), node).await,
+        HandOverCause::Shutdown => {
             node.kubelet().start()?;
             site.nodes_ready().await?;
             release::wait_until_ready(ns.cluster()).await
         }
-        Cause::ExcludeLabel => {
+        HandOverCause::ExcludeLabel => {
             let label = format!("{}{}", label::EXCLUDE_FROM_LOAD_BALANCERS, if is_set { "=" } else { "-" });
             site.kubectl(&["label", "node", node.name(), &label]).await.map(drop)
         }
-        Cause::Annotation => {
+        HandOverCause::Annotation => {
             let annotation = format!("{}={is_set}", ironlb_api::names::annotation::DRAIN);
             site.kubectl(&["annotate", "--overwrite", "node", node.name(), &annotation]).await.map(drop)
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use ironlb_bfd_proto::{Cause, Config, Hops, Interval, Path, State};
+use ironlb_bfd_proto::{Config, Hops, Interval, Path, State, StateChangeCause};
 use ironlb_bgp_proto::BfdState;
 use ironlb_interop::{Seen, Watcher};
 use ironlb_lab::router::BfdSession;
@@ -180,7 +180,7 @@ async fn admin_down(watcher: &Watcher, ends: &[End<'_>], all: &[Configured]) -> 
     let held =
         watcher.reaches(&frr.name, "held down by FRR", PATIENCE, |seen| seen.status.state == State::Down).await?;
     ensure!(held.bfd == BfdState::Unknown, "counted as a failure: {held:?}");
-    ensure!(held.status.last_down.map(|(cause, _)| cause) == Some(Cause::NeighborAdminDown), "{held:?}");
+    ensure!(held.status.last_down.map(|(cause, _)| cause) == Some(StateChangeCause::NeighborAdminDown), "{held:?}");
     frr.router.cli(&at_frr("no shutdown")).await?;
     up(watcher, frr).await
 }
@@ -191,7 +191,10 @@ async fn kill_router(watcher: &Watcher, ends: &[End<'_>], router: &Router) -> Re
     router.kill()?;
     for end in of_router() {
         let down = watcher.reaches(&end.name, "down", PATIENCE, |seen| seen.bfd == BfdState::Down).await?;
-        ensure!(down.status.last_down.map(|(cause, _)| cause) == Some(Cause::DetectionTimeExpired), "{down:?}");
+        ensure!(
+            down.status.last_down.map(|(cause, _)| cause) == Some(StateChangeCause::DetectionTimeExpired),
+            "{down:?}"
+        );
     }
     router.resume().await?;
     for end in ends {

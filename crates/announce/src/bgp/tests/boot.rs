@@ -61,7 +61,7 @@ fn booting_node_waits_only_if_a_working_node_advertises_to_its_routers() {
         let (mut site, mut view) = (bgp_site(2, 1), current_view());
         change(&mut site, &mut view);
         let found = decide_for(&site, &view, &mut booting(), at(100));
-        assert_eq!(found.withheld.get(&vip(0)), waits.then_some(&Cause::NodeBooting), "{what}");
+        assert_eq!(found.withheld.get(&vip(0)), waits.then_some(&WithholdCause::NodeBooting), "{what}");
         assert!(found.report.bgp.booting && found.bgp.vips.is_empty() == waits, "{what}");
     }
 }

@@ -27,7 +27,7 @@ fn silent_peer_is_lost_at_the_detection_time() {
         assert_eq!(bench.session.state(), state);
         bench.wait(1);
         assert_eq!(bench.session.state(), State::Down);
-        assert_eq!(bench.changes, [(State::Down, Cause::DetectionTimeExpired)]);
+        assert_eq!(bench.changes, [(State::Down, StateChangeCause::DetectionTimeExpired)]);
         let sent = bench.last();
         assert_eq!((sent.state, sent.diagnostic.bits(), sent.your_discriminator), (State::Down, 1, None));
         assert_eq!(bench.session.remote(), &Remote::UNHEARD);
@@ -80,7 +80,7 @@ fn admin_down_session_drops_packets_and_sends_slowly() {
     let mut bench = Bench::up(config());
     bench.input(Input::Disable);
     assert_eq!((bench.last().state, bench.last().diagnostic), (State::AdminDown, Diagnostic::ADMINISTRATIVELY_DOWN));
-    assert_eq!(bench.changes, [(State::AdminDown, Cause::Disabled)]);
+    assert_eq!(bench.changes, [(State::AdminDown, StateChangeCause::Disabled)]);
     bench.forget();
     bench.receive(Packet { poll: true, ..packet(State::Init) });
     assert_eq!((bench.dropped.as_slice(), bench.session.state()), (&[DropReason::AdminDown][..], State::AdminDown));

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use ironlb_announce::{NodeProbes, ProxyMode, RuleInputs};
-use ironlb_machine::{Decision, Facts};
+use ironlb_machine::{Decision, LocalFacts};
 use ironlb_model::{Hop, IpFamily, ProbeTag};
 
 use super::frames::address;
@@ -23,7 +23,7 @@ impl Cluster {
         path
     }
 
-    pub(crate) fn edit_facts(&mut self, node: u32, change: impl Fn(&mut Facts)) {
+    pub(crate) fn edit_facts(&mut self, node: u32, change: impl Fn(&mut LocalFacts)) {
         for pid in self.running(node) {
             change(&mut self.processes[pid].facts);
             self.deliver(pid, Message::Facts);
