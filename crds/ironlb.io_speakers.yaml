@@ -227,6 +227,15 @@ spec:
                         peer:
                           description: The name of the BgpPeer.
                           type: string
+                        peerAs:
+                          description: The router's AS number in this session, or else in the last one.
+                          format: int64
+                          maximum: 4294967295.0
+                          minimum: 0.0
+                          type: integer
+                        peerRouterId:
+                          description: The router's BGP identifier in this session, or else in the last one.
+                          type: string
                         reason:
                           description: >-
                             Why there can be no session although the BgpPeer selects this node; a reason

@@ -152,6 +152,11 @@ spec:
                   description:
                     description: A note. It appears in the status.
                     type: string
+                  dynamicAs:
+                    description: "Instead of `peerAs`: `External` accepts any AS number except the node's own."
+                    enum:
+                    - External
+                    type: string
                   localAs:
                     description: "ironlb's AS number towards this peer. Default: that of the BgpConf."
                     format: int64
@@ -168,13 +173,19 @@ spec:
                         (oldSelf.hasValue() && oldSelf.value() == self) || (isIP(self) ||
                         (self.contains('%') && isIP(self.split('%', 2)[0]) && self.split('%',
                         2)[1].matches('^[^%/\\s]+$')))
+                  neighborDiscovery:
+                    description: "Instead of `neighborAddress`: each node peers with its default gateway, of IPv4 (`DefaultGateway`) or IPv6 (`DefaultGatewayV6`)."
+                    enum:
+                    - DefaultGateway
+                    - DefaultGatewayV6
+                    type: string
                   neighborInterface:
-                    description: >-
-                      The node's interface to the router, for a link-local address or without an
-                      address (unnumbered).
+                    description: |-
+                      The node's interface to the router, for a link-local address or without an address (unnumbered). With `neighborDiscovery`, it
+                      selects one of several default gateways.
                     type: string
                   peerAs:
-                    description: The router's AS number. Required.
+                    description: The router's AS number. Required, unless `dynamicAs` is set.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -334,6 +345,12 @@ spec:
                 description: "The node's address for the connection. Default: the kernel chooses."
                 pattern: >-
                   ^(((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))$
+                type: string
+              sourceInterface:
+                description: >-
+                  Each node connects from its address on this interface. An alternative to
+                  `sourceAddress`.
+                pattern: ^[^:/\s]{1,127}$
                 type: string
               timers:
                 description: The timers of the session.
@@ -761,6 +778,11 @@ spec:
                   description:
                     description: A note. It appears in the status.
                     type: string
+                  dynamicAs:
+                    description: "Instead of `peerAs`: `External` accepts any AS number except the node's own."
+                    enum:
+                    - External
+                    type: string
                   localAs:
                     description: "ironlb's AS number towards this peer. Default: that of the BgpConf."
                     format: int64
@@ -777,13 +799,19 @@ spec:
                         (oldSelf.hasValue() && oldSelf.value() == self) || (isIP(self) ||
                         (self.contains('%') && isIP(self.split('%', 2)[0]) && self.split('%',
                         2)[1].matches('^[^%/\\s]+$')))
+                  neighborDiscovery:
+                    description: "Instead of `neighborAddress`: each node peers with its default gateway, of IPv4 (`DefaultGateway`) or IPv6 (`DefaultGatewayV6`)."
+                    enum:
+                    - DefaultGateway
+                    - DefaultGatewayV6
+                    type: string
                   neighborInterface:
-                    description: >-
-                      The node's interface to the router, for a link-local address or without an
-                      address (unnumbered).
+                    description: |-
+                      The node's interface to the router, for a link-local address or without an address (unnumbered). With `neighborDiscovery`, it
+                      selects one of several default gateways.
                     type: string
                   peerAs:
-                    description: The router's AS number. Required.
+                    description: The router's AS number. Required, unless `dynamicAs` is set.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -943,6 +971,12 @@ spec:
                 description: "The node's address for the connection. Default: the kernel chooses."
                 pattern: >-
                   ^(((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))$
+                type: string
+              sourceInterface:
+                description: >-
+                  Each node connects from its address on this interface. An alternative to
+                  `sourceAddress`.
+                pattern: ^[^:/\s]{1,127}$
                 type: string
               timers:
                 description: The timers of the session.
