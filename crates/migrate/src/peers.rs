@@ -128,72 +128,87 @@ pub(crate) fn need_one_session(first: &Value, second: &Value) -> bool {
 /// The spec of the BgpPeer.
 pub(crate) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
     let (spec, mode) = (&peer.spec, around.installation.mode);
-    let effective = |name: &str| {
-        let field = spec.get(name);
-        let is_ignored = mode == Some(Mode::FrrK8s) && field.is_set();
-        if is_ignored {
-            field.remark("left out, because it has no effect in MetalLB's mode frr-k8s");
-        }
-        Some(field).filter(|_| !is_ignored)
-    };
+    let nodes = spec.get("nodeSelectors");
+    let port = spec.get("peerPort").number().filter(|port| *port != u32::from(ironlb_model::BGP_PORT));
+    let mut converted = json!({
+        "conf": conf(peer, around),
+        "sourceAddress": unless_frr_k8s(spec.get("sourceAddress"), mode).and_then(|field| field.text()),
+        "transport": {"remotePort": port},
+        "timers": {"config": timers(spec, around.installation)},
+        "nodeSelector": selectors::for_nodes(&selectors::read(&nodes), around.nodes, &nodes),
+        "passwordSecretRef": {"name": peer.password().map(|(name, _)| name)},
+        "bfd": bfd_of(peer, around),
+    });
+    // The native mode reaches a distant router without the flag.
+    let may_be_distant = !peer.is_internal() && mode.is_none_or(|mode| mode == Mode::Native);
+    if spec.get("ebgpMultiHop").is_true() || may_be_distant {
+        converted["ebgpMultihop"] = json!({"enabled": true});
+    }
+    if spec.get("enableGracefulRestart").is_true() {
+        converted["gracefulRestart"] = json!({"enabled": true, "restartTime": FRR_RESTART_TIME});
+    }
+    if has_both_families(peer, around) {
+        let families =
+            ["AFI_IP", "AFI_IP6"].map(|afi| json!({"config": {"family": {"afi": afi, "safi": "SAFI_UNICAST"}}}));
+        converted["afiSafis"] = json!(families);
+    }
+    converted
+}
+
+/// `None` for a field that is set, and that MetalLB ignores in this mode.
+fn unless_frr_k8s(field: Field<'_>, mode: Option<Mode>) -> Option<Field<'_>> {
+    if mode == Some(Mode::FrrK8s) && field.is_set() {
+        field.remark("left out, because it has no effect in MetalLB's mode frr-k8s");
+        return None;
+    }
+    Some(field)
+}
+
+/// The field `conf`: the router and both AS numbers.
+fn conf(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
+    let spec = &peer.spec;
     let (address, interface) = (spec.get("peerAddress"), spec.get("interface").text());
     let address = if interface.is_none() { address.required() } else { address };
-    let (dynamic, vrf, router_id) = (spec.get("dynamicASN"), spec.get("vrf"), spec.get("routerID"));
-    let peer_as = match dynamic.text().as_deref() {
-        None => spec.get("peerASN").required().number(),
-        Some("internal") => peer.my_asn(),
-        Some("external") => None,
-        Some(_) => {
-            dynamic.error("must be internal or external");
-            None
-        }
-    };
+    let mut conf = json!({"neighborAddress": address.text(), "neighborInterface": interface});
+    let dynamic = spec.get("dynamicASN");
+    match dynamic.text().as_deref() {
+        None => conf["peerAs"] = json!(spec.get("peerASN").required().number()),
+        Some("internal") => conf["peerAs"] = json!(peer.my_asn()),
+        Some("external") => conf["dynamicAs"] = "External".into(),
+        Some(_) => dynamic.error("must be internal or external"),
+    }
+    let (vrf, router_id) = (spec.get("vrf"), spec.get("routerID"));
     if vrf.is_set() {
         vrf.lose("ironlb has no VRFs: the BgpPeer has conf.adminDown, so this router gets no routes");
+        conf["adminDown"] = true.into();
     }
     if router_id.is_set() {
         router_id.lose("each node uses its own IPv4 address as its BGP identifier");
     }
-    let local_as = effective("localASN").and_then(|field| field.number()).or(peer.my_asn());
-    let is_multihop = spec.get("ebgpMultiHop").is_true();
-    // The native mode reaches a distant router without the flag.
-    let may_be_distant = !peer.is_internal() && mode.is_none_or(|mode| mode == Mode::Native);
-    let profile = spec.get("bfdProfile");
-    let mut bfd = profile.text().map_or(Value::Null, |name| {
-        around.profiles.get(&name).cloned().unwrap_or_else(|| {
-            profile.lose("there is no such BFDProfile, so BFD has ironlb's default intervals");
-            json!({"enabled": true})
-        })
+    let local_as = unless_frr_k8s(spec.get("localASN"), around.installation.mode)
+        .and_then(|field| field.number())
+        .or(peer.my_asn());
+    if local_as != around.asn {
+        conf["localAs"] = json!(local_as);
+    }
+    conf
+}
+
+/// The field `bfd`. Null for a peer without a profile.
+fn bfd_of(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
+    let profile = peer.spec.get("bfdProfile");
+    let Some(name) = profile.text() else { return Value::Null };
+    let mut bfd = around.profiles.get(&name).cloned().unwrap_or_else(|| {
+        profile.lose("there is no such BFDProfile, so BFD has ironlb's default intervals");
+        json!({"enabled": true})
     });
-    if !bfd.is_null() && is_multihop {
+    if peer.spec.get("ebgpMultiHop").is_true() {
         bfd["multihop"] = true.into();
-    } else if !bfd.is_null() && peer.is_internal() && interface.is_none() {
+    } else if peer.is_internal() && peer.spec.get("interface").text().is_none() {
         // FRR decides by the node's subnets, which the input does not show.
         profile.lose("ironlb does not choose multihop BFD for an iBGP peer by itself: set bfd.multihop if the router is outside the nodes' subnets");
     }
-    let nodes = spec.get("nodeSelectors");
-    let nodes = selectors::for_nodes(&selectors::read(&nodes), around.nodes, &nodes);
-    let families = ["AFI_IP", "AFI_IP6"].map(|afi| json!({"config": {"family": {"afi": afi, "safi": "SAFI_UNICAST"}}}));
-    let restart = json!({"enabled": true, "restartTime": FRR_RESTART_TIME});
-    json!({
-        "conf": {
-            "neighborAddress": address.text(),
-            "neighborInterface": interface,
-            "peerAs": peer_as,
-            "dynamicAs": (*dynamic.value == "external").then_some("External"),
-            "localAs": local_as.filter(|asn| Some(*asn) != around.asn),
-            "adminDown": vrf.is_set().then_some(true),
-        },
-        "sourceAddress": effective("sourceAddress").and_then(|field| field.text()),
-        "transport": {"remotePort": spec.get("peerPort").number().filter(|port| *port != u32::from(ironlb_model::BGP_PORT))},
-        "timers": {"config": timers(spec, around.installation)},
-        "ebgpMultihop": {"enabled": (is_multihop || may_be_distant).then_some(true)},
-        "gracefulRestart": spec.get("enableGracefulRestart").is_true().then_some(restart),
-        "afiSafis": has_both_families(peer, around).then_some(families),
-        "nodeSelector": nodes,
-        "passwordSecretRef": {"name": peer.password().map(|(name, _)| name)},
-        "bfd": bfd,
-    })
+    bfd
 }
 
 /// True if the session has both families. Before 0.15, FRR had both in each session.
