@@ -422,7 +422,18 @@ async fn on_behalf(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> {
     frr.established(first.ipv4()).await?;
     let vip = vip(ns, "behalf", "172.22.8.4", json!({}), "").await?;
     fabric::wait_for_next_hops(ns, vip, nodes).await?;
-    let defaults = json!({"spec": {"afiSafis": null}}).to_string();
-    site.kubectl(&["patch", "bgppeer", &fabric::peer_name(ns, frr), "--type=merge", "--patch", &defaults]).await?;
+    let selector = json!({"matchLabels": {"kubernetes.io/hostname": first.name()}});
+    let without_send_max = json!({"spec": {"afiSafis": null, "nodeSelector": selector}}).to_string();
+    for router in site.routers() {
+        site.kubectl(&[
+            "patch",
+            "bgppeer",
+            &fabric::peer_name(ns, router),
+            "--type=merge",
+            "--patch",
+            &without_send_max,
+        ])
+        .await?;
+    }
     fabric::wait_for_next_hops(ns, vip, &[first.name()]).await
 }
