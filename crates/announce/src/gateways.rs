@@ -7,7 +7,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_model::{Eip, EipName, Interface, InterfaceName, Interfaces, ReturnPath, fnv, subnets};
+use ironlb_model::{Eip, EipName, Interface, InterfaceName, Interfaces, IpFamily, ReturnPath, fnv, subnets};
 
 use crate::layer2::Layer2Spec;
 use crate::rules::other_proxy;
@@ -32,6 +32,7 @@ pub enum GatewayProblem {
         of_vip: InterfaceName,
     },
     TooMany,
+    NoDefaultRoute,
     OtherProxy(&'static str),
     /// The text says why, and what to do.
     NoRules(String),
@@ -107,25 +108,27 @@ impl Gateways {
         (1..=ReturnPath::MAX).cycle().skip(start).take(ReturnPath::MAX.into()).find(|number| !taken.contains(number))
     }
 
-    /// The first problem of each Eip, with its gateway. `no_rules` says why this node lacks the marks or the routes.
+    /// The first problem of each Eip, with its gateway. `no_rules` says why this node lacks the marks or the route for a gateway.
     #[must_use]
     pub fn problems(
         &self,
         interfaces: &Interfaces,
         kernel: &KernelPaths,
-        no_rules: Option<&str>,
+        no_rules: impl Fn(IpAddr) -> Option<String>,
     ) -> BTreeMap<EipName, (IpAddr, GatewayProblem)> {
         let mut problems = BTreeMap::new();
         for ((eip, gateway), interface) in &self.in_use {
             let nic = interface.as_ref().ok().and_then(|name| interfaces.by_name.get(name));
             let problem = if let Err(problem) = interface {
                 problem.clone()
-            } else if let Some(why) = no_rules {
-                GatewayProblem::NoRules(why.to_owned())
+            } else if let Some(why) = no_rules(*gateway) {
+                GatewayProblem::NoRules(why)
             } else if gateway.is_ipv4()
                 && let Some(filter) = nic.and_then(|nic| BadReturnPath::of_far_clients(nic, kernel))
             {
                 GatewayProblem::Filter(filter)
+            } else if kernel.lacks_default_route(IpFamily::of(*gateway)) {
+                GatewayProblem::NoDefaultRoute
             } else if let Some(plugin) = other_proxy(interfaces) {
                 GatewayProblem::OtherProxy(plugin)
             } else {
@@ -185,6 +188,9 @@ impl fmt::Display for GatewayProblem {
             Self::OtherProxy(plugin) => {
                 write!(f, "{plugin} can handle Services before kube-proxy, and its replies then ignore the gateway; let kube-proxy handle Services")
             }
+            Self::NoDefaultRoute => f.write_str(
+                "the node has no default route of this IP family, so rp_filter drops clients, and pods in the host network cannot reply; add one",
+            ),
             Self::NoRules(why) => f.write_str(why),
             Self::Filter(filter) => filter.fmt(f),
         }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ironlb_model::{Interface, InterfaceName, Interfaces, IpFamily};
 
@@ -13,6 +13,9 @@ use crate::{BgpPlan, LocalView};
 
 /// Stands for the clients of other networks. The address is for documentation (RFC 5737), so only the default route leads there.
 const FAR: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 51, 100, 1));
+
+/// The same for IPv6 (RFC 3849).
+const FAR_V6: IpAddr = IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0xfa, 0, 0, 0, 0, 1));
 
 /// At most this many clients of each interface are checked. Chosen: the ranges of a few Eips, and less than a millisecond of work.
 const MAX_CLIENTS: usize = 32;
@@ -52,6 +55,15 @@ pub struct KernelPaths {
     pub rp_filter: BTreeMap<InterfaceName, u8>,
     /// The interfaces of the route to each client. Empty if there is no route.
     pub routes: BTreeMap<IpAddr, BTreeSet<InterfaceName>>,
+}
+
+impl KernelPaths {
+    /// The clients whose routes matter on every node.
+    pub const FAR_CLIENTS: [IpAddr; 2] = [FAR, FAR_V6];
+
+    pub(crate) fn lacks_default_route(&self, family: IpFamily) -> bool {
+        self.routes.get(if family == IpFamily::V4 { &FAR } else { &FAR_V6 }).is_some_and(BTreeSet::is_empty)
+    }
 }
 
 /// Why clients may get no connection through this node. The first variant is the most certain.

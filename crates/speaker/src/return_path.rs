@@ -55,7 +55,7 @@ async fn read(arrivals: &Arrivals) -> KernelPaths {
     let rp_filter = arrivals.keys().cloned().chain(["all".into()]).filter_map(rp_filter).collect();
     let mut kernel = KernelPaths { rp_filter, ..KernelPaths::default() };
     if let Ok(netlink) = Netlink::connect() {
-        for client in arrivals.values().flatten() {
+        for client in arrivals.values().flatten().chain(&KernelPaths::FAR_CLIENTS) {
             if let Ok(Some(interfaces)) = netlink.interfaces_to(*client).await {
                 kernel.routes.insert(*client, interfaces);
             }

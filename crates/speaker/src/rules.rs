@@ -5,7 +5,8 @@ mod paths;
 mod routing;
 mod tables;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,8 +53,9 @@ pub(crate) struct RulesStatus {
     pub(crate) blocked_paths: BTreeSet<BlockedPath>,
     pub(crate) passed_request: Option<Timestamp>,
     pub(crate) missing: Option<(MissingRules, WallTime)>,
-    /// Why replies cannot return through gateways, and the fix.
-    pub(crate) no_gateway_rules: Option<String>,
+    is_enabled: bool,
+    gateway_table_error: Option<String>,
+    refused_gateways: BTreeMap<IpAddr, String>,
 }
 
 /// Why some rules are missing.
@@ -90,7 +92,7 @@ pub(crate) enum MissingRules {
     #[error(
         "{0} has no connection draining, because more than 16 nodes of this subnet serve it; select fewer with spec.nodeSelector of its Eip"
     )]
-    TooManyNodes(std::net::IpAddr),
+    TooManyNodes(IpAddr),
 }
 
 /// The channels to the loop.
@@ -113,11 +115,8 @@ impl NodeRules {
         tasks: &mut JoinSet<&'static str>,
     ) -> std::io::Result<Self> {
         let (decision, decisions) = watch::channel(None);
-        let no_gateway_rules = (!is_enabled).then(|| {
-            "the speaker loads no nftables rules; set the chart value speaker.nftables.enabled to true".to_owned()
-        });
         let (report, status) =
-            watch::channel(RulesStatus { is_pending: is_enabled, no_gateway_rules, ..RulesStatus::default() });
+            watch::channel(RulesStatus { is_pending: is_enabled, is_enabled, ..RulesStatus::default() });
         let (count, packets) = watch::channel(Packets::default());
         if is_enabled {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -220,9 +219,8 @@ async fn run(
             probed = plan.probed;
         }
         status.passed_request = paths.checks.passed_request();
-        status.no_gateway_rules = tables.error_of(Feature::Gateway).map(ToString::to_string).or(routing.error.clone()).map(|error| {
-            format!("the kernel refuses the rules ({error}); check the gateways, and the kernel options in docs/connections.md")
-        });
+        status.gateway_table_error = tables.error_of(Feature::Gateway).map(ToString::to_string);
+        status.refused_gateways.clone_from(&routing.refused);
         if probed.is_empty() {
             // This closes the sockets.
             (lans, probes) = (Lans::new(interfaces.clone()), NodeProbes::default());
@@ -232,6 +230,19 @@ async fn run(
 }
 
 impl RulesStatus {
+    /// Why this node lacks the marks or the route for a gateway, and the fix.
+    pub(crate) fn why_no_rules_for(&self, gateway: IpAddr) -> Option<String> {
+        if !self.is_enabled {
+            return Some(
+                "the speaker loads no nftables rules; set the chart value speaker.nftables.enabled to true".to_owned(),
+            );
+        }
+        let error = self.gateway_table_error.as_ref().or(self.refused_gateways.get(&gateway))?;
+        Some(format!(
+            "the kernel refuses its rules ({error}); check the address, and the kernel options in docs/connections.md"
+        ))
+    }
+
     fn note(&mut self, tables: &Tables, plan: &RulePlan, proxy: ProxyMode) {
         let unsupported = (proxy == ProxyMode::Unknown).then_some(MissingRules::UnsupportedProxy);
         let unsupported = unsupported.or(tables.is_strict().then_some(MissingRules::StrictConntrack));

@@ -237,10 +237,10 @@ impl Worker {
     fn check_return_path(&mut self, kernel: &KernelPaths) -> bool {
         let Some(decided) = self.decision.as_ref().map(|decision| &decision.step.announcements) else { return false };
         let interfaces = Arc::clone(&self.context.layer2.interfaces().borrow());
-        let no_rules = self.context.rules.status.borrow().no_gateway_rules.clone();
+        let rules = self.context.rules.status.borrow().clone();
         let warning =
             return_path::warning(BadReturnPath::find(&decided.arrivals, &interfaces, kernel), self.return_path.clone());
-        let problems = decided.gateways.problems(&interfaces, kernel, no_rules.as_deref());
+        let problems = decided.gateways.problems(&interfaces, kernel, |gateway| rules.why_no_rules_for(gateway));
         let unusable = return_path::unusable_gateways(problems, self.unusable_gateways.clone());
         let has_changed = warning != self.return_path || unusable != self.unusable_gateways;
         (self.return_path, self.unusable_gateways) = (warning, unusable);

@@ -90,10 +90,24 @@ fn node_that_cannot_use_the_gateway_says_why_and_still_announces() {
         let routes = [(ip("198.51.100.1"), ["vlan".into()].into())].into();
         let kernel = KernelPaths { rp_filter: [("all".into(), rp_filter)].into(), routes };
         let decided = step(&with_gateway(gateway), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
-        let problems = decided.gateways.problems(&view.interfaces, &kernel, no_rules);
+        let problems = decided.gateways.problems(&view.interfaces, &kernel, |_| no_rules.map(str::to_owned));
         assert_eq!(problems.values().next().map(|(_, problem)| variant(problem)), wanted);
         assert!(decided.layer2.contains_key(&vip(0)));
     }
     let bystander = LocalView { owners: [(vip(0), node_name(1))].into(), ..view() };
     assert_eq!(plan(&with_gateway("192.0.2.1"), &bystander), Gateways::default());
+}
+
+#[test]
+fn problem_of_one_gateway_is_not_reported_for_another() {
+    let (mut site, view) = (with_gateway("10.255.255.254"), view());
+    add_pool(&mut site, "six", "fd00:77::9/128", &["fd00:77::1"]);
+    let found = |kernel: &KernelPaths, refused: &str| -> Vec<String> {
+        let problems =
+            plan(&site, &view).problems(&view.interfaces, kernel, |gateway| (gateway == ip(refused)).then(String::new));
+        problems.iter().map(|(eip, (_, problem))| format!("{eip} {}", variant(problem))).collect()
+    };
+    assert_eq!(found(&KernelPaths::default(), "10.255.255.254"), ["pool NoRules"]);
+    let routes = [(KernelPaths::FAR_CLIENTS[1], [].into())].into();
+    assert_eq!(found(&KernelPaths { routes, ..KernelPaths::default() }, "192.0.2.1"), ["six NoDefaultRoute"]);
 }

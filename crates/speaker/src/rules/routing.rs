@@ -2,6 +2,7 @@
 //!
 //! Unlike nftables tables, they outlive the process, and both speakers of an upgrade use the same ones.
 
+use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::net::IpAddr;
@@ -23,28 +24,25 @@ struct Route {
     interface: u32,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Routing {
     /// Each running speaker of this node has a shared lock on this file.
     speakers: Option<File>,
     /// `None` while this speaker does not announce. Another one may then manage the routes.
     wanted: Option<Vec<Route>>,
-    /// What the kernel had after the last attempt without an error.
+    /// The routes that the kernel has accepted.
     applied: Vec<Route>,
-    /// The error of the last attempt.
-    pub(super) error: Option<String>,
+    /// The other gateways, each with the error of the kernel.
+    pub(super) refused: BTreeMap<IpAddr, String>,
+    /// False if there is nothing to keep and nothing to remove.
+    must_check: bool,
 }
 
 impl Routing {
     /// Blocks while an exiting speaker removes its routes.
     pub(super) fn new(state: Option<&StateDirectory>) -> Self {
         let speakers = state.and_then(|state| File::create(state.file(ROUTING)).ok());
-        Self {
-            speakers: speakers.filter(|file| file.lock_shared().is_ok()),
-            wanted: None,
-            applied: Vec::new(),
-            error: None,
-        }
+        Self { speakers: speakers.filter(|file| file.lock_shared().is_ok()), ..Self::default() }
     }
 
     /// The first call also removes what a killed speaker has left.
@@ -58,7 +56,7 @@ impl Routing {
 
     /// Restores what has vanished. systemd-networkd deletes the rules of others, and an interface loses its routes when it goes down.
     pub(super) async fn check(&mut self) {
-        if !self.applied.is_empty() || self.error.is_some() {
+        if self.must_check {
             self.apply().await;
         }
     }
@@ -78,44 +76,56 @@ impl Routing {
         self.apply().await;
     }
 
+    /// Goes on after an error, so that one gateway does not affect the others.
     async fn apply(&mut self) {
-        let Some(wanted) = &self.wanted else { return };
-        let error = self.reconcile(wanted).await.err().map(|error| error.to_string());
-        if error.is_none() {
-            self.applied.clone_from(wanted);
-        } else if error != self.error {
-            warn!({ fields::ERROR } = error, "cannot change the routes for the gateways of Eips; trying again");
-        }
-        self.error = error;
-    }
-
-    /// Goes on after an error, so that one gateway does not affect the others. Returns the first error.
-    async fn reconcile(&self, wanted: &[Route]) -> io::Result<()> {
-        let netlink = Netlink::connect()?;
+        let Some(wanted) = self.wanted.clone() else { return };
+        self.must_check = true;
+        let netlink = match Netlink::connect() {
+            Ok(netlink) => netlink,
+            Err(error) => {
+                return warn!({ fields::ERROR } = %error, "cannot check the routes for gateways; trying again");
+            }
+        };
         let present = netlink.mark_rules().await;
-        let mut outcome = Ok(());
-        for route @ Route { rule, gateway, interface } in wanted {
-            // The table may have the route of an earlier gateway.
-            let is_new = !self.applied.contains(route);
-            let added = netlink.add_route(*rule, *gateway, *interface, is_new).await;
-            outcome = outcome.and(added.map_err(|error| io::Error::other(format!("route via {gateway}: {error}"))));
-            if !present.contains(rule) {
-                if !is_new {
-                    info!(%gateway, "another process has deleted the routing rule for this gateway; adding it again");
-                }
-                outcome = outcome.and(netlink.add_rule(*rule).await);
+        let (before, refused_before) = (std::mem::take(&mut self.applied), std::mem::take(&mut self.refused));
+        for route in &wanted {
+            let Err(error) = add(&netlink, route, present.contains(&route.rule), before.contains(route)).await else {
+                self.applied.push(*route);
+                continue;
+            };
+            if !refused_before.contains_key(&route.gateway) {
+                warn!(gateway = %route.gateway, { fields::ERROR } = %error, "the kernel refuses the route for a gateway; trying again");
             }
+            self.refused.insert(route.gateway, error.to_string());
         }
-        for rule in present.into_iter().chain(self.applied.iter().map(|route| route.rule)) {
-            if wanted.iter().all(|route| (route.rule.family, route.rule.table) != (rule.family, rule.table)) {
-                outcome = outcome.and(netlink.delete_route(rule).await);
-            }
-            if wanted.iter().all(|route| route.rule != rule) {
-                outcome = outcome.and(netlink.delete_rule(rule).await);
-            }
+        self.must_check = !wanted.is_empty();
+        for rule in present.into_iter().chain(before.iter().map(|route| route.rule)) {
+            self.must_check |= remove_unless_used(&netlink, rule, &wanted).await.is_err();
         }
-        outcome
     }
+}
+
+async fn add(netlink: &Netlink, route: &Route, has_rule: bool, was_applied: bool) -> io::Result<()> {
+    // The table of a new route may have that of an earlier gateway.
+    netlink.add_route(route.rule, route.gateway, route.interface, !was_applied).await?;
+    if has_rule {
+        return Ok(());
+    }
+    if was_applied {
+        info!(gateway = %route.gateway, "another process has deleted the routing rule for this gateway; adding it again");
+    }
+    netlink.add_rule(route.rule).await
+}
+
+/// Removes the rule last, because only a rule shows that its table is ours.
+async fn remove_unless_used(netlink: &Netlink, rule: MarkRule, wanted: &[Route]) -> io::Result<()> {
+    if wanted.iter().all(|route| (route.rule.family, route.rule.table) != (rule.family, rule.table)) {
+        netlink.delete_route(rule).await?;
+    }
+    if wanted.iter().all(|route| route.rule != rule) {
+        netlink.delete_rule(rule).await?;
+    }
+    Ok(())
 }
 
 fn routes(plan: &RulePlan) -> Vec<Route> {
