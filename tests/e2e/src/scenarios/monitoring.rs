@@ -30,7 +30,7 @@ const VALUES: &str = "monitoring.serviceMonitor.enabled=true,monitoring.promethe
     monitoring.openelbMetrics=true";
 
 /// The panels that have no data in this scenario.
-const EMPTY_PANELS: [&str; 2] = ["Warnings of speakers", "Errors of the API server"];
+const EMPTY_PANELS: [&str; 2] = ["Speaker warnings", "API server errors"];
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
@@ -188,6 +188,8 @@ async fn check_dashboard(prometheus: &Prometheus, dashboard: &Value) -> Result<(
     for panel in panels {
         for target in panel["targets"].as_array().context("targets")? {
             let query = target["expr"].as_str().context("expr")?.replace("$__rate_interval", "1m");
+            // Grafana inserts this for "All".
+            let query = query.replace("$eip", ".*").replace("$namespace", ".*");
             let may_be_empty = EMPTY_PANELS.iter().any(|title| panel["title"] == *title);
             wait_for(PATIENCE, &format!("series for {query}"), || async {
                 Ok((!prometheus.query(&query).await?.is_empty() || may_be_empty).then_some(()))
