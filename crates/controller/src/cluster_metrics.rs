@@ -57,7 +57,7 @@ pub(crate) static CLUSTER: &[Metric<Overview>] = &[
     Metric::gauge(
         "ironlb_addresses_announced",
         &["eip", "service_namespace", "reason"],
-        "Addresses that nodes announce: `Layer2`, `AddressOutsideSubnet`, `Bgp` or `Layer2AndBgp`.",
+        "Addresses that are announced, by a reason such as `Layer2`, `Bgp` or `External`.",
         |all, series| of_addresses(all, series, ConditionStatus::True),
     ),
     Metric::gauge(

@@ -80,7 +80,7 @@ static WORKER: &[Metric<OfWorker>] = &[
     Metric::gauge(
         "ironlb_speaker_condition",
         &["condition", "reason"],
-        "1 for each condition of the Speaker that is `True`. Each is a warning.",
+        "1 for each condition of the Speaker that reports a problem.",
         |own, series| own.conditions.iter().for_each(|(kind, reason)| series.add(&[kind, reason], 1)),
     ),
     Metric::gauge(
