@@ -65,7 +65,7 @@ externalIPsPolicy:
   namespaces: []
 
 # NetworkPolicies for the controller and the hooks: they may connect only to the API server's ports, and accept connections only to the
-# metrics. No policy applies to the speakers, because they use the node's network. Not tested with a network plugin that enforces policies.
+# metrics. No policy applies to the speakers, because they use the node's network. Tested only with kube-router.
 networkPolicy:
   # Installs the policies.
   enabled: false

@@ -100,26 +100,15 @@ fn of_code(text: &str) -> Vec<String> {
     read.collect()
 }
 
-/// The lines of a page. Commands are in backquotes, also in a code block. In a table of fields and in a YAML block, fields get the prefix
-/// `spec.`, as in a sentence.
-fn of_page(page: &str) -> Result<Vec<String>> {
+/// The lines of a page. Commands are in backquotes, also in a code block. In a table of fields, fields get the prefix `spec.`, as in a
+/// sentence. An API server checks the fields of manifests (`crates/k8s/tests/real/pages.rs`).
+fn of_page(page: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut is_table_of_fields = false;
     for (number, part) in page.split("```").enumerate() {
         match part.split_once('\n') {
             Some(("sh", commands)) if number % 2 == 1 => {
                 lines.extend(commands.replace("\\\n", " ").lines().map(|command| format!("`{command}`")));
-            }
-            Some(("yaml", manifests)) if number % 2 == 1 => {
-                for manifest in manifests.split("\n---\n") {
-                    let manifest: Value = serde_saphyr::from_str(manifest).with_context(|| manifest.to_owned())?;
-                    if !["Service", "Application", "GitRepository", "HelmRelease"]
-                        .iter()
-                        .any(|kind| manifest["kind"] == *kind)
-                    {
-                        paths("spec", &manifest["spec"], &mut lines);
-                    }
-                }
             }
             _ => {
                 for line in part.lines() {
@@ -133,16 +122,7 @@ fn of_page(page: &str) -> Result<Vec<String>> {
             }
         }
     }
-    Ok(lines)
-}
-
-/// The path of each field below a value.
-fn paths(path: &str, value: &Value, found: &mut Vec<String>) {
-    match value {
-        Value::Object(fields) => fields.iter().for_each(|(name, field)| paths(&format!("{path}.{name}"), field, found)),
-        Value::Array(items) => items.iter().for_each(|item| paths(path, item, found)),
-        _ => found.push(path.to_owned()),
-    }
+    lines
 }
 
 fn lines() -> Result<Vec<Line>> {
@@ -156,12 +136,9 @@ fn lines() -> Result<Vec<Line>> {
             // The first column of its last table has OpenELB's settings.
             Some("md") if file.ends_with("migration-from-openelb.md") => {
                 let cut = |line: &str| line.splitn(3, '|').last().unwrap_or_default().to_owned();
-                of_page(&text)?
-                    .iter()
-                    .map(|line| if line.starts_with('|') { cut(line) } else { line.clone() })
-                    .collect()
+                of_page(&text).iter().map(|line| if line.starts_with('|') { cut(line) } else { line.clone() }).collect()
             }
-            Some("md") => of_page(&text).with_context(|| file.display().to_string())?,
+            Some("md") => of_page(&text),
             _ => text.lines().map(str::to_owned).collect(),
         };
         lines.extend(texts.into_iter().map(|text| Line { file: file.clone(), text }));

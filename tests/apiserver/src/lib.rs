@@ -130,16 +130,25 @@ impl ApiServer {
     /// # Errors
     /// Helm is missing among the lab's programs, or the API server refuses an object.
     pub fn apply_chart_with(&self, namespace: &str, templates: &[&str], values: &[&str]) -> Result<()> {
+        let mut arguments = vec!["--namespace", namespace];
+        arguments.extend(values.iter().flat_map(|value| ["--set", value]));
+        arguments.extend(templates.iter().flat_map(|template| ["--show-only", template]));
+        let manifests = self.directory.join(format!("chart-{}.yaml", free_port()?));
+        fs::write(&manifests, Self::render_chart(&arguments)?)?;
+        self.kubectl(&["apply", "-f", manifests.to_str().context("a path that is not text")?]).map(drop)
+    }
+
+    /// Runs `helm template` on the chart with these arguments, and returns the manifests.
+    ///
+    /// # Errors
+    /// Helm is missing among the lab's programs, or the chart refuses a value.
+    pub fn render_chart(arguments: &[&str]) -> Result<Vec<u8>> {
         let chart = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../charts/ironlb");
         let mut helm = Command::new(program("helm")?);
-        helm.args(["template", "ironlb", "--namespace", namespace, "--set", "image.repository=unused"]).arg(chart);
-        helm.args(values.iter().flat_map(|value| ["--set", value]));
-        helm.args(templates.iter().flat_map(|template| ["--show-only", template]));
+        helm.args(["template", "ironlb", "--set", "image.repository=unused"]).arg(chart).args(arguments);
         let output = helm.stdin(Stdio::null()).output().context("helm")?;
         ensure!(output.status.success(), "helm template: {}", String::from_utf8_lossy(&output.stderr).trim());
-        let manifests = self.directory.join(format!("chart-{}.yaml", free_port()?));
-        fs::write(&manifests, output.stdout)?;
-        self.kubectl(&["apply", "-f", manifests.to_str().context("a path that is not text")?]).map(drop)
+        Ok(output.stdout)
     }
 
     /// A kubeconfig with all permissions that connects to another port of this machine.

@@ -8,6 +8,7 @@ mod expiry;
 mod hello_key;
 mod leadership;
 mod other_load_balancers;
+mod pages;
 mod references;
 mod tenants;
 mod watches;

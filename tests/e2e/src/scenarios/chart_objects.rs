@@ -24,7 +24,7 @@ pub const SCENARIO: Scenario = Scenario {
 
 const OF_VALUES: [&str; 2] = ["eips,bgpconfs,bgppeers", "--selector=app.kubernetes.io/managed-by=ironlb-values"];
 /// The objects of the page, each with its port.
-const INSTALLED: &str = "pool= routed= default=17900 router=";
+const INSTALLED: &str = "pool= routed= default=-1 router=";
 
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
