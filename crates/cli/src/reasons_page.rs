@@ -19,14 +19,22 @@ something. **Info** is no problem.
 fn page() -> String {
     let mut page = HEAD.to_owned();
     for (title, reasons) in Reason::CHAPTERS {
-        page += &format!("\n## {title}\n\n| reason | severity | meaning | fix |\n|---|---|---|---|\n");
-        for reason in *reasons {
-            let link = Some(reason.page()).filter(|page| !page.is_empty()).map(|page| format!(" [Details]({page})"));
-            let fix = format!("{}{}", reason.fix(), link.unwrap_or_default());
-            page += &format!("| `{reason}` | {} | {} | {} |\n", reason.severity().name(), reason.summary(), fix.trim());
-        }
+        page += &format!("\n## {title}\n");
+        page.extend(reasons.iter().copied().map(section));
     }
     page
+}
+
+/// A heading gives the reason an anchor and its own search result. A table would hide the fix on a phone.
+fn section(reason: Reason) -> String {
+    let mut text = format!("\n### {reason}\n\n*{}*: {}\n", reason.severity().name(), reason.summary());
+    if !reason.fix().is_empty() {
+        text += &format!("\n**Fix:** {}\n", reason.fix());
+    }
+    if !reason.page().is_empty() {
+        text += &format!("[Details]({})\n", reason.page());
+    }
+    text
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The page `docs/reference.md`: every field of every CRD, with the description in its schema.
+//! The page `docs/reference.md`: the fields of every CRD, with the descriptions in its schema.
 
 use std::fmt::Write as _;
 
@@ -7,10 +7,10 @@ use serde_json::Value;
 
 const HEAD: &str = "\
 <!-- Generated from crates/api. Change the comments of the types there, and run `make crds`. -->
-# Reference of all fields
+# API reference (CRDs)
 
-[Eip](#eip), [BgpConf](#bgpconf), [BgpPeer](#bgppeer), [Speaker](#speaker). No object has a namespace. `kubectl explain eip.spec` shows the
-same texts. [Concepts](concepts.md) has the annotations of Services and Nodes.
+[Eip](#eip), [BgpConf](#bgpconf), [BgpPeer](#bgppeer), [Speaker](#speaker). No object has a namespace. `kubectl explain` shows the
+same texts, and also the nested fields of each status. [Concepts](concepts.md) has the annotations of Services and Nodes.
 
 A `label selector` and `conditions` have the usual fields of Kubernetes. [Concepts](concepts.md#conditions) explains each condition.
 ";
@@ -34,16 +34,23 @@ pub(crate) fn page() -> Result<String> {
         let (mut spec, mut status) = (Vec::new(), Vec::new());
         fields("spec", &schema["properties"]["spec"], &mut spec)?;
         fields("status", &schema["properties"]["status"], &mut status)?;
-        let (old, spec): (Vec<_>, Vec<_>) = spec
-            .into_iter()
-            .partition(|field| field.meaning.starts_with(NO_EFFECT) || field.meaning.contains("v1alpha1"));
+        // Users write no status, and its nested fields would be half of the page.
+        status.retain(|field| field.path.matches('.').count() == 1);
+        let (ignored, spec): (Vec<_>, Vec<_>) =
+            spec.into_iter().partition(|field| field.meaning.starts_with(NO_EFFECT));
+        let (old, spec): (Vec<_>, Vec<_>) = spec.into_iter().partition(|field| field.meaning.contains("v1alpha1"));
         for (part, fields) in [("spec", spec), ("status", status), ("fields for old manifests of OpenELB", old)] {
             if !fields.is_empty() {
-                write!(page, "\n### {kind}: {part}\n\n| name | type | meaning |\n|---|---|---|\n")?;
+                write!(page, "\n### {kind}: {part}\n\n")?;
             }
+            // A table would show only the names on a phone.
             for Field { path, kind, meaning } in fields {
-                writeln!(page, "| `{path}` | {kind} | {} |", meaning.replace('|', "\\|"))?;
+                writeln!(page, "- **`{path}`** ({kind}): {meaning}")?;
             }
+        }
+        if !ignored.is_empty() {
+            let paths: Vec<_> = ignored.iter().map(|field| format!("`{}`", field.path)).collect();
+            write!(page, "\n### {kind}: OpenELB's fields without effect\n\n{}\n", paths.join(", "))?;
         }
     }
     Ok(page)
