@@ -90,7 +90,7 @@ async fn steps(ns: &TestNamespace<'_>, nodes: &[RackNode<'_>]) -> Result<()> {
     is_served_by(ns, frr, &[second]).await?;
     is_served_by(ns, bird, &[third]).await?;
 
-    session_outlasts_the_default_route(ns, second, frr).await?;
+    session_outlasts_the_default_gateway(ns, second, frr).await?;
 
     // The session follows the gateway. Then the other drained node is the last one of its rack.
     second.move_to(bird).await?;
@@ -122,13 +122,14 @@ async fn begin(ns: &TestNamespace<'_>, nodes: &[RackNode<'_>]) -> Result<()> {
     ns.apply(&manifests::service("web", &ns.prefixed("vips"), "")).await.map(drop)
 }
 
-async fn session_outlasts_the_default_route(
+async fn session_outlasts_the_default_gateway(
     ns: &TestNamespace<'_>,
     node: &RackNode<'_>,
     router: &Router,
 ) -> Result<()> {
     let before = fabric::session_mark(router, &router.established(node.source).await?)?;
-    node.ip("route delete default").await?;
+    // Without any default route, the speaker could not reach the cluster IP of the API server to write its status.
+    node.ip("route replace default dev eth0").await?;
     let gateway = router.ipv4().to_string();
     wait_for_speaker(ns, node, "lose its gateway", |status| {
         !status.gateways.iter().flatten().any(|one| *one == gateway)

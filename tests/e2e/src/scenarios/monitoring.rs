@@ -157,7 +157,7 @@ async fn raise_alerts(ns: &TestNamespace<'_>, prometheus: &Prometheus, routed: &
     ns.apply(&manifests::service("nowhere", &nowhere, "")).await?;
     site.router(2).stop().await?;
     // No session can be configured for this BgpPeer.
-    let mut locked = fabric::peer(ns.vip(2), Protection::PLAIN, 0);
+    let mut locked = fabric::peer(ns.vip(2), Protection::PLAIN, ns.cluster().bfd_ms);
     locked["passwordSecretRef"] = json!({"name": "ironlb-bgp", "key": "missing"});
     ns.apply(&fabric::object(ns, "BgpPeer", "locked", locked)).await?;
     let peer = fabric::peer_name(ns, site.router(2));
