@@ -144,7 +144,7 @@ fn refused_request_keeps_the_old_address() {
         (held().eip("b"), "EipFull"),
         (held().eip("off"), "EipDisabled"),
         (held().eip("none"), "EipNotFound"),
-        (held().requested(&["10.0.0.5"]).eip("none"), ""),
+        (held().requested(&["10.0.0.5"]).eip("none"), "HeldInOtherEip"),
         (held().with(|s| s.requested_unreadable = Some("x".to_owned())), "RequestUnreadable"),
     ] {
         let plan = planned(&snapshot(&eips, &[one.clone(), other.clone(), full.clone()]));

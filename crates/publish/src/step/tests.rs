@@ -228,14 +228,16 @@ fn record_of_openelb_stays_until_each_service_has_its_address() {
     assert_eq!(eip_patches(&step(&snapshot, &mut memory, seconds(4))).len(), 1);
 }
 
+/// A BgpConf whose conditions are already written.
 fn conf(name: &str, has_openelb_finalizer: bool) -> (String, Arc<BgpConf>) {
-    let conf = BgpConf {
+    let mut conf = BgpConf {
         name: name.to_owned(),
         version: ResourceVersion(1),
         generation: 3,
         has_openelb_finalizer,
         ..BgpConf::default()
     };
+    conf.conditions = conf_conditions(&snapshot(&[], &[]), &conf);
     (name.to_owned(), Arc::new(conf))
 }
 
@@ -273,12 +275,13 @@ fn faults_of_bgp_objects_become_conditions() {
         panic!("{observed:?}")
     };
     assert_eq!((patch.object.to_string().as_str(), patch.generation), ("BgpConf other", 3));
-    let condition = &patch.conditions[0].condition;
+    let conditions: Vec<_> = patch.conditions.iter().map(|timed| timed.condition.clone()).collect();
+    let condition = conditions.last().unwrap();
     assert_eq!((condition.kind.as_str(), condition.reason.as_str()), ("FieldIgnored", "FieldIgnored"));
     assert_eq!(condition.message, "metadata.name: only default is used");
     memory.on_written(*id, written(2), seconds(1));
     let mut shown = (*snapshot.bgp_confs["other"]).clone();
-    (shown.version, shown.conditions) = (ResourceVersion(2), vec![condition.clone()]);
+    (shown.version, shown.conditions) = (ResourceVersion(2), conditions);
     snapshot.bgp_confs.insert("other".to_owned(), Arc::new(shown.clone()));
     assert!(step(&snapshot, &mut memory, seconds(2)).actions.is_empty());
     // The user corrects the object, so the condition is removed.
@@ -287,7 +290,8 @@ fn faults_of_bgp_objects_become_conditions() {
     let [Planned { action: Action::PatchObject(patch), .. }] = observed.actions.as_slice() else {
         panic!("{observed:?}")
     };
-    assert!(patch.conditions.is_empty());
+    let kinds: Vec<_> = patch.conditions.iter().map(|timed| timed.condition.kind.as_str()).collect();
+    assert_eq!(kinds, ["Accepted", "Ready"]);
 }
 
 #[test]
