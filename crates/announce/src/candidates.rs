@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Eip, EipName, IpFamily, Node, NodeKey, NodeName, Snapshot, Timestamp};
+use ironlb_model::{Eip, EipName, IpFamily, Node, NodeKey, NodeName, Snapshot, SpeakerReport, Timestamp};
 
 use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
@@ -49,11 +49,17 @@ pub(crate) struct Candidate<'a> {
     kube_proxy: Option<bool>,
     /// The families in which it forwards packets. `None` without a report.
     forwards: Option<&'a BTreeSet<IpFamily>>,
+    report: Option<&'a SpeakerReport>,
 }
 
 impl Candidate<'_> {
     fn is_healthy(&self) -> bool {
         self.preference == Preference::Healthy && self.node.ready && !self.has_fault && self.kube_proxy == Some(true)
+    }
+
+    /// True if clients behind the gateway of this Eip may get no replies from the node.
+    pub(crate) fn lacks_gateway_of(&self, eip: &Eip) -> bool {
+        self.report.is_some_and(|report| report.unusable_gateways.contains_key(&eip.name))
     }
 
     /// True if connection draining is known to work on this node.
@@ -134,16 +140,18 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    /// [`Candidates::tiers`], each divided by the preferred nodes of the Eip. So health counts more than a preference.
+    /// [`Candidates::tiers`], each divided for this Eip. Health counts most, then a usable gateway, and then the preferred nodes.
     pub(crate) fn tiers_for(&self, eip: &Eip) -> Rc<[NodeSet]> {
-        if eip.preferred_nodes.is_empty() {
+        if eip.preferred_nodes.is_empty() && eip.gateways.is_empty() {
             return Rc::clone(&self.tiers);
         }
         let mut tiers = BTreeMap::new();
         for (health, tier) in self.tiers.iter().enumerate() {
             for n in tier.iter() {
-                let preference = eip.preference_for(self.nodes[n].node).unwrap_or(usize::MAX);
-                tiers.entry((health, preference)).or_insert_with(|| self.none()).insert(n);
+                let candidate = &self.nodes[n];
+                let preference = eip.preference_for(candidate.node).unwrap_or(usize::MAX);
+                let key = (health, candidate.lacks_gateway_of(eip), preference);
+                tiers.entry(key).or_insert_with(|| self.none()).insert(n);
             }
         }
         tiers.into_values().collect()
@@ -186,6 +194,7 @@ fn list<'a>(snapshot: &'a Snapshot, view: &'a LocalView, memory: &Memory, now: T
             has_fault: view.faults.contains_key(name),
             kube_proxy: if is_own { view.kube_proxy } else { report.and_then(|report| report.kube_proxy) },
             forwards: if is_own { Some(&view.forwards) } else { report.map(|report| &report.forwards) },
+            report,
         });
     }
     candidates

@@ -49,7 +49,8 @@ pub fn rebalance(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> 
         let Ok(judgement) = judge.judge(vip) else { continue };
         let Some(owner) = judgement.owner else { continue };
         let mut nodes = judgement.nodes.clone();
-        let has_preference = vip.eip.as_ref().is_some_and(|eip| !eip.preferred_nodes.is_empty());
+        let Some(eip) = &vip.eip else { continue };
+        let has_preference = !eip.preferred_nodes.is_empty() || candidates.nodes[owner].lacks_gateway_of(eip);
         // Without a subnet for the vip, the nodes may be on different LANs.
         if judgement.remarks.contains(&Remark::OffSubnet) {
             if !has_preference {
@@ -78,7 +79,7 @@ pub fn rebalance(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> 
 struct Group<'a> {
     /// The vips of each of these nodes.
     owned: BTreeMap<usize, Vec<&'a Vip<'a>>>,
-    /// The vips whose Eip prefers these nodes to the owner, each with the owner.
+    /// The vips for whose Eip these nodes are better than the owner, each with the owner.
     misplaced: Vec<(&'a Vip<'a>, usize)>,
     /// For each candidate: the number of other vips that count for it.
     unlisted: Vec<usize>,
@@ -177,6 +178,30 @@ mod tests {
             edit_node(&mut site, node, |n| n.cordoned = true);
         }
         assert_eq!(targets(&site), [3; 5].map(node_name));
+    }
+
+    #[test]
+    fn vips_go_only_to_nodes_that_can_use_the_gateway() {
+        for (preferred, unusable, want) in [
+            (&[][..], &[1, 2][..], &[3][..]),
+            (&[1], &[1, 2], &[3]),
+            (&[], &[0, 1, 2], &[3, 3]),
+            // If no node can use it, the gateway changes nothing.
+            (&[1], &[0, 1, 2, 3], &[1, 1]),
+        ] {
+            let mut site = owning([2, 0, 0, 0], 0);
+            edit_eip(&mut site, |eip| eip.gateways = vec![ip("10.254.0.1")]);
+            if !preferred.is_empty() {
+                prefer(&mut site, &[preferred]);
+            }
+            for node in unusable {
+                let report = Arc::make_mut(site.speakers.get_mut(&node_name(*node)).unwrap());
+                report.unusable_gateways = site.eips.keys().map(|eip| (eip.clone(), String::new())).collect();
+                assert_eq!(report.clone().trimmed().unusable_gateways.len(), 1, "speakers elect by the same facts");
+            }
+            let targets: Vec<_> = rebalance(&site, ExcludeLabel::default()).into_iter().map(|one| one.to).collect();
+            assert_eq!(targets, want.iter().copied().map(node_name).collect::<Vec<_>>(), "{unusable:?}");
+        }
     }
 
     #[test]

@@ -250,6 +250,7 @@ impl SpeakerReport {
             forwards: self.forwards,
             blocked_paths: self.blocked_paths,
             other_addresses: self.other_addresses,
+            unusable_gateways: self.unusable_gateways,
             ..Self::default()
         }
     }
