@@ -203,7 +203,7 @@ impl Layer2 {
         }
     }
 
-    /// Takes the default gateways of the node. Each IPv4 vip also announces itself by a request for them.
+    /// Takes the gateways of the node and of the Eips. Each IPv4 vip also announces itself by a request for them.
     pub fn set_gateways(&self, gateways: &BTreeSet<IpAddr>) {
         if *lock(&self.gateways) != *gateways {
             lock(&self.gateways).clone_from(gateways);

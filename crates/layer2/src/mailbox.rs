@@ -43,7 +43,7 @@ pub(crate) struct Wanted {
     pub(crate) again: BTreeSet<IpAddr>,
     /// Vips to announce once. The thread takes them.
     pub(crate) defended: BTreeSet<IpAddr>,
-    /// The default gateways of the node.
+    /// The gateways of the node and of the Eips.
     pub(crate) gateways: BTreeSet<IpAddr>,
     pub(crate) stop: bool,
 }

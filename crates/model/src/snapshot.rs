@@ -65,6 +65,11 @@ impl Snapshot {
         self.nodes.values().map(Arc::as_ref).filter(has_it).min_by_key(|node| !self.is_alive(node))
     }
 
+    /// The routers in `spec.gateways` of the Eips that use Layer 2.
+    pub fn layer2_gateways(&self) -> impl Iterator<Item = IpAddr> {
+        self.eips.values().filter(|eip| eip.in_layer2()).flat_map(|eip| eip.gateways.iter().copied())
+    }
+
     /// The other load balancer that also serves this Service: it has no `spec.loadBalancerClass`, or a class that ironlb takes over.
     #[must_use]
     pub fn also_served_by(&self, service: &Service) -> Option<&OtherLoadBalancer> {

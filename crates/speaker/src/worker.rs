@@ -147,7 +147,9 @@ impl Worker {
         let snapshot = listed.or_else(|| Some(context.kept.as_ref()?.snapshot(&context.settings))).map(Arc::new);
         self.routes.refresh(snapshot.as_deref(), now).await;
         self.aggregates.refresh(now).await;
-        context.layer2.set_gateways(self.routes.gateways());
+        let mut gateways = self.routes.gateways().clone();
+        gateways.extend(snapshot.iter().flat_map(|snapshot| snapshot.layer2_gateways()));
+        context.layer2.set_gateways(&gateways);
         let rules = context.rules.status.borrow().clone();
         let facts = LocalFacts {
             forwards: rules.forwards,

@@ -115,13 +115,15 @@ impl Speaker {
 
     fn link(&self, interface: &InterfaceName) -> Link {
         let Some(interface) = self.interfaces.by_name.get(interface) else { return Link::default() };
-        let is_on_link = |address: &&IpAddr| interface.prefixes.iter().any(|prefix| prefix.contains(*address));
+        let is_on_link = |address: &IpAddr| interface.prefixes.iter().any(|prefix| prefix.contains(address));
+        // A VLAN seldom has the default gateway, so the router of an Eip may be the only other host that answers.
+        let of_eips = self.snapshot.iter().flat_map(|snapshot| snapshot.layer2_gateways());
         Link {
             is_up: interface.up,
             index: interface.index,
             ipv4: interface.ipv4(),
             ipv6: interface.link_local(),
-            gateways: self.facts.gateways.iter().filter(is_on_link).copied().collect(),
+            gateways: self.facts.gateways.iter().copied().chain(of_eips).filter(is_on_link).collect(),
             cluster_carrier: self.cluster_link.carrier,
             stale_since: self.stale_since(),
         }

@@ -17,8 +17,8 @@ use ironlb_membership::{Config, Hello, Keys, Timing};
 use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Snapshot, SpeakerReport, SplitMix64, Timestamp};
 
 pub(crate) use self::faults::Fault;
-pub(crate) use self::frames::{CLUSTER, FRONT, Lan, lan_of};
-use self::frames::{gateway, interface_name};
+use self::frames::interface_name;
+pub(crate) use self::frames::{CLUSTER, FRONT, Lan, gateway, lan_of};
 use self::router::Routes;
 use crate::network::Network;
 use crate::random::Random;
@@ -186,6 +186,7 @@ pub(crate) struct Cluster {
     has_changed: bool,
     pub(crate) has_api_server: bool,
     pub(crate) has_router: bool,
+    pub(crate) default_gateways: BTreeSet<IpAddr>,
     /// The keys in the Secret.
     secret: Vec<HelloKey>,
     pub(crate) vips: Vec<IpAddr>,
@@ -250,6 +251,7 @@ impl Cluster {
             has_changed: false,
             has_api_server: true,
             has_router: true,
+            default_gateways: [CLUSTER, FRONT].map(gateway).into(),
             secret: vec![key(1)],
             vips: site
                 .services
@@ -616,7 +618,7 @@ impl Cluster {
             rules: None,
             path_checks: PathChecks::default(),
             facts: LocalFacts {
-                gateways: [CLUSTER, FRONT].map(gateway).into(),
+                gateways: self.default_gateways.clone(),
                 forwards: IpFamily::ALL.into(),
                 // The program reads these while its first rules are pending.
                 blocked_paths: self.node(node).report.iter().flat_map(|last| last.blocked_paths.clone()).collect(),

@@ -245,6 +245,20 @@ fn power_cut_on_a_quiet_lan(seed: u64, bug: Bug) -> Verdict {
     judge(&mut cluster, 1050.0 + FAILOVER, WIRE)
 }
 
+/// One of two nodes loses its power. The only other host is a router that the Eip names, and that is not the default gateway.
+fn power_cut_on_a_vlan(seed: u64, bug: Bug) -> Verdict {
+    let mut site = site::site(2, 6);
+    site::edit_eip(&mut site, |eip| eip.gateways = vec![cluster::gateway(cluster::CLUSTER)]);
+    let mut cluster = Cluster::of(site, seed, bug);
+    cluster.default_gateways.clear();
+    cluster.run(4000);
+    measure(&mut cluster);
+    let node = owner(&mut cluster);
+    cluster.fault_after(0, Fault::Power(node, false));
+    cluster.run(4000);
+    judge(&mut cluster, FAILOVER, WIRE)
+}
+
 /// The cable of a node is pulled, or its switch port dies. The node takes nothing back.
 fn cut_off(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
@@ -465,7 +479,7 @@ fn config() -> ProptestConfig {
 
 type Scenario = fn(u64, Bug) -> Verdict;
 
-const SCENARIOS: [(&str, Scenario); 28] = [
+const SCENARIOS: [(&str, Scenario); 29] = [
     ("key replaced", keys::replaced),
     ("Secret deleted", keys::deleted),
     ("one speaker without a key", keys::one_speaker_without),
@@ -482,6 +496,7 @@ const SCENARIOS: [(&str, Scenario); 28] = [
     ("power cut with lost frames", power_cut_with_lost_frames),
     ("power cut behind a proxy", power_cut_behind_a_proxy),
     ("power cut on a quiet LAN", power_cut_on_a_quiet_lan),
+    ("power cut on a VLAN", power_cut_on_a_vlan),
     ("cut off", cut_off),
     ("short cut", short_cut),
     ("stopped", stopped),

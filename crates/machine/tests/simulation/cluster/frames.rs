@@ -34,7 +34,7 @@ pub(crate) fn lan_of(vip: IpAddr) -> Lan {
     usize::from(matches!(vip, IpAddr::V4(vip) if vip.octets()[0] == 192))
 }
 
-pub(super) fn gateway(lan: Lan) -> IpAddr {
+pub(crate) fn gateway(lan: Lan) -> IpAddr {
     [[10, 254, 0, 1], [192, 168, 0, 254]][lan].into()
 }
 
