@@ -237,6 +237,11 @@ impl Supervisor {
     fn watch(&mut self) {
         let found = |name: &str| self.running.get(name).and_then(|running| running.found);
         self.listeners.set_keys(&self.current, found);
+        // The Cease of a removed session must arrive first. Otherwise BIRD with `bfd graceful` keeps its routes for the restart time.
+        let is_any_closing = self.tasks.len() > self.running.len();
+        if is_any_closing {
+            return;
+        }
         let removed = self.bfd.set(&self.current, found);
         for name in removed {
             self.set_bfd(&name, None);
@@ -263,7 +268,10 @@ impl Supervisor {
             Err(error) => error.id(),
         };
         let running = self.running.iter().find(|(_, running)| running.task == id);
-        let Some(name) = running.map(|(name, _)| name.clone()) else { return };
+        let Some(name) = running.map(|(name, _)| name.clone()) else {
+            // A removed session has closed, so its BFD session can end.
+            return self.watch();
+        };
         let Some(setup) = self.current.sessions.get(&name).cloned() else { return };
         let error = ended.err().map(tracing::field::display);
         error!(peer = name, error, retry_in = ?RESTART_DELAY, "a bug in ironlb ended the task of this session; restarting it");

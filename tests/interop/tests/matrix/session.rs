@@ -11,7 +11,7 @@ use ironlb_bgp::{Leave, SessionStatus};
 use ironlb_bgp_proto::{DownReason, RestartConfig, State};
 use ironlb_lab::router::{PeerSession, RoutePath};
 use ironlb_lab::{Network, PATIENCE, Router, Software, wait_for};
-use ironlb_model::{GRACEFUL_SHUTDOWN, NextHop, Prefix, RouteAttributes, RouteKey, Routes};
+use ironlb_model::{GRACEFUL_SHUTDOWN, Neighbor, NextHop, Prefix, RouteAttributes, RouteKey, Routes};
 
 use crate::Report;
 use crate::bgp::{Speakers, come_up, daemons, shows};
@@ -38,6 +38,10 @@ pub(crate) async fn all(network: &Network, report: &mut Report) -> Result<()> {
     }
     restart(network, &mut speakers, report).await?;
     notification(&mut speakers, &routers, report).await?;
+    for router in [routers[0], routers[1]] {
+        let outcome = other_neighbor(&mut speakers, router).await;
+        report.check(&format!("{} removes routes of a replaced session with BFD", name_of(router)), outcome);
+    }
     many_routes(&speakers, [routers[0], routers[1]], report).await?;
     for router in [routers[0], routers[1]] {
         report.check(&format!("{} freezes, detected by BFD", name_of(router)), frozen_router(&speakers, router).await);
@@ -261,6 +265,18 @@ async fn notification(speakers: &mut Speakers, routers: &[&Router], report: &mut
     speakers.change(row, &routers, |session| session.admin_down = None)
 }
 
+/// The session gets another neighbor. If BFD ended before the Cease, the old router could keep our routes for the restart time.
+async fn other_neighbor(speakers: &mut Speakers, router: &Router) -> Result<()> {
+    let row = Row::RestartBfd;
+    let is_up = |status: &SessionStatus| {
+        status.state == State::Established
+            && status.bfd.as_ref().is_some_and(|bfd| bfd.remote_state == Some(ironlb_bfd_proto::State::Up))
+    };
+    speakers.of(row)?.reaches(&session_name(router, row), "watched by BFD", PATIENCE, is_up).await?;
+    speakers.change(row, &[router], |session| session.neighbor = Neighbor::Interface("missing".into()))?;
+    is_gone(router, row).await
+}
+
 fn flaps(speakers: &Speakers, router: &Router, row: Row) -> Result<u64> {
     Ok(speakers.of(row)?.session(&session_name(router, row))?.flaps)
 }
@@ -287,10 +303,13 @@ async fn is_gone(router: &Router, row: Row) -> Result<()> {
     for prefix in row.prefixes()? {
         let text = prefix.to_string();
         wait_for(PATIENCE, &format!("{} to drop {text}", name_of(router)), || async {
+            let session = session_of(router, row).await?;
             let all = router.paths(&text).await?;
             let ours = all.iter().find(|path| path.peer == Some(row.address()));
             match ours {
-                Some(path) if path.is_stale => Ok(Some(Err(anyhow!("the router keeps the route: {path:?}")))),
+                Some(path) if is_marked(router, &session, path) => {
+                    Ok(Some(Err(anyhow!("the router keeps the route: {path:?}"))))
+                }
                 _ => Ok(ours.is_none().then_some(Ok(()))),
             }
         })
