@@ -56,6 +56,8 @@ pub(crate) struct Supervisor {
     restarted: bool,
     current: Setup,
     running: BTreeMap<String, Running>,
+    /// The tasks of removed sessions, which need a second at most. Their BFD sessions still run.
+    closing: BTreeMap<Id, String>,
     routes: BTreeMap<String, Arc<Routes>>,
     tasks: JoinSet<()>,
     listeners: Listeners,
@@ -96,6 +98,7 @@ async fn run(
         restarted,
         current: Setup::default(),
         running: BTreeMap::new(),
+        closing: BTreeMap::new(),
         routes: BTreeMap::new(),
         tasks: JoinSet::new(),
         listeners: Listeners::new(accepted, Arc::clone(&shared)),
@@ -182,6 +185,7 @@ impl Supervisor {
     fn end(&mut self, name: &str) {
         if let Some(running) = self.running.remove(name) {
             running.wanted.send_modify(|wanted| wanted.stop = Some(Stop::Deconfigured));
+            self.closing.insert(running.task, name.to_owned());
             info!(peer = name, "session was removed from the configuration; closing it");
         }
         self.shared.update(|status| status.sessions.remove(name).is_some());
@@ -238,8 +242,7 @@ impl Supervisor {
         let found = |name: &str| self.running.get(name).and_then(|running| running.found);
         self.listeners.set_keys(&self.current, found);
         // The Cease of a removed session must arrive first. Otherwise BIRD with `bfd graceful` keeps its routes for the restart time.
-        let is_any_closing = self.tasks.len() > self.running.len();
-        if is_any_closing {
+        if !self.closing.is_empty() {
             return;
         }
         let removed = self.bfd.set(&self.current, found);
@@ -249,6 +252,10 @@ impl Supervisor {
     }
 
     fn bfd_changed(&self, change: bfd::Change) {
+        if self.closing.values().any(|name| **name == *change.session) {
+            // A new session may have the name already, but this change is about the old neighbor.
+            return;
+        }
         self.set_bfd(&change.session, Some((change.bfd, change.status)));
     }
 
@@ -267,11 +274,12 @@ impl Supervisor {
             Ok((id, ())) => *id,
             Err(error) => error.id(),
         };
-        let running = self.running.iter().find(|(_, running)| running.task == id);
-        let Some(name) = running.map(|(name, _)| name.clone()) else {
-            // A removed session has closed, so its BFD session can end.
+        if let Some(name) = self.closing.remove(&id) {
+            self.bfd.end(&name);
             return self.watch();
-        };
+        }
+        let running = self.running.iter().find(|(_, running)| running.task == id);
+        let Some(name) = running.map(|(name, _)| name.clone()) else { return };
         let Some(setup) = self.current.sessions.get(&name).cloned() else { return };
         let error = ended.err().map(tracing::field::display);
         error!(peer = name, error, retry_in = ?RESTART_DELAY, "a bug in ironlb ended the task of this session; restarting it");

@@ -56,6 +56,14 @@ impl BfdSessions {
         removed
     }
 
+    pub(super) fn end(&mut self, name: &str) {
+        if self.current.remove(name).is_some()
+            && let Some((driver, _)) = &self.driver
+        {
+            driver.set(self.current.clone());
+        }
+    }
+
     pub(super) async fn changed(&mut self) -> bfd::Change {
         if let Some((_, changes)) = &mut self.driver {
             if let Some(change) = changes.recv().await {

@@ -248,7 +248,7 @@ fn power_cut_on_a_quiet_lan(seed: u64, bug: Bug) -> Verdict {
 /// One of two nodes loses its power. The only other host is a router that the Eip names, and that is not the default gateway.
 fn power_cut_on_a_vlan(seed: u64, bug: Bug) -> Verdict {
     let mut site = site::site(2, 6);
-    site::edit_eip(&mut site, |eip| eip.gateways = vec![cluster::gateway(cluster::CLUSTER)]);
+    site::edit_eip(&mut site, |eip| eip.gateways = vec![cluster::gateway(CLUSTER)]);
     let mut cluster = Cluster::of(site, seed, bug);
     cluster.default_gateways.clear();
     cluster.run(4000);
