@@ -65,8 +65,12 @@ pub(crate) struct Element {
 impl Element {
     /// Pads each part to a multiple of four bytes, as in the registers.
     pub(crate) fn of(parts: &[&[u8]]) -> Self {
-        let padded = parts.iter().flat_map(|part| part.iter().chain(&[0; 3]).take(part.len().next_multiple_of(4)));
-        Self { key: padded.copied().collect(), chain: None }
+        let mut key = SmallVec::new();
+        for part in parts {
+            key.extend_from_slice(part);
+            key.resize(key.len().next_multiple_of(4), 0);
+        }
+        Self { key, chain: None }
     }
 }
 
@@ -185,8 +189,12 @@ impl Set {
         with_data: bool,
     ) -> impl Iterator<Item = SetElementMessage> {
         let is_ranges = self.kind == SetKind::Ranges;
-        let is_missing =
-            move |element| is_ranges || other.is_none_or(|other| other.elements.binary_search(element).is_err());
+        // Both lists are sorted, so one pass over both replaces a search for each element.
+        let mut others = other.map_or(&[][..], |other| &other.elements).iter().peekable();
+        let mut is_missing = move |element| {
+            while others.next_if(|other| *other < element).is_some() {}
+            is_ranges || others.next_if_eq(&element).is_none()
+        };
         let mut missing = self.elements.iter().enumerate().filter(move |(_, element)| is_missing(*element)).map(
             move |(n, element)| {
                 let mut attributes = vec![SetElementAttribute::Key(DataAttribute::Value(element.key.to_vec()))];
