@@ -15,12 +15,13 @@ spec:
   scope: Cluster
   versions:
   - additionalPrinterColumns:
-    - jsonPath: .spec['conf','config'].neighborAddress
+    - jsonPath: >-
+        .spec['conf','config']['neighborAddress','neighborDiscovery','neighborInterface']
       name: address
       type: string
-    - jsonPath: .spec['conf','config'].peerAs
+    - jsonPath: .spec['conf','config']['peerAs','dynamicAs']
       name: as
-      type: integer
+      type: string
     - jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: ready
       type: string
@@ -641,12 +642,13 @@ spec:
     subresources:
       status: {}
   - additionalPrinterColumns:
-    - jsonPath: .spec['conf','config'].neighborAddress
+    - jsonPath: >-
+        .spec['conf','config']['neighborAddress','neighborDiscovery','neighborInterface']
       name: address
       type: string
-    - jsonPath: .spec['conf','config'].peerAs
+    - jsonPath: .spec['conf','config']['peerAs','dynamicAs']
       name: as
-      type: integer
+      type: string
     - jsonPath: .status.conditions[?(@.type=='Ready')].status
       name: ready
       type: string

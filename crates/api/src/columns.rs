@@ -32,9 +32,14 @@ const COLUMNS: &[Column] = &[
     column("BgpConf", "as", "integer", ".spec.as"),
     column("BgpConf", "ready", "string", READY),
     column("BgpConf", "age", "date", CREATED),
-    // v1alpha1 calls the field `config`. The column shows the first spelling that is set.
-    column("BgpPeer", "address", "string", ".spec['conf','config'].neighborAddress"),
-    column("BgpPeer", "as", "integer", ".spec['conf','config'].peerAs"),
+    // v1alpha1 calls the field `config`. The column shows the first of these fields that is set.
+    column(
+        "BgpPeer",
+        "address",
+        "string",
+        ".spec['conf','config']['neighborAddress','neighborDiscovery','neighborInterface']",
+    ),
+    column("BgpPeer", "as", "string", ".spec['conf','config']['peerAs','dynamicAs']"),
     column("BgpPeer", "ready", "string", READY),
     column("BgpPeer", "established", "string", ".status.conditions[?(@.type=='Established')].status"),
     column("BgpPeer", "age", "date", CREATED),

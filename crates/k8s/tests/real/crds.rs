@@ -91,6 +91,31 @@ async fn files_apply_with_kubectl() -> Result<()> {
     apply().map(drop)
 }
 
+#[tokio::test]
+async fn columns_show_each_kind_of_neighbor() -> Result<()> {
+    let server = alone().await?;
+    let client = server.clients().await?.ordinary;
+    outcomes(&client).await?;
+    let peers: Api<ironlb_api::BgpPeer> = Api::all(client);
+    for (name, conf, want) in [
+        ("fixed", json!({"neighborAddress": "192.0.2.1", "peerAs": 4_200_000_000_u32}), ["192.0.2.1", "4200000000"]),
+        (
+            "racks",
+            json!({"neighborDiscovery": "DefaultGateway", "dynamicAs": "External"}),
+            ["DefaultGateway", "External"],
+        ),
+        ("unnumbered", json!({"neighborInterface": "eth1", "peerAs": 65001}), ["eth1", "65001"]),
+    ] {
+        let peer = json!({"apiVersion": "network.kubesphere.io/v1alpha2", "kind": "BgpPeer", "spec": {"conf": conf}});
+        peers.patch(name, &PatchParams::apply("test"), &Patch::Apply(&peer)).await?;
+        let path = format!("/apis/network.kubesphere.io/v1alpha2/bgppeers/{name}");
+        let request = http::Request::get(path).header("Accept", "application/json;as=Table;g=meta.k8s.io;v=v1");
+        let table: serde_json::Value = peers.clone().into_client().request(request.body(Vec::new())?).await?;
+        assert_eq!([1, 2].map(|column| table["rows"][0]["cells"][column].clone()), want, "{table}");
+    }
+    Ok(())
+}
+
 /// The oldest possible cluster: its objects are stored in `v1alpha1`, and the webhook that should convert them does not exist any more.
 #[tokio::test]
 async fn objects_stored_by_an_old_openelb_stay_readable_and_writable() -> Result<()> {
