@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{Eip, Prefix, Reason, ReportedInterface, Snapshot, SpeakerReport};
+use ironlb_model::{Eip, IpFamily, Prefix, Reason, ReportedInterface, Snapshot, SpeakerReport};
 
 use super::{Attempt, Outcome, is_on_link, other_default_interface, shared_subnet};
 
@@ -35,6 +35,10 @@ impl Failure<'_> {
             // The pods accept connections, so something else has refused this one.
             let cause = "look for a firewall that rejects the address, or for another host that uses it";
             return (Reason::AddressUnreachable, cause.to_owned());
+        }
+        if self.is_announced_without_pods() {
+            let cause = "the Service has ironlb.io/announce: Always and no ready pod, so check the software that serves it on the nodes";
+            return (Reason::ServiceUnreachable, cause.to_owned());
         }
         (
             Reason::ServiceUnreachable,
@@ -167,6 +171,12 @@ impl Failure<'_> {
         }
         let mut sources = self.own.iter().filter(|own| is_on_link(&[**own], self.vip()));
         sources.any(|own| ranges.iter().any(|range| range.contains(&own.addr())))
+    }
+
+    fn is_announced_without_pods(&self) -> bool {
+        let id = &self.attempt.target.service;
+        let has_pod = self.snapshot.endpoints.get(id).is_some_and(|all| all.any_usable(IpFamily::of(self.vip())));
+        !has_pod && self.snapshot.services.get(id).is_some_and(|service| service.is_always_announced)
     }
 
     fn has_node_port_answered(&self) -> bool {
