@@ -432,8 +432,8 @@ impl fmt::Display for RefusalCause {
             ),
             Self::PoolMissing { address } => write!(
                 f,
-                "{address} is no longer in any Eip, and this Service keeps it; create an Eip with the address, so that you decide \
-                 how it is announced"
+                "{address} is no longer in any Eip, and this Service keeps it; create an Eip with the address, because a speaker \
+                 that restarts forgets the old Eip's settings, such as its interface and gateways"
             ),
             Self::HeldOutsideEip { address, eip } => write!(
                 f,

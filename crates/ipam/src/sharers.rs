@@ -84,8 +84,9 @@ impl<'a> Sharers<'a> {
     }
 }
 
-/// True if the Service has one of OpenELB's annotations. In OpenELB a request of an address was also an offer to share it. With the annotations
-/// of ironlb, MetalLB and Cilium, only a key is.
+/// True if the Service shares its address without a sharing key.
+///
+/// OpenELB lets all Services that request an address share it. The annotations of ironlb, MetalLB and Cilium need a key for that.
 pub(crate) fn offers_without_key(service: &Service) -> bool {
     let source = service.request_source.and_then(RequestSource::annotation);
     if service.sharing_key().is_some() || source == Some(ADDRESSES) {
