@@ -252,8 +252,8 @@ impl Supervisor {
     }
 
     fn bfd_changed(&self, change: bfd::Change) {
-        if self.closing.values().any(|name| **name == *change.session) {
-            // A new session may have the name already, but this change is about the old neighbor.
+        // A BFD session reports its own end. By then, the BGP session of this name may have no BFD, or another neighbor.
+        if !self.bfd.has(&change.session) || self.closing.values().any(|name| **name == *change.session) {
             return;
         }
         self.set_bfd(&change.session, Some((change.bfd, change.status)));

@@ -56,6 +56,10 @@ impl BfdSessions {
         removed
     }
 
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.current.contains_key(name)
+    }
+
     pub(super) fn end(&mut self, name: &str) {
         if self.current.remove(name).is_some()
             && let Some((driver, _)) = &self.driver

@@ -46,6 +46,7 @@ pub(crate) async fn all(network: &Network, report: &mut Report) -> Result<()> {
     for router in [routers[0], routers[1]] {
         report.check(&format!("{} freezes, detected by BFD", name_of(router)), frozen_router(&speakers, router).await);
     }
+    report.check("a session shows no BFD after its removal", without_bfd(&mut speakers, routers[0]).await);
     Ok(())
 }
 
@@ -275,6 +276,18 @@ async fn other_neighbor(speakers: &mut Speakers, router: &Router) -> Result<()> 
     speakers.of(row)?.reaches(&session_name(router, row), "watched by BFD", PATIENCE, is_up).await?;
     speakers.change(row, &[router], |session| session.neighbor = Neighbor::Interface("missing".into()))?;
     is_gone(router, row).await
+}
+
+async fn without_bfd(speakers: &mut Speakers, router: &Router) -> Result<()> {
+    let row = Row::Bfd;
+    speakers.change(row, &[router], |session| session.bfd = None)?;
+    // The BFD thread reports the end a moment later, and that report must not stay in the status.
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    speakers
+        .of(row)?
+        .reaches(&session_name(router, row), "without BFD", PATIENCE, |status| status.bfd.is_none())
+        .await
+        .map(drop)
 }
 
 fn flaps(speakers: &Speakers, router: &Router, row: Row) -> Result<u64> {
