@@ -195,9 +195,9 @@ reasons! {
         Shared: Info, "The Service shares its address with another Service.", "";
         OptInAnnotation: Info, "The condition `ironlb.io/OptedIn` records the annotation `lb.kubesphere.io/v1alpha1`, so that ironlb notices its change.", "";
         NotServed: Error, "The Service seems to be meant for ironlb, but its class or annotation does not select ironlb.",
-            "Correct the class or the annotation as the message says, or set the chart value `serviceSelection: all`.", "concepts.md#which-services-ironlb-serves";
+            "Correct the class or the annotation as the message says, or set the chart value `serviceSelection: all`.", "concepts.md#which-services-ironlb-serves-loadbalancerclass";
         ServiceIgnored: Warning, "ironlb does not serve the Service, and no other load balancer seems to.",
-            "If ironlb should serve it, do what the message says. Otherwise check its own load balancer.", "concepts.md#which-services-ironlb-serves";
+            "If ironlb should serve it, do what the message says. Otherwise check its own load balancer.", "concepts.md#which-services-ironlb-serves-loadbalancerclass";
         DeletionBlocked: Warning, "The Service is being deleted, and waits for a finalizer. ironlb sets none.",
             "Check the controller that has set the finalizer. If that controller is gone, run the command in the message.";
         NoLongerSelected: Warning, "The chart values no longer select the Service, or its opt-in annotation is misspelled. It keeps its address, but similar new Services get none.",
@@ -227,7 +227,7 @@ reasons! {
             "Add the address to an Eip, so that you decide how it is announced. Or request another address.";
         ReservationHeld: Warning, "A Service keeps an address that is now reserved for another Service.", "Request another address to release it.";
         SharingNotAllowed: Warning, "Two Services keep sharing an address, although a new Service could not join them.",
-            "Request the address on both Services and allow it in `spec.sharing` of the Eip, or request another address.", "eip.md#sharing-an-address";
+            "Give both Services the same sharing key or address request, and allow sharing in `spec.sharing` of the Eip. Or request another address.", "eip.md#sharing-an-address";
         RequestIgnored: Warning, "The Service keeps its address, although one of its fields requests something else.",
             "Correct or remove the field as the message says.", "eip.md";
         ConflictingRequests: Warning, "OpenELB 0.5 gave the address in `spec.loadBalancerIP`, and the annotation requests another one.",
