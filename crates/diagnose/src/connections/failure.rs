@@ -38,7 +38,7 @@ impl Failure<'_> {
         }
         if self.is_announced_without_pods() {
             let cause = "the Service has ironlb.io/announce: Always and no ready pod, so check the software that serves it on the nodes";
-            return (Reason::ServiceUnreachable, cause.to_owned());
+            return (Reason::AddressUnreachable, cause.to_owned());
         }
         (
             Reason::ServiceUnreachable,

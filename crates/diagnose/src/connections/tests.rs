@@ -83,7 +83,7 @@ fn cause_fits_the_protocol_and_the_evidence() {
     without_pods.endpoints.clear();
     without_pods.services.values_mut().for_each(|service| Arc::make_mut(service).is_always_announced = true);
     for (site, own, outcome, node_port, reason, cause) in [
-        (&without_pods, FAR, Refused, Refused, ServiceUnreachable, "no ready pod"),
+        (&without_pods, FAR, Refused, Refused, AddressUnreachable, "no ready pod"),
         // Each answer proves a route.
         (&lan, FAR, Refused, Refused, ServiceUnreachable, "targetPort"),
         (&lan, FAR, Refused, SILENT, ServiceUnreachable, "targetPort"),
