@@ -106,7 +106,8 @@ async fn columns_show_each_kind_of_neighbor() -> Result<()> {
         ),
         ("unnumbered", json!({"neighborInterface": "eth1", "peerAs": 65001}), ["eth1", "65001"]),
     ] {
-        let peer = json!({"apiVersion": "network.kubesphere.io/v1alpha2", "kind": "BgpPeer", "spec": {"conf": conf}});
+        let peer = json!({"apiVersion": "network.kubesphere.io/v1alpha2", "kind": "BgpPeer",
+            "metadata": {"name": name}, "spec": {"conf": conf}});
         peers.patch(name, &PatchParams::apply("test"), &Patch::Apply(&peer)).await?;
         let path = format!("/apis/network.kubesphere.io/v1alpha2/bgppeers/{name}");
         let request = http::Request::get(path).header("Accept", "application/json;as=Table;g=meta.k8s.io;v=v1");
