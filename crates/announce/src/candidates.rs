@@ -140,7 +140,7 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    /// [`Candidates::tiers`], each divided for this Eip. Health counts most, then a usable gateway, and then the preferred nodes.
+    /// The groups of equally good owners for this Eip, best first. Health counts most, then a usable gateway, then the preference.
     pub(crate) fn tiers_for(&self, eip: &Eip) -> Rc<[NodeSet]> {
         if eip.preferred_nodes.is_empty() && eip.gateways.is_empty() {
             return Rc::clone(&self.tiers);

@@ -79,7 +79,7 @@ pub fn rebalance(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> 
 struct Group<'a> {
     /// The vips of each of these nodes.
     owned: BTreeMap<usize, Vec<&'a Vip<'a>>>,
-    /// The vips for whose Eip these nodes are better than the owner, each with the owner.
+    /// The vips whose owner is less preferred or cannot use the gateway, each with that owner.
     misplaced: Vec<(&'a Vip<'a>, usize)>,
     /// For each candidate: the number of other vips that count for it.
     unlisted: Vec<usize>,

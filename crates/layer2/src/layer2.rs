@@ -203,7 +203,7 @@ impl Layer2 {
         }
     }
 
-    /// Takes the gateways of the node and of the Eips. Each IPv4 vip also announces itself by a request for them.
+    /// Sets the gateways of the node and of the Eips. They get an ARP request with each gratuitous ARP, because some routers ignore that.
     pub fn set_gateways(&self, gateways: &BTreeSet<IpAddr>) {
         if *lock(&self.gateways) != *gateways {
             lock(&self.gateways).clone_from(gateways);
