@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{Eip, IpFamily, Prefix, Reason, ReportedInterface, Snapshot, SpeakerReport};
+use ironlb_model::{Eip, Prefix, Reason, ReportedInterface, Snapshot, SpeakerReport};
 
 use super::{Attempt, Outcome, is_on_link, other_default_interface, shared_subnet};
 
@@ -36,8 +36,10 @@ impl Failure<'_> {
             let cause = "look for a firewall that rejects the address, or for another host that uses it";
             return (Reason::AddressUnreachable, cause.to_owned());
         }
-        if self.is_announced_without_pods() {
-            let cause = "the Service has ironlb.io/announce: Always and no ready pod, so check the software that serves it on the nodes";
+        if self.snapshot.services.get(&self.attempt.target.service).is_some_and(|service| service.is_always_announced) {
+            // `doctor` reads no endpoints, so it cannot tell whether the Service has pods.
+            let cause = "the Service has ironlb.io/announce: Always, so it may have no ready pod; check that its pods or other \
+                         software on the nodes accept connections";
             return (Reason::AddressUnreachable, cause.to_owned());
         }
         (
@@ -171,12 +173,6 @@ impl Failure<'_> {
         }
         let mut sources = self.own.iter().filter(|own| is_on_link(&[**own], self.vip()));
         sources.any(|own| ranges.iter().any(|range| range.contains(&own.addr())))
-    }
-
-    fn is_announced_without_pods(&self) -> bool {
-        let id = &self.attempt.target.service;
-        let has_pod = self.snapshot.endpoints.get(id).is_some_and(|all| all.any_usable(IpFamily::of(self.vip())));
-        !has_pod && self.snapshot.services.get(id).is_some_and(|service| service.is_always_announced)
     }
 
     fn has_node_port_answered(&self) -> bool {

@@ -79,11 +79,10 @@ fn cause_fits_the_protocol_and_the_evidence() {
     let vlan = network(&["10.0.0.200/24", "192.0.2.1/24"], "192.0.2.254");
     let outside = network(&["192.0.2.1/24"], "192.0.2.254");
     let bgp = bgp_site();
-    let mut without_pods = lan.clone();
-    without_pods.endpoints.clear();
-    without_pods.services.values_mut().for_each(|service| Arc::make_mut(service).is_always_announced = true);
+    let mut always = lan.clone();
+    always.services.values_mut().for_each(|service| Arc::make_mut(service).is_always_announced = true);
     for (site, own, outcome, node_port, reason, cause) in [
-        (&without_pods, FAR, Refused, Refused, AddressUnreachable, "no ready pod"),
+        (&always, FAR, Refused, Refused, AddressUnreachable, "may have no ready pod"),
         // Each answer proves a route.
         (&lan, FAR, Refused, Refused, ServiceUnreachable, "targetPort"),
         (&lan, FAR, Refused, SILENT, ServiceUnreachable, "targetPort"),
