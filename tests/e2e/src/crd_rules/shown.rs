@@ -61,7 +61,8 @@ async fn bgp_peer_columns(server: &Server, report: &mut Report) -> anyhow::Resul
             done(server.merge_status(&of, "shown", &json!({"status": {"conditions": conditions}})).await?)?;
             let table = done(server.table(&of).await?)?;
             let columns = ["address", "as", "ready", "established", "age"];
-            let cells = json!(["shown", "192.0.2.1", 64_513, "True", "False"]);
+            // The AS is a string, because the column also shows `dynamicAs`.
+            let cells = json!(["shown", "192.0.2.1", "64513", "True", "False"]);
             check_table(report, &format!("BgpPeer {version}, {field_name}"), &table, &columns, &cells);
             server.delete(&of, "shown").await?;
         }
