@@ -42,6 +42,8 @@ pub(crate) struct Wanted {
     pub(crate) bfd: Option<(BfdState, bfd::Status)>,
     /// If set, the session and its task end, with this reason.
     pub(crate) stop: Option<Stop>,
+    /// Set with `stop` if the status of this name is gone, or belongs to another task.
+    pub(crate) is_removed: bool,
 }
 
 #[derive(Debug)]
@@ -179,7 +181,7 @@ impl Task {
             self.routes = Some(routes);
         }
         if let Some(stop) = wanted.stop {
-            if stop == Stop::Deconfigured {
+            if wanted.is_removed {
                 self.report.stop_reporting();
             }
             self.input(Input::Stop(stop));

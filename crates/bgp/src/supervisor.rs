@@ -129,18 +129,28 @@ async fn run(
     }
 }
 
+/// `None` if the task of the session can apply the change. Otherwise it ends, and `after` gets a new task.
+fn reason_to_end(before: &Session, after: Option<&Session>) -> Option<Stop> {
+    // A new neighbor needs a new session, even with the same name.
+    let Some(after) = after.filter(|after| after.neighbor == before.neighbor) else {
+        return Some(Stop::Deconfigured);
+    };
+    // A shutdown also ends BFD, which must wait for the Cease. The end of the task shows that the Cease was sent.
+    if before.bfd.is_some() && before.admin_down.is_none() {
+        return after.admin_down.clone().map(Stop::Shutdown);
+    }
+    None
+}
+
 impl Supervisor {
     fn configure(&mut self, setup: Setup) {
         if setup == self.current {
             return;
         }
         let before = std::mem::replace(&mut self.current, setup);
-        let names: Vec<String> = before.sessions.keys().cloned().collect();
-        for name in names {
-            let after = self.current.sessions.get(&name);
-            // A new neighbor needs a new session, even with the same name.
-            if after.map(|session| &session.neighbor) != before.sessions.get(&name).map(|session| &session.neighbor) {
-                self.end(&name);
+        for (name, session) in &before.sessions {
+            if let Some(stop) = reason_to_end(session, self.current.sessions.get(name)) {
+                self.end(name, stop);
             }
         }
         let sessions: Vec<(String, Session)> =
@@ -168,7 +178,7 @@ impl Supervisor {
 
     fn begin(&mut self, name: &str, setup: Arc<Session>, delay: Duration) {
         let session_name: Arc<str> = name.into();
-        let first = Wanted { setup, routes: self.routes.get(name).cloned(), bfd: None, stop: None };
+        let first = Wanted { setup, routes: self.routes.get(name).cloned(), bfd: None, stop: None, is_removed: false };
         let (wanted, receiver) = watch::channel(first);
         let (incoming, taken) = mpsc::channel(INCOMING);
         let inputs = SessionInputs { wanted: receiver, incoming: taken, addresses: self.addresses.clone() };
@@ -182,11 +192,14 @@ impl Supervisor {
         self.shared.update(|status| status.sessions.insert(name.to_owned(), SessionStatus::new(now())).is_none());
     }
 
-    fn end(&mut self, name: &str) {
+    fn end(&mut self, name: &str, stop: Stop) {
         if let Some(running) = self.running.remove(name) {
-            running.wanted.send_modify(|wanted| wanted.stop = Some(Stop::Deconfigured));
+            running.wanted.send_modify(|wanted| {
+                wanted.stop = Some(stop);
+                wanted.is_removed = true;
+            });
             self.closing.insert(running.task, name.to_owned());
-            info!(peer = name, "session was removed from the configuration; closing it");
+            info!(peer = name, "session was removed or shut down in the configuration; closing it");
         }
         self.shared.update(|status| status.sessions.remove(name).is_some());
     }

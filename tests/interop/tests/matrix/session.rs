@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use futures::future::join_all;
-use ironlb_bgp::{Leave, SessionStatus};
+use ironlb_bgp::{Leave, Session, SessionStatus};
 use ironlb_bgp_proto::{DownReason, RestartConfig, State};
 use ironlb_lab::router::{PeerSession, RoutePath};
 use ironlb_lab::{Network, PATIENCE, Router, Software, wait_for};
@@ -39,7 +39,13 @@ pub(crate) async fn all(network: &Network, report: &mut Report) -> Result<()> {
     restart(network, &mut speakers, report).await?;
     notification(&mut speakers, &routers, report).await?;
     for router in [routers[0], routers[1]] {
-        let outcome = other_neighbor(&mut speakers, router).await;
+        let shut_down = |session: &mut Session| session.admin_down = Some("out of service".to_owned());
+        let outcome = ends_before_bfd(&mut speakers, router, shut_down).await;
+        report.check(&format!("{} removes routes after adminDown with BFD", name_of(router)), outcome);
+        speakers.change(Row::RestartBfd, &[router], |session| session.admin_down = None)?;
+
+        let replace = |session: &mut Session| session.neighbor = Neighbor::Interface("missing".into());
+        let outcome = ends_before_bfd(&mut speakers, router, replace).await;
         report.check(&format!("{} removes routes of a replaced session with BFD", name_of(router)), outcome);
     }
     many_routes(&speakers, [routers[0], routers[1]], report).await?;
@@ -266,15 +272,16 @@ async fn notification(speakers: &mut Speakers, routers: &[&Router], report: &mut
     speakers.change(row, &routers, |session| session.admin_down = None)
 }
 
-/// The session gets another neighbor. If BFD ended before the Cease, the old router could keep our routes for the restart time.
-async fn other_neighbor(speakers: &mut Speakers, router: &Router) -> Result<()> {
+/// `change` ends the session. If BFD ended before the Cease, the router could keep our routes for the restart time.
+async fn ends_before_bfd(speakers: &mut Speakers, router: &Router, change: fn(&mut Session)) -> Result<()> {
     let row = Row::RestartBfd;
     let is_up = |status: &SessionStatus| {
         status.state == State::Established
             && status.bfd.as_ref().is_some_and(|bfd| bfd.remote_state == Some(ironlb_bfd_proto::State::Up))
     };
     speakers.of(row)?.reaches(&session_name(router, row), "watched by BFD", PATIENCE, is_up).await?;
-    speakers.change(row, &[router], |session| session.neighbor = Neighbor::Interface("missing".into()))?;
+    is_fresh(speakers, router, row).await?;
+    speakers.change(row, &[router], change)?;
     is_gone(router, row).await
 }
 
