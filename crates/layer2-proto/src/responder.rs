@@ -18,6 +18,10 @@ const CONFLICT_REPEAT: Duration = Duration::from_secs(1);
 /// At most this number of hosts is reported for a vip in [`CONFLICT_REPEAT`]. One host can send frames with many MAC addresses.
 const CONFLICTING_HOSTS: usize = 4;
 
+/// A limit that is extended within this time after its end was only late. Other nodes wait as long for a speaker that
+/// pauses (`docs/design/membership.md`, rule 3).
+const EXTENDED_WITHIN: Duration = Duration::from_secs(2);
+
 /// Limits for the frames that a responder sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
@@ -87,8 +91,8 @@ pub enum Input<'a> {
         /// True if the interface can send frames.
         up: bool,
     },
-    /// From this time on the node must not own vips. `None` means no limit. If the previous limit has passed, every vip is
-    /// announced again, because another node may have answered in the meantime.
+    /// From this time on the node must not own vips. `None` means no limit. If the previous limit passed 2 s ago or
+    /// earlier, every vip is announced again, because another node may have answered in the meantime.
     ValidUntil(Option<Timestamp>),
     /// A frame that arrived on the interface.
     Frame {
@@ -226,9 +230,9 @@ impl Responder {
                 }
             }
             Input::ValidUntil(until) => {
-                let was_fenced = self.is_fenced();
+                let had_stopped = self.is_fenced() && self.defers_frames_until(self.now).is_none();
                 self.valid_until = until;
-                if was_fenced {
+                if had_stopped {
                     self.announce_all();
                 }
             }
@@ -259,6 +263,16 @@ impl Responder {
         }
         let due = self.schedule.poll_timeout()?;
         self.valid_until.is_none_or(|until| due < until).then_some(due)
+    }
+
+    /// Until when the caller should leave frames in the socket, if the limit has just passed.
+    ///
+    /// A speaker extends the limit right after a short pause. The requests from that pause then get their answers.
+    #[must_use]
+    pub fn defers_frames_until(&self, now: Timestamp) -> Option<Timestamp> {
+        let limit = self.valid_until?;
+        let end = limit + EXTENDED_WITHIN;
+        (limit..end).contains(&now).then_some(end)
     }
 
     /// True if this node may no longer own vips, by the latest known time.

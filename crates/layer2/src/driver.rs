@@ -169,11 +169,16 @@ impl Driver {
 
     /// True if a frame is waiting.
     fn wait(&self, link: &Link) -> bool {
-        let next = [self.machine.poll_timeout(), self.floods.poll_timeout(), link.retry_at];
+        let deferred_until = self.machine.defers_frames_until(now());
+        let next = [self.machine.poll_timeout(), self.floods.poll_timeout(), link.retry_at, deferred_until];
         let next = next.into_iter().flatten().min();
         let timeout = next.map(|next| next.since(now()));
-        let sockets =
-            [Protocol::Arp, Protocol::Ndp].map(|protocol| link.sockets.get(&protocol).map(PacketSocket::as_fd));
+
+        let sockets = if deferred_until.is_some() {
+            [None, None]
+        } else {
+            [Protocol::Arp, Protocol::Ndp].map(|protocol| link.sockets.get(&protocol).map(PacketSocket::as_fd))
+        };
         match thread::wait(sockets, &self.mailbox.waker, timeout) {
             Ok(readable) => readable.contains(&true),
             Err(error) => {
@@ -280,6 +285,10 @@ impl Driver {
     fn receive(&mut self, protocol: Protocol, link: &mut Link, limit: &mut Option<Timestamp>) -> usize {
         let mut buffer = [0; FRAME_BUFFER];
         for taken in 0..BATCH {
+            self.pass_on_fence(limit);
+            if self.machine.defers_frames_until(now()).is_some() {
+                return taken;
+            }
             let Some(socket) = link.sockets.get(&protocol) else {
                 return taken;
             };

@@ -238,9 +238,8 @@ impl Listener {
             }
         }
         let mut buffer = [0; FRAME_BUFFER];
-        while *batch < BATCH
-            && let Poll::Ready(Ok(mut guard)) = self.socket.poll_read_ready(context)
-        {
+        // The socket is read first, because tokio may not know yet which frames arrived during a pause of the process.
+        while *batch < BATCH {
             match self.socket.get_ref().receive(&mut buffer) {
                 Ok(Some((frame, _))) => {
                     *batch += 1;
@@ -250,7 +249,10 @@ impl Listener {
                     }
                 }
                 // ENETDOWN is reported once. The socket stays usable.
-                Ok(None) | Err(_) => guard.clear_ready(),
+                Ok(None) | Err(_) => match self.socket.poll_read_ready(context) {
+                    Poll::Ready(Ok(mut guard)) => guard.clear_ready(),
+                    Poll::Ready(Err(_)) | Poll::Pending => return None,
+                },
             }
         }
         None

@@ -170,7 +170,8 @@ impl Layer2 {
     /// at the start, sets no limits.
     ///
     /// The threads read the limit for each frame, so it also holds in a process that was frozen. Before you extend a limit that has passed,
-    /// remove the lost vips by [`Layer2::set`]: the extension announces all remaining vips.
+    /// remove the lost vips by [`Layer2::set`]. An extension within 2 s answers the requests that have waited. A
+    /// later one announces all remaining vips.
     pub fn set_valid_until(&self, limits: Option<BTreeMap<InterfaceName, Timestamp>>) {
         let mut fences = lock(&self.fences);
         if fences.limits == limits {

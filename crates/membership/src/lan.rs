@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::ops::Bound;
+use std::time::Duration;
 
 use ironlb_model::{Candidacy, MacAddr, NodeName, Timestamp, compare_preference};
 
@@ -23,6 +24,8 @@ use crate::timing::{LEAVE_WITHIN, TICK};
 ///
 /// Call any method when something happens, and [`Lan::handle_timeout`] at the time that [`Lan::poll_timeout`] returns. After each call, do
 /// what [`Lan::poll_output`] returns until it returns `None`. `now` never goes back.
+///
+/// Pass all frames that are waiting before you call [`Lan::handle_timeout`] or apply [`Lan::valid_until`].
 #[derive(Debug, Clone)]
 pub struct Lan {
     now: Timestamp,
@@ -37,6 +40,8 @@ pub struct Lan {
     listens_until: Timestamp,
     /// When hellos begin to arrive, one speaker is heard before the others. So this node claims nothing before this time.
     hears_all_at: Timestamp,
+    /// True from a short pause until the next [`Lan::handle_timeout`]. Frames are waiting, so silence proves nothing.
+    has_backlog: bool,
     /// Set by [`Lan::leave`]. At this time, this node withdraws the vips that it still owns.
     leaves_at: Option<Timestamp>,
     is_needed: bool,
@@ -60,6 +65,7 @@ impl Lan {
             sender: Sender::new(config, now),
             listens_until: now,
             hears_all_at: now,
+            has_backlog: false,
             leaves_at: None,
             is_needed: true,
             outputs: VecDeque::new(),
@@ -73,8 +79,10 @@ impl Lan {
         self.link = link;
         if comes_up {
             self.restart_silence();
-            // Other nodes may have taken the vips meanwhile.
-            self.pass(now);
+            // The kernel could not answer either, so other nodes may have taken the vips.
+            if let Some(silent) = self.sender.take_expired(self.now) {
+                self.listen_again(Notice::Late { silent });
+            }
         }
         self.settle();
     }
@@ -197,6 +205,7 @@ impl Lan {
     /// Does what is due.
     pub fn handle_timeout(&mut self, now: Timestamp) {
         self.pass(now);
+        self.has_backlog = false;
         self.settle();
     }
 }
@@ -211,6 +220,9 @@ impl Lan {
     /// When to call [`Lan::handle_timeout`].
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Timestamp> {
+        if self.has_backlog {
+            return Some(self.now);
+        }
         let withdrawal = self.leaves_at.filter(|_| !self.owners.own.is_empty());
         self.link.is_up.then(|| (self.now + TICK).min(self.hello_due()).max(self.now)).or(withdrawal)
     }
@@ -275,16 +287,34 @@ impl Lan {
         }
         self.now = self.now.max(now);
         self.prober.set_time(self.members.awake());
-        if let Some(sent) = self.sender.last.take_if(|sent| self.link.is_up && self.now >= sent.valid_until) {
-            self.listen_again(Notice::Late { silent: self.now.since(sent.at) });
+        if self.link.is_up
+            && let Some(silent) = self.sender.take_expired(self.now)
+        {
+            self.resume_after_pause(silent);
         }
+    }
+
+    /// Rule 6 of `docs/design/membership.md`. `silent` is the time since the last hello of this speaker.
+    fn resume_after_pause(&mut self, silent: Duration) {
+        if silent >= self.members.timing().tolerated_silence() {
+            self.listen_again(Notice::Late { silent });
+            return;
+        }
+
+        // The other nodes still wait. A speaker that listened now might pause again before it ever answers.
+        self.has_backlog = true;
+        self.members.expect_gaps();
+        self.outputs.push_back(Output::Notice(Notice::Late { silent }));
     }
 
     fn settle(&mut self) {
         if self.leaves_at.is_some_and(|at| at <= self.now) {
             self.owners.change(self.owners.own().map(|vip| (vip, None)).collect(), &mut self.outputs);
         }
-        if self.link.is_up {
+        if !self.link.is_up {
+            self.self_test = SelfTest::default();
+            self.prober.retain(Purpose::Test, |_| false);
+        } else if !self.has_backlog {
             let gone = self.members.find_gone(&self.link.gateways, &mut self.prober);
             if !gone.is_empty() {
                 self.outputs.extend(gone.into_iter().map(Output::Notice));
@@ -293,9 +323,6 @@ impl Lan {
             self.owners.yield_after_wait(&self.members, &mut self.outputs);
             self.claim();
             self.test();
-        } else {
-            self.self_test = SelfTest::default();
-            self.prober.retain(Purpose::Test, |_| false);
         }
         let probes = self.prober.take_probes();
         self.outputs.extend((!probes.is_empty()).then_some(Output::Probe(probes)));
@@ -355,17 +382,19 @@ impl Lan {
             return;
         }
         let Self { members, owners, self_test, .. } = self;
+        let series_time = self.prober.periodic_series_time();
         let is_tested = |vip: &IpAddr| {
             let Some((_, owner)) = owners.others.get(vip) else { return false };
             let is_first = |other: &NodeName| compare_preference(*vip, &owners.node, other).is_gt();
-            members.is_heard(owner) && members.ready().all(|(node, _)| node == owner || is_first(node))
+            members.is_heard_for(owner, series_time) && members.ready().all(|(node, _)| node == owner || is_first(node))
         };
         let before = self_test.faults.clone();
-        self_test.faults.retain(|vip, _| is_tested(vip));
         self_test.run(&mut self.prober, |vip| {
             let from = vip.map_or(Bound::Unbounded, Bound::Excluded);
             owners.others.range((from, Bound::Unbounded)).map(|(vip, _)| *vip).find(is_tested)
         });
+        // An owner that has paused during its test answers later.
+        self_test.faults.retain(|vip, _| is_tested(vip));
         if self_test.faults != before {
             self.outputs.push_back(Output::Changed);
         }

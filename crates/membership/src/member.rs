@@ -9,7 +9,7 @@ use ironlb_model::Health;
 use crate::hello::{Hello, State};
 use crate::prober::{KernelProbes, Prober};
 use crate::table::ReceivedTable;
-use crate::timing::{FIRST_PARTS_WITHIN, PARTS_WITHIN, SPEAKER_RESTARTS, Timing};
+use crate::timing::{FIRST_PARTS_WITHIN, PARTS_WITHIN, Timing};
 
 /// Another speaker on the LAN. Times are the time that this process ran since its start.
 #[derive(Debug, Clone, Default)]
@@ -25,6 +25,8 @@ pub(crate) struct Member {
     pub(crate) table: ReceivedTable,
     /// The last hello of a ready speaker.
     heard_at: Duration,
+    /// The last hello that ended a silence.
+    resumed_at: Duration,
     /// Since when parts of a changed table are missing.
     incomplete_since: Option<Duration>,
     /// True if hellos may have been missed, so that the claims may be old.
@@ -76,6 +78,9 @@ impl Member {
                 return Heard::Change;
             }
             State::Ready | State::Deaf => {}
+        }
+        if self.is_silent(awake) {
+            self.resumed_at = awake;
         }
         if is_new {
             self.table = ReceivedTable::default();
@@ -130,7 +135,7 @@ impl Member {
     /// Probes the kernel of a silent node. Returns true if the node is dead from now on: it sends no hellos, its kernel does not answer,
     /// and another host does.
     pub(crate) fn find_gone(&mut self, awake: Duration, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
-        let limit = if self.has_kernel { SPEAKER_RESTARTS.max(self.silence()) } else { self.silence() };
+        let limit = if self.has_kernel { self.timing.tolerated_silence() } else { self.silence() };
         let addresses = self.addresses.iter().chain(gateways);
         let is_probed = awake >= self.probes_begin() && prober.probe_kernel(&mut self.probes, addresses);
         self.is_gone |= is_probed && self.silent(awake) >= limit;
@@ -144,6 +149,11 @@ impl Member {
     /// True if no hello has come for some time.
     pub(crate) fn is_silent(&self, awake: Duration) -> bool {
         self.is_gone || self.silent(awake) >= self.timing.suspicion()
+    }
+
+    /// True if its hellos have arrived without a pause since this time.
+    pub(crate) fn is_heard_since(&self, since: Duration, awake: Duration) -> bool {
+        !self.is_silent(awake) && self.resumed_at <= since
     }
 
     /// True if its speaker has said that it ends.
@@ -251,7 +261,7 @@ mod tests {
         assert_eq!(gone_at(Some(0), None), Some(300));
         assert_eq!(gone_at(None, None), None, "the fault is at this node");
         assert_eq!(gone_at(Some(900), None), Some(960), "after three more probes");
-        assert_eq!(gone_at(Some(0), Some(230)), Some(2000));
+        assert_eq!(gone_at(Some(0), Some(230)), Some(2100));
     }
 
     #[test]

@@ -52,6 +52,8 @@ pub struct Members {
     awake: Duration,
     /// The senders of the last hellos, if each of these hellos came after a gap.
     after_gap: BTreeSet<NodeName>,
+    /// Until this time, a short pause of this process explains the gaps.
+    gaps_expected_until: Duration,
     /// The other nodes whose speakers should be on this LAN.
     expected: BTreeSet<NodeName>,
     /// The addresses of some of these nodes.
@@ -134,7 +136,7 @@ impl Members {
             self.count_again();
         }
         let member = self.all.entry(key).or_insert_with(|| Member::new(hello.incarnation));
-        if member.is_after_gap(hello) {
+        if member.is_after_gap(hello) && self.awake >= self.gaps_expected_until {
             self.after_gap.insert(hello.node.clone());
         } else {
             self.after_gap.clear();
@@ -171,6 +173,11 @@ impl Members {
         let awake = self.awake;
         self.all.values_mut().filter(|member| !member.is_gone()).for_each(|member| member.restart_silence(awake));
         self.after_gap.clear();
+    }
+
+    /// Ignores the next gap of each speaker. On a large LAN, the socket overflows even in a short pause.
+    pub(crate) fn expect_gaps(&mut self) {
+        self.gaps_expected_until = self.awake + self.timing().silence();
     }
 
     /// True if this node has missed hellos of many nodes. A virtual machine that was paused together with its clocks sees no other sign.
@@ -247,6 +254,11 @@ impl Members {
     /// True if hellos of `node` arrive now.
     pub(crate) fn is_heard(&self, node: &NodeName) -> bool {
         self.of(node).any(|member| !member.is_silent(self.awake))
+    }
+
+    /// True if hellos of `node` have arrived without a pause for this long.
+    pub(crate) fn is_heard_for(&self, node: &NodeName, time: Duration) -> bool {
+        self.of(node).any(|member| member.is_heard_since(self.awake.saturating_sub(time), self.awake))
     }
 
     /// The nodes of which some claims are not known.

@@ -78,7 +78,7 @@ pub enum Notice {
         /// The epoch of its claim.
         epoch: Epoch,
     },
-    /// This node sent no hello for too long. It answers again after it has heard the others.
+    /// This node sent no hello for too long, so it did not answer for a while.
     Late {
         /// The time since its last hello.
         silent: Duration,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ironlb_model::MacAddr;
 
-use crate::timing::LONGEST_TICK;
+use crate::timing::{DEAF, LONGEST_TICK};
 
 /// The most probes in a series. If a LAN loses one frame in a hundred, all three are lost once in a million cases.
 const PROBES: u8 = 3;
@@ -116,6 +116,11 @@ impl Prober {
         self.between_periodic = BETWEEN_PERIODIC_PROBES * u32::try_from(lans.max(1)).unwrap_or(u32::MAX);
     }
 
+    /// The time for a whole periodic series.
+    pub(crate) fn periodic_series_time(&self) -> Duration {
+        (self.between_periodic + LONGEST_TICK) * u32::from(PROBES)
+    }
+
     /// Notes that a host has sent any frame.
     pub(crate) fn hear_any(&mut self) {
         (self.host_heard_at, self.any_host) = (self.now, Series { sent: 0, next_at: self.now + BETWEEN_ROUNDS });
@@ -167,7 +172,11 @@ impl Prober {
         }
         if sent >= PROBES {
             let is_resting = probes.rounds >= FAST_ROUNDS && self.now < next_at + BETWEEN_ROUNDS;
-            if probes.is_host_heard || is_resting && !has_heard {
+            // That kernel may be the only other host. Without its answers, this node would soon count as deaf.
+            let is_lan_quiet = self.now >= self.host_heard_at + DEAF / 2;
+            if probes.is_host_heard && is_lan_quiet {
+                probes.rounds = 0;
+            } else if probes.is_host_heard || is_resting && !has_heard {
                 return probes.is_host_heard;
             }
             // No host was heard, so the fault may be at this node. The series begins again, at once if a host is heard now.

@@ -44,6 +44,12 @@ impl Sender {
         self.next_at = self.due(true, members);
     }
 
+    /// Forgets the last hello if it no longer allows answers, and returns its age.
+    pub(crate) fn take_expired(&mut self, now: Timestamp) -> Option<Duration> {
+        let expired = self.last.take_if(|sent| now >= sent.valid_until)?;
+        Some(now.since(expired.at))
+    }
+
     pub(crate) fn note_unsent(&mut self) {
         self.last = self.before;
     }

@@ -60,6 +60,12 @@ impl Timing {
         self.silence().saturating_sub(self.interval / 2)
     }
 
+    /// Other nodes wait for this long after the last hello of a speaker, if the kernel of its node answers. That hello
+    /// can be an interval old when a pause begins.
+    pub(crate) fn tolerated_silence(self) -> Duration {
+        (SPEAKER_RESTARTS + self.interval).max(self.silence())
+    }
+
     /// The time in which a speaker hears a hello of each other speaker.
     pub(crate) fn listen(self) -> Duration {
         self.interval + self.interval / 2

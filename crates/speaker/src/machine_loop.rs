@@ -246,7 +246,7 @@ impl Loop {
             }
             Event::Conflict(interface, vip, mac) => warn!(
                 { fields::VIP } = %vip, { fields::MAC } = %mac, { fields::IFACE } = %interface,
-                "a host outside the cluster uses this vip: find the host by its MAC address, or add the vip to spec.exclude of the Eip"
+                "a host outside the cluster uses this vip: find the host by its MAC address, or run ironlb doctor to see how the Service gets another address"
             ),
             Event::Carrier(interface, Carrier::Lost) => warn!(
                 { fields::IFACE } = %interface,
@@ -288,7 +288,7 @@ fn log_notice(interface: &InterfaceName, notice: &Notice) {
             info!({ fields::VIP } = %vip, { fields::IFACE } = %interface, to = %to, epoch = epoch.0, "another node owns the vip");
         }
         Notice::Late { silent } => {
-            warn!({ fields::IFACE } = %interface, ?silent, "this speaker sent no hello for too long: it listens before it answers again");
+            warn!({ fields::IFACE } = %interface, ?silent, "this speaker sent no hello for too long; the node is short of CPU time, or its link was down");
         }
         Notice::MissedHellos => {
             warn!({ fields::IFACE } = %interface, "this speaker missed hellos of many nodes: it listens before it answers again");

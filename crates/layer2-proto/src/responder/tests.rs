@@ -353,7 +353,9 @@ fn vips_are_announced_when_the_node_may_own_them_again() {
     drain(&mut responder);
     responder.handle_input(at(4_900), Input::ValidUntil(Some(at(8_000))));
     assert_eq!(drain(&mut responder), [], "extended in time: nothing to announce");
-    responder.handle_input(at(8_000), Input::ValidUntil(Some(at(12_000))));
+    responder.handle_input(at(9_900), Input::ValidUntil(Some(at(10_000))));
+    assert_eq!(drain(&mut responder), [], "a short pause: nothing to announce");
+    responder.handle_input(at(12_000), Input::ValidUntil(Some(at(13_000))));
     assert_eq!(announced(&drain(&mut responder)), announcements(MAC, &VIPS));
 }
 

@@ -328,6 +328,26 @@ fn nothing_is_sent_after_the_end_of_validity_until_it_is_extended() {
     });
 }
 
+#[test]
+fn requests_from_a_short_pause_are_answered_after_it() {
+    in_namespace("requests_from_a_short_pause_are_answered_after_it", |site| {
+        let (layer2, _observations) = site.start();
+        let station = site.station();
+        site.set(&layer2, &VIPS);
+        wait_for_all_announcements(&layer2, &station);
+
+        let paused_at = now();
+        layer2.set_valid_until(Some([(nic(), paused_at)].into()));
+        assert!(station.answers(VIP, 3).is_empty());
+        layer2.set_valid_until(None);
+
+        let dropped = || layer2.metrics()[&nic()].ignored[&DropReason::Fenced];
+        eventually("all requests are read", || layer2.metrics()[&nic()].answered + dropped() == 3);
+        // A busy machine can make the pause a long one.
+        assert!(dropped() == 0 || now().since(paused_at) >= Duration::from_secs(2));
+    });
+}
+
 /// The owner is another process. It is stopped like a paused virtual machine, and requests wait in its socket.
 #[test]
 fn owner_frozen_beyond_its_validity_answers_nothing_afterwards() {

@@ -70,6 +70,7 @@ const BOOT_DELAY: Duration = Duration::from_secs(10);
 enum Event {
     For(Pid, Message),
     Fault(Fault),
+    SwitchCpu(u32),
     /// Kubernetes and the router do their periodic work.
     Tick,
 }
@@ -146,6 +147,10 @@ pub(crate) struct Node {
     /// True if a firewall drops its connections to the API server.
     is_blocked: bool,
     fails_health_check: bool,
+    /// See [`Fault::Starve`].
+    pub(crate) is_starved: bool,
+    /// True during each pause of a starved node.
+    pub(crate) waits_for_cpu: bool,
     /// True if its hypervisor drops packets with a foreign source address.
     pub(crate) has_source_filter: bool,
     /// The number of path probes that it has sent.
@@ -198,6 +203,8 @@ pub(crate) struct Cluster {
     pub(crate) watcher: Watcher,
     /// When each hello was sent.
     pub(crate) hellos: Vec<Timestamp>,
+    /// When each node probed a vip in `used`.
+    pub(crate) conflict_probes: Vec<(u64, u32)>,
     /// While this is set, each hello is added.
     pub(crate) recorded: Option<Vec<Vec<u8>>>,
     /// The nodes that have said in a hello that they leave.
@@ -266,6 +273,7 @@ impl Cluster {
             watched_until: start,
             watcher: Watcher::default(),
             hellos: Vec::new(),
+            conflict_probes: Vec::new(),
             recorded: None,
             left: BTreeSet::new(),
             log: Vec::new(),
@@ -317,6 +325,7 @@ impl Cluster {
             match event {
                 Event::For(pid, message) => self.deliver(pid, message),
                 Event::Fault(fault) => self.fault(fault),
+                Event::SwitchCpu(node) => self.switch_cpu(node),
                 Event::Tick => {
                     self.tick_kubernetes();
                     self.tick_router();
@@ -342,6 +351,12 @@ impl Cluster {
         self.processes.iter().filter(answers).map(|process| process.node)
     }
 
+    /// True if a starved owner answers for this vip when it runs again.
+    pub(crate) fn answers_after_pause(&self, node: u32, vip: IpAddr) -> bool {
+        let mut speakers = self.running(node).into_iter().map(|pid| &self.processes[pid]);
+        self.node(node).waits_for_cpu && speakers.any(|one| one.works() && one.answers.contains(&(lan_of(vip), vip)))
+    }
+
     /// True if no client on the first LAN gets an answer of this node.
     fn is_away(&self, node: u32) -> bool {
         self.network.is_off(node) || self.node(node).is_unplugged[CLUSTER]
@@ -350,7 +365,8 @@ impl Cluster {
     fn answers_until(&self, process: &Process, lan: Lan) -> Option<Timestamp> {
         let until = process.valid_until[lan].map(|until| self.global(process.node, until));
         let until = if self.bug == Bug::NoFence { Some(Timestamp::from_nanos(u64::MAX)) } else { until };
-        until.filter(|_| process.is_running && !process.is_stopped && !self.is_paused(process.node))
+        let is_frozen = process.is_stopped || self.is_paused(process.node) || self.node(process.node).waits_for_cpu;
+        if process.is_running && !is_frozen { until } else { None }
     }
 
     /// The highest number of hellos in any second so far.
@@ -457,21 +473,21 @@ impl Cluster {
         if !process.is_running {
             return;
         }
-        if process.is_stopped || process.is_stalled || is_paused {
+        if process.is_stopped || process.is_stalled || is_paused || self.nodes[node as usize].waits_for_cpu {
             // The network interface of a paused node drops frames. The kernel keeps them for a stopped process.
             if !is_paused || !matches!(message, Message::Hello(..) | Message::Host(..)) {
                 process.inbox.push_back(message);
             }
             return;
         }
+        while self.bug == Bug::TrustsTheClock
+            && let Some(at) = process.machine.poll_timeout().filter(|at| *at < now)
+        {
+            process.machine.handle_timeout(at);
+        }
         match message {
             Message::Input(input) => self.input(pid, input),
             Message::Timer if process.timer.take_if(|at| *at <= now).is_some() => {
-                while let Some(at) =
-                    process.machine.poll_timeout().filter(|at| self.bug == Bug::TrustsTheClock && *at < now)
-                {
-                    process.machine.handle_timeout(at);
-                }
                 process.machine.handle_timeout(now);
                 self.apply_outputs(pid);
             }

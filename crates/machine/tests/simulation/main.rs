@@ -308,6 +308,45 @@ fn stopped(seed: u64, bug: Bug) -> Verdict {
     judge(&mut cluster, SPEAKER_SILENT, WIRE)
 }
 
+/// One speaker or all speakers get little CPU time. Each answers whenever it runs, and nothing moves.
+fn starved(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let before = cluster.owners();
+    let nodes: Vec<u32> = if cluster.random.one_in(2) { cluster.all().collect() } else { vec![owner(&mut cluster)] };
+    nodes.iter().for_each(|node| cluster.fault(Fault::Starve(*node, true)));
+
+    for _ in 0..6000 {
+        let ran: Vec<u32> = cluster.all().filter(|node| !cluster.node(*node).waits_for_cpu).collect();
+        cluster.run(5);
+        let owners = cluster.owners();
+        for node in ran.into_iter().filter(|node| !cluster.node(*node).waits_for_cpu).map(site::node_name) {
+            if before.iter().any(|(vip, first)| first.contains(&node) != owners[vip].contains(&node)) {
+                return fail(&cluster, &format!("{node} runs, and {owners:?} answer instead of {before:?}"));
+            }
+        }
+        if !cluster.answered_wrongly().is_empty() {
+            return fail(&cluster, "the self-test blames a slow owner");
+        }
+    }
+    Ok(())
+}
+
+/// A node loses its power while all speakers get little CPU time.
+fn power_cut_among_starved(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let node = owner(&mut cluster);
+    let before = cluster.owners();
+    cluster.all().for_each(|node| cluster.fault(Fault::Starve(node, true)));
+    cluster.fault(Fault::Power(node, false));
+    cluster.run(20_000);
+
+    // Too short for a failover.
+    cluster.all().for_each(|node| cluster.fault(Fault::Starve(node, false)));
+    cluster.run(10);
+    judge(&mut cluster, 20_000.0, WIRE)?;
+    only_its_vips_moved(&cluster, &before, node)
+}
+
 /// A hypervisor pauses a node together with its clocks.
 fn paused(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
@@ -479,7 +518,9 @@ fn config() -> ProptestConfig {
 
 type Scenario = fn(u64, Bug) -> Verdict;
 
-const SCENARIOS: [(&str, Scenario); 29] = [
+const SCENARIOS: [(&str, Scenario); 31] = [
+    ("starved", starved),
+    ("power cut among starved speakers", power_cut_among_starved),
     ("key replaced", keys::replaced),
     ("Secret deleted", keys::deleted),
     ("one speaker without a key", keys::one_speaker_without),

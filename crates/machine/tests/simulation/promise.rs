@@ -79,7 +79,8 @@ fn serves(cluster: &Cluster, node: u32, vip: IpAddr) -> bool {
 /// True if a speaker of this node runs and can decide.
 fn has_speaker(cluster: &Cluster, node: u32) -> bool {
     let all: Vec<_> = cluster.running(node).into_iter().map(|pid| &cluster.processes[pid]).collect();
-    let is_stuck = cluster.is_paused(node) || all.iter().any(|process| !process.works());
+    let is_stuck =
+        cluster.is_paused(node) || cluster.node(node).is_starved || all.iter().any(|process| !process.works());
     !is_stuck && all.iter().any(|process| process.has_snapshot && !process.is_terminated)
 }
 
@@ -120,7 +121,9 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
     {
         return None;
     }
-    let owners: Vec<u32> = cluster.answering(lan, vip).filter(|node| cluster.connects(lan, *node, GATEWAY)).collect();
+    let slow = cluster.all().filter(|node| cluster.answers_after_pause(*node, vip));
+    let owners: Vec<u32> =
+        cluster.answering(lan, vip).chain(slow).filter(|node| cluster.connects(lan, *node, GATEWAY)).collect();
     let is_behind = |node: u32| cluster.node(node).view != cluster.site && cluster.is_running(node);
     if owners.is_empty() {
         let has_old_objects = cluster.all().any(is_behind);
@@ -187,7 +190,9 @@ fn routed(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
 fn reported(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
     let is_false = |node: &u32| {
         let Some(report) = cluster.node(*node).report.as_ref().filter(|report| report.ready) else { return false };
-        report.owned.contains_key(&vip) && !cluster.answering(lan_of(vip), vip).any(|owner| owner == *node)
+        report.owned.contains_key(&vip)
+            && !cluster.answers_after_pause(*node, vip)
+            && !cluster.answering(lan_of(vip), vip).any(|owner| owner == *node)
             || report.bgp.advertised.contains(&vip) && !cluster.node(*node).routes.paths.contains_key(&vip)
     };
     let node = cluster.all().find(is_false).filter(|_| cluster.has_api_server)?;

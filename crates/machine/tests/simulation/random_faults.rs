@@ -121,6 +121,7 @@ fn any_fault(cluster: &mut Cluster, kinds: &[u64]) -> Option<(Fault, Option<Faul
         16 | 17 if has_api_server => pair(&|is_cordoned| Fault::Cordon(node, is_cordoned), true),
         18 if has_api_server => Some((Fault::MovePods(vip, pods(cluster)), None)),
         19 if has_api_server => Some((Fault::Allocate(vip, policy, pods(cluster)), None)),
+        20 => pair(&|is_starved| Fault::Starve(node, is_starved), true),
         _ => None,
     }
 }
@@ -191,7 +192,7 @@ impl Run {
         self.wait(4000, true)?;
         // A run with few kinds of faults combines these kinds more often.
         let count = self.cluster.random.one_of(&[3, 5, 10, 40]);
-        let kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 19)).collect();
+        let kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 20)).collect();
         let mut left = FAULTS;
         while left > 0 || !self.repairs.is_empty() {
             // A rule that waits for an event, or counts from the last decision, fails only after a long time without one.

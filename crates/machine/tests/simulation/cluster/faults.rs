@@ -22,6 +22,8 @@ pub(crate) enum Fault {
     Stop(u32, bool),
     /// Only the thread that decides is stopped. The threads that answer run.
     Stall(u32, bool),
+    /// The speakers of the node get little CPU time: they pause again and again, each time for less than 2 s.
+    Starve(u32, bool),
     /// A hypervisor pauses the node together with its clocks.
     Pause(u32, bool),
     Power(u32, bool),
@@ -81,9 +83,27 @@ impl Cluster {
     }
 
     fn go_on(&mut self, pid: Pid) {
-        let inbox = std::mem::take(&mut self.processes[pid].inbox);
+        let mut inbox = Vec::from(std::mem::take(&mut self.processes[pid].inbox));
+        // The loop of a speaker reads the waiting frames before it looks at its timer.
+        inbox.sort_by_key(|message| matches!(message, Message::Timer));
         let late = self.up_to(self.schedule);
         inbox.into_iter().for_each(|message| self.at(self.now + late, Event::For(pid, message)));
+    }
+
+    /// Begins or ends a pause of a starved node.
+    pub(super) fn switch_cpu(&mut self, node: u32) {
+        let waits = self.node(node).is_starved && !self.node(node).waits_for_cpu;
+        self.node_mut(node).waits_for_cpu = waits;
+        self.log.push(format!("{} n{node} waits for the CPU: {waits}", self.millis()));
+        if !waits {
+            self.each_of(node, Self::go_on);
+        }
+
+        if self.node(node).is_starved {
+            let longest_pause = self.random.one_of(&[400, 1980]);
+            let length = if waits { self.random.between(100, longest_pause) } else { self.random.between(10, 140) };
+            self.after(length, Event::SwitchCpu(node));
+        }
     }
 
     /// Does nothing if the fault is for a node that does not exist.
@@ -116,6 +136,11 @@ impl Cluster {
                 cluster.processes[pid].is_stalled = is_stalled;
                 cluster.go_on(pid);
             }),
+            Fault::Starve(node, is_starved) => {
+                self.node_mut(node).is_starved = is_starved;
+                self.queue.retain(|_, event| !matches!(event, Event::SwitchCpu(other) if *other == node));
+                self.switch_cpu(node);
+            }
             Fault::Pause(node, is_paused) => {
                 let now = self.now;
                 let (total, since) = &mut self.node_mut(node).paused;

@@ -133,6 +133,9 @@ impl Cluster {
             if node.is_some() && self.bug == Bug::IgnoresKernels {
                 continue;
             }
+            if self.used.contains(probed) {
+                self.conflict_probes.push((self.millis(), from));
+            }
             let is_outside = *probed == gateway(lan) || self.used.contains(probed);
             let host = node.or(is_outside.then_some(GATEWAY)).filter(|host| self.connects(lan, from, *host));
             let is_proxied = self.lan(lan).has_proxy && self.passes(lan, GATEWAY, from);
