@@ -26,6 +26,8 @@ pub struct Announcements {
     pub candidacies: BTreeMap<IpAddr, (InterfaceName, Candidacy)>,
     /// The vips in `candidacies` that no node has announced yet. They are probed first.
     pub new: BTreeSet<IpAddr>,
+    /// The new vips that another host uses, by the interface on which this node would answer.
+    pub in_conflict: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
     /// The interfaces of this node on which it could answer for a vip, or for another address of an Eip.
     pub interfaces: BTreeSet<InterfaceName>,
     /// Where packets of clients arrive, for [`BadReturnPath`](crate::BadReturnPath).
@@ -91,6 +93,7 @@ pub(crate) fn decide_on(
         withheld: BTreeMap::from_iter(withheld),
         layer2: layer2.owned,
         new: layer2.new,
+        in_conflict: layer2.in_conflict,
         interfaces: layer2.interfaces,
         clashes: layer2.clashes,
         bgp: bgp.plan,

@@ -29,6 +29,7 @@ pub(crate) struct Layer2Decision {
     pub(crate) owned: BTreeMap<IpAddr, Layer2Spec>,
     pub(crate) candidacies: Vec<(IpAddr, (InterfaceName, Candidacy))>,
     pub(crate) new: BTreeSet<IpAddr>,
+    pub(crate) in_conflict: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
     pub(crate) interfaces: BTreeSet<InterfaceName>,
     /// The ends of the Eips' ranges, each with the interface on which this node would answer.
     pub(crate) eip_interfaces: Vec<(IpAddr, InterfaceName)>,
@@ -170,6 +171,10 @@ impl<'a> Round<'a> {
 
     fn own_or_withhold(&mut self, standing: Standing<'_>, winner: Option<usize>, interface: Option<&InterfaceName>) {
         let Standing { vip, refusal, remarks, nearest, .. } = standing;
+        if let (Some(WithholdCause::InConflict { .. }), Some(interface)) = (&refusal, interface) {
+            self.decision.in_conflict.entry(interface.clone()).or_default().insert(vip.address);
+        }
+
         let is_elected = winner.is_some() && winner == self.candidates.own;
         let is_reporter = if winner.is_some() {
             is_elected

@@ -21,6 +21,10 @@ impl HeardConflicts {
         is_new
     }
 
+    pub(crate) fn forget(&mut self, vip: IpAddr) {
+        self.heard.retain(|(claimed, _), _| *claimed != vip);
+    }
+
     /// Removes expired claims, so that a new controller does not take them for new ones.
     pub(crate) fn forget_old(&mut self, now: Timestamp) {
         self.heard.retain(|_, (_, at)| *at + CONFLICT_COUNTS > now);

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use ironlb_announce::{Boot, ExcludeLabel, Memory, step};
 use ironlb_membership::{Config, Keys, Lan};
-use ironlb_model::{InterfaceName, Interfaces, MacAddr, Snapshot, Taken, Timestamp, WallTime};
+use ironlb_model::{InterfaceName, Interfaces, Snapshot, Taken, Timestamp, WallTime};
 
 use self::life::{Life, RingExit, Sessions};
 use crate::cluster_link::ClusterLink;
@@ -83,8 +83,6 @@ pub struct Speaker {
     lans: BTreeMap<InterfaceName, Lan>,
     /// Since when and why this node answers for each vip.
     taken: BTreeMap<IpAddr, Taken>,
-    /// New vips that a host outside the cluster uses, and when to probe them again.
-    used: BTreeMap<IpAddr, (MacAddr, Timestamp)>,
     conflicts: HeardConflicts,
     /// The vips for which a node has reported that not exactly one host answers.
     answered_wrongly: BTreeSet<IpAddr>,
@@ -129,7 +127,6 @@ impl Speaker {
             planned_moves: PlannedMoves::default(),
             lans: BTreeMap::new(),
             taken: BTreeMap::new(),
-            used: BTreeMap::new(),
             conflicts: HeardConflicts::default(),
             answered_wrongly: BTreeSet::new(),
             defended: BTreeMap::new(),
@@ -278,7 +275,6 @@ impl Speaker {
             self.outputs.extend(interface.map(|interface| Output::Event(Event::Carrier(interface, carrier))));
         }
         self.set_links();
-        self.used.retain(|_, (_, until)| *until > self.now);
         self.conflicts.forget_old(self.now);
         self.collect();
     }
@@ -286,7 +282,6 @@ impl Speaker {
     /// The times at which [`Speaker::observe`] or the report changes. Some may have passed.
     fn own_deadlines(&self) -> impl Iterator<Item = Timestamp> {
         let short_losses = self.down_since.values().map(|since| *since + self.config.timing.silence());
-        let probes = self.used.values().map(|(_, until)| *until);
         let reports = self.missing_hellos.values().map(|since| *since + report::MISSING_HELLOS_AFTER);
         let start = (!self.has_listed).then(|| self.started + STALE_AFTER);
         let single = [
@@ -296,7 +291,7 @@ impl Speaker {
             self.conflicts.due(),
             self.planned_moves.deadline(),
         ];
-        short_losses.chain(probes).chain(reports).chain(single.into_iter().flatten())
+        short_losses.chain(reports).chain(single.into_iter().flatten())
     }
 
     /// Hides a new cordon or drain of this node until its paths are checked.

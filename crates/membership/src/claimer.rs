@@ -7,6 +7,7 @@ use std::time::Duration;
 use ironlb_model::{Candidacy, MacAddr, NodeName, Timestamp};
 
 use crate::claims::Claim;
+use crate::conflicts::Conflicts;
 use crate::io::Output;
 use crate::members::Members;
 use crate::notice::{ClaimCause, Notice};
@@ -27,6 +28,7 @@ pub(crate) struct Claimer {
     free: BTreeMap<IpAddr, Duration>,
     /// The vips that would be free, but a node answers the probes for them.
     watched: Watched,
+    pub(crate) conflicts: Conflicts,
 }
 
 impl Claimer {
@@ -109,6 +111,7 @@ impl Claimer {
                 // Only a new vip is left to a host outside the cluster.
                 if let Some(host) = answers.hosts.difference(&answers.nodes).next().filter(|_| is_new) {
                     self.free.remove(&vip);
+                    self.conflicts.add(vip, *host, self.rank(vip), awake);
                     outputs.push_back(Output::Used(vip, *host));
                     continue;
                 }
@@ -122,6 +125,15 @@ impl Claimer {
             claims.push((vip, Some(Claim { epoch, is_offered: false })));
         }
         owners.change(claims, outputs);
+    }
+
+    fn rank(&self, vip: IpAddr) -> u32 {
+        match self.candidacies.as_ref().and_then(|candidacies| candidacies.get(&vip)) {
+            Some(Candidacy::Candidate { rank } | Candidacy::Replaces { rank } | Candidacy::LastResort { rank }) => {
+                *rank
+            }
+            Some(Candidacy::HandsOver) | None => u32::MAX,
+        }
     }
 
     /// For how long a vip must be free before this node claims it. `None` if this node is no candidate.

@@ -64,6 +64,8 @@ pub struct Election {
     pub candidacies: BTreeMap<IpAddr, Candidacy>,
     /// The vips to probe before the first answer: by the snapshot, no node has announced them yet. The snapshot can be late.
     pub new: BTreeSet<IpAddr>,
+    /// The vips that this node withholds on this LAN because of [`Lan::used`](crate::Lan::used).
+    pub in_conflict: BTreeSet<IpAddr>,
     /// True if an Eip needs this LAN. Otherwise the speaker leaves the LAN when it has no claim.
     pub is_needed: bool,
     /// The number of LANs of this node. They share one limit for periodic probes.
@@ -81,6 +83,8 @@ pub enum Output {
     Announce(BTreeSet<IpAddr>),
     /// A host outside the cluster uses this new vip, so this node does not claim it.
     Used(IpAddr, MacAddr),
+    /// That host has given up the vip.
+    NoLongerUsed(IpAddr),
     /// The claims, the owners or the other speakers have changed.
     Changed,
     /// A change for the log.

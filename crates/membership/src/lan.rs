@@ -92,7 +92,7 @@ impl Lan {
     /// A vip keeps its epoch while `exists` is true, even if no node can announce it. Otherwise a node that comes back with an old claim
     /// could win over the new owner.
     pub fn elect(&mut self, now: Timestamp, election: Election, exists: impl Fn(IpAddr) -> bool) {
-        let Election { candidacies, new, is_needed, lans } = election;
+        let Election { candidacies, new, in_conflict, is_needed, lans } = election;
         self.pass(now);
         self.is_needed = is_needed;
         self.prober.share(lans);
@@ -105,6 +105,10 @@ impl Lan {
         self.owners.end_offers(&self.members, &mut self.outputs);
         self.owners.causes.retain(|vip, _| candidacies.contains_key(vip));
         self.owners.epochs.retain(|vip| exists(vip) || self.owners.others.contains_key(&vip));
+        if !self.claimer.conflicts.remove_if(&mut self.prober, |vip| !in_conflict.contains(vip)).is_empty() {
+            // The Eip may have another interface now, where the vip is free.
+            self.outputs.push_back(Output::Changed);
+        }
         self.claimer.elect(candidacies, new, &self.owners);
         self.claimer.find_free(&self.owners, &mut self.prober);
         self.settle();
@@ -264,6 +268,11 @@ impl Lan {
         self.members.addresses().chain(self.link.ipv4.map(IpAddr::from))
     }
 
+    /// The new vips that a host outside the cluster uses, each with that host.
+    pub fn used(&self) -> impl Iterator<Item = (IpAddr, MacAddr)> {
+        self.claimer.conflicts.hosts()
+    }
+
     /// The vips of other nodes for which no host or several hosts answer, and the hosts that answer.
     #[must_use]
     pub fn wrong_answers(&self) -> &BTreeMap<IpAddr, BTreeSet<MacAddr>> {
@@ -322,6 +331,7 @@ impl Lan {
             }
             self.owners.yield_after_wait(&self.members, &mut self.outputs);
             self.claim();
+            self.claimer.conflicts.probe(&mut self.prober, &mut self.outputs);
             self.test();
         }
         let probes = self.prober.take_probes();
@@ -355,6 +365,9 @@ impl Lan {
 
     fn compare_claims(&mut self) {
         self.owners.compare(&self.members, &mut self.outputs);
+        // The owner has probed the vip before its claim.
+        let claimed = self.claimer.conflicts.remove_if(&mut self.prober, |vip| self.owners.others.contains_key(vip));
+        self.outputs.extend(claimed.into_iter().map(Output::NoLongerUsed));
         self.claimer.find_free(&self.owners, &mut self.prober);
         self.outputs.push_back(Output::Changed);
     }

@@ -8,6 +8,7 @@
 //! | file | decides |
 //! |---|---|
 //! | `claimer.rs` | when this node claims a free vip |
+//! | `conflicts.rs` | when a host outside the cluster has given up a new vip |
 //! | `watched.rs` | on a LAN without hellos, whether the owner of a vip still answers |
 //! | `self_test.rs` | whether exactly one host answers for each vip of another node |
 //! | `owners.rs` | which node owns each vip, and when this node yields |
@@ -31,6 +32,7 @@
 
 mod claimer;
 mod claims;
+mod conflicts;
 mod hello;
 mod io;
 mod keys;

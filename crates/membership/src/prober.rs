@@ -23,6 +23,9 @@ const BETWEEN_OWNER_PROBES: Duration = Duration::from_millis(80);
 /// The same for periodic probes: a node sends at most 5 a second, however many vips and LANs there are.
 const BETWEEN_PERIODIC_PROBES: Duration = Duration::from_millis(200);
 
+/// The same for a vip that another host uses. Chosen: a host that misses requests for less than 3 s keeps its address.
+const BETWEEN_CONFLICT_PROBES: Duration = Duration::from_secs(1);
+
 /// If no host answers, the series for a silent node is repeated: at once for these rounds, later after this pause. Chosen: a LAN without
 /// other hosts gets few frames, and ARP policers close no port.
 const FAST_ROUNDS: u8 = 3;
@@ -43,6 +46,8 @@ pub(crate) const NO_HOST: [IpAddr; 2] =
 pub(crate) enum Purpose {
     /// To find a host that uses the vip, before this node claims it (RFC 5227 section 2.1).
     Claim,
+    /// To see that a host outside the cluster still uses it.
+    Conflict,
     /// To see that its owner still answers, on a LAN without hellos.
     Watch,
     /// To count the hosts that answer one probe.
@@ -201,6 +206,18 @@ impl Prober {
         self.vips.get(&Purpose::Claim).and_then(|vips| vips.get(&vip)).is_some_and(|(series, _)| series.sent >= PROBES)
     }
 
+    /// Begins or continues the series for a vip that `host` uses. At its end, returns true if the host has answered.
+    pub(crate) fn probe_conflict(&mut self, vip: IpAddr, host: MacAddr) -> Option<bool> {
+        let answers =
+            self.advance(Purpose::Conflict, vip, BETWEEN_CONFLICT_PROBES, |answers| answers.hosts.contains(&host))?;
+        Some(answers.hosts.contains(&host))
+    }
+
+    /// The number of series of [`Prober::probe_conflict`] that together have the rate of periodic probes.
+    pub(crate) fn conflicts_at_once(&self) -> usize {
+        usize::try_from(BETWEEN_CONFLICT_PROBES.as_millis() / self.between_periodic.as_millis()).unwrap_or(1).max(1)
+    }
+
     /// Begins or continues a periodic series. Returns the answers at its end, which comes early if `is_enough` is true for them.
     pub(crate) fn probe(
         &mut self,
@@ -232,7 +249,7 @@ impl Prober {
         }
         match purpose {
             Purpose::Claim => self.outgoing.extend(NO_HOST.iter().filter(|other| other.is_ipv4() == vip.is_ipv4())),
-            Purpose::Watch | Purpose::Test => *answers = Answers::default(),
+            Purpose::Conflict | Purpose::Watch | Purpose::Test => *answers = Answers::default(),
         }
         series.count(self.now + pause);
         self.outgoing.insert(vip);
@@ -247,7 +264,11 @@ impl Prober {
     /// The addresses to probe now.
     pub(crate) fn take_probes(&mut self) -> BTreeSet<IpAddr> {
         // A host can stop doing proxy ARP. The next claim or self-test finds the proxies again.
-        if self.vips.iter().all(|(purpose, vips)| *purpose == Purpose::Watch || vips.is_empty()) {
+        if self
+            .vips
+            .iter()
+            .all(|(purpose, vips)| matches!(purpose, Purpose::Conflict | Purpose::Watch) || vips.is_empty())
+        {
             self.proxies.clear();
         }
         std::mem::take(&mut self.outgoing)

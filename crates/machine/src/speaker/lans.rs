@@ -14,9 +14,6 @@ use crate::{Event, HandOver, Output};
 /// The shortest time between two defences of a vip against a host outside the cluster (`DEFEND_INTERVAL`, RFC 5227 section 1.1).
 const BETWEEN_DEFENCES: Duration = Duration::from_secs(10);
 
-/// The wait before a new vip that another host uses is probed again. Chosen: the host may have gone, and the LAN gets few frames.
-const PROBE_AGAIN: Duration = Duration::from_mins(1);
-
 impl Speaker {
     /// The claims of this node. Another node may have a better claim that has not arrived yet.
     pub(super) fn claims(&self) -> HandOver {
@@ -161,7 +158,9 @@ impl Speaker {
                 });
             }
             let new = new.iter().filter(|vip| candidacies.contains_key(vip)).copied().collect();
-            lan.elect(self.now, Election { candidacies, new, is_needed: interfaces.contains(interface), lans }, exists);
+            let in_conflict = decided.in_conflict.get(interface).cloned().unwrap_or_default();
+            let is_needed = interfaces.contains(interface);
+            lan.elect(self.now, Election { candidacies, new, in_conflict, is_needed, lans }, exists);
         }
         self.defended.retain(|vip, _| exists(*vip));
     }
@@ -188,9 +187,10 @@ impl Speaker {
                     self.note(&notice);
                     outputs.push_back(Output::Event(Event::Lan(interface, notice)));
                 }
-                LanOutput::Used(vip, host) => {
-                    self.used.insert(vip, (host, self.now + PROBE_AGAIN));
-                    self.note_conflict(&interface, vip, host);
+                LanOutput::Used(vip, host) => self.note_conflict(&interface, vip, host),
+                LanOutput::NoLongerUsed(vip) => {
+                    self.conflicts.forget(vip);
+                    self.must_decide();
                 }
                 LanOutput::Changed => has_changed = true,
             }

@@ -45,7 +45,7 @@ impl Speaker {
             current_since: self.current_since,
             lans: self.lans.values().map(|lan| lan.addresses().collect()).collect(),
             owners: owners.collect(),
-            used: self.used.iter().map(|(vip, (host, _))| (*vip, *host)).collect(),
+            used: self.lans.values().flat_map(Lan::used).collect(),
             wrong_answers: self
                 .lans
                 .values()

@@ -6,6 +6,7 @@
 
 mod boot;
 mod cluster;
+mod conflicts;
 mod connections;
 mod hostile;
 mod keys;

@@ -18,7 +18,7 @@ fn lan(now: Timestamp) -> Lan {
 }
 
 fn elect(lan: &mut Lan, candidacies: BTreeMap<IpAddr, Candidacy>, new: BTreeSet<IpAddr>, lans: usize) {
-    lan.elect(at(1000), Election { candidacies, new, is_needed: true, lans }, |_| true);
+    lan.elect(at(1000), Election { candidacies, new, in_conflict: BTreeSet::new(), is_needed: true, lans }, |_| true);
 }
 
 fn sent(lan: &mut Lan) -> Vec<u64> {
@@ -150,6 +150,9 @@ fn only_an_answer_of_a_host_outside_the_cluster_stops_a_probe() {
         elect(&mut lan, [(vip, Candidacy::Candidate { rank: 0 })].into(), [vip].into(), 1);
         let mut probes = 0;
         for now in (1000..4000).step_by(25).map(at) {
+            if lan.used().next().is_some() {
+                break;
+            }
             lan.handle_timeout(now);
             while let Some(output) = lan.poll_output() {
                 if matches!(output, Output::Probe(addresses) if addresses.contains(&vip)) {

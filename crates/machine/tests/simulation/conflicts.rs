@@ -1,0 +1,66 @@
+//! New vips that a host outside the cluster still uses.
+
+use crate::cluster::{Bug, Cluster};
+use crate::has_one_owner_each;
+
+const MINUTE: u64 = 60_000;
+
+/// Another host has all vips, and each node has found that.
+fn in_conflict(nodes: u32, vips: u32, seed: u64) -> Cluster {
+    let mut cluster = Cluster::new(nodes, vips, seed, Bug::None);
+    cluster.forget_announcements();
+    cluster.used = cluster.vips.iter().copied().collect();
+    cluster.run(10_000);
+    cluster.conflict_probes.clear();
+    cluster
+}
+
+fn reported_conflicts(cluster: &Cluster) -> usize {
+    cluster.nodes.iter().filter_map(|node| node.report.as_ref()).map(|report| report.conflicts.len()).sum()
+}
+
+#[test]
+fn vips_are_served_soon_after_the_other_host_gives_them_up() {
+    for (nodes, conflict_lasts, limit) in [(1, 0, 10_000), (6, 9 * MINUTE, 10_000), (3, 11 * MINUTE, 70_000)] {
+        let mut cluster = in_conflict(nodes, 5, 1);
+        cluster.run(conflict_lasts);
+        assert_eq!(reported_conflicts(&cluster), 5 * cluster.nodes.len());
+
+        cluster.used.clear();
+        cluster.run(limit);
+        assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());
+        assert_eq!(reported_conflicts(&cluster), 0, "{nodes} nodes");
+    }
+}
+
+#[test]
+fn host_that_is_silent_for_less_than_three_seconds_keeps_its_address() {
+    let mut cluster = in_conflict(3, 1, 1);
+    for _ in 0..30 {
+        let used = std::mem::take(&mut cluster.used);
+        cluster.run(2950);
+        cluster.used = used;
+        cluster.run(4321);
+    }
+    assert_eq!(cluster.watcher.moves, []);
+}
+
+#[test]
+fn node_sends_at_most_five_probes_a_second_for_many_conflicts() {
+    let mut cluster = in_conflict(1, 40, 1);
+    cluster.run(12 * MINUTE);
+    assert!(cluster.conflict_probes.len() > 40);
+    assert!(cluster.conflict_probes.windows(6).all(|six| six[5].0 - six[0].0 >= 1000));
+}
+
+#[test]
+fn only_three_nodes_probe_often_and_only_for_ten_minutes() {
+    let mut cluster = in_conflict(8, 1, 1);
+    cluster.run(MINUTE);
+    assert!(cluster.conflict_probes.len() <= 3 * 60 + 5);
+
+    cluster.run(9 * MINUTE);
+    cluster.conflict_probes.clear();
+    cluster.run(MINUTE);
+    assert!(cluster.conflict_probes.len() <= 8);
+}
