@@ -80,6 +80,8 @@ pub struct LocalView {
     pub forwards: BTreeSet<IpFamily>,
     /// The paths on which forwarded packets do not reach this node.
     pub blocked_paths: BTreeSet<BlockedPath>,
+    /// True while this node checks its paths after an uncordon. A new route would move connections before the result.
+    pub is_returning: bool,
     /// True if other nodes forward packets of this node's connections.
     pub receives_forwarded: bool,
     /// The established BGP sessions, by the name of the BgpPeer.
@@ -111,6 +113,7 @@ impl LocalView {
             kube_proxy: None,
             forwards: BTreeSet::new(),
             blocked_paths: BTreeSet::new(),
+            is_returning: false,
             receives_forwarded: false,
             established: BTreeMap::new(),
             looping: BTreeSet::new(),

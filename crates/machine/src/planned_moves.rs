@@ -67,15 +67,22 @@ impl PlannedMoves {
         self.wait.as_ref().map(|wait| wait.since + PathChecks::LONGEST_WAIT)
     }
 
+    /// See [`LocalView::is_returning`](ironlb_announce::LocalView::is_returning).
+    pub(crate) fn is_returning(&self) -> bool {
+        self.wait.as_ref().is_some_and(|wait| wait.before.is_out_of_rotation())
+    }
+
     /// The snapshot without the request that waits. To other nodes, this looks like a slow watch.
+    ///
+    /// The return of this node stays visible. Otherwise a check that passes would hand over its vips.
     pub(crate) fn without_waiting_request(&self, mut snapshot: Arc<Snapshot>) -> Arc<Snapshot> {
         if let Some(Wait { before, .. }) = &self.wait
             && let Some(node) = Arc::make_mut(&mut snapshot).nodes.get_mut(&before.name)
         {
             let node = Arc::make_mut(node);
-            node.cordoned = before.cordoned;
-            node.excluded = before.excluded;
-            node.drain = before.drain;
+            node.cordoned &= before.cordoned;
+            node.excluded &= before.excluded;
+            node.drain = node.drain.and(before.drain);
         }
         snapshot
     }

@@ -89,7 +89,7 @@ struct Inputs<'a> {
     sessions: &'a BTreeMap<String, SessionSpec>,
     /// The nodes that are better than this one. This node withdraws vips if they advertise the vips to its routers.
     better: NodeSet,
-    /// While this node is booting: the nodes that advertise vips in its place.
+    /// While this node is booting or returning: the nodes that advertise vips in its place.
     stand_ins: NodeSet,
     /// The routers of this node; `None` if `better` and `stand_ins` are empty.
     routers: Option<Routers<'a>>,
@@ -112,7 +112,8 @@ impl<'a> Inputs<'a> {
         let own_rack =
             default_conf(snapshot).and_then(|conf| Some((conf, rack_of(candidates.own.and_then(node)?, conf)?)));
         let better = better(candidates);
-        let stand_ins = memory.boot.and_then(|_| working(candidates).both(&candidates.with_proxy));
+        let delays_routes = memory.boot.is_some() || view.is_returning;
+        let stand_ins = if delays_routes { working(candidates).both(&candidates.with_proxy) } else { None };
         let mut without_session = candidates.none();
         sessions
             .values()
@@ -197,7 +198,7 @@ impl<'a> Inputs<'a> {
         })
     }
 
-    /// True if this node is booting, and its routers have the vip from other nodes.
+    /// True if this node is booting or returning, and its routers have the vip from other nodes.
     fn waits_after_boot(&self, vip: IpAddr, nodes: &NodeSet, served_by: &[NodeSet]) -> bool {
         let Some(stand_ins) = nodes.both(&self.stand_ins) else { return false };
         let served = served_by.iter().filter(|others| others.both(&stand_ins).is_some()).count();

@@ -35,6 +35,7 @@ impl Speaker {
         LocalView {
             forwards: if self.ring_exit.is_some() { BTreeSet::new() } else { forwards.clone() },
             blocked_paths: last_report.map_or(&self.facts.blocked_paths, |report| &report.blocked_paths).clone(),
+            is_returning: self.planned_moves.is_returning(),
             receives_forwarded: self.facts.receives_forwarded,
             interfaces,
             can_reach,

@@ -277,3 +277,19 @@ fn after_the_filter_is_removed_all_nodes_forward_before_a_bgp_node_returns() {
     }
     assert!(!cluster.node(0).routes.paths.is_empty());
 }
+
+#[test]
+fn an_uncordon_moves_no_address_away_from_its_node() {
+    for seed in 0..5 {
+        let mut cluster = started(3, seed);
+        let first = owner(&cluster);
+        filter_sources(&mut cluster, true);
+        cluster.fault(Fault::Cordon(first, true));
+        cluster.run(MINUTE);
+
+        filter_sources(&mut cluster, false);
+        cluster.fault(Fault::Cordon(first, false));
+        cluster.run(MINUTE);
+        assert_eq!((owner(&cluster), reported_failures(&cluster)), (first, 0), "seed {seed}");
+    }
+}
