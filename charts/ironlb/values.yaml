@@ -141,6 +141,9 @@ speaker:
     # the pods of a dead node, answer ping and reject closed ports. With `false`, each move resets the open connections, and
     # `spec.gateways` of the Eips has no effect.
     enabled: true
+  # Whether open TCP connections survive a planned move of their address. `auto`: yes, unless a check finds that the network drops forwarded
+  # packets. `always`: yes, without that check. `never`: no, and nodes send no packets with a foreign source address to each other.
+  connectionDraining: auto
   gateways:
     # The bits of packet marks and connection marks that `spec.gateways` of the Eips uses: five or more adjacent bits, as a string.
     markMask: "0xff"

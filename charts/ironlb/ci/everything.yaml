@@ -38,6 +38,7 @@ controller:
 speaker:
   realtime: false
   nftables: {enabled: false}
+  connectionDraining: never
   gateways: {markMask: "0x1f00", firstTable: 1000000, rulePriority: 50}
   excludeLabel: strict
   bootDelay: 2m

@@ -56,6 +56,7 @@ spec:
             - --exclude-label={{ .Values.speaker.excludeLabel }}
             - --boot-delay={{ .Values.speaker.bootDelay }}
             - --nftables={{ .Values.speaker.nftables.enabled }}
+            - --connection-draining={{ .Values.speaker.connectionDraining }}
             - --gateway-mark-mask={{ .Values.speaker.gateways.markMask }}
             - --gateway-first-table={{ .Values.speaker.gateways.firstTable | int }}
             - --gateway-rule-priority={{ .Values.speaker.gateways.rulePriority }}

@@ -64,5 +64,5 @@ pub use memory::Memory;
 pub use rebalance::{Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
-pub use rules::{NodeProbes, PathChecks, ProxyMode, RuleInputs, RulePlan};
+pub use rules::{ConnectionDraining, NodeProbes, PathChecks, ProxyMode, RuleInputs, RulePlan};
 pub use step::{Step, step};

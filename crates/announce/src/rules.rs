@@ -48,6 +48,16 @@ pub enum ProxyMode {
     Unknown,
 }
 
+/// Whether nodes forward the packets of moved connections (`--connection-draining`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ConnectionDraining {
+    /// Unless [`PathChecks`] find that the network drops these packets.
+    #[default]
+    Auto,
+    Always,
+    Never,
+}
+
 /// The facts that the rules follow from.
 #[derive(Debug, Clone, Copy)]
 pub struct RuleInputs<'a> {
@@ -61,6 +71,7 @@ pub struct RuleInputs<'a> {
     pub proxy: ProxyMode,
     pub probes: &'a NodeProbes,
     pub numbers: RoutingNumbers,
+    pub draining: ConnectionDraining,
 }
 
 /// The rules of one node.
@@ -84,7 +95,8 @@ impl RuleInputs<'_> {
         let external = self.external_interfaces();
         let mut plan = RulePlan::default();
         let is_cordoned = self.snapshot.nodes.get(&self.report.node).is_some_and(|node| node.cordoned);
-        if is_cordoned && !self.step.announcements.layer2.is_empty() {
+        let drains = self.draining != ConnectionDraining::Never;
+        if drains && is_cordoned && !self.step.announcements.layer2.is_empty() {
             plan.other_proxy = other_proxy(self.interfaces);
         }
         for vips in vips.chunk_by(|one, other| one.address.is_ipv4() == other.address.is_ipv4()) {
@@ -95,7 +107,7 @@ impl RuleInputs<'_> {
             let rules = Rules {
                 interfaces: external.iter().map(|nic| nic.index).collect(),
                 sources: sources(vips),
-                hops: (self.proxy != ProxyMode::Unknown)
+                hops: (drains && self.proxy != ProxyMode::Unknown)
                     .then(|| Rings::new(self, &external, family).hops(vips, &mut plan)),
                 retried: (self.proxy == ProxyMode::Netfilter).then(|| retried.collect()),
                 echo_address: own.map(Prefix::addr).find(|own| IpFamily::of(*own) == family),

@@ -2,7 +2,7 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ironlb_announce::ExcludeLabel;
+use ironlb_announce::{ConnectionDraining, ExcludeLabel};
 use ironlb_k8s::{ClusterArgs, duration, duration_within};
 use ironlb_membership::Timing;
 use ironlb_model::{ReturnPath, RoutingNumbers};
@@ -26,6 +26,27 @@ impl From<ExcludeLabelArg> for ExcludeLabel {
             ExcludeLabelArg::LastResort => Self::LastResort,
             ExcludeLabelArg::Strict => Self::Strict,
             ExcludeLabelArg::Ignore => Self::Ignore,
+        }
+    }
+}
+
+/// Whether open connections survive a planned move of their address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum ConnectionDrainingArg {
+    /// Nodes forward their packets, unless a check finds that the network drops them.
+    Auto,
+    /// Nodes forward their packets without that check.
+    Always,
+    /// Nodes forward nothing, so each move resets them.
+    Never,
+}
+
+impl From<ConnectionDrainingArg> for ConnectionDraining {
+    fn from(argument: ConnectionDrainingArg) -> Self {
+        match argument {
+            ConnectionDrainingArg::Auto => Self::Auto,
+            ConnectionDrainingArg::Always => Self::Always,
+            ConnectionDrainingArg::Never => Self::Never,
         }
     }
 }
@@ -78,6 +99,10 @@ pub struct Args {
     /// Loads nftables rules for connection draining, SYN retry, ping, closed ports and gateways. Needs the capability NET_ADMIN.
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub nftables: bool,
+
+    /// Whether open connections survive a planned move of their address. All speakers need the same value.
+    #[arg(long, value_enum, default_value = "auto")]
+    pub connection_draining: ConnectionDrainingArg,
 
     /// The bits of packet marks and connection marks for the gateways of Eips, in hexadecimal: five or more adjacent bits.
     #[arg(long, default_value = "0xff", value_name = "MASK", value_parser = mark_mask)]

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{NodeProbes, ProxyMode, RuleInputs, RulePlan};
+use ironlb_announce::{ConnectionDraining, NodeProbes, ProxyMode, RuleInputs, RulePlan};
 use ironlb_host::clock;
 use ironlb_layer2::{Heard, Lans};
 use ironlb_machine::Decision;
@@ -40,6 +40,14 @@ const KEPT_FOR: Duration = Duration::from_secs(15);
 
 /// The longest wait at the exit. Chosen: the loop needs milliseconds unless a transaction blocks it, and routes without marks are harmless.
 const REMOVED_WITHIN: Duration = Duration::from_secs(2);
+
+/// The speaker's flags for the rules.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RuleSettings {
+    pub(crate) is_enabled: bool,
+    pub(crate) numbers: RoutingNumbers,
+    pub(crate) draining: ConnectionDraining,
+}
 
 /// What the rules of this node do now. The default is a node without rules.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -80,7 +88,8 @@ pub(crate) enum MissingRules {
     #[error(
         "packets that node {} forwards for Eip {} did not reach this node, so a cordon moves no Layer 2 address of this Eip, and other moves \
          reset connections; let the hypervisor, switch or firewall pass any source address between the nodes (the check uses 192.0.0.8 and \
-         100::1), then cordon or uncordon a node to check again; status.forwarding.blockedPaths lists all such paths",
+         100::1), then cordon or uncordon a node to check again; if a firewall drops only the check, set the chart value \
+         speaker.connectionDraining to always; to do without connection draining, set it to never; status.forwarding.blockedPaths lists all such paths",
         .0.node, .0.eip
     )]
     BlockedByNetwork(BlockedPath),
@@ -105,15 +114,15 @@ pub(crate) struct NodeRules {
 }
 
 impl NodeRules {
-    /// Starts the loop if `is_enabled`. `id` tells the tables from those of another speaker of this node.
+    /// Starts the loop if the rules are enabled. `id` tells the tables from those of another speaker of this node.
     pub(crate) fn start(
-        is_enabled: bool,
+        settings: RuleSettings,
         id: u64,
-        numbers: RoutingNumbers,
         state: Option<StateDirectory>,
         interfaces: watch::Receiver<Arc<Interfaces>>,
         tasks: &mut JoinSet<&'static str>,
     ) -> std::io::Result<Self> {
+        let is_enabled = settings.is_enabled;
         let (decision, decisions) = watch::channel(None);
         let (report, status) =
             watch::channel(RulesStatus { is_pending: is_enabled, is_enabled, ..RulesStatus::default() });
@@ -123,7 +132,7 @@ impl NodeRules {
             let (running, ended) = oneshot::channel::<()>();
             std::thread::Builder::new().name("nftables".to_owned()).spawn(move || {
                 let routing = Routing::new(state.as_ref());
-                runtime.block_on(run(Tables::new(id), routing, numbers, decisions, interfaces, report, count));
+                runtime.block_on(run(Tables::new(id), routing, settings, decisions, interfaces, report, count));
                 drop(running);
             })?;
             tasks.spawn(async move {
@@ -147,7 +156,7 @@ impl NodeRules {
 async fn run(
     mut tables: Tables,
     mut routing: Routing,
-    numbers: RoutingNumbers,
+    RuleSettings { numbers, draining, .. }: RuleSettings,
     mut decisions: watch::Receiver<Option<Arc<Decision>>>,
     interfaces: watch::Receiver<Arc<Interfaces>>,
     report: watch::Sender<RulesStatus>,
@@ -209,13 +218,14 @@ async fn run(
             let Decision { snapshot, is_current, step, report, move_requests, .. } = &*decision;
             let (interfaces, proxy) = (&*Arc::clone(&interfaces.borrow()), *modes.borrow());
             let (is_current, report, probes) = (*is_current, &report.shared, &probes);
-            let inputs = RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes, numbers };
+            let inputs =
+                RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes, numbers, draining };
             paths.checks.update(&inputs, move_requests);
             status.blocked_paths = paths.checks.blocked();
             let mut plan = inputs.plan();
             routing.load(&plan).await;
             tables.load(&mut plan.rules);
-            status.note(&tables, &plan, proxy);
+            status.note(&tables, &plan, proxy, draining != ConnectionDraining::Never);
             probed = plan.probed;
         }
         status.passed_request = paths.checks.passed_request();
@@ -243,9 +253,9 @@ impl RulesStatus {
         ))
     }
 
-    fn note(&mut self, tables: &Tables, plan: &RulePlan, proxy: ProxyMode) {
+    fn note(&mut self, tables: &Tables, plan: &RulePlan, proxy: ProxyMode, drains: bool) {
         let unsupported = (proxy == ProxyMode::Unknown).then_some(MissingRules::UnsupportedProxy);
-        let unsupported = unsupported.or(tables.is_strict().then_some(MissingRules::StrictConntrack));
+        let unsupported = unsupported.or((drains && tables.is_strict()).then_some(MissingRules::StrictConntrack));
         let unsupported = unsupported.or(tables.is_blocked().then_some(MissingRules::BlockedByFirewall));
         // A family without vips counts, so that its first vip changes no report.
         let families = |feature| {
@@ -254,7 +264,8 @@ impl RulesStatus {
                 .filter(move |family| tables.has(*family, feature) || !plan.rules.contains_key(family))
         };
         self.is_pending = false;
-        self.forwards = families(Feature::Forward).filter(|_| unsupported.is_none()).collect();
+        self.forwards =
+            if drains && unsupported.is_none() { families(Feature::Forward).collect() } else { BTreeSet::new() };
         self.rejects = families(Feature::Reject).collect();
         // These causes come first, because a node can lack an unrelated table for ever.
         let cordon_obstacle = self.blocked_paths.first().cloned().map(MissingRules::BlockedByNetwork);

@@ -22,7 +22,7 @@ use crate::bgp::BgpSessions;
 use crate::kept_snapshot::KeptSnapshot;
 use crate::kube_proxy::KubeProxy;
 use crate::metrics::SpeakerMetrics;
-use crate::rules::NodeRules;
+use crate::rules::{NodeRules, RuleSettings};
 use crate::state_directory::StateDirectory;
 use crate::writes::{Places, Writes};
 use crate::{machine_loop, worker};
@@ -45,6 +45,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         exclude_label,
         boot_delay,
         nftables,
+        connection_draining,
         gateway_mark_mask: mark_mask,
         gateway_first_table: first_table,
         gateway_rule_priority: rule_priority,
@@ -78,7 +79,8 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let seed = seed(&incarnation);
     let bgp = BgpSessions::start(seed, restarted);
     let numbers = RoutingNumbers { mark_mask, first_table, rule_priority };
-    let rules = NodeRules::start(nftables, seed, numbers, state.clone(), layer2.interfaces(), &mut tasks)?;
+    let settings = RuleSettings { is_enabled: nftables, numbers, draining: connection_draining.into() };
+    let rules = NodeRules::start(settings, seed, state.clone(), layer2.interfaces(), &mut tasks)?;
     let routes_removed = rules.removed();
     let counted = SpeakerMetrics::add_to(&mut metrics, &node, &layer2, &bgp, &rules, &telemetry);
 

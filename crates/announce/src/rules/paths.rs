@@ -12,8 +12,8 @@ use ironlb_model::{
     Timestamp, Transport, fnv,
 };
 
-use super::RuleInputs;
 use super::ring::Rings;
+use super::{ConnectionDraining, RuleInputs};
 use crate::judge::selects;
 use crate::vips::Vip;
 
@@ -128,7 +128,7 @@ impl PathChecks {
         if requested.is_empty() && blocked.is_empty() {
             return;
         }
-        let paths = paths(inputs);
+        let paths = if inputs.draining == ConnectionDraining::Auto { paths(inputs) } else { Vec::new() };
         // A failure ends with its Eip, its node or its subnet.
         *blocked = paths.iter().map(Path::failure).filter(|failure| blocked.contains(failure)).collect();
         if requested.is_empty() {

@@ -84,6 +84,7 @@ impl Node0 {
             proxy,
             probes,
             numbers: RoutingNumbers::DEFAULT,
+            draining: ConnectionDraining::Auto,
         }
     }
 
@@ -119,6 +120,14 @@ fn a_bgp_ring_has_the_nodes_of_the_subnet_that_forward() {
         change(&mut node);
         assert_eq!((node.hop(), node.plan().too_many_nodes.is_some()), (hop, nodes == 17), "row {row}");
     }
+}
+
+#[test]
+fn draining_can_be_turned_off_alone() {
+    let node = Node0::bgp(3);
+    let plan = RuleInputs { draining: ConnectionDraining::Never, ..node.inputs(&node.step()) }.plan();
+    assert_eq!(plan.rules[&IpFamily::V4], Rules { hops: None, ..node.rules() });
+    assert_eq!(plan.probed, BTreeSet::new());
 }
 
 #[test]

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, PathChecks};
+use ironlb_announce::{Boot, ConnectionDraining, ExcludeLabel, PathChecks};
 use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output, Pace, Speaker};
 use ironlb_membership::{Config, Hello, Keys, Timing};
 use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Snapshot, SpeakerReport, SplitMix64, Timestamp};
@@ -191,6 +191,7 @@ pub(crate) struct Cluster {
     has_changed: bool,
     pub(crate) has_api_server: bool,
     pub(crate) has_router: bool,
+    pub(crate) draining: ConnectionDraining,
     pub(crate) default_gateways: BTreeSet<IpAddr>,
     /// The keys in the Secret.
     secret: Vec<HelloKey>,
@@ -258,6 +259,7 @@ impl Cluster {
             has_changed: false,
             has_api_server: true,
             has_router: true,
+            draining: ConnectionDraining::Auto,
             default_gateways: [CLUSTER, FRONT].map(gateway).into(),
             secret: vec![key(1)],
             vips: site

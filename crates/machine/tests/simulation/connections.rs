@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use ironlb_announce::ConnectionDraining;
 use ironlb_model::Announcement;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
@@ -292,4 +293,21 @@ fn an_uncordon_moves_no_address_away_from_its_node() {
         cluster.run(MINUTE);
         assert_eq!((owner(&cluster), reported_failures(&cluster)), (first, 0), "seed {seed}");
     }
+}
+
+#[test]
+fn draining_without_the_check_forgets_old_failures_and_sends_no_probe() {
+    let mut cluster = started_with_bgp(3, 1);
+    filter_sources(&mut cluster, true);
+    cluster.fault(Fault::Cordon(0, true));
+    cluster.run(MINUTE);
+    let sent = sent_probes(&cluster);
+
+    cluster.draining = ConnectionDraining::Always;
+    for fault in [Fault::Start(0), Fault::Start(1), Fault::Start(2), Fault::Cordon(1, true)] {
+        cluster.fault(fault);
+        cluster.run(20_000);
+    }
+    assert_eq!((reported_failures(&cluster), sent_probes(&cluster)), (0, sent));
+    assert_eq!(cluster.path(vip(0), 2), [2, 0, 1, 2]);
 }

@@ -85,6 +85,19 @@ impl Cluster {
             (*is_current, &report.shared, &self.interfaces(self.processes[pid].node));
         let (proxy, probes) = (ProxyMode::Netfilter, &NodeProbes::default());
         let numbers = ironlb_model::RoutingNumbers::DEFAULT;
-        Some(work(&RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes, numbers }, decision))
+        Some(work(
+            &RuleInputs {
+                snapshot,
+                is_current,
+                step,
+                report,
+                interfaces,
+                proxy,
+                probes,
+                numbers,
+                draining: self.draining,
+            },
+            decision,
+        ))
     }
 }
