@@ -106,15 +106,16 @@ startupProbe:
   exec:
     command: [/usr/local/bin/ironlb, probe, ready]
   periodSeconds: 2
-  timeoutSeconds: 5
+  timeoutSeconds: 15
   # No limit: a pod that waits for the API server must not restart.
   failureThreshold: 1000000000
 livenessProbe:
   exec:
     command: [/usr/local/bin/ironlb, probe, live]
   periodSeconds: 20
-  timeoutSeconds: 5
-  failureThreshold: 2
+  # As for the control plane of kubeadm. A restart does not help a process on an overloaded node.
+  timeoutSeconds: 15
+  failureThreshold: 8
   # A stuck loop cannot hand anything over, so a longer wait only delays the restart.
   terminationGracePeriodSeconds: 2
 {{- end }}

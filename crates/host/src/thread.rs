@@ -64,7 +64,8 @@ pub fn wait<const N: usize>(
 /// Without real-time priority, as in a control group of version 1 on some kernels, the thread gets the highest ordinary priority.
 ///
 /// # Errors
-/// `PermissionDenied` without CAP_SYS_NICE.
+/// The thread has no real-time priority. The administrator must grant CAP_SYS_NICE, or use control groups of version 2.
 pub fn request_precedence() -> io::Result<()> {
-    raw::request_realtime().or_else(|_| raw::request_nice())
+    // In a pod, `nice` helps only against the other threads of that pod. So it does not count as success.
+    raw::request_realtime().inspect_err(|_| _ = raw::request_nice())
 }

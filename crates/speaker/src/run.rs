@@ -15,7 +15,7 @@ use ironlb_telemetry::{Liveness, Metrics, Readiness};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, info};
+use tracing::{info, warn};
 
 use crate::args::Args;
 use crate::bgp::BgpSessions;
@@ -178,7 +178,7 @@ fn with_precedence(
     let (ended, end) = oneshot::channel();
     std::thread::Builder::new().name("speaker".to_owned()).spawn(move || {
         if let Err(error) = ironlb_host::thread::request_precedence() {
-            debug!(%error, "the loop runs at ordinary priority");
+            warn!(%error, "no real-time priority; on a busy node, answers and BFD packets can be late (docs/performance.md#busy-nodes)");
         }
         runtime.block_on(machine_loop::run(context, shutdown));
         // The receiver is gone if the process ends.

@@ -15,8 +15,9 @@ const PING_INTERVAL: Duration = Duration::from_secs(2);
 /// instead of time, because a pause of the whole process is no fault of a loop.
 const STUCK_AFTER: u32 = 5;
 
-/// [`Liveness::watch`] ends after this many pings without an answer. Chosen: 80 s are more than the kubelet needs to restart the container.
-const GIVE_UP_AFTER: u32 = 40;
+/// [`Liveness::watch`] ends after this many pings without an answer. Chosen: 160 s, like the liveness probe in the chart,
+/// because a loop on an overloaded node can look stuck.
+const GIVE_UP_AFTER: u32 = 80;
 
 /// A process is live while none of its loops is stuck. Clones share one state.
 #[derive(Debug, Clone, Default)]
@@ -115,11 +116,11 @@ mod tests {
 
         sleep(Duration::from_secs(9)).await;
         assert!(liveness.stuck_loops().is_empty(), "a slow loop is live");
-        sleep(Duration::from_secs(60)).await;
+        sleep(Duration::from_secs(140)).await;
         assert_eq!(liveness.stuck_loops(), ["stuck"]);
         stuck.answer_during(sleep(Duration::from_secs(600))).await;
         assert!(liveness.stuck_loops().is_empty() && !watching.is_finished());
-        sleep(Duration::from_secs(90)).await;
+        sleep(Duration::from_secs(170)).await;
         assert!(watching.is_finished(), "the process ends without the kubelet");
     }
 }

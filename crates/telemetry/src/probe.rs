@@ -10,8 +10,8 @@ use std::time::Duration;
 /// The default path of the admin socket. Each pod has its own writable `/dev/shm`, so the socket needs no volume.
 pub const ADMIN_SOCKET: &str = "/dev/shm/admin.sock";
 
-/// Time limit for an answer. Chosen. The chart gives the kubelet's probe a longer limit, so that the error message is not lost.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time limit for an answer. Chosen: just below the kubelet's limit in the chart, so that the error message is not lost.
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(14_500);
 
 /// The state to check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -52,7 +52,7 @@ pub enum ProbeError {
     NotOk { endpoint: Endpoint, answer: String },
 }
 
-/// Requests the state of the process. Blocks for at most 2 s for each step and needs no tokio runtime.
+/// Requests the state of the process. Blocks for less than 15 s for each step and needs no tokio runtime.
 pub fn probe(path: &Path, endpoint: Endpoint) -> Result<(), ProbeError> {
     let mut stream =
         UnixStream::connect(path).map_err(|source| ProbeError::Unreachable { path: path.to_owned(), source })?;
