@@ -90,7 +90,7 @@ pub(crate) fn plan<'v>(
                         wake_at = [wake_at, route.withdraw_at].into_iter().flatten().min();
                         advertised_vips.insert(vip, route);
                     }
-                    Err(reason) => _ = withheld.insert(vip, reason),
+                    Err(reason) => _ = withheld.insert(vip, with_refused_peers(reason, &refused, snapshot)),
                 }
             }
         }
@@ -99,6 +99,19 @@ pub(crate) fn plan<'v>(
     let is_booting = memory.boot.is_some() && own.is_ok();
     let plan = BgpPlan { own, sessions, refused, vips: advertised_vips, policy, is_booting };
     BgpDecision { plan, withheld, reported, wake_at }
+}
+
+/// Replaces the cause "no BgpPeer" if a BgpPeer selects this node, but gets no session.
+fn with_refused_peers(
+    cause: WithholdCause,
+    refused: &BTreeMap<String, RefusedPeer>,
+    snapshot: &Snapshot,
+) -> WithholdCause {
+    let WithholdCause::NoBgpPeer { eip } = &cause else { return cause };
+    let eip = snapshot.eips.get(eip);
+    let allowed = refused.keys().filter(|peer| eip.is_none_or(|eip| eip.routes.allows(peer)));
+    let peers: Vec<String> = allowed.cloned().collect();
+    if peers.is_empty() { cause } else { WithholdCause::NoSession { peers } }
 }
 
 /// The policy that the BgpConf names. If that policy is missing, this node advertises nothing, because the policy might reject any route.

@@ -14,7 +14,7 @@ use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr, Prefix};
 use nix::net::if_::{if_indextoname, if_nametoindex};
 use rtnetlink::packet_core::NetlinkMessage;
 use rtnetlink::packet_route::RouteNetlinkMessage;
-use rtnetlink::packet_route::address::{AddressAttribute, AddressMessage};
+use rtnetlink::packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage};
 use rtnetlink::packet_route::link::{InfoKind, LinkAttribute, LinkFlags, LinkInfo, LinkLayerType, LinkMessage, Prop};
 use rtnetlink::sys::SocketAddr;
 use rtnetlink::{Handle, MulticastGroup, new_multicast_connection};
@@ -195,9 +195,13 @@ async fn read(handle: &Handle) -> Result<Interfaces, rtnetlink::Error> {
 
 fn assemble(links: &[LinkMessage], addresses: &[AddressMessage]) -> Interfaces {
     let mut prefixes: BTreeMap<u32, Vec<Prefix>> = BTreeMap::new();
+    let mut secondary: BTreeMap<u32, Vec<IpAddr>> = BTreeMap::new();
     for message in addresses {
-        if let Some(prefix) = prefix_of(message) {
-            prefixes.entry(message.header.index).or_default().push(prefix);
+        let Some(prefix) = prefix_of(message) else { continue };
+        prefixes.entry(message.header.index).or_default().push(prefix);
+        // `IFA_F_TEMPORARY` is the same bit.
+        if message.header.flags.contains(AddressHeaderFlags::Secondary) {
+            secondary.entry(message.header.index).or_default().push(prefix.addr());
         }
     }
     let controllers: BTreeMap<u32, InterfaceName> = links
@@ -215,6 +219,7 @@ fn assemble(links: &[LinkMessage], addresses: &[AddressMessage]) -> Interfaces {
             mac: mac_of(link),
             up: link.header.flags.contains(LinkFlags::Up | LinkFlags::LowerUp),
             prefixes,
+            secondary: secondary.remove(&link.header.index).unwrap_or_default(),
             controller: link.attributes.iter().find_map(|attribute| match attribute {
                 LinkAttribute::Controller(index) => controllers.get(index).cloned(),
                 _ => None,

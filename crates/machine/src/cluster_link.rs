@@ -92,6 +92,7 @@ mod tests {
                 controller: None,
                 loopback: false,
                 no_arp: false,
+                secondary: Vec::new(),
                 bridge: false,
             };
             let interfaces = Interfaces { by_name: [(eth0.name.clone(), eth0)].into() };

@@ -30,6 +30,8 @@ pub struct Interface {
     pub up: bool,
     /// The addresses with prefix length. Host bits are kept.
     pub prefixes: Vec<Prefix>,
+    /// The secondary IPv4 addresses and the temporary IPv6 addresses among `prefixes`. They often come and go.
+    pub secondary: Vec<IpAddr>,
     /// The bridge or bond to which the interface belongs as a port. ironlb never announces on such a port.
     pub controller: Option<InterfaceName>,
     /// True if this is the loopback interface.

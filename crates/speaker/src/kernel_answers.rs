@@ -53,6 +53,7 @@ mod tests {
     #[test]
     fn ipvs_without_strict_arp_is_found() {
         let interface = |name: &str, no_arp, prefix: &str| Interface {
+            secondary: Vec::new(),
             name: name.into(),
             alternative_names: Vec::new(),
             index: 1,

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ironlb_model::{InterfaceName, IpFamily, Neighbor, Peering, Prefix};
+use ironlb_model::{InterfaceName, IpFamily, Neighbor, Node, Peering, Prefix};
 
 use super::sessions::{NoSession, SessionSpec};
 use crate::LocalView;
@@ -12,6 +12,7 @@ use crate::LocalView;
 /// Fails if this node has no such gateway or source address.
 pub(super) fn resolve(
     requested: &Peering,
+    node: &Node,
     view: &LocalView,
     running: Option<&SessionSpec>,
 ) -> Result<Peering, NoSession> {
@@ -37,7 +38,7 @@ pub(super) fn resolve(
     if let Some(interface) = &requested.source_interface
         && let Neighbor::Address(router) = resolved.neighbor
     {
-        let found = source_addresses(interface, router, view);
+        let found = source_addresses(interface, router, node, view);
         let Some(source) = choose(found, in_use.and_then(|peering| peering.source_address)) else {
             return Err(NoSession::NoSourceAddress { interface: interface.clone(), family: IpFamily::of(router) });
         };
@@ -48,14 +49,15 @@ pub(super) fn resolve(
 
 /// An established session keeps its address until another one replaces it. A DHCP client or a network manager may remove a route or an
 /// address for a moment. If the path is really gone, BFD or the hold time ends the session.
-fn choose<T: Ord>(found: Vec<T>, in_use: Option<T>) -> Option<T> {
+///
+/// `found` is sorted, so that the next speaker of this node makes the same choice.
+fn choose<T: PartialEq>(found: Vec<T>, in_use: Option<T>) -> Option<T> {
     if let Some(in_use) = in_use
         && (found.is_empty() || found.contains(&in_use))
     {
         return Some(in_use);
     }
-    // The lowest, so that the next speaker of this node makes the same choice.
-    found.into_iter().min()
+    found.into_iter().next()
 }
 
 fn gateways(family: IpFamily, interface: Option<&InterfaceName>, view: &LocalView) -> Vec<Neighbor> {
@@ -74,17 +76,22 @@ fn gateways(family: IpFamily, interface: Option<&InterfaceName>, view: &LocalVie
             address => Neighbor::Address(address),
         });
     }
+    gateways.sort();
     gateways
 }
 
-/// The addresses of an interface in the router's subnet, or else all to which the router could have a route.
-fn source_addresses(interface: &InterfaceName, router: IpAddr, view: &LocalView) -> Vec<IpAddr> {
+/// The addresses of an interface in the router's subnet, or else all to which the router could have a route. The best is first.
+fn source_addresses(interface: &InterfaceName, router: IpAddr, node: &Node, view: &LocalView) -> Vec<IpAddr> {
     let Some(nic) = view.interfaces.by_name.values().find(|nic| nic.is_called(interface)) else { return Vec::new() };
-    let on_link: Vec<IpAddr> = nic.prefixes.iter().filter(|own| own.contains(&router)).map(Prefix::addr).collect();
-    if !on_link.is_empty() {
-        return on_link;
+    let mut found: Vec<IpAddr> = nic.prefixes.iter().filter(|own| own.contains(&router)).map(Prefix::addr).collect();
+    if found.is_empty() {
+        let all = nic.prefixes.iter().map(Prefix::addr);
+        found = all.filter(|own| own.is_ipv4() == router.is_ipv4() && is_routable(*own)).collect();
     }
-    nic.prefixes.iter().map(Prefix::addr).filter(|own| own.is_ipv4() == router.is_ipv4() && is_routable(*own)).collect()
+
+    // The router does not know a floating address, such as one of keepalived.
+    found.sort_by_key(|own| (!node.addresses.contains(own), nic.secondary.contains(own), *own));
+    found
 }
 
 fn is_routable(address: IpAddr) -> bool {

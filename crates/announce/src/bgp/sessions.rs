@@ -129,7 +129,7 @@ pub(super) fn sessions(
         let running = if view.established.contains_key(name) { last } else { None };
         let families = common_families(peering, conf);
         // Discovery comes first, because a default gateway may be the neighbor of another BgpPeer.
-        let resolved = discovery::resolve(peering, view, running);
+        let resolved = discovery::resolve(peering, node, view, running);
         let resolved = match resolved.and_then(|resolved| admit(resolved, &families, &sessions, awaited)) {
             Ok(resolved) => resolved,
             Err(reason) => {

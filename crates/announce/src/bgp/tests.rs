@@ -157,7 +157,10 @@ fn selector_endpoints_and_peers_decide_which_nodes_advertise() {
 #[test]
 fn each_withheld_vip_has_a_reason() {
     type Change = fn(&mut Snapshot);
-    let cases: [(&str, Change); 6] = [
+    let cases: [(&str, Change); 7] = [
+        ("NoSession", |s| {
+            put_peer(s, "leaf1", Peering { source_interface: Some("eth9".into()), ..peering("192.0.2.1", 65001) });
+        }),
         ("NoEndpoints", |s| put_endpoints(s, "s0", &[])),
         ("BgpNotConfigured", |s| s.bgp_confs.clear()),
         ("NoBgpPeer", |s| s.bgp_peers.clear()),

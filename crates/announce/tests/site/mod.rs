@@ -121,6 +121,7 @@ pub(crate) fn interface(name: &str, prefixes: &[&str]) -> Interface {
         controller: None,
         loopback: false,
         no_arp: false,
+        secondary: Vec::new(),
         bridge: false,
     }
 }

@@ -1,9 +1,9 @@
 //! One BgpPeer that means another router and source address on each node.
 
-use ironlb_model::{DefaultGateway, PeerAs, Reason};
+use ironlb_model::{DefaultGateway, Interface, PeerAs, Reason};
 
 use super::*;
-use crate::site::interfaces;
+use crate::site::{interface, interfaces};
 
 fn gateway(family: IpFamily, interface: Option<&str>) -> Neighbor {
     Neighbor::DefaultGateway { family, interface: interface.map(Into::into) }
@@ -94,6 +94,22 @@ fn source_is_an_address_that_the_router_can_reach() {
         }
         let found = resolved(&site, &view, &mut Memory::default()).map(|peering| peering.source_address.unwrap());
         assert_eq!(found, want.map(ip).ok_or(Reason::NoSourceAddress), "{prefixes:?}");
+    }
+}
+
+#[test]
+fn source_is_no_floating_address() {
+    let [floating, own] = ["192.0.2.10", "192.0.2.11"].map(ip);
+    for (name, of_node, secondary) in [("InternalIP", vec![own], vec![]), ("second interface", vec![], vec![floating])]
+    {
+        let mut site = bgp_site(2, 1);
+        edit_node(&mut site, 0, |node| node.addresses.extend(of_node));
+        put_peer(&mut site, "leaf1", Peering { source_interface: Some("eth0".into()), ..peering("192.0.2.1", 65001) });
+        let mut view = behind(&[]);
+        let nic = Interface { secondary, ..interface("eth0", &["192.0.2.10/24", "192.0.2.11/24"]) };
+        view.interfaces.by_name.insert(nic.name.clone(), nic);
+
+        assert_eq!(resolved(&site, &view, &mut Memory::default()).unwrap().source_address, Some(own), "{name}");
     }
 }
 
