@@ -180,11 +180,14 @@ tests:
     input_series:
       - {series: 'ironlb_controller_leading', values: 1x30}
       - {series: 'ironlb_speaker_condition{speaker="n1", condition="StrictArpDisabled", reason="StrictArpDisabled"}', values: 1x30}
+      - {series: 'ironlb_speaker_condition{speaker="n1", condition="GatewayUnusable", reason="GatewayUnusable"}', values: 1x30}
       - {series: 'ironlb_speaker_condition{speaker="n1", condition="AsymmetricRouting", reason="AsymmetricRouting"}', values: 1x30}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 5m
         exp_samples:
+          - labels: ALERTS{alertstate="firing", alertname="IronlbSpeakerWarning", severity="warning", speaker="n1", condition="GatewayUnusable", reason="GatewayUnusable"}
+            value: 1
           - labels: ALERTS{alertstate="firing", alertname="IronlbSpeakerWarning", severity="warning", speaker="n1", condition="StrictArpDisabled", reason="StrictArpDisabled"}
             value: 1
 

@@ -2,6 +2,8 @@
 //!
 //! The paths cover all vips, also those of other nodes. So a new owner has them at once, and a former owner keeps them.
 
+mod check;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
@@ -9,8 +11,8 @@ use std::sync::Arc;
 
 use ironlb_model::{Eip, EipName, Interface, InterfaceName, Interfaces, IpFamily, ReturnPath, fnv, subnets};
 
+pub use self::check::GatewayCheck;
 use crate::layer2::Layer2Spec;
-use crate::rules::other_proxy;
 use crate::vips::Vip;
 use crate::{BadReturnPath, BgpPlan, KernelPaths};
 
@@ -33,7 +35,9 @@ pub enum GatewayProblem {
     },
     TooMany,
     NoDefaultRoute,
-    OtherProxy(&'static str),
+    NoAnswer,
+    /// The reverse path filter looks up the pod of each reply in the table of the gateway.
+    SourceValidMark,
     /// The text says why, and what to do.
     NoRules(String),
     Filter(BadReturnPath),
@@ -108,29 +112,29 @@ impl Gateways {
         (1..=ReturnPath::MAX).cycle().skip(start).take(ReturnPath::MAX.into()).find(|number| !taken.contains(number))
     }
 
-    /// The first problem of each Eip, with its gateway. `no_rules` says why this node lacks the marks or the route for a gateway.
+    /// The first problem of each Eip, with its gateway. `of_rules` gives the problem that the rules have with a gateway.
     #[must_use]
     pub fn problems(
         &self,
         interfaces: &Interfaces,
         kernel: &KernelPaths,
-        no_rules: impl Fn(IpAddr) -> Option<String>,
+        of_rules: impl Fn(IpAddr) -> Option<GatewayProblem>,
     ) -> BTreeMap<EipName, (IpAddr, GatewayProblem)> {
         let mut problems = BTreeMap::new();
         for ((eip, gateway), interface) in &self.in_use {
             let nic = interface.as_ref().ok().and_then(|name| interfaces.by_name.get(name));
             let problem = if let Err(problem) = interface {
                 problem.clone()
-            } else if let Some(why) = no_rules(*gateway) {
-                GatewayProblem::NoRules(why)
+            } else if let Some(problem) = of_rules(*gateway) {
+                problem
             } else if gateway.is_ipv4()
                 && let Some(filter) = nic.and_then(|nic| BadReturnPath::of_far_clients(nic, kernel))
             {
                 GatewayProblem::Filter(filter)
             } else if kernel.lacks_default_route(IpFamily::of(*gateway)) {
                 GatewayProblem::NoDefaultRoute
-            } else if let Some(plugin) = other_proxy(interfaces) {
-                GatewayProblem::OtherProxy(plugin)
+            } else if gateway.is_ipv4() && nic.is_some_and(|nic| kernel.drops_marked_replies(nic, interfaces)) {
+                GatewayProblem::SourceValidMark
             } else {
                 continue;
             };
@@ -156,11 +160,18 @@ fn groups<'a>(vips: &'a [Vip<'_>]) -> impl Iterator<Item = Group<'a>> {
 fn interface_to_gateway<'a>(group: &Group<'_>, interfaces: &'a Interfaces) -> Option<&'a Interface> {
     let Group { eip, gateway, vips } = group;
     if !matches!(gateway, IpAddr::V6(address) if address.is_unicast_link_local()) {
-        return on_subnet_of(*gateway, eip, interfaces);
+        let by_subnet = on_subnet_of(*gateway, eip, interfaces);
+        // If the node has the subnet of the vips, a gateway outside it is a mistake.
+        let has_subnet_of_vips = vips.first().is_some_and(|vip| on_subnet_of(*vip, eip, interfaces).is_some());
+        return if has_subnet_of_vips { by_subnet } else { by_subnet.or_else(|| named_by(eip, interfaces)) };
     }
     // Each interface has the link-local subnet. So the vips, the IPv4 gateway, or a name in the Eip must show the interface.
     let by_subnet = vips.iter().take(1).chain(&eip.gateways).find_map(|hint| on_subnet_of(*hint, eip, interfaces));
-    by_subnet.or_else(|| interfaces.by_name.values().find(|nic| is_named(nic, eip)))
+    by_subnet.or_else(|| named_by(eip, interfaces))
+}
+
+fn named_by<'a>(eip: &Eip, interfaces: &'a Interfaces) -> Option<&'a Interface> {
+    interfaces.by_name.values().filter(|nic| is_named(nic, eip)).min_by_key(|nic| !nic.up)
 }
 
 /// Of several interfaces on the subnet, one that is up comes first, and then one that the Eip names.
@@ -178,16 +189,20 @@ impl fmt::Display for GatewayProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotOnLink => f.write_str(
-                "it is in no subnet of this node; correct spec.gateways, or give the node an address in that subnet (for a link-local \
-                 gateway, set spec.interface)",
+                "it is in no subnet of this node; correct spec.gateways, or set spec.interface if the nodes have no address in that network",
             ),
             Self::OtherInterface { of_gateway, of_vip } => {
                 write!(f, "it is on {of_gateway}, but the node answers on {of_vip}; put the router's address on {of_vip} into spec.gateways")
             }
             Self::TooMany => write!(f, "a node can use {} gateways of one IP family; use fewer", ReturnPath::MAX),
-            Self::OtherProxy(plugin) => {
-                write!(f, "{plugin} can handle Services before kube-proxy, and its replies then ignore the gateway; let kube-proxy handle Services")
-            }
+            Self::NoAnswer => f.write_str(
+                "it does not answer the ARP or NDP requests of this node; check spec.gateways, the router, and the VLAN of the node's \
+                 switch port (some routers answer only nodes with an address in their subnet)",
+            ),
+            Self::SourceValidMark => f.write_str(
+                "src_valid_mark is 1, so rp_filter drops the replies of pods; set net.ipv4.conf.all.src_valid_mark to 0, or if a VPN \
+                 needs it, set rp_filter to 0 for all, default and the interfaces of the pod network",
+            ),
             Self::NoDefaultRoute => f.write_str(
                 "the node has no default route of this IP family, so rp_filter drops clients, and pods in the host network cannot reply; add one",
             ),

@@ -58,7 +58,7 @@ pub use boot::Boot;
 pub use cause::WithholdCause;
 pub use decide::Announcements;
 pub use drain::{Drain, drain};
-pub use gateways::{GatewayProblem, Gateways};
+pub use gateways::{GatewayCheck, GatewayProblem, Gateways};
 pub use local_view::{Established, ExcludeLabel, LocalView, ProxyProbe};
 pub use memory::Memory;
 pub use rebalance::{Move, rebalance};

@@ -53,6 +53,8 @@ pub(crate) fn arrivals(layer2: &[(IpAddr, InterfaceName)], bgp: &BgpPlan, view: 
 pub struct KernelPaths {
     /// `net.ipv4.conf.NAME.rp_filter`, for the interfaces and for `all`.
     pub rp_filter: BTreeMap<InterfaceName, u8>,
+    /// The interfaces with IPv4 routes on which `net.ipv4.conf.all.src_valid_mark` makes the filter use packet marks.
+    pub src_valid_mark: BTreeSet<InterfaceName>,
     /// The interfaces of the route to each client. Empty if there is no route.
     pub routes: BTreeMap<IpAddr, BTreeSet<InterfaceName>>,
 }
@@ -60,6 +62,24 @@ pub struct KernelPaths {
 impl KernelPaths {
     /// The clients whose routes matter on every node.
     pub const FAR_CLIENTS: [IpAddr; 2] = [FAR, FAR_V6];
+
+    /// True if the filter expects marked replies on the interface of their gateway, and drops them on another one.
+    pub(crate) fn drops_marked_replies(&self, of_gateway: &Interface, interfaces: &Interfaces) -> bool {
+        let mut others = self.src_valid_mark.iter().filter(|name| **name != of_gateway.name);
+        others.any(|name| self.is_strict(name, interfaces.by_name.get(name).and_then(Interface::ipv4).is_some()))
+    }
+
+    /// The kernel uses the higher of both values (Documentation/networking/ip-sysctl.rst).
+    fn filter_mode(&self, interface: &InterfaceName) -> u8 {
+        let of_all = self.rp_filter.get(&InterfaceName::from("all"));
+        self.rp_filter.get(interface).max(of_all).copied().unwrap_or(0)
+    }
+
+    /// The loose mode is strict on an interface without an IPv4 address (`__fib_validate_source` in Linux).
+    fn is_strict(&self, interface: &InterfaceName, has_address: bool) -> bool {
+        let mode = self.filter_mode(interface);
+        mode == 1 || mode > 1 && !has_address
+    }
 
     pub(crate) fn lacks_default_route(&self, family: IpFamily) -> bool {
         self.routes.get(if family == IpFamily::V4 { &FAR } else { &FAR_V6 }).is_some_and(BTreeSet::is_empty)
@@ -70,7 +90,7 @@ impl KernelPaths {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BadReturnPath {
     /// The reverse-path filter drops packets from the network of `client`, or from other networks.
-    Filter { interface: InterfaceName, mode: u8, client: Option<IpAddr> },
+    Filter { interface: InterfaceName, mode: u8, client: Option<IpAddr>, has_address: bool },
     /// No route to the network of `client` uses the interface. `other` is the interface of the route, if there is a route.
     NoRouteBack { interface: InterfaceName, client: IpAddr, other: Option<InterfaceName> },
 }
@@ -93,17 +113,9 @@ impl BadReturnPath {
     fn of(nic: &Interface, client: IpAddr, kernel: &KernelPaths) -> Option<Self> {
         let route = kernel.routes.get(&client).filter(|route| !route.contains(&nic.name))?;
         let (interface, near) = (nic.name.clone(), Some(client).filter(|client| *client != FAR));
-        // The kernel uses the higher of both values (Documentation/networking/ip-sysctl.rst).
-        let mode = [&interface, &"all".into()]
-            .iter()
-            .filter_map(|name| kernel.rp_filter.get(*name))
-            .copied()
-            .max()
-            .unwrap_or(0);
-        // The loose mode is strict on an interface without an IPv4 address (`__fib_validate_source` in net/ipv4/fib_frontend.c).
-        let is_strict = mode == 1 || mode > 1 && !nic.prefixes.iter().any(|own| own.addr().is_ipv4());
-        if is_strict && client.is_ipv4() && !route.is_empty() {
-            return Some(Self::Filter { interface, mode, client: near });
+        let has_address = nic.ipv4().is_some();
+        if kernel.is_strict(&interface, has_address) && client.is_ipv4() && !route.is_empty() {
+            return Some(Self::Filter { mode: kernel.filter_mode(&interface), interface, client: near, has_address });
         }
         // Replies to other networks may take any way, and a cluster without a default route has no clients there.
         near.map(|client| Self::NoRouteBack { interface, client, other: route.first().cloned() })
@@ -113,14 +125,19 @@ impl BadReturnPath {
 impl fmt::Display for BadReturnPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Filter { interface, mode, client } => {
+            Self::Filter { interface, mode, client, has_address } => {
                 let from = client.map_or("other networks".to_owned(), |client| format!("the network of {client}"));
                 // `sysctl` writes the dot in the name of a VLAN as a slash.
                 let key = interface.as_str().replace('.', "/");
+                let fix = if *has_address {
+                    format!("net.ipv4.conf.{key}.rp_filter to 2")
+                } else {
+                    format!("net.ipv4.conf.all.rp_filter and net.ipv4.conf.{key}.rp_filter to 0")
+                };
                 write!(
                     f,
                     "rp_filter is {mode} on {interface}, and the route to {from} uses another interface, so the kernel drops packets of \
-                     clients there; if you have such clients, set net.ipv4.conf.all.rp_filter and net.ipv4.conf.{key}.rp_filter to 0"
+                     clients there; if you have such clients, set {fix}"
                 )
             }
             Self::NoRouteBack { interface, client, other } => {
@@ -168,10 +185,16 @@ mod tests {
             let arrivals = arrivals(&[(ip(vip), nic.name.clone())], &no_routes, &view);
             let routes =
                 [(ip(vip), near), (FAR, far)].map(|(to, on)| (to, on.iter().map(|name| (*name).into()).collect()));
-            let kernel =
-                KernelPaths { rp_filter: [("all".into(), all), ("eth1".into(), eth1)].into(), routes: routes.into() };
+            let kernel = KernelPaths {
+                rp_filter: [("all".into(), all), ("eth1".into(), eth1)].into(),
+                routes: routes.into(),
+                ..KernelPaths::default()
+            };
             let interfaces = Interfaces { by_name: [(nic.name.clone(), nic)].into() };
             let found = BadReturnPath::find(&arrivals, &interfaces, &kernel);
+            if want == filter {
+                assert_eq!(found.as_ref().unwrap().to_string().ends_with("eth1.rp_filter to 2"), has_address);
+            }
             assert_eq!(
                 found.as_ref().map(crate::site::variant),
                 want,

@@ -4,10 +4,11 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use futures::TryStreamExt as _;
-use ironlb_model::IpFamily;
+use ironlb_model::{IpFamily, NeighborEntry};
 use nix::errno::Errno;
 use rtnetlink::packet_route::AddressFamily;
-use rtnetlink::packet_route::route::{RouteAttribute, RouteMessage, RouteProtocol};
+use rtnetlink::packet_route::neighbour::{NeighbourAttribute, NeighbourFlags, NeighbourMessage, NeighbourState};
+use rtnetlink::packet_route::route::{RouteAttribute, RouteFlags, RouteMessage, RouteProtocol};
 use rtnetlink::packet_route::rule::{RuleAction, RuleAttribute, RuleMessage};
 use rtnetlink::{IpVersion, RouteMessageBuilder};
 
@@ -24,6 +25,15 @@ pub struct MarkRule {
     pub mark: u32,
     pub mask: u32,
     pub table: u32,
+}
+
+/// `via GATEWAY dev INTERFACE [onlink]`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NextHop {
+    pub gateway: IpAddr,
+    pub interface: u32,
+    /// True if the gateway is in no subnet of the interface.
+    pub onlink: bool,
 }
 
 impl MarkRule {
@@ -90,15 +100,40 @@ impl Netlink {
     }
 
     /// Adds the default route to the table of `rule`. Without `replaces`, a route that exists stays, with what it has learned of path MTUs.
-    pub async fn add_route(&self, rule: MarkRule, gateway: IpAddr, interface: u32, replaces: bool) -> io::Result<()> {
+    pub async fn add_route(&self, rule: MarkRule, hop: NextHop, replaces: bool) -> io::Result<()> {
         let mut route = rule.route();
-        route.attributes.extend([RouteAttribute::Gateway(gateway.into()), RouteAttribute::Oif(interface)]);
+        route.header.flags.set(RouteFlags::Onlink, hop.onlink);
+        route.attributes.extend([RouteAttribute::Gateway(hop.gateway.into()), RouteAttribute::Oif(hop.interface)]);
         let request = self.handle.route().add(route);
         unless(Errno::EEXIST, if replaces { request.replace() } else { request }.execute().await)
     }
 
     pub async fn delete_route(&self, rule: MarkRule) -> io::Result<()> {
         unless(Errno::ESRCH, self.handle.route().del(rule.route()).execute().await)
+    }
+
+    /// What the kernel's neighbor table says about each of these gateways.
+    pub async fn neighbor_entries(&self, hops: &[NextHop]) -> io::Result<Vec<NeighborEntry>> {
+        let table: Vec<_> = self.handle.neighbours().get().execute().try_collect().await.map_err(io::Error::other)?;
+        Ok(hops.iter().map(|hop| neighbor_entry(&table, *hop)).collect())
+    }
+
+    /// Makes the kernel resolve the gateway, as a packet to it would. Do not call this for a static entry, which would
+    /// become dynamic.
+    pub async fn resolve_neighbor(&self, hop: NextHop) -> io::Result<()> {
+        let request = self.handle.neighbours().add(hop.interface, hop.gateway).replace();
+        request.state(NeighbourState::None).flags(NeighbourFlags::Use).execute().await.map_err(io::Error::other)
+    }
+}
+
+fn neighbor_entry(table: &[NeighbourMessage], hop: NextHop) -> NeighborEntry {
+    let address = NeighbourAttribute::Destination(hop.gateway.into());
+    let found = table.iter().find(|entry| entry.header.ifindex == hop.interface && entry.attributes.contains(&address));
+    match found.map(|entry| entry.header.state) {
+        None | Some(NeighbourState::None) => NeighborEntry::Missing,
+        Some(NeighbourState::Incomplete | NeighbourState::Failed) => NeighborEntry::Unresolved,
+        Some(NeighbourState::Stale) => NeighborEntry::Stale,
+        Some(_) => NeighborEntry::Resolved,
     }
 }
 

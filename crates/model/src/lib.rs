@@ -82,7 +82,7 @@ pub use record::{Allocated, Record};
 pub use rendezvous::{NodeKey, VipKey, compare_preference};
 pub use request::{Request, RequestDetails, RequestSource};
 pub use route::{GRACEFUL_SHUTDOWN, NextHop, RouteAttributes, RouteKey, Routes, is_next_hop};
-pub use rules::{Hop, PathProbe, ProbeTag, Rejected, Replies, ReturnPath, RoutingNumbers, Rules};
+pub use rules::{Hop, NeighborEntry, PathProbe, ProbeTag, Rejected, Replies, ReturnPath, RoutingNumbers, Rules};
 pub use selector::{Operator, Requirement, Selector};
 pub use service::{
     Condition, ConditionStatus, FamilyPolicy, IngressAddress, OptIn, Port, Service, ShortVec, TrafficPolicy, Transport,

@@ -57,6 +57,19 @@ impl ReturnPath {
     pub const MAX: u8 = 31;
 }
 
+/// The state of a gateway in the kernel's neighbor table (RFC 4861 section 7.3.2).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NeighborEntry {
+    /// The table has no entry.
+    Missing,
+    /// The gateway has not answered the last requests.
+    Unresolved,
+    /// The MAC address is known, but the kernel checks it again only for a packet.
+    Stale,
+    /// The MAC address is confirmed, static, or being checked.
+    Resolved,
+}
+
 /// The numbers that a speaker may use for policy routing. Other software on the node must not use them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RoutingNumbers {

@@ -1,6 +1,8 @@
 //! Reads the sysctls and routes for [`BadReturnPath`], periodically: the speaker gets no notice when they change.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -12,6 +14,9 @@ use tracing::warn;
 
 /// Chosen: an administrator who corrects a setting waits this long for the report, and a check takes less than a millisecond.
 const INTERVAL: Duration = Duration::from_secs(5);
+
+/// Further routes are not read. Chosen: a node with a full Internet table has a million.
+const MAX_ROUTES: usize = 10_000;
 
 /// The warning of this node, with the time of its discovery.
 pub(crate) type Warning = Option<(BadReturnPath, WallTime)>;
@@ -48,12 +53,17 @@ pub(crate) fn unusable_gateways(
 
 /// Leaves out what cannot be read.
 async fn read(arrivals: &Arrivals) -> KernelPaths {
-    let rp_filter = |name: InterfaceName| {
-        let text = std::fs::read_to_string(format!("/proc/sys/net/ipv4/conf/{name}/rp_filter")).ok()?;
-        Some((name, text.trim().parse().ok()?))
-    };
-    let rp_filter = arrivals.keys().cloned().chain(["all".into()]).filter_map(rp_filter).collect();
-    let mut kernel = KernelPaths { rp_filter, ..KernelPaths::default() };
+    let mut kernel = KernelPaths::default();
+    let all = InterfaceName::from("all");
+    if read_sysctl(&all, "src_valid_mark") == Some(1) {
+        kernel.src_valid_mark = interfaces_with_routes();
+    }
+    for name in arrivals.keys().chain(&kernel.src_valid_mark).chain([&all]) {
+        if let Some(mode) = read_sysctl(name, "rp_filter") {
+            kernel.rp_filter.insert(name.clone(), mode);
+        }
+    }
+
     if let Ok(netlink) = Netlink::connect() {
         for client in arrivals.values().flatten().chain(&KernelPaths::FAR_CLIENTS) {
             if let Ok(Some(interfaces)) = netlink.interfaces_to(*client).await {
@@ -62,4 +72,17 @@ async fn read(arrivals: &Arrivals) -> KernelPaths {
         }
     }
     kernel
+}
+
+fn read_sysctl(interface: &InterfaceName, name: &str) -> Option<u8> {
+    fs::read_to_string(format!("/proc/sys/net/ipv4/conf/{interface}/{name}")).ok()?.trim().parse().ok()
+}
+
+/// The interfaces in the main IPv4 table. The replies of pods arrive on some of them.
+fn interfaces_with_routes() -> BTreeSet<InterfaceName> {
+    let Ok(table) = File::open("/proc/net/route") else { return BTreeSet::new() };
+    let routes = BufReader::new(table).lines().map_while(Result::ok).skip(1).take(MAX_ROUTES);
+    let names = routes.filter_map(|route| route.split_whitespace().next().map(InterfaceName::from));
+    // A blackhole route has no interface.
+    names.filter(|name| name.as_str() != "*").collect()
 }

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{ConnectionDraining, NodeProbes, ProxyMode, RuleInputs, RulePlan};
+use ironlb_announce::{ConnectionDraining, GatewayProblem, NodeProbes, ProxyMode, RuleInputs, RulePlan};
 use ironlb_host::clock;
 use ironlb_layer2::{Heard, Lans};
 use ironlb_machine::Decision;
@@ -64,6 +64,7 @@ pub(crate) struct RulesStatus {
     is_enabled: bool,
     gateway_table_error: Option<String>,
     refused_gateways: BTreeMap<IpAddr, String>,
+    silent_gateways: BTreeSet<IpAddr>,
 }
 
 /// Why some rules are missing.
@@ -231,6 +232,7 @@ async fn run(
         status.passed_request = paths.checks.passed_request();
         status.gateway_table_error = tables.error_of(Feature::Gateway).map(ToString::to_string);
         status.refused_gateways.clone_from(&routing.refused);
+        status.silent_gateways = routing.silent_gateways();
         if probed.is_empty() {
             // This closes the sockets.
             (lans, probes) = (Lans::new(interfaces.clone()), NodeProbes::default());
@@ -240,8 +242,15 @@ async fn run(
 }
 
 impl RulesStatus {
+    pub(crate) fn problem_with(&self, gateway: IpAddr) -> Option<GatewayProblem> {
+        if let Some(why) = self.why_no_rules_for(gateway) {
+            return Some(GatewayProblem::NoRules(why));
+        }
+        self.silent_gateways.contains(&gateway).then_some(GatewayProblem::NoAnswer)
+    }
+
     /// Why this node lacks the marks or the route for a gateway, and the fix.
-    pub(crate) fn why_no_rules_for(&self, gateway: IpAddr) -> Option<String> {
+    fn why_no_rules_for(&self, gateway: IpAddr) -> Option<String> {
         if !self.is_enabled {
             return Some(
                 "the speaker loads no nftables rules; set the chart value speaker.nftables.enabled to true".to_owned(),

@@ -242,7 +242,7 @@ impl Worker {
         let rules = self.context.rules.status.borrow().clone();
         let warning =
             return_path::warning(BadReturnPath::find(&decided.arrivals, &interfaces, kernel), self.return_path.clone());
-        let problems = decided.gateways.problems(&interfaces, kernel, |gateway| rules.why_no_rules_for(gateway));
+        let problems = decided.gateways.problems(&interfaces, kernel, |gateway| rules.problem_with(gateway));
         let unusable = return_path::unusable_gateways(problems, self.unusable_gateways.clone());
         let has_changed = warning != self.return_path || unusable != self.unusable_gateways;
         (self.return_path, self.unusable_gateways) = (warning, unusable);

@@ -73,24 +73,36 @@ fn link_local_gateway_is_on_the_interface_of_the_vip_or_of_the_other_gateway() {
 }
 
 #[test]
+fn named_interface_needs_no_address_in_the_subnet_of_the_gateway() {
+    for (name, prefix, interface) in [("no subnet", "203.0.113.9/32", Some(77)), ("a typo", "172.16.0.9/32", None)] {
+        let mut site = site(2, 0);
+        add_pool(&mut site, "public", prefix, &["203.0.113.1"]);
+        site.eips.values_mut().for_each(|eip| Arc::make_mut(eip).interfaces = vec!["vlan".into()]);
+        assert_eq!(plan(&site, &view()).paths.first().map(|path| path.interface), interface, "{name}");
+    }
+}
+
+#[test]
 fn node_that_cannot_use_the_gateway_says_why_and_still_announces() {
     let good = "10.255.255.254";
-    for (gateway, rp_filter, no_rules, has_cilium, wanted) in [
+    for (gateway, rp_filter, no_rules, has_src_valid_mark, wanted) in [
         (good, 2, None, false, None),
         ("192.0.2.1", 0, None, false, Some("NotOnLink")),
         ("172.16.0.1", 0, None, false, Some("OtherInterface")),
         (good, 1, None, false, Some("Filter")),
         (good, 0, Some("off"), false, Some("NoRules")),
-        (good, 0, None, true, Some("OtherProxy")),
+        (good, 0, None, true, None),
+        (good, 2, None, true, Some("SourceValidMark")),
     ] {
-        let mut view = view();
-        if has_cilium {
-            view.interfaces.by_name.insert("cilium_host".into(), interface("cilium_host", &[]));
-        }
+        let view = view();
+        // Only an interface without an address is strict in the loose mode.
+        let src_valid_mark = [if has_src_valid_mark { "cali1" } else { "vlan" }.into()].into();
         let routes = [(ip("198.51.100.1"), ["vlan".into()].into())].into();
-        let kernel = KernelPaths { rp_filter: [("all".into(), rp_filter)].into(), routes };
+        let kernel = KernelPaths { rp_filter: [("all".into(), rp_filter)].into(), routes, src_valid_mark };
         let decided = step(&with_gateway(gateway), &view, &mut Memory::default(), Timestamp::ZERO).announcements;
-        let problems = decided.gateways.problems(&view.interfaces, &kernel, |_| no_rules.map(str::to_owned));
+        let problems = decided
+            .gateways
+            .problems(&view.interfaces, &kernel, |_| no_rules.map(str::to_owned).map(GatewayProblem::NoRules));
         assert_eq!(problems.values().next().map(|(_, problem)| variant(problem)), wanted);
         assert!(decided.layer2.contains_key(&vip(0)));
     }
@@ -103,11 +115,11 @@ fn problem_of_one_gateway_is_not_reported_for_another() {
     let (mut site, view) = (with_gateway("10.255.255.254"), view());
     add_pool(&mut site, "six", "fd00:77::9/128", &["fd00:77::1"]);
     let found = |kernel: &KernelPaths, refused: &str| -> Vec<String> {
-        let problems =
-            plan(&site, &view).problems(&view.interfaces, kernel, |gateway| (gateway == ip(refused)).then(String::new));
+        let problems = plan(&site, &view)
+            .problems(&view.interfaces, kernel, |gateway| (gateway == ip(refused)).then_some(GatewayProblem::NoAnswer));
         problems.iter().map(|(eip, (_, problem))| format!("{eip} {}", variant(problem))).collect()
     };
-    assert_eq!(found(&KernelPaths::default(), "10.255.255.254"), ["pool NoRules"]);
+    assert_eq!(found(&KernelPaths::default(), "10.255.255.254"), ["pool NoAnswer"]);
     let routes = [(KernelPaths::FAR_CLIENTS[1], [].into())].into();
     assert_eq!(found(&KernelPaths { routes, ..KernelPaths::default() }, "192.0.2.1"), ["six NoDefaultRoute"]);
 }

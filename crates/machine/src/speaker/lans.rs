@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ironlb_announce::Announcements;
 use ironlb_membership::{ClaimCause, Election, Hello, Lan, Link, Notice, Output as LanOutput};
-use ironlb_model::{InterfaceName, MacAddr, NodeName, Prefix, Snapshot, Taken};
+use ironlb_model::{Interface, InterfaceName, MacAddr, NodeName, Prefix, Snapshot, Taken};
 
 use super::{Life, Speaker};
 use crate::{Event, HandOver, Output};
@@ -112,18 +112,30 @@ impl Speaker {
 
     fn link(&self, interface: &InterfaceName) -> Link {
         let Some(interface) = self.interfaces.by_name.get(interface) else { return Link::default() };
-        let is_on_link = |address: &IpAddr| interface.prefixes.iter().any(|prefix| prefix.contains(address));
-        // A VLAN seldom has the default gateway, so the router of an Eip may be the only other host that answers.
-        let of_eips = self.snapshot.iter().flat_map(|snapshot| snapshot.layer2_gateways());
         Link {
             is_up: interface.up,
             index: interface.index,
             ipv4: interface.ipv4(),
             ipv6: interface.link_local(),
-            gateways: self.facts.gateways.iter().copied().chain(of_eips).filter(is_on_link).collect(),
+            gateways: self.gateways_on(interface),
             cluster_carrier: self.cluster_link.carrier,
             stale_since: self.stale_since(),
         }
+    }
+
+    /// A VLAN seldom has the default gateway, so the router of an Eip may be the only other host that answers.
+    fn gateways_on(&self, interface: &Interface) -> BTreeSet<IpAddr> {
+        let mut gateways = self.facts.gateways.clone();
+        gateways.extend(self.snapshot.iter().flat_map(|snapshot| snapshot.layer2_gateways()));
+        gateways.retain(|gateway| interface.prefixes.iter().any(|prefix| prefix.contains(gateway)));
+
+        // An interface that an Eip names needs no address in the subnet of the gateway.
+        for eip in self.snapshot.iter().flat_map(|snapshot| snapshot.eips.values()) {
+            if eip.named_interfaces().iter().any(|name| interface.is_called(name)) {
+                gateways.extend(&eip.gateways);
+            }
+        }
+        gateways
     }
 
     /// True if a LAN with vips or the link of a BGP session is up.

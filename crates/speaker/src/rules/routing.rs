@@ -2,17 +2,17 @@
 //!
 //! Unlike nftables tables, they outlive the process, and both speakers of an upgrade use the same ones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, TryLockError};
 use std::io;
 use std::net::IpAddr;
 
-use ironlb_announce::RulePlan;
-use ironlb_host::policy_routing::MarkRule;
+use ironlb_announce::{GatewayCheck, RulePlan};
+use ironlb_host::policy_routing::{MarkRule, NextHop};
 use ironlb_host::route::Netlink;
 use ironlb_model::Replies;
 use ironlb_telemetry::fields;
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use crate::state_directory::{ROUTING, StateDirectory};
 
@@ -20,8 +20,7 @@ use crate::state_directory::{ROUTING, StateDirectory};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Route {
     rule: MarkRule,
-    gateway: IpAddr,
-    interface: u32,
+    hop: NextHop,
 }
 
 #[derive(Debug, Default)]
@@ -34,6 +33,7 @@ pub(super) struct Routing {
     applied: Vec<Route>,
     /// The other gateways, each with the error of the kernel.
     pub(super) refused: BTreeMap<IpAddr, String>,
+    checks: BTreeMap<NextHop, GatewayCheck>,
     /// False if there is nothing to keep and nothing to remove.
     must_check: bool,
 }
@@ -59,6 +59,29 @@ impl Routing {
         if self.must_check {
             self.apply().await;
         }
+        if let Err(error) = self.check_gateways().await {
+            debug!({ fields::ERROR } = %error, "cannot check whether the gateways answer");
+        }
+    }
+
+    async fn check_gateways(&mut self) -> io::Result<()> {
+        let hops: Vec<NextHop> = self.applied.iter().map(|route| route.hop).collect();
+        self.checks.retain(|hop, _| hops.contains(hop));
+        if hops.is_empty() {
+            return Ok(());
+        }
+
+        let netlink = Netlink::connect()?;
+        for (hop, entry) in hops.iter().zip(netlink.neighbor_entries(&hops).await?) {
+            if self.checks.entry(*hop).or_default().observe(entry) {
+                netlink.resolve_neighbor(*hop).await?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn silent_gateways(&self) -> BTreeSet<IpAddr> {
+        self.checks.iter().filter(|(_, check)| check.is_silent()).map(|(hop, _)| hop.gateway).collect()
     }
 
     /// Leaves the routes to the next speaker.
@@ -93,10 +116,10 @@ impl Routing {
                 self.applied.push(*route);
                 continue;
             };
-            if !refused_before.contains_key(&route.gateway) {
-                warn!(gateway = %route.gateway, { fields::ERROR } = %error, "the kernel refuses the route for a gateway; trying again");
+            if !refused_before.contains_key(&route.hop.gateway) {
+                warn!(gateway = %route.hop.gateway, { fields::ERROR } = %error, "the kernel refuses the route for a gateway; trying again");
             }
-            self.refused.insert(route.gateway, error.to_string());
+            self.refused.insert(route.hop.gateway, error.to_string());
         }
         self.must_check = !wanted.is_empty();
         for rule in present.into_iter().chain(before.iter().map(|route| route.rule)) {
@@ -107,12 +130,12 @@ impl Routing {
 
 async fn add(netlink: &Netlink, route: &Route, has_rule: bool, was_applied: bool) -> io::Result<()> {
     // The table of a new route may have that of an earlier gateway.
-    netlink.add_route(route.rule, route.gateway, route.interface, !was_applied).await?;
+    netlink.add_route(route.rule, route.hop, !was_applied).await?;
     if has_rule {
         return Ok(());
     }
     if was_applied {
-        info!(gateway = %route.gateway, "another process has deleted the routing rule for this gateway; adding it again");
+        info!(gateway = %route.hop.gateway, "another process has deleted the routing rule for this gateway; adding it again");
     }
     netlink.add_rule(route.rule).await
 }
@@ -140,7 +163,8 @@ fn routes(plan: &RulePlan) -> Vec<Route> {
                 mask: numbers.mark_mask,
                 table: numbers.table(path),
             };
-            routes.push(Route { rule, gateway: path.gateway, interface: path.interface });
+            let onlink = !path.subnets.iter().any(|subnet| subnet.contains(&path.gateway));
+            routes.push(Route { rule, hop: NextHop { gateway: path.gateway, interface: path.interface, onlink } });
         }
     }
     routes

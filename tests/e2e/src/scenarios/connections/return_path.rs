@@ -86,6 +86,7 @@ async fn steps(ns: &TestNamespace<'_>) -> Result<()> {
     clients.survive("deleted rules", async { sh(&site.netns("n2"), flush).await.map(drop) }).await?;
     speakers_end(&mut clients).await?;
     strict_filter(ns).await?;
+    without_node_addresses(&clients).await?;
 
     set_gateways(ns, Value::Null).await?;
     for node in site.nodes() {
@@ -146,6 +147,22 @@ async fn strict_filter(ns: &TestNamespace<'_>) -> Result<()> {
     ns.kubectl(&["wait", "--for=condition=GatewayUnusable", &timeout, &eip]).await?;
     sh(&node, "sysctl -w net.ipv4.conf.eth1.rp_filter=2").await?;
     owner::wait_for_condition(ns.cluster(), "GatewayUnusable", &[]).await
+}
+
+/// The nodes give up their addresses on the second LAN. The IPv4 gateway has a typo at first.
+async fn without_node_addresses(clients: &Clients<'_>) -> Result<()> {
+    let ns = clients.ns;
+    ns.kubectl(&["patch", "eip", &ns.prefixed("both"), "--type=merge", r#"--patch={"spec": {"interface": "eth1"}}"#])
+        .await?;
+    for node in ns.cluster().site.nodes() {
+        sh(&node.netns(), "sysctl -w net.ipv4.conf.eth1.rp_filter=0; ip address flush dev eth1 scope global").await?;
+    }
+    set_gateways(ns, json!(["10.77.0.253"])).await?;
+    owner::wait_for_condition(ns.cluster(), "GatewayUnusable", &["n1", "n2", "n3"]).await?;
+
+    set_gateways(ns, json!(["10.77.0.254", "fd00:77::254"])).await?;
+    owner::wait_for_condition(ns.cluster(), "GatewayUnusable", &[]).await?;
+    are_served(clients).await
 }
 
 async fn are_served(clients: &Clients<'_>) -> Result<()> {
