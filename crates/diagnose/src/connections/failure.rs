@@ -7,6 +7,7 @@ use ironlb_model::{Eip, Prefix, Reason, ReportedInterface, Snapshot, SpeakerRepo
 use super::{Attempt, Outcome, is_on_link, other_default_interface, shared_subnet};
 
 const SECOND_NETWORK: &str = "docs/layer2.md#addresses-on-a-second-network";
+const CLIENTS_BESIDE_NODES: &str = "docs/routers.md#clients-in-the-subnet-of-the-nodes";
 const NODE_FIREWALL: &str = "check that the nodes' firewall allows forwarding";
 const FILTERS: &str = "look for a firewall rule that matches the address, or for a filter on the LAN: a hypervisor's anti-spoofing, Wi-Fi or ARP inspection";
 
@@ -50,11 +51,14 @@ impl Failure<'_> {
 
     /// A firewall that has not seen the SYN-ACK drops all later packets of the client.
     fn stalled(&self) -> String {
-        let mut reports = self.snapshot.speakers.values();
-        let is_beside_node = reports.any(|report| shared_subnet(report, self.own, self.vip()).is_some());
-        if is_beside_node && !self.is_on_link() && self.gateway().is_none() {
-            return "the router is probably a stateful firewall, and does not see the replies, because this machine is in the nodes' \
-                    subnet; put the router into spec.gateways of the Eip (docs/routers.md#clients-in-the-subnet-of-the-nodes)".to_owned();
+        if self.is_routed_beside_node() && self.gateway().is_none() {
+            return format!(
+                "the router is probably a stateful firewall, and does not see the replies, because this machine is in the nodes' \
+                 subnet; first turn off ICMP redirects on the router, then put it into spec.gateways of the Eip ({CLIENTS_BESIDE_NODES})"
+            );
+        }
+        if let Some(cause) = self.redirect_past_gateway() {
+            return cause;
         }
         if let Some(cause) = self.replies_on_other_interface() {
             return cause;
@@ -113,6 +117,9 @@ impl Failure<'_> {
                 "this machine is in the address's subnet and needs Layer 2, but the Eip uses only BGP".to_owned(),
             );
         }
+        if let Some(cause) = self.redirect_past_gateway() {
+            return Some(cause);
+        }
         if self.uses_bgp() {
             return Some("check that the router has accepted the BGP route, that this machine uses that router, and that no firewall drops \
                     the address".to_owned());
@@ -128,6 +135,24 @@ impl Failure<'_> {
         self.replies_on_other_interface()
     }
 
+    /// After an ICMP redirect, requests go straight to a node, and the gateway sees only the replies.
+    fn redirect_past_gateway(&self) -> Option<String> {
+        let gateway = self.gateway()?;
+        if !self.is_routed_beside_node() || !is_on_link(self.own, gateway) {
+            return None;
+        }
+        Some(format!(
+            "turn off ICMP redirects on the router {gateway}, and flush the route cache of this machine ({CLIENTS_BESIDE_NODES}); then \
+             check that the router has a route to the address"
+        ))
+    }
+
+    /// True if this machine is in a subnet of the nodes, and needs a router to reach the address.
+    fn is_routed_beside_node(&self) -> bool {
+        let mut reports = self.snapshot.speakers.values();
+        !self.is_on_link() && reports.any(|report| shared_subnet(report, self.own, self.vip()).is_some())
+    }
+
     /// The cause if this machine is behind a router, and the Layer 2 owner has its default route on another interface.
     fn replies_on_other_interface(&self) -> Option<String> {
         if self.is_on_link() || self.uses_bgp() {
@@ -135,7 +160,7 @@ impl Failure<'_> {
         }
         if let Some(gateway) = self.gateway() {
             return Some(format!(
-                "check that {gateway} in spec.gateways of the Eip is the router that leads to this machine"
+                "check that {gateway} in spec.gateways of the Eip is the router that leads to this machine, and that no eBPF proxy handles the Service"
             ));
         }
         let (report, interface) = self.owner()?;

@@ -79,6 +79,8 @@ fn cause_fits_the_protocol_and_the_evidence() {
     let vlan = network(&["10.0.0.200/24", "192.0.2.1/24"], "192.0.2.254");
     let outside = network(&["192.0.2.1/24"], "192.0.2.254");
     let bgp = bgp_site();
+    let mut with_gateway = bgp.clone();
+    with_gateway.eips.values_mut().for_each(|eip| Arc::make_mut(eip).gateways = vec![ip("192.0.2.254")]);
     let mut always = lan.clone();
     always.services.values_mut().for_each(|service| Arc::make_mut(service).is_always_announced = true);
     for (site, own, outcome, node_port, reason, cause) in [
@@ -98,7 +100,9 @@ fn cause_fits_the_protocol_and_the_evidence() {
         (&vlan, FAR, Stalled, Works, AddressUnreachable, "default route on eth1"),
         (&vlan, ON_LINK, SILENT, Works, AddressUnreachable, "Wi-Fi"),
         (&outside, BESIDE_NODE, SILENT, Works, AddressUnreachable, "no subnet"),
-        (&bgp, BESIDE_NODE, Stalled, Works, AddressUnreachable, "routers.md"),
+        (&bgp, BESIDE_NODE, Stalled, Works, AddressUnreachable, "first turn off ICMP redirects"),
+        (&with_gateway, BESIDE_NODE, SILENT, Works, AddressUnreachable, "turn off ICMP redirects"),
+        (&with_gateway, FAR, SILENT, Works, AddressUnreachable, "BGP route"),
         (&bgp, FAR, Stalled, SILENT, AddressUnreachable, "one direction"),
     ] {
         let attempts = [attempt("10.0.0.1:80", outcome, Some(node_port))];

@@ -261,7 +261,7 @@ reasons! {
         ConnectionNotVerified: Unknown, "A connection got no answer, but this machine may not be meant to reach the address.",
             "If this machine is a client, check the causes in the message. Otherwise run `ironlb doctor` on a client, or use `--no-connect`.";
         BgpClientInNodeSubnet: Warning, "A client in the nodes' subnet reaches BGP addresses through the router, although it is next to the nodes.",
-            "Put the router into `spec.gateways` of the Eip, and turn off ICMP redirects on the router. Or put clients into another subnet.",
+            "First turn off ICMP redirects on the router, then put the router into `spec.gateways` of the Eip. Or put clients into another subnet.",
             "routers.md#clients-in-the-subnet-of-the-nodes";
     }
 }
