@@ -18,7 +18,7 @@ pub const MAX_WITHHELD: usize = 100;
 
 // The limits of the other lists. Chosen: more than a large node has.
 const MAX_NODES: usize = 1000;
-const MAX_INTERFACES: usize = 256;
+const MAX_INTERFACES: usize = ironlb_model::SpeakerReport::MAX_INTERFACES;
 const MAX_PREFIXES: usize = 256;
 const MAX_ALTERNATIVE_NAMES: usize = 8;
 const MAX_GATEWAYS: usize = 32;
@@ -33,7 +33,7 @@ const MAX_CONDITIONS: usize = 16;
 const MAX_BYTES: usize = 1024 * 1024;
 
 /// An interface keeps this many prefixes in a status that is too large. The most interfaces with the longest names then need 700 KiB.
-const KEPT_PREFIXES: usize = 32;
+const KEPT_PREFIXES: usize = ironlb_model::SpeakerReport::KEPT_PREFIXES;
 
 /// Nothing: a Speaker has a status only, there is nothing to want of it.
 #[derive(CustomResource, Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]

@@ -73,7 +73,9 @@ pub fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipPro
     }
     for (address, conflict) in &overlay.conflicts {
         let detects = |eip: &EipIndex| pools.eip(*eip).conflict_detection != ConflictDetection::Disabled;
-        if let Some(eip) = pools.spanning(*address).filter(detects) {
+        let Some(eip) = pools.spanning(*address).filter(detects) else { continue };
+        // An excluded address is meant for another host, so it matters only while a Service still has it.
+        if pools.eip(eip).pool.contains(*address) || used[eip.number()].iter().any(|(held, _)| held == address) {
             facts.entry(eip).or_default().conflicts.push((*address, conflict));
         }
     }

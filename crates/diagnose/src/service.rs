@@ -18,7 +18,8 @@ pub fn service_conditions(
     verdict: &Verdict,
     announcers: &Announcers<'_>,
 ) -> (Condition, Option<Condition>) {
-    let remarks = verdict.unmet.iter().chain(&verdict.notes).map(|cause| cause.message(service));
+    let remarks =
+        verdict.unmet.iter().chain(&verdict.notes).map(|cause| cause.message(service)).chain(verdict.advice.clone());
     let vips = joined(verdict.vips.iter().map(|vip| held(vip, service)), ", ");
     let message = joined(std::iter::once(vips).filter(|text| !text.is_empty()).chain(remarks), "; ");
     let status = if verdict.is_assigned(service) { ConditionStatus::True } else { ConditionStatus::False };

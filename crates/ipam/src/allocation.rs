@@ -90,7 +90,14 @@ impl<'a> Allocation<'a> {
         held.into_iter().map(|address| self.allocate_address(service, need, address)).find(Result::is_ok)
     }
 
-    fn allocate_address(&self, service: &Service, need: &Need, address: IpAddr) -> AllocationResult {
+    /// The replacements to try before any free address. That of the sharing key comes first, so that a Service follows
+    /// those that have moved before it.
+    pub(crate) fn preferred_addresses(&mut self, service: &'a Service, need: &Need) -> Vec<IpAddr> {
+        let found = [self.allocate_shared(service, need), self.allocate_reserved(service, need)];
+        found.into_iter().flatten().flatten().map(|(address, _)| address).collect()
+    }
+
+    pub(crate) fn allocate_address(&self, service: &Service, need: &Need, address: IpAddr) -> AllocationResult {
         let eip = self.precedence.for_requested(service, address)?;
         // A conflict does not matter for an address that the Service held before its status was lost.
         if need.remembered != Some(address) {
@@ -235,7 +242,11 @@ impl<'a> Allocation<'a> {
         })
     }
 
-    pub(crate) fn new_vip(&self, service: &Service, address: IpAddr, eip: EipIndex, need: &Need) -> Vip {
+    /// Gives the address to the Service.
+    pub(crate) fn take(&mut self, service: &'a Service, address: IpAddr, eip: EipIndex, need: &Need) -> Vip {
+        self.taken.add(address, service);
+        self.quotas.add(eip, address, service);
+
         let shared_with = self.taken.others(address, service).next().map(|holder| holder.id.clone());
         let is_restored = need.remembered == Some(address);
         Vip { address, eip: Some(self.precedence.name(eip)), is_new: true, is_restored, shared_with }

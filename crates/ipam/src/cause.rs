@@ -110,6 +110,10 @@ pub enum RefusalCause {
     PoolMissing { address: IpAddr },
     /// The held address is no longer in the spec of its Eip.
     HeldOutsideEip { address: IpAddr, eip: EipName },
+    /// The Eip excludes the held address.
+    HeldExcluded { address: IpAddr, eip: EipName },
+    /// A host outside the cluster uses the held address.
+    HeldInConflict { address: IpAddr, mac: MacAddr },
     /// The cluster or its network uses the held address.
     HeldInUse { address: IpAddr, by: User },
     /// The held address is in `eip`, and the Service names another Eip.
@@ -158,7 +162,7 @@ impl RefusalCause {
             }
             Self::InfrastructureAddress { .. } | Self::HeldInUse { .. } => Reason::InfrastructureAddress,
             Self::Reserved { .. } => Reason::AddressReserved,
-            Self::InConflict { .. } => Reason::AddressConflict,
+            Self::InConflict { .. } | Self::HeldInConflict { .. } => Reason::AddressConflict,
             Self::RequestTaken { .. }
             | Self::SharingForbidden { .. }
             | Self::SharingNotRequested { .. }
@@ -167,7 +171,9 @@ impl RefusalCause {
             Self::OpenElbRunning { .. } | Self::OpenElbAfterTakeOver { .. } => Reason::OpenElbRunning,
             Self::StatusContended { .. } => Reason::WritesReverted,
             Self::NoLongerSelected { .. } => Reason::NoLongerSelected,
-            Self::PoolMissing { .. } | Self::HeldOutsideEip { .. } => Reason::AddressNotInEip,
+            Self::PoolMissing { .. } | Self::HeldOutsideEip { .. } | Self::HeldExcluded { .. } => {
+                Reason::AddressNotInEip
+            }
             Self::HeldInOtherEip { .. }
             | Self::RequestIgnored { .. }
             | Self::RequestsDisagree { .. }
@@ -196,6 +202,8 @@ impl RefusalCause {
         match self {
             Self::PoolMissing { address }
             | Self::HeldOutsideEip { address, .. }
+            | Self::HeldExcluded { address, .. }
+            | Self::HeldInConflict { address, .. }
             | Self::HeldInUse { address, .. }
             | Self::HeldInOtherEip { address, .. }
             | Self::HeldAgainstReservation { address, .. }
@@ -432,13 +440,19 @@ impl fmt::Display for RefusalCause {
             ),
             Self::PoolMissing { address } => write!(
                 f,
-                "{address} is no longer in any Eip, and this Service keeps it; create an Eip with the address, because a speaker \
-                 that restarts forgets the old Eip's settings, such as its interface and gateways"
+                "{address} is no longer in any Eip, and this Service keeps it; if clients need it, create an Eip with the address, because \
+                 a speaker that restarts forgets the old Eip's settings, such as its interface and gateways"
             ),
             Self::HeldOutsideEip { address, eip } => write!(
                 f,
-                "{address} is no longer in spec.address of Eip {eip}, and this Service keeps it; add it again, or request another \
-                 address"
+                "{address} is no longer in spec.address of Eip {eip}, and this Service keeps it"
+            ),
+            Self::HeldExcluded { address, eip } => {
+                write!(f, "Eip {eip} excludes {address}, and this Service keeps it")
+            }
+            Self::HeldInConflict { address, mac } => write!(
+                f,
+                "a host outside the cluster with MAC address {mac} also uses {address}, and this Service keeps it"
             ),
             Self::HeldInUse { address, by } if by.is_node() => write!(
                 f,

@@ -10,6 +10,7 @@ use ironlb_model::{ADDRESS_ASSIGNED, Eip, IpFamily, OptIn, Reason, Service, Serv
 
 use crate::allocatable::AllocatablePools;
 use crate::cause::{OtherService, RefusalCause};
+use crate::displaced;
 use crate::overlay::Overlay;
 use crate::requested::{has_changed_eip, names, wanted_families};
 use crate::reserved::Reserved;
@@ -48,6 +49,11 @@ pub(crate) struct Need {
 }
 
 impl Need {
+    /// The need for any address in place of this one.
+    pub(crate) fn instead_of(old: IpAddr) -> Self {
+        Self { family: IpFamily::of(old), requested: None, remembered: None, replaces: vec![old], outcome: None }
+    }
+
     /// True if this pass looks at the need. A Service whose request was refused still gets back the address that it held before its status
     /// was lost.
     pub(crate) fn is_open(&self, pass: Pass) -> bool {
@@ -60,6 +66,8 @@ pub(crate) struct Draft<'a> {
     pub(crate) service: &'a Service,
     pub(crate) verdict: Verdict,
     pub(crate) needs: ShortVec<Need>,
+    /// The held addresses that the user should replace, each with its cause.
+    pub(crate) displaced: Vec<RefusalCause>,
 }
 
 #[derive(Debug)]
@@ -87,7 +95,7 @@ pub(crate) fn listed_by_openelb(snapshot: &Snapshot) -> BTreeMap<&ServiceId, Vec
 
 pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
     let verdict = Verdict::new(check_ours(service, &view.snapshot.settings));
-    let mut draft = Draft { service, verdict, needs: ShortVec::new() };
+    let mut draft = Draft { service, verdict, needs: ShortVec::new(), displaced: Vec::new() };
     if let Some(addresses) = view.overlay.written.get(&service.id) {
         draft.verdict.in_flight = true;
         for address in addresses {
@@ -142,7 +150,10 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
 
 impl Draft<'_> {
     fn hold(&mut self, address: IpAddr, view: &View<'_>) {
-        let eip = view.pools.eip_of(address, &self.service.id).map(|i| view.pools.eip(i).name.clone());
+        let eip = view.pools.eip_of(address, &self.service.id);
+        self.displaced.extend(displaced::cause(address, eip, view.pools, view.overlay));
+
+        let eip = eip.map(|index| view.pools.eip(index).name.clone());
         self.verdict.vips.push(Vip { address, eip, is_new: false, is_restored: false, shared_with: None });
     }
 
@@ -269,15 +280,13 @@ impl Draft<'_> {
 
     /// Notes what has changed in the Eips of the held addresses.
     fn note_pools(&mut self, view: &View<'_>) {
+        // These notes come first, because speakers and later plans read `AddressNotInEip` from the condition.
+        self.displaced.retain(|cause| !cause.is_about(&self.verdict.released));
+        self.displaced.sort_by_key(|cause| cause.reason() != Reason::AddressNotInEip);
+        self.verdict.notes.extend_from_slice(&self.displaced);
+
         for vip in &self.verdict.vips {
             let address = vip.address;
-            match &vip.eip {
-                None => self.verdict.notes.push(RefusalCause::PoolMissing { address }),
-                Some(eip) if view.pools.spanning(address).is_none() => {
-                    self.verdict.notes.push(RefusalCause::HeldOutsideEip { address, eip: eip.clone() });
-                }
-                Some(_) => {}
-            }
             // A request for the address keeps it, also after the user has named another Eip.
             let stays = !self.verdict.outdated.contains(&address) || self.service.requested.contains(&address);
             // The first comparison only saves time: it skips the search in the usual case.
@@ -318,7 +327,7 @@ impl Draft<'_> {
 }
 
 /// The refusal for a Service that another load balancer serves, too. OpenELB goes by the annotation and ignores the class.
-fn other_server(service: &Service, snapshot: &Snapshot) -> Option<RefusalCause> {
+pub(crate) fn other_server(service: &Service, snapshot: &Snapshot) -> Option<RefusalCause> {
     if service.opt_in == OptIn::OpenElb && !snapshot.late_openelb.is_empty() {
         return Some(RefusalCause::OpenElbAfterTakeOver { what: snapshot.late_openelb.clone() });
     }

@@ -8,7 +8,7 @@
 //! 1. A Service is ours by its class, else by the annotation that opts in, else by `--service-selection` ([`check_ours()`]).
 //!    A Service with an address stays ours if only the settings change.
 //! 2. **A Service keeps its addresses**, whatever happens to their Eip. Only the user moves an address: by a new request that can be
-//!    granted, by opting out, by changing the type or the families, by deleting the Service.
+//!    granted, by opting out, by changing the type or the families, by deleting the Service. `corrected.rs` has the one exception.
 //! 3. Requested addresses come next: by annotation or by `loadBalancerIP`. The oldest Service comes first, then the name decides. A Service
 //!    shares an address with its holders if all of them request it, the Eip allows it, the ports differ, and no announcement changes.
 //! 4. Then the addresses that Services held before their status was lost. If no Eip has such an address, the Service waits for five minutes.
@@ -34,6 +34,8 @@ mod allocation;
 mod binding;
 mod cause;
 mod conflict;
+mod corrected;
+mod displaced;
 mod external_ips;
 mod in_use;
 mod keep;

@@ -8,7 +8,6 @@ use ironlb_model::{FamilyPolicy, IpFamily, Service, ServiceId, ShortVec, Snapsho
 use crate::allocatable::AllocatablePools;
 use crate::allocation::{Allocation, AllocationResult, Observer};
 use crate::cause::RefusalCause;
-use crate::external_ips;
 use crate::keep::{self, Draft, Need, Pass, View};
 use crate::overlay::Overlay;
 use crate::precedence::Precedence;
@@ -17,6 +16,7 @@ use crate::requested::wanted_families;
 use crate::reserved::Reserved;
 use crate::taken::{FreeCursor, Taken};
 use crate::verdict::{ServiceVerdict, Verdict, Vip};
+use crate::{corrected, displaced, external_ips};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Plan {
@@ -51,12 +51,16 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     // Reading 10,000 Services from memory takes most of the time. So only the Services with needs are read again after this loop.
     let mut services = Vec::with_capacity(snapshot.services.len());
     let (mut waiting, mut with_external_ips) = (Vec::new(), Vec::new());
+    let mut with_displaced = Vec::new();
     let (mut has_requests, mut has_remembered) = (false, false);
     for (index, shared) in snapshot.services.values().enumerate() {
-        let Draft { service, verdict, needs } = keep::draft(shared, &view);
+        let Draft { service, verdict, needs, displaced } = keep::draft(shared, &view);
         services.push(ServiceVerdict { service: Arc::clone(shared), verdict });
         if !service.external_ips.is_empty() {
             with_external_ips.push(index);
+        }
+        if !displaced.is_empty() {
+            with_displaced.push(index);
         }
         if !needs.is_empty() {
             has_requests |= needs.iter().any(|need| need.requested.is_some());
@@ -94,15 +98,17 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
         (Pass::Any, true, Allocation::allocate_any),
     ];
     for (pass, _, give) in passes.into_iter().filter(|(_, is_asked_for, _)| *is_asked_for) {
+        // A Service of a corrected range has only this chance, so it comes before those that wait for any address.
+        if pass == Pass::Any {
+            corrected::move_addresses(&mut allocation, &mut services, &with_displaced);
+        }
         for Waiting { index, service, needs, .. } in &mut waiting {
             let verdict = &mut services[*index].verdict;
             for need in needs.iter_mut().filter(|need| need.is_open(pass)) {
                 let Some(outcome) = give(&mut allocation, service, need) else { continue };
                 observer.settled(&mut allocation, service, need, pass, &outcome);
                 let outcome = outcome.map(|(address, eip)| {
-                    allocation.taken.add(address, service);
-                    allocation.quotas.add(eip, address, service);
-                    verdict.vips.push(allocation.new_vip(service, address, eip, need));
+                    verdict.vips.push(allocation.take(service, address, eip, need));
                 });
                 // A refused request stays refused, even if the Service gets back an address that it held before.
                 need.outcome = need.outcome.take().or(Some(outcome));
@@ -118,6 +124,7 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     }
     external_ips::note(&mut services, &with_external_ips, &pools);
     observer.ended(&mut allocation);
+    displaced::advise(allocation, &mut services, &with_displaced);
     Plan { services }
 }
 
@@ -138,11 +145,7 @@ fn conclude(verdict: &mut Verdict, service: &Service, needs: impl Iterator<Item 
     let has_any = !verdict.vips.is_empty();
     for need in needs {
         match need.outcome {
-            Some(Ok(())) => {
-                verdict.vips.retain(|vip| vip.is_new || !need.replaces.contains(&vip.address));
-                verdict.notes.retain(|note| !note.is_about(&need.replaces));
-                verdict.released.extend(need.replaces);
-            }
+            Some(Ok(())) => verdict.release(&need.replaces),
             Some(Err(reason)) if verdict.unmet.contains(&reason) => {}
             // `PreferDualStack` does not require the second family, and the user requested no address of it.
             Some(Err(because))

@@ -141,6 +141,10 @@ impl<'a> Taken<'a> {
         !self.holders.contains_key(&address)
     }
 
+    pub(crate) fn is_blocked(&self, address: IpAddr) -> bool {
+        self.blocked.contains(&address)
+    }
+
     /// True if no new Service gets this address, because a host outside the cluster uses it.
     pub(crate) fn is_in_conflict(&self, address: IpAddr) -> bool {
         self.conflicts.contains(&address)

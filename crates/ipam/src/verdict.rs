@@ -51,15 +51,20 @@ pub struct Verdict {
     pub vips: ShortVec<Vip>,
     /// The addresses that the Service releases.
     pub released: Vec<IpAddr>,
+    /// The addresses in `released` that are replaced because the user has corrected the range of their Eip.
+    pub corrected: Vec<IpAddr>,
     /// Held addresses that ironlb replaces as soon as the Eip that the user names now has a free address.
     pub outdated: Vec<IpAddr>,
     /// Why the Service does not get what it requests, the most important reason first.
     pub unmet: Vec<RefusalCause>,
     /// Remarks on a Service that has what it requests.
     pub notes: Vec<RefusalCause>,
+    /// How to replace the addresses that are outside their Eip, excluded, or in conflict, with a kubectl command.
+    pub advice: Option<String>,
     /// True if the Service was ours or OpenELB's and is not ours now. ironlb then removes everything that ironlb or OpenELB wrote on it.
     pub no_longer_ours: bool,
-    /// True if the snapshot does not show the last write on this Service yet. Nothing is decided until then.
+    /// True if the snapshot does not show the last write on this Service yet, or on one that must move together
+    /// with it. Nothing is decided until then.
     pub in_flight: bool,
 }
 
@@ -69,9 +74,11 @@ impl Verdict {
             ours,
             vips: ShortVec::new(),
             released: Vec::new(),
+            corrected: Vec::new(),
             outdated: Vec::new(),
             unmet: Vec::new(),
             notes: Vec::new(),
+            advice: None,
             no_longer_ours: false,
             in_flight: false,
         }
@@ -87,6 +94,13 @@ impl Verdict {
             Ok(()) if !self.vips.is_empty() => VerdictKind::Keep,
             Ok(()) => VerdictKind::Pending,
         }
+    }
+
+    /// Releases these held addresses, and drops the notes about them.
+    pub(crate) fn release(&mut self, addresses: &[IpAddr]) {
+        self.vips.retain(|vip| vip.is_new || !addresses.contains(&vip.address));
+        self.notes.retain(|note| !note.is_about(addresses));
+        self.released.extend(addresses);
     }
 
     pub fn addresses(&self) -> impl Iterator<Item = IpAddr> + '_ {

@@ -71,7 +71,8 @@ pub fn successor(address: IpAddr) -> Option<IpAddr> {
 }
 
 /// The previous address. The last IPv4 address precedes the first IPv6 address.
-pub(crate) fn predecessor(address: IpAddr) -> Option<IpAddr> {
+#[must_use]
+pub fn predecessor(address: IpAddr) -> Option<IpAddr> {
     match address {
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Some(IpAddr::V4(Ipv4Addr::BROADCAST)),
         IpAddr::V4(a) => u32::from(a).checked_sub(1).map(|n| IpAddr::V4(n.into())),

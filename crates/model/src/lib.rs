@@ -50,7 +50,7 @@ mod time;
 mod topology;
 pub mod well_known;
 
-pub use address::{AddressRange, IpFamily, Pool, PoolSize, Prefix, is_subnet, successor};
+pub use address::{AddressRange, IpFamily, Pool, PoolSize, Prefix, is_subnet, predecessor, successor};
 pub use bgp::{BgpConf, BgpPeer};
 pub use eip::{Announcement, ConflictDetection, Eip, EipStatus, InterfaceChoice, Reservation, Reservee, Sharing};
 pub use endpoints::{Endpoint, Endpoints, PodKey};

@@ -218,6 +218,12 @@ impl SpeakerReport {
     /// The limit of `owned`, as in the schema of the Speaker. A list of this length prefers the vips that are recorded as unannounced.
     pub const MAX_OWNED: usize = 1000;
 
+    /// The limit of `interfaces`, as in the schema of the Speaker.
+    pub const MAX_INTERFACES: usize = 256;
+
+    /// A Speaker that is too large still lists this many prefixes of each interface, subnets first.
+    pub const KEPT_PREFIXES: usize = 32;
+
     /// The limit of `withheld`, as in the schema of the Speaker.
     pub const MAX_WITHHELD: usize = 100;
 

@@ -36,6 +36,18 @@ impl Snapshot {
 }
 
 impl SpeakerReport {
+    /// The subnets of all reported interfaces.
+    pub fn subnets(&self) -> impl Iterator<Item = Prefix> {
+        self.interfaces.iter().flat_map(|interface| subnets(&interface.prefixes))
+    }
+
+    /// True if a list has reached its limit, so that the node may have further subnets.
+    #[must_use]
+    pub fn may_omit_subnets(&self) -> bool {
+        let mut counts = self.interfaces.iter().map(|one| one.prefixes.iter().copied().filter(is_subnet).count());
+        self.interfaces.len() >= Self::MAX_INTERFACES || counts.any(|count| count >= Self::KEPT_PREFIXES)
+    }
+
     /// The interfaces on which the speaker sends hellos, and that are on one LAN with an interface with these addresses.
     pub fn lans_with<'a>(&'a self, prefixes: &'a [Prefix]) -> impl Iterator<Item = &'a ReportedInterface> {
         self.interfaces.iter().filter(|own| self.hears.contains_key(&own.name) && is_same_lan(&own.prefixes, prefixes))

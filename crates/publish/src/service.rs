@@ -97,7 +97,11 @@ pub(crate) fn patch_service(
 fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> Vec<Event> {
     let mut events = Vec::new();
     for address in &verdict.released {
-        events.push(event(service, EventType::Normal, Reason::Released, format!("released address {address}")));
+        let mut message = format!("released address {address}");
+        if verdict.corrected.contains(address) {
+            message.push_str(", because it is in no subnet of a node, and the range of its Eip was corrected");
+        }
+        events.push(event(service, EventType::Normal, Reason::Released, message));
     }
     for vip in verdict.vips.iter().filter(|vip| vip.is_new) {
         events.push(event(service, EventType::Normal, Reason::Assigned, format!("assigned address {}", vip.address)));

@@ -290,6 +290,8 @@ mod annotations;
 #[cfg(test)]
 mod conflicts;
 #[cfg(test)]
+mod corrected;
+#[cfg(test)]
 mod eip_edits;
 #[cfg(test)]
 mod lagging;

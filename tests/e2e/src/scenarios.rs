@@ -16,6 +16,7 @@ pub mod bgp_settings;
 pub mod chart_objects;
 pub mod commands;
 pub mod connections;
+pub mod corrected_range;
 pub mod crd_rules;
 pub mod double_address;
 pub mod drain;
@@ -106,6 +107,7 @@ pub fn nodes() -> SitePlan {
             shared_addresses::SCENARIO,
             foreign_annotations::SCENARIO,
             addresses_stay::SCENARIO,
+            corrected_range::SCENARIO,
             lost_status::SCENARIO,
             other_load_balancer::SCENARIO,
             limited_addresses::SCENARIO,

@@ -22,6 +22,7 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
             steps
                 .extend(verdict.unmet.iter().map(|reason| format!("{}: {}", reason.reason(), reason.message(service))));
             steps.extend(verdict.notes.iter().map(|note| words::with_names(note, service)));
+            steps.extend(verdict.advice.clone());
         }
         steps.extend(announcing(page));
         steps.extend(conflicts(page));

@@ -1,22 +1,23 @@
 //! Checks of the Eips.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use ironlb_model::well_known::condition::{ACCEPTED, READY};
-use ironlb_model::{AddressRange, Eip, ObjectRef, Part, PoolSize, Prefix, Reason, Snapshot, subnets};
+use ironlb_model::{AddressRange, Eip, IpFamily, ObjectRef, Part, PoolSize, Prefix, Reason, Snapshot};
 
 use crate::connections::other_default_interface;
 use crate::eip::project_eips;
 use crate::eip::ready::{check_interface, check_peers};
 use crate::finding::{Findings, Installation};
 use crate::service::visible_overlay;
+use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     if snapshot.eips.is_empty() && ironlb.has(&[Part::Eips]) {
         found.add(Reason::NoEip, "Eips", "there is none");
     }
-    let interfaces = snapshot.speakers.values().flat_map(|report| &report.interfaces);
-    let lans: BTreeSet<Prefix> = interfaces.flat_map(|interface| subnets(&interface.prefixes)).collect();
+    let lans = node_subnets(snapshot);
     // The installation has the findings about fields.
     let without_issues = Snapshot { issues: Vec::new(), ..snapshot.clone() };
     for projection in project_eips(&without_issues, &visible_overlay(snapshot)) {
@@ -89,8 +90,25 @@ fn missing_gateway(snapshot: &Snapshot, eip: &Eip) -> Option<String> {
     None
 }
 
+/// The subnets of the nodes, the likeliest LAN first: it has the most InternalIPs, and then the most nodes.
+fn node_subnets(snapshot: &Snapshot) -> Vec<Prefix> {
+    let mut counts: BTreeMap<Prefix, (usize, usize)> = BTreeMap::new();
+    for report in snapshot.speakers.values() {
+        let addresses = snapshot.nodes.get(&report.node).map(|node| node.addresses.as_slice()).unwrap_or_default();
+        for subnet in report.subnets() {
+            let (internal_ips, nodes) = counts.entry(subnet).or_default();
+            *internal_ips += addresses.iter().filter(|address| subnet.contains(*address)).count();
+            *nodes += 1;
+        }
+    }
+
+    let mut subnets: Vec<Prefix> = counts.keys().copied().collect();
+    subnets.sort_by_key(|subnet| Reverse(counts.get(subnet)));
+    subnets
+}
+
 /// Layer 2 is for addresses on a LAN of the nodes, and BGP for the others.
-fn placement(eip: &Eip, lans: &BTreeSet<Prefix>, found: &mut Findings) {
+fn placement(eip: &Eip, lans: &[Prefix], found: &mut Findings) {
     let ends =
         |range: &AddressRange| [range.first(), range.last()].map(|end| lans.iter().find(|lan| lan.contains(&end)));
     let mut ranges = eip.pool.ranges().iter();
@@ -99,6 +117,10 @@ fn placement(eip: &Eip, lans: &BTreeSet<Prefix>, found: &mut Findings) {
             found.add(Reason::BgpEipInNodeSubnet, object(eip), format!("{range} overlaps subnet {lan}"));
         }
     } else if let Some(range) = ranges.find(|range| !eip.in_bgp() && ends(range).contains(&None)) {
-        found.add(Reason::AddressOutsideSubnet, object(eip), format!("no subnet of a node has all of {range}"));
+        let family = range.family();
+        let subnets = named(lans.iter().filter(|lan| IpFamily::of(lan.addr()) == family));
+        let subnets = if subnets.is_empty() { format!("no {family} subnet") } else { subnets };
+        let message = format!("no subnet of a node has all of {range}; the nodes are in {subnets}");
+        found.add(Reason::AddressOutsideSubnet, object(eip), message);
     }
 }

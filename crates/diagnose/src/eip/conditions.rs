@@ -65,7 +65,8 @@ pub(super) fn conditions(
     let outside = || used.iter().filter(|address| !eip.spans(**address));
     if let Some(address) = outside().next() {
         let message = format!(
-            "Services hold {} outside spec.address (the first is {address}); a Service keeps its address",
+            "Services hold {} outside spec.address (the first is {address}); the condition of each Service has a \
+             command that moves it",
             counted(outside().count(), "address")
         );
         add(Reason::AddressNotInEip, message);
@@ -169,14 +170,12 @@ fn conflict_message(detection: ConflictDetection, conflicts: &[(IpAddr, &Address
     if conflicts.len() > MAX_NAMED {
         text.push_str(&format!("; and {}", counted(conflicts.len() - MAX_NAMED, "more address")));
     }
+    text.push_str(": give that host another address, or exclude the address from this Eip; ");
+    text.push_str("a Service that has the address keeps it until you run the command in its condition, and ");
     text.push_str(match detection {
-        ConflictDetection::Enforce => {
-            ": find that host by its MAC address, or put the address into spec.exclude; a Service that has the address \
-             keeps it, and no other Service gets it until no node has heard the host for a while"
-        }
+        ConflictDetection::Enforce => "no other Service gets it until no node has heard the host for a while",
         ConflictDetection::Warn | ConflictDetection::Disabled => {
-            ": find that host by its MAC address, or put the address into spec.exclude; ironlb gives out the address anyway \
-             (spec.layer2.conflictDetection)"
+            "ironlb gives out the address anyway (spec.layer2.conflictDetection)"
         }
     });
     text

@@ -53,10 +53,12 @@ fn number(reason: &RefusalCause) -> usize {
         RefusalCause::RequestIgnored { .. } => 43,
         RefusalCause::RequestsDisagree { .. } => 44,
         RefusalCause::NoLongerSelected { .. } => 28,
+        RefusalCause::HeldExcluded { .. } => 45,
+        RefusalCause::HeldInConflict { .. } => 46,
     }
 }
 
-const COUNT: usize = 45;
+const COUNT: usize = 47;
 
 fn all_reasons() -> Vec<RefusalCause> {
     all_reasons_for(&service("shop/reader"))
@@ -131,6 +133,8 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::NoLongerSelected { class: None, opt_in: OptIn::Absent },
         RefusalCause::NoLongerSelected { class: None, opt_in: OptIn::Mistaken },
         RefusalCause::PoolMissing { address },
+        RefusalCause::HeldExcluded { address, eip: eip() },
+        RefusalCause::HeldInConflict { address, mac: MacAddr([2, 0, 0, 0, 0, 1]) },
         RefusalCause::HeldByOlderRule { address, requested: ip("10.0.0.2") },
         RefusalCause::HeldOutsideEip { address, eip: eip() },
         RefusalCause::SharedClash { address, with: by(), port },

@@ -96,7 +96,7 @@ fn no_new_service_gets_a_claimed_address_if_the_eip_enforces_that() {
         ("a request", Enforce, vec![wants()], &[], &["InConflict"]),
         ("a request, warned", Warn, vec![wants()], &["10.0.0.1"], &[]),
         ("a request to share", Enforce, vec![holder(), wants()], &[], &["InConflict"]),
-        ("its holder", Enforce, vec![service("n/b").holds(&["10.0.0.1"])], &["10.0.0.1"], &[]),
+        ("its holder", Enforce, vec![service("n/b").holds(&["10.0.0.1"])], &["10.0.0.1"], &["HeldInConflict"]),
         ("its holder, after its status was lost", Enforce, vec![lost()], &["10.0.0.1"], &[]),
         ("the same, with a request for it", Enforce, vec![lost().requested(&["10.0.0.1"])], &["10.0.0.1"], &[]),
     ];

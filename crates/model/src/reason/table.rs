@@ -183,9 +183,9 @@ reasons! {
         EipOverlap: Error, "Two Eips have the same addresses, and only the older one gives them out.", "Remove the addresses from `spec.address` of one of them.";
         EipExhausted: Warning, "The Eip has no free address.", "Enlarge `spec.address`, or add an Eip.";
         AddressConflict: Error, "A host outside the cluster uses the address.",
-            "Find the host by its MAC address and give it another address, or add the address to `spec.exclude`. The reason ends five minutes later.", "eip.md#an-address-that-another-host-uses";
+            "Find the host by its MAC address and give it another address; the reason ends within five minutes. Or leave the address to the host: move each Service that has it with the command in its message, and exclude it from the Eip.", "eip.md#an-address-that-another-host-uses";
         AddressOutsideSubnet: Warning, "The Layer 2 address is in no subnet of a node, so clients need a route to it.",
-            "If clients do not reach it, correct `spec.address` or `spec.interface` of the Eip, or give the router a route to this LAN.", "layer2.md#addresses-on-a-second-network";
+            "If clients do not reach it, use a range in a subnet of the nodes for `spec.address` of the Eip, and move each Service that then shows `AddressNotInEip`. For a second network, set `spec.interface`, or give the router a route to this LAN.", "eip.md#change-the-range";
         TakenOver: Info, "ironlb now manages the addresses that OpenELB allocated. Only Events have this reason.", "";
         ServedAsLayer2: Info, "The Eip has the protocol `vip`, which ironlb serves as Layer 2.", "";
     }
@@ -223,8 +223,8 @@ reasons! {
             "Change the port or `externalTrafficPolicy`, or request another address.", "eip.md#sharing-an-address";
         ExternalIpConflict: Error, "One Service lists the address of another in `spec.externalIPs`, and may get its traffic.",
             "Remove the entry. `ironlb explain` names both Services to an administrator.", "eip.md#addresses-in-externalips";
-        AddressNotInEip: Warning, "The Service keeps an address that is no longer in `spec.address` of an Eip.",
-            "Add the address to an Eip, so that you decide how it is announced. Or request another address.";
+        AddressNotInEip: Warning, "The Service keeps an address that is no longer in `spec.address` of an Eip, or is excluded.",
+            "To move the Service, run the command in its message. If clients need the old address, let an Eip give it out again.", "eip.md#change-the-range";
         ReservationHeld: Warning, "A Service keeps an address that is now reserved for another Service.", "Request another address to release it.";
         SharingNotAllowed: Warning, "Two Services keep sharing an address, although a new Service could not join them.",
             "Give both Services the same sharing key or address request, and allow sharing in `spec.sharing` of the Eip. Or request another address.", "eip.md#sharing-an-address";

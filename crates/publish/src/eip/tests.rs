@@ -396,7 +396,7 @@ fn conflict_names_the_address_and_the_host() {
     };
     let with = |detection| eip("a", "10.0.0.1-10.0.0.2").with(|e| e.conflict_detection = detection);
     let said = message(with(Enforce), &["10.0.0.1"]).unwrap();
-    let head = "10.0.0.1 is claimed by 02:00:00:00:00:ee: find that host";
+    let head = "10.0.0.1 is claimed by 02:00:00:00:00:ee: give that host";
     assert!(
         said.starts_with(head)
             && said.contains("no other Service gets it until no node has heard the host for a while"),
@@ -407,7 +407,7 @@ fn conflict_names_the_address_and_the_host() {
     assert_eq!(message(with(Disabled), &["10.0.0.1"]), None);
     assert_eq!(message(with(Enforce), &["10.0.0.3"]), None, "the address is in no Eip");
     let said = message(eip("a", "10.0.0.0/24"), &["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.5"]).unwrap();
-    assert!(said.contains("10.0.0.3 is claimed") && said.contains("; and 2 more addresses: find"), "{said}");
+    assert!(said.contains("10.0.0.3 is claimed") && said.contains("; and 2 more addresses: give"), "{said}");
 }
 
 mod properties;

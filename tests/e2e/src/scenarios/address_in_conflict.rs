@@ -63,7 +63,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let requesting = from("requests").requests(&vip.to_string()).port("TCP", 443);
     let refused = requesting.clone().waits("AddressConflict", &[&mac.to_string(), node.name()]);
     row::apply_and_check(ns, &[refused.clone(), from("comes").gets(&other)]).await?;
-    row::check(ns, std::slice::from_ref(&holder)).await?;
+    row::check(ns, &[holder.has(&vip.to_string(), "AddressConflict", &[&mac.to_string(), "kubectl"])]).await?;
     owner::stays_with(cluster, vip, node).await?;
 
     // The vip is free, but no Service gets it while the claim counts.

@@ -41,7 +41,8 @@ async fn without_the_used(ns: &TestNamespace<'_>) -> Result<()> {
     let start = SystemTime::now();
     let [requested, used, free] = [0, 1, 2].map(|n| ns.vip(n));
     let from = |name: &str| row(name).eip(ns.name());
-    let requesting = from("requests").requests(&requested.to_string()).gets(&requested.to_string());
+    let requesting =
+        from("requests").requests(&requested.to_string()).has(&requested.to_string(), "AddressConflict", &["kubectl"]);
     row::apply_and_check(ns, std::slice::from_ref(&requesting)).await?;
     row::apply_and_check(ns, &[from("any").gets(&free.to_string())]).await?;
     owner::of(cluster, free).await?;

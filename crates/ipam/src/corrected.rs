@@ -1,0 +1,203 @@
+//! The only case in which the edit of an Eip moves addresses: the user corrects a Layer 2 range from outside the
+//! subnets of the nodes to inside them.
+//!
+//! This is decided once. A Service that stays gets the reason `AddressNotInEip`, and is never considered again. The
+//! reason is in the status, so it outlasts the controller and `kubectl replace`, and no tenant can change it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ironlb_model::{AddressRange, Eip, EipIndex, InterfaceChoice, ObjectRef, Pool, Pools, Reason, Service, Snapshot};
+
+use crate::allocation::Allocation;
+use crate::cause::RefusalCause;
+use crate::keep::{Need, other_server};
+use crate::sharers::has_reason;
+use crate::verdict::{ServiceVerdict, Verdict};
+
+/// `AddressNotInEip` takes precedence over these reasons. So they prove that the addresses of a Service were in their
+/// Eips at the last write.
+const WAS_IN_EIP: [Reason; 6] = [
+    Reason::Assigned,
+    Reason::Shared,
+    Reason::NoLongerSelected,
+    Reason::RequestIgnored,
+    Reason::ReservationHeld,
+    Reason::ExternalIpConflict,
+];
+
+/// Replaces the addresses that have just left a corrected range. `displaced` has positions in `services`.
+pub(crate) fn move_addresses(allocation: &mut Allocation<'_>, services: &mut [ServiceVerdict], displaced: &[usize]) {
+    let outside = addresses_outside(allocation.pools, services, displaced);
+    if outside.is_empty() {
+        return;
+    }
+    let Some(subnets) = NodeSubnets::new(allocation.snapshot) else { return };
+    let corrected = corrected_eips(allocation.snapshot, allocation.pools, &subnets);
+
+    for (address, eip) in outside {
+        if corrected.contains(&eip) && !subnets.known.contains(address) {
+            move_together(allocation, services, address, eip);
+        }
+    }
+}
+
+/// The held addresses that no Eip has in its spec, each with the Eip that had it.
+fn addresses_outside(
+    pools: &Pools<'_>,
+    services: &[ServiceVerdict],
+    displaced: &[usize],
+) -> BTreeMap<IpAddr, EipIndex> {
+    let mut outside = BTreeMap::new();
+    for ServiceVerdict { service, verdict } in displaced.iter().map(|index| &services[*index]) {
+        for address in verdict.addresses().filter(|address| pools.spanning(*address).is_none()) {
+            if let Some(eip) = pools.eip_of(address, &service.id).or_else(|| unlisted_in(address, service, pools)) {
+                outside.insert(address, eip);
+            }
+        }
+    }
+    outside
+}
+
+/// The edited Eip that had this address, although its `status.used` is too old or too short to list it.
+///
+/// A tenant can change the label. So the status from before the edit must confirm the range.
+fn unlisted_in(address: IpAddr, service: &Service, pools: &Pools<'_>) -> Option<EipIndex> {
+    let eip = pools.named(service.eip_label.as_ref()?.as_str())?;
+    let status = &pools.eip(eip).status;
+    let first: IpAddr = status.first_ip.as_ref()?.parse().ok()?;
+    let last: IpAddr = status.last_ip.as_ref()?.parse().ok()?;
+    (status.has_outdated_conditions && (first..=last).contains(&address)).then_some(eip)
+}
+
+struct NodeSubnets {
+    /// From current reports.
+    current: Vec<AddressRange>,
+    /// Also from expired reports, because a speaker without the API server still serves its subnets.
+    known: Pool,
+}
+
+impl NodeSubnets {
+    /// `None` if a report may be incomplete.
+    fn new(snapshot: &Snapshot) -> Option<Self> {
+        let mut current = Vec::new();
+        let mut known = Vec::new();
+        for report in snapshot.speakers.values().filter(|report| snapshot.nodes.contains_key(&report.node)) {
+            if report.may_omit_subnets() {
+                return None;
+            }
+            known.extend(report.subnets().map(AddressRange::prefix));
+            if report.ready {
+                current.extend(report.subnets().map(AddressRange::prefix));
+            }
+        }
+        Some(Self { current, known: Pool::new(&known, &[]) })
+    }
+}
+
+/// The valid, plain Layer 2 Eips whose whole range is in subnets of the nodes.
+fn corrected_eips(snapshot: &Snapshot, pools: &Pools<'_>, subnets: &NodeSubnets) -> BTreeSet<EipIndex> {
+    let mut corrected = BTreeSet::new();
+    for (index, eip) in pools.all() {
+        let outside_subnets = Pool::new(eip.span.ranges(), &subnets.current);
+        if outside_subnets.is_empty() && is_plain_layer2(eip) && is_valid(eip, snapshot) {
+            corrected.insert(index);
+        }
+    }
+    corrected
+}
+
+/// True if no field suggests that clients reach addresses outside the subnets of the nodes.
+fn is_plain_layer2(eip: &Eip) -> bool {
+    eip.in_layer2()
+        && !eip.in_bgp()
+        && eip.gateways.is_empty()
+        && eip.interface == InterfaceChoice::BySubnet
+        && eip.interfaces.is_empty()
+}
+
+/// True if no field is invalid. A typo in one part of `spec.address` also takes addresses out of the Eip.
+fn is_valid(eip: &Eip, snapshot: &Snapshot) -> bool {
+    let object = ObjectRef::Eip(eip.name.clone());
+    !snapshot.issues.iter().any(|issue| issue.object == object && issue.reason.reason() == Reason::InvalidField)
+}
+
+/// Gives all holders of `old` one new address, or none of them.
+fn move_together(allocation: &mut Allocation<'_>, services: &mut [ServiceVerdict], old: IpAddr, eip: EipIndex) {
+    let holders = holders(allocation, services, old);
+    if !holders.iter().all(|holder| may_move(holder.service, allocation.snapshot)) {
+        return;
+    }
+
+    // The write in flight may be the decision to stay, so the other holders wait for it.
+    if holders.iter().any(|holder| services[holder.index].verdict.in_flight) {
+        for holder in holders {
+            services[holder.index].verdict.in_flight = true;
+        }
+        return;
+    }
+    if holders.iter().any(|holder| has_obstacle(&services[holder.index].verdict, old)) {
+        return;
+    }
+
+    let need = Need::instead_of(old);
+    let Some(new) = address_for_all(allocation, &holders, &need, eip) else { return };
+    for Holder { service, index } in holders {
+        let verdict = &mut services[index].verdict;
+        verdict.vips.push(allocation.take(service, new, eip, &need));
+        verdict.release(&[old]);
+        verdict.corrected.push(old);
+    }
+}
+
+struct Holder<'a> {
+    service: &'a Service,
+    /// The position of its verdict.
+    index: usize,
+}
+
+/// The Services with this address, except those whose move is already being written.
+fn holders<'a>(allocation: &Allocation<'a>, services: &[ServiceVerdict], address: IpAddr) -> Vec<Holder<'a>> {
+    let mut holders = Vec::new();
+    for (_, service) in allocation.taken.held_in(AddressRange::single(address)) {
+        let is_leaving = allocation.overlay.written.get(&service.id).is_some_and(|next| !next.contains(&address));
+        if !is_leaving && let Ok(index) = services.binary_search_by(|entry| entry.service.id.cmp(&service.id)) {
+            holders.push(Holder { service, index });
+        }
+    }
+    holders
+}
+
+/// True if the Service accepts any address, and no earlier plan has decided that it stays.
+fn may_move(service: &Service, snapshot: &Snapshot) -> bool {
+    let has_ignored_request = service.details.as_ref().is_some_and(|details| details.ignored.is_some());
+    service.requested.is_empty()
+        && !has_ignored_request
+        && other_server(service, snapshot).is_none()
+        && WAS_IN_EIP.iter().any(|reason| has_reason(service, *reason))
+}
+
+/// True if the Service gets no new address, leaves this one for another cause, or could not share the new one.
+fn has_obstacle(verdict: &Verdict, address: IpAddr) -> bool {
+    let mut reasons = verdict.notes.iter().map(RefusalCause::reason);
+    !verdict.unmet.is_empty()
+        || !verdict.addresses().any(|held| held == address)
+        || verdict.outdated.contains(&address)
+        || reasons.any(|reason| matches!(reason, Reason::PortConflict | Reason::SharingNotAllowed))
+}
+
+/// An address of this Eip that each holder would get by a request.
+fn address_for_all<'a>(
+    allocation: &mut Allocation<'a>,
+    holders: &[Holder<'a>],
+    need: &Need,
+    eip: EipIndex,
+) -> Option<IpAddr> {
+    let first = holders.first()?.service;
+    let mut candidates = allocation.preferred_addresses(first, need);
+    candidates.extend(allocation.allocate_from(eip, first, need));
+
+    candidates.into_iter().find(|&address| {
+        holders.iter().all(|holder| allocation.allocate_address(holder.service, need, address) == Ok((address, eip)))
+    })
+}

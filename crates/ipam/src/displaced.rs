@@ -1,0 +1,151 @@
+//! Addresses that a Service keeps although they are outside their Eip, excluded, or in conflict, and the command that
+//! replaces them.
+//!
+//! The command is an ordinary request for a free address. So a tenant can run it, and the Service keeps its old address
+//! if the request fails.
+
+use std::collections::BTreeMap;
+use std::iter::successors;
+use std::net::IpAddr;
+
+use ironlb_model::well_known::annotation::ADDRESSES;
+use ironlb_model::{ConflictDetection, EipIndex, IpFamily, Pools, RequestSource, Service, predecessor};
+
+use crate::allocation::Allocation;
+use crate::cause::RefusalCause;
+use crate::keep::Need;
+use crate::overlay::Overlay;
+use crate::taken::is_buggy;
+use crate::verdict::{ServiceVerdict, Vip};
+
+/// Why the user should replace this held address. `None` if nothing is wrong with it.
+pub(crate) fn cause(
+    address: IpAddr,
+    eip: Option<EipIndex>,
+    pools: &Pools<'_>,
+    overlay: &Overlay,
+) -> Option<RefusalCause> {
+    let Some(eip) = eip else { return Some(RefusalCause::PoolMissing { address }) };
+    let eip = pools.eip(eip);
+    if !eip.spans(address) {
+        return Some(RefusalCause::HeldOutsideEip { address, eip: eip.name.clone() });
+    }
+    if eip.conflict_detection != ConflictDetection::Disabled
+        && let Some(conflict) = overlay.conflicts.get(&address)
+    {
+        return Some(RefusalCause::HeldInConflict { address, mac: conflict.mac });
+    }
+    if !eip.pool.contains(address) {
+        return Some(RefusalCause::HeldExcluded { address, eip: eip.name.clone() });
+    }
+    None
+}
+
+/// Sets the advice of the Services at the positions `displaced`. It blocks the suggested addresses, so it comes last.
+///
+/// Services with a write in flight get a suggestion too. Otherwise each write would shift those of all later Services.
+pub(crate) fn advise(allocation: Allocation<'_>, services: &mut [ServiceVerdict], displaced: &[usize]) {
+    let snapshot = allocation.snapshot;
+    let mut suggestions = Suggestions { allocation, by_old_address: BTreeMap::new(), next: BTreeMap::new() };
+    for index in displaced {
+        let entry = &mut services[*index];
+        let Some(service) = snapshot.services.get(&entry.service.id) else { continue };
+        entry.verdict.advice = suggestions.advice(service, &entry.verdict.vips);
+    }
+}
+
+struct Suggestions<'a> {
+    allocation: Allocation<'a>,
+    /// Services that share an address get the same suggestion.
+    by_old_address: BTreeMap<IpAddr, IpAddr>,
+    /// Where the search continues, so that a plan reads each pool once. `None` if the pool is full.
+    next: BTreeMap<(EipIndex, IpFamily), Option<IpAddr>>,
+}
+
+impl<'a> Suggestions<'a> {
+    /// `None` if this plan already replaces the displaced addresses.
+    fn advice(&mut self, service: &'a Service, vips: &[Vip]) -> Option<String> {
+        let Allocation { pools, overlay, .. } = self.allocation;
+        let mut replacements = BTreeMap::new();
+        let mut lacking = None;
+        for vip in vips.iter().filter(|vip| !vip.is_new) {
+            let eip = pools.eip_of(vip.address, &service.id);
+            if cause(vip.address, eip, pools, overlay).is_none() {
+                continue;
+            }
+            let family = IpFamily::of(vip.address);
+            if let Some(new) = self.suggest(service, vip.address, eip) {
+                replacements.insert(family, new.to_string());
+            } else {
+                lacking = Some(family);
+            }
+        }
+
+        if !replacements.is_empty() {
+            return Some(format!("to get a new address, run `{}`", request_command(service, replacements)));
+        }
+        let command = request_command(service, [(lacking?, "ADDRESS".to_owned())].into());
+        Some(format!("to get a new address, add a free one to an Eip that this Service can use, and run `{command}`"))
+    }
+
+    /// An address that the Service would get by a request, if possible from its present Eip.
+    fn suggest(&mut self, service: &'a Service, old: IpAddr, present: Option<EipIndex>) -> Option<IpAddr> {
+        let need = Need::instead_of(old);
+        let offered = self.allocation.precedence.candidates(service, need.family).unwrap_or_default();
+
+        let mut candidates = Vec::new();
+        candidates.extend(self.by_old_address.get(&old));
+        candidates.extend(self.allocation.preferred_addresses(service, &need));
+        for eip in present.into_iter().chain(offered) {
+            candidates.extend(self.highest_free(eip, need.family));
+        }
+        candidates.retain(|address| !self.allocation.overlay.conflicts.contains_key(address));
+
+        let new = candidates.into_iter().find(|new| self.allocation.allocate_address(service, &need, *new).is_ok())?;
+        self.allocation.taken.block(new);
+        self.by_old_address.insert(old, new);
+        Some(new)
+    }
+
+    /// New Services get the lowest address. So the highest one stays free, and the condition rarely changes.
+    fn highest_free(&mut self, eip: EipIndex, family: IpFamily) -> Option<IpAddr> {
+        let pool = self.allocation.reserved.open(self.allocation.pools, eip);
+        let start = self.next.get(&(eip, family)).copied().unwrap_or(pool.last())?;
+
+        let ranges = pool.ranges().iter().rev().filter(|range| range.family() == family);
+        let mut descending = ranges.flat_map(|range| {
+            let addresses = successors(Some(range.last().min(start)), |address| predecessor(*address));
+            addresses.take_while(|address| range.contains(*address))
+        });
+        let found = descending.find(|address| self.is_available(*address));
+        self.next.insert((eip, family), found);
+        found
+    }
+
+    /// True if the address is free and harmless. The highest address of a prefix often looks like a broadcast address.
+    fn is_available(&self, address: IpAddr) -> bool {
+        let Allocation { overlay, taken, .. } = &self.allocation;
+        taken.is_free(address)
+            && !taken.is_blocked(address)
+            && !overlay.conflicts.contains_key(&address)
+            && !is_buggy(address)
+    }
+}
+
+/// The command that requests these addresses. It changes the field that the Service uses, and keeps its other request.
+fn request_command(service: &Service, mut addresses: BTreeMap<IpFamily, String>) -> String {
+    for requested in &service.requested {
+        addresses.entry(IpFamily::of(*requested)).or_insert_with(|| requested.to_string());
+    }
+    let fits_in_spec = addresses.len() == 1;
+    let value = addresses.into_values().collect::<Vec<_>>().join(",");
+    let namespace = &service.id.namespace;
+    let name = &service.id.name;
+
+    if service.request_source == Some(RequestSource::LoadBalancerIp) && fits_in_spec {
+        let patch = format!(r#"{{"spec":{{"loadBalancerIP":"{value}"}}}}"#);
+        return format!("kubectl -n {namespace} patch service {name} --patch '{patch}'");
+    }
+    let annotation = service.request_source.and_then(RequestSource::annotation).unwrap_or(ADDRESSES);
+    format!("kubectl -n {namespace} annotate --overwrite service {name} {annotation}={value}")
+}
