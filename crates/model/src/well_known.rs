@@ -105,6 +105,8 @@ pub mod condition {
     pub const ANNOUNCED: &str = "ironlb.io/Announced";
     /// Of a Service with [the opt-in annotation](super::annotation::OPT_IN): whether its value selected ironlb at the last write.
     pub const OPTED_IN: &str = "ironlb.io/OptedIn";
+    /// On a Service whose record lists an ignored or overridden request. Unlike the record, it outlasts `kubectl replace`.
+    pub const REQUEST_IGNORED: &str = "ironlb.io/RequestIgnored";
     /// Of an Eip, BgpConf, BgpPeer or Speaker: it works. Only users read this condition, because it changes with other objects.
     pub const READY: &str = "Ready";
     /// Of an Eip, BgpConf or BgpPeer: ironlb uses the object, perhaps without some invalid fields.

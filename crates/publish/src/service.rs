@@ -2,7 +2,7 @@
 
 use ironlb_diagnose::{Announcers, BGP_PART, condition, service_conditions};
 use ironlb_ipam::{RefusalCause, Verdict};
-use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN};
+use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN, REQUEST_IGNORED};
 use ironlb_model::{
     Change, Condition, ConditionStatus, EipName, Event, EventType, IngressAddress, ObjectRef, Reason, Record, Service,
     ServicePatch, ShortVec,
@@ -35,11 +35,12 @@ pub(crate) fn project(service: &Service, verdict: &Verdict, announcers: &Announc
         return is_written.then(|| ServiceProjection { ingress, label, record, conditions: Vec::new() });
     }
     let (assigned, announced) = service_conditions(service, verdict, announcers);
-    let conditions = [Some(assigned), announced, opted_in(service)];
+    let record = announcers.without_announced(verdict.record(service), verdict);
+    let conditions = [Some(assigned), announced, opted_in(service), request_ignored(&record)];
     Some(ServiceProjection {
         ingress,
         label: label(service, verdict),
-        record: announcers.without_announced(verdict.record(service), verdict),
+        record,
         conditions: conditions.into_iter().flatten().collect(),
     })
 }
@@ -47,6 +48,16 @@ pub(crate) fn project(service: &Service, verdict: &Verdict, announcers: &Announc
 /// This condition tells a later change of the annotation from a change of ironlb's settings. Only the first releases the addresses.
 fn opted_in(service: &Service) -> Option<Condition> {
     Some(condition(OPTED_IN, service.opt_in.status()?, Reason::OptInAnnotation.name(), String::new()))
+}
+
+/// This condition keeps a request ignored after `kubectl replace`. The reason of `AddressAssigned` cannot do that,
+/// because other problems take precedence there.
+fn request_ignored(record: &Record) -> Option<Condition> {
+    if record.ignored_requests.is_empty() && record.overridden.is_empty() {
+        return None;
+    }
+    let message = format!("see condition {ADDRESS_ASSIGNED}");
+    Some(condition(REQUEST_IGNORED, ConditionStatus::True, Reason::RequestIgnored.name(), message))
 }
 
 fn ingress(service: &Service, verdict: &Verdict) -> ShortVec<IngressAddress> {

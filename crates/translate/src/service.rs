@@ -96,7 +96,8 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         has_openelb_finalizer: finalizer::OF_SERVICES.iter().any(|finalizer| metadata::has_finalizer(meta, finalizer)),
         ingress: shown.iter().map(ingress).collect(),
         conditions: metadata::conditions(status.and_then(|s| s.conditions.as_deref()), |kind| {
-            [condition::ADDRESS_ASSIGNED, condition::ANNOUNCED, condition::OPTED_IN].contains(&kind)
+            [condition::ADDRESS_ASSIGNED, condition::ANNOUNCED, condition::OPTED_IN, condition::REQUEST_IGNORED]
+                .contains(&kind)
         }),
         status_writer: status_writer(meta),
         assigned_at: metadata::condition_times(status.and_then(|s| s.conditions.as_deref()))

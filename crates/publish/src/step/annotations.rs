@@ -35,10 +35,17 @@ impl Object {
 
     fn read(&self) -> Service {
         let ingress: Vec<_> = self.stored.addresses().map(|ip| json!({"ip": ip})).collect();
+        let time = "2026-01-02T03:04:05Z";
+        let conditions: Vec<_> = self
+            .stored
+            .conditions
+            .iter()
+            .map(|one| json!({"type": one.kind, "status": one.status.as_str(), "lastTransitionTime": time}))
+            .collect();
         let mut manifest = json!({
             "metadata": {"annotations": self.annotations, "resourceVersion": "1"},
             "spec": {"type": "LoadBalancer", "loadBalancerIP": self.in_spec},
-            "status": {"loadBalancer": {"ingress": ingress}},
+            "status": {"loadBalancer": {"ingress": ingress}, "conditions": conditions},
         });
         manifest["metadata"]["annotations"][ALLOCATION] = ironlb_translate::record_text(&self.stored.record).into();
         let (read, _) = ironlb_translate::service(&serde_json::from_value(manifest).unwrap());
@@ -154,6 +161,25 @@ fn new_value_in_our_annotation_moves_the_address() {
         let served = Object::new(service("n/s").holds(&[HELD]).with(remove_marks), before).reconciled();
         assert_eq!(served.addresses(), ips(&[HELD]), "{before:?}");
         assert_eq!(Object::new(served.stored, after).reconciled().addresses(), ips(&[want]), "{before:?} to {after:?}");
+    }
+}
+
+#[test]
+fn kubectl_replace_applies_a_request_unless_one_was_ignored() {
+    for (name, held, requests, want) in [
+        ("a granted request", HELD, &[HELD][..], FREE),
+        ("no request", HELD, &[""], FREE),
+        ("a request with a typo", HELD, &[HELD, OUTSIDE], FREE),
+        ("an address outside the Eips", OUTSIDE, &[OUTSIDE], FREE),
+        ("an ignored request", HELD, &[FREE], HELD),
+        ("an ignored request behind another reason", OUTSIDE, &[FREE], OUTSIDE),
+    ] {
+        let mut stored = service("n/s").holds(&[held]).with(|s| s.has_openelb_finalizer = true);
+        for request in requests {
+            stored = Object::new(stored, &[(ADDRESSES, request)]).reconciled().stored;
+        }
+        let replaced = Object::new(stored.with(remove_marks), &[(ADDRESSES, FREE)]);
+        assert_eq!(replaced.reconciled().addresses(), [ip(want)], "{name}");
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use ironlb_model::well_known::condition::REQUEST_IGNORED;
 use ironlb_model::{IpFamily, Record, Request, RequestDetails, RequestSource, Service, ShortVec};
 use k8s_openapi::api::core::v1::ServiceSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -151,10 +152,16 @@ fn ignore_old_requests(
     details.ignored = Some((source, ignored));
 }
 
-/// True if this request would replace an address of the Service, and the record does not show that the user made it later.
+/// True if this request would replace an address of the Service, and nothing shows that the user made it later.
 fn is_ignored(requested: IpAddr, service: &Service) -> bool {
-    would_replace(requested, service)
-        && (service.record.addresses.is_empty() || service.record.ignored_requests.contains(&requested))
+    if !would_replace(requested, service) {
+        return false;
+    }
+    if service.record.addresses.is_empty() {
+        // `kubectl replace` removes the record, but not the conditions.
+        return !service.has_address_from_ironlb() || service.condition(REQUEST_IGNORED).is_some();
+    }
+    service.record.ignored_requests.contains(&requested)
 }
 
 fn would_replace(requested: IpAddr, service: &Service) -> bool {

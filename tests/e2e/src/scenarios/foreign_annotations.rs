@@ -1,7 +1,7 @@
 //! Services with the annotations of MetalLB, Cilium and kube-vip.
 
 use anyhow::Result;
-use ironlb_api::names::annotation::{ADDRESSES, EIP, OPT_IN};
+use ironlb_api::names::annotation::{ADDRESSES, ALLOCATION, EIP, OPT_IN};
 use serde_json::json;
 
 use crate::namespace::TestNamespace;
@@ -41,8 +41,10 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ];
     row::apply_and_check(ns, &first).await?;
 
-    // Without the record, the Service looks like one that another load balancer has served.
-    ns.kubectl(&["annotate", "service/old", &format!("{METALLB}=10.233.0.10"), "ironlb.io/allocation-"]).await?;
+    // Without the record and the conditions, the Service looks like one that another load balancer has served.
+    let annotations = json!({METALLB: "10.233.0.10", ALLOCATION: null});
+    let patch = json!({"metadata": {"annotations": annotations}, "status": {"conditions": null}}).to_string();
+    ns.kubectl(&["patch", "service/old", "--subresource=status", "--type=merge", "--patch", &patch]).await?;
     let ignored = old.clone().has("10.233.0.0", "RequestIgnored", &[METALLB, "10.233.0.10"]);
     row::check(ns, std::slice::from_ref(&ignored)).await?;
     let second = [
@@ -57,6 +59,10 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let (address, eip, opt_in) = (format!("{ADDRESSES}=10.233.0.10"), format!("{EIP}={a}"), format!("{OPT_IN}=ironlb"));
     ns.kubectl(&["annotate", "--overwrite", "service/old", &format!("{METALLB}-"), &address, &eip, &opt_in]).await?;
     row::check(ns, &[old.clone().has("10.233.0.0", "RequestIgnored", &[ADDRESSES, "10.233.0.10"])]).await?;
+
+    // The request stays ignored without the record, as after `kubectl replace`.
+    ns.kubectl(&["annotate", "service/old", &format!("{ALLOCATION}-")]).await?;
+    row::check(ns, &[old.clone().has("10.233.0.0", "RequestIgnored", &[ADDRESSES])]).await?;
 
     // The steps of the message.
     ns.kubectl(&["annotate", "service/old", &format!("{ADDRESSES}-")]).await?;
