@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ironlb_model::{EipIndex, IpFamily, NodeName, Reason, Service, Snapshot};
 
 use crate::allocatable::{AllocatablePools, most_first};
-use crate::cause::RefusalCause;
+use crate::cause::{OtherService, RefusalCause};
 use crate::keep::{Need, Pass};
 use crate::overlay::{AddressConflict, Overlay};
 use crate::precedence::Precedence;
@@ -79,7 +79,21 @@ impl<'a> Allocation<'a> {
 
     /// The requested address, or why the Service does not get it.
     pub(crate) fn allocate_requested(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
-        Some(self.allocate_address(service, need, need.requested?))
+        let address = need.requested?;
+        let result = self.allocate_address(service, need, address);
+        if result.as_ref().is_err_and(|cause| cause.reason() == Reason::AddressTaken)
+            && let Some(swap) = self.swap(service, need, address)
+        {
+            return Some(Err(swap));
+        }
+        Some(result)
+    }
+
+    /// The refusal if a holder of the requested address waits for the address of this Service.
+    fn swap(&self, service: &Service, need: &Need, address: IpAddr) -> Option<RefusalCause> {
+        let held = *need.replaces.first()?;
+        let other = self.taken.compared(address, service).find(|other| other.requested.contains(&held))?;
+        Some(RefusalCause::RequestsSwapped { address, held, by: OtherService::new(other.id.clone(), service) })
     }
 
     /// An address that Services with the same sharing key hold, if the Service would get it by a request.

@@ -88,6 +88,8 @@ pub enum RefusalCause {
     InConflict { address: IpAddr, eip: EipName, mac: MacAddr, node: NodeName },
     /// Another Service holds the requested address and uses the same port. `port` is none where ironlb does not serve the other Service.
     RequestTaken { address: IpAddr, by: OtherService, port: Option<Port> },
+    /// Another Service holds the requested address, and requests the address `held` of this one.
+    RequestsSwapped { address: IpAddr, held: IpAddr, by: OtherService },
     /// Another Service holds the requested address, and the Eip does not let them share.
     SharingForbidden { address: IpAddr, by: OtherService, sharing: Sharing },
     /// Another Service holds the requested address and does not consent to share it.
@@ -164,6 +166,7 @@ impl RefusalCause {
             Self::Reserved { .. } => Reason::AddressReserved,
             Self::InConflict { .. } | Self::HeldInConflict { .. } => Reason::AddressConflict,
             Self::RequestTaken { .. }
+            | Self::RequestsSwapped { .. }
             | Self::SharingForbidden { .. }
             | Self::SharingNotRequested { .. }
             | Self::SharingWouldMoveOwner { .. } => Reason::AddressTaken,
@@ -219,6 +222,7 @@ impl RefusalCause {
     pub fn unnamed(&self) -> Option<&ServiceId> {
         match self {
             Self::RequestTaken { by: other, .. }
+            | Self::RequestsSwapped { by: other, .. }
             | Self::SharingForbidden { by: other, .. }
             | Self::SharingNotRequested { by: other, .. }
             | Self::SharingWouldMoveOwner { by: other, .. }
@@ -361,6 +365,12 @@ impl fmt::Display for RefusalCause {
             Self::RequestTaken { address, by, port: None } => write!(
                 f,
                 "{by}, which ironlb does not serve, has the requested address {address}; request another address"
+            ),
+            Self::RequestsSwapped { address, held, by } => write!(
+                f,
+                "{by} has the requested address {address} and requests {held}, so each Service waits for the other; to \
+                 swap them, request a third, free address for this Service, wait until the other one has {held}, and \
+                 then request {address} again"
             ),
             Self::SharingForbidden { address, by, sharing: Sharing::Namespace } => write!(
                 f,

@@ -55,10 +55,11 @@ fn number(reason: &RefusalCause) -> usize {
         RefusalCause::NoLongerSelected { .. } => 28,
         RefusalCause::HeldExcluded { .. } => 45,
         RefusalCause::HeldInConflict { .. } => 46,
+        RefusalCause::RequestsSwapped { .. } => 47,
     }
 }
 
-const COUNT: usize = 47;
+const COUNT: usize = 48;
 
 fn all_reasons() -> Vec<RefusalCause> {
     all_reasons_for(&service("shop/reader"))
@@ -109,6 +110,7 @@ fn all_reasons_for(reader: &Service) -> Vec<RefusalCause> {
         RefusalCause::RequestExcluded { address, eip: eip() },
         RefusalCause::RequestInOverlap { address, eip: eip(), first: "first".into() },
         RefusalCause::InConflict { address, eip: eip(), mac: MacAddr([2, 0, 0, 0, 0, 1]), node: "n1".into() },
+        RefusalCause::RequestsSwapped { address, held: ip("10.0.0.2"), by: by() },
         RefusalCause::RequestTaken { address, by: by(), port },
         RefusalCause::RequestTaken { address, by: by(), port: None },
         RefusalCause::SharingForbidden { address, by: by(), sharing: Sharing::Never },

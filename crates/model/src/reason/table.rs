@@ -218,7 +218,7 @@ reasons! {
         AddressReserved: Error, "The requested address is reserved for another Service.",
             "Request another address, or change `spec.reservations` of the Eip.", "eip.md#reservations-an-address-outlives-its-service";
         AddressTaken: Error, "Another Service has the requested address, and the two cannot share it.",
-            "Request another address, or change what the message names so that they can share.", "eip.md#sharing-an-address";
+            "Do what the message says. To free the address instead, request another one for the Service that has it.", "eip.md#sharing-an-address";
         PortConflict: Error, "Two Services have the same address, and the same port or different traffic policies.",
             "Change the port or `externalTrafficPolicy`, or request another address.", "eip.md#sharing-an-address";
         ExternalIpConflict: Error, "One Service lists the address of another in `spec.externalIPs`, and may get its traffic.",

@@ -216,3 +216,22 @@ fn eip_that_contradicts_the_requested_address_is_reported() {
     assert_eq!(after.addresses(), [ip(HELD)]);
     assert_eq!(after.stored.condition(ironlb_model::ADDRESS_ASSIGNED).unwrap().reason, "RequestIgnored");
 }
+
+#[test]
+fn steps_in_the_message_swap_two_addresses() {
+    let first = Object::new(service("n/a"), &[(ADDRESSES, HELD)]);
+    let mut both = reconcile([first, Object::new(service("n/b"), &[(ADDRESSES, FREE)])]);
+    both[0].annotations.insert(ADDRESSES, FREE);
+    both[1].annotations.insert(ADDRESSES, HELD);
+    both = reconcile(both);
+    for object in &both {
+        let shown = object.stored.condition(ironlb_model::ADDRESS_ASSIGNED).unwrap();
+        assert!(shown.message.contains("request a third, free address"), "{shown:?}");
+    }
+
+    for request in [ALSO_FREE, FREE] {
+        both[0].annotations.insert(ADDRESSES, request);
+        both = reconcile(both);
+    }
+    assert_eq!(both.each_ref().map(Object::addresses), [[ip(FREE)], [ip(HELD)]]);
+}
