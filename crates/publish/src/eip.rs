@@ -61,6 +61,15 @@ pub(crate) fn events(wanted: &EipProjection<'_>) -> Vec<Event> {
     if let Some(missing) = wanted(Reason::DiscardRouteMissing).filter(|_| !is_shown) {
         events.push(event(EventType::Warning, Reason::DiscardRouteMissing.name(), missing.message.clone()));
     }
+
+    // The message also changes with Services and nodes, and only an edit of the Eip needs an Event.
+    let is_edited = eip.status.conditions.is_empty() || eip.status.has_outdated_conditions;
+    if let Some(ignored) = wanted(Reason::FieldIgnored)
+        && is_edited
+        && !eip.status.conditions.contains(ignored)
+    {
+        events.push(event(EventType::Warning, Reason::FieldIgnored.name(), ignored.message.clone()));
+    }
     events
 }
 

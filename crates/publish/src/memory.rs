@@ -5,7 +5,7 @@
 
 mod retries;
 mod rewrites;
-mod unserved;
+mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use ironlb_model::{
 pub use retries::Retry;
 pub use rewrites::Aim;
 use rewrites::Rewrites;
-use unserved::Unserved;
+use warnings::Warnings;
 
 use crate::action::ActionId;
 use crate::in_flight::{InFlight, Write, WriteState, version_of};
@@ -44,7 +44,7 @@ pub struct Memory {
     events: Vec<Event>,
     restores: RestoreWaits,
     conflicts: ConflictMemory,
-    unserved: Unserved,
+    warnings: Warnings,
     sessions: KnownSessions,
     /// The reason of the last Events about OpenELB, and the Eips with such an Event.
     reported_openelb: (Option<RefusalCause>, BTreeSet<EipName>),
@@ -64,7 +64,7 @@ impl Memory {
             events: Vec::new(),
             restores: RestoreWaits::default(),
             conflicts: ConflictMemory::default(),
-            unserved: Unserved::default(),
+            warnings: Warnings::default(),
             sessions: KnownSessions::default(),
             reported_openelb: Default::default(),
         }
@@ -208,9 +208,9 @@ impl Memory {
         ActionId(self.last_id)
     }
 
-    /// Sends an Event on Services that are meant for ironlb and are not served. Returns the time at which the next one is due.
-    pub(crate) fn report_unserved(&mut self, snapshot: &Snapshot, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
-        let (events, due) = self.unserved.observe(snapshot, plan, now);
+    /// Sends an Event for each mistake in a Service that no condition shows. Returns the time at which the next one is due.
+    pub(crate) fn report_warnings(&mut self, snapshot: &Snapshot, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
+        let (events, due) = self.warnings.observe(snapshot, plan, now);
         self.events.extend(events);
         due
     }

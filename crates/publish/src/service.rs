@@ -138,7 +138,7 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
     events
 }
 
-fn event(service: &Service, kind: EventType, reason: Reason, message: String) -> Event {
+pub(crate) fn event(service: &Service, kind: EventType, reason: Reason, message: String) -> Event {
     Event {
         object: ObjectRef::Service(service.id.clone()),
         uid: service.uid.clone(),

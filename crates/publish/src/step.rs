@@ -58,8 +58,8 @@ pub fn step(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) -> Step {
         due.wake_at(due.memory.first_conflict_end(now));
         let restore_ends = due.memory.note_restores(&plan, now);
         due.wake_at(restore_ends);
-        let unserved_due = due.memory.report_unserved(snapshot, &plan, now);
-        due.wake_at(unserved_due);
+        let warnings_due = due.memory.report_warnings(snapshot, &plan, now);
+        due.wake_at(warnings_due);
     }
     if has_more {
         due.wake_at(Some(now));

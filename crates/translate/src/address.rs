@@ -73,6 +73,12 @@ pub(crate) fn parse_list(text: &str) -> (Vec<AddressRange>, Vec<AddressError>) {
     (ranges, problems)
 }
 
+/// The first prefix in a list that has host bits.
+pub(crate) fn prefix_with_host_bits(text: &str) -> Option<Prefix> {
+    let mut prefixes = text.split(',').take(MAX_PARTS).filter_map(|part| parse_prefix(part.trim()).ok());
+    prefixes.find(|prefix| *prefix != prefix.trunc())
+}
+
 /// One address, prefix or range.
 fn parse_part(text: &str) -> Result<AddressRange, AddressError> {
     if text.contains('/') {

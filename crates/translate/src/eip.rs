@@ -25,6 +25,7 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
 
     let (include, bad) = address::parse_list(&spec.address);
     bad.iter().for_each(|problem| problems.invalid("spec.address", problem.to_string()));
+    report_host_bits("spec.address", &spec.address, &mut problems);
     let (pool, span, unreadable) = pools(&include, spec.exclude.as_deref().unwrap_or_default(), &mut problems);
     let (reservations, unreadable_too) =
         reservation::read(spec.reservations.as_deref().unwrap_or_default(), &pool, &mut problems);
@@ -71,6 +72,17 @@ pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
         name,
     };
     (read, problems.issues)
+}
+
+/// A user who writes `192.0.2.100/28` may expect a range that begins at .100.
+fn report_host_bits(field: &str, list: &str, problems: &mut Problems) {
+    let Some(prefix) = address::prefix_with_host_bits(list) else { return };
+    let message = format!(
+        "the host bits of {prefix} are ignored, so it means {}: write {}, or a range",
+        AddressRange::prefix(prefix),
+        prefix.trunc()
+    );
+    problems.add(field, IssueReason::Ignored, message);
 }
 
 fn is_layer2(spec: &api::EipSpec) -> bool {
@@ -151,8 +163,9 @@ fn pools(include: &[AddressRange], exclude: &[String], problems: &mut Problems) 
         let (ranges, bad) = address::parse_list(text);
         cut.extend(ranges);
         unreadable |= !bad.is_empty();
+        let field = format!("spec.exclude[{index}]");
+        report_host_bits(&field, text, problems);
         for problem in bad {
-            let field = format!("spec.exclude[{index}]");
             problems.invalid(&field, format!("{problem}; until this is corrected the Eip gives out no address"));
         }
     }

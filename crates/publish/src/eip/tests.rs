@@ -419,3 +419,19 @@ fn tenant_cannot_make_an_eip_unready() {
     let site = snapshot(&[eip("a", "10.0.0.1")], &[squatter]);
     assert_eq!(conditions_of(&site, "a"), ["Ready True Ready", "EipExhausted True EipExhausted"]);
 }
+
+#[test]
+fn prefix_with_host_bits_gets_one_event_with_its_range() {
+    for (address, count) in [("192.0.2.100/28", 1), ("192.0.2.96/28", 0)] {
+        let object = serde_json::json!({"metadata": {"name": "a"}, "spec": {"address": address}});
+        let (pool, issues) = ironlb_translate::eip(&serde_json::from_value(object).unwrap());
+        let mut now = snapshot(&[pool], &[service("n/s")]);
+        now.issues = issues;
+
+        let steps = [0, 2].into_iter().flat_map(|at| settle(&mut now, &mut memory(), seconds(at)));
+        let events = steps.flat_map(|step| step.actions).filter(
+            |one| matches!(&one.action, crate::Action::Emit(event) if event.message.contains("192.0.2.96-192.0.2.111")),
+        );
+        assert_eq!(events.count(), count, "{address}");
+    }
+}

@@ -1,12 +1,14 @@
-//! Tells Services that are meant for ironlb why it does not serve them.
+//! Events for the mistakes in a Service that no condition shows: an unknown annotation, or a failed attempt to opt in.
 //!
-//! They get an Event and no condition, because ironlb changes nothing on a Service that is not ours. An Event expires, so it is repeated.
+//! An Event expires, so it is repeated.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ironlb_ipam::{NotOurs, Plan, how_to_opt_in};
-use ironlb_model::{Event, EventType, ObjectRef, Reason, ServiceId, Snapshot, Timestamp};
+use ironlb_ipam::{Plan, ServiceVerdict, how_to_opt_in};
+use ironlb_model::{Event, EventType, Issue, IssueReason, ObjectRef, Reason, ServiceId, Snapshot, Timestamp};
+
+use crate::service::event;
 
 /// Chosen: the API server keeps an Event for an hour by default.
 const REPEAT: Duration = Duration::from_mins(50);
@@ -14,14 +16,14 @@ const REPEAT: Duration = Duration::from_mins(50);
 const PACE: (usize, Duration) = (20, Duration::from_secs(1));
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Unserved {
-    /// The uid of each Service with an Event, the reason, and when the Event is due again.
-    told: BTreeMap<ServiceId, (String, NotOurs, Timestamp)>,
+pub(super) struct Warnings {
+    /// The last Event of each Service, and when it is due again.
+    told: BTreeMap<ServiceId, (Event, Timestamp)>,
     /// The number of Events in the present period of [`PACE`], and the end of the period.
     period: (usize, Option<Timestamp>),
 }
 
-impl Unserved {
+impl Warnings {
     /// The Events that are due, and when the next ones are.
     pub(super) fn observe(
         &mut self,
@@ -33,22 +35,16 @@ impl Unserved {
             self.period = (0, None);
         }
         let (mut before, mut events, mut has_more) = (std::mem::take(&mut self.told), Vec::new(), false);
+        let ignored = ignored_fields(snapshot);
         for entry in &plan.services {
-            let (service, Err(why)) = (&entry.service, entry.verdict.ours) else { continue };
-            let Some(fix) = how_to_opt_in(service, why, snapshot) else { continue };
-            let told = before.remove(&service.id);
-            if let Some(told) = told.filter(|(uid, reason, due)| *uid == service.uid && *reason == why && *due > now) {
-                self.told.insert(service.id.clone(), told);
+            let id = &entry.service.id;
+            let Some(event) = warning(entry, ignored.get(id).copied(), snapshot) else { continue };
+            if let Some(told) = before.remove(id).filter(|(last, due)| *last == event && *due > now) {
+                self.told.insert(id.clone(), told);
             } else if self.period.0 < PACE.0 {
                 self.period = (self.period.0 + 1, self.period.1.or(Some(now + PACE.1)));
-                self.told.insert(service.id.clone(), (service.uid.clone(), why, now + REPEAT));
-                events.push(Event {
-                    object: ObjectRef::Service(service.id.clone()),
-                    uid: service.uid.clone(),
-                    kind: EventType::Warning,
-                    reason: Reason::NotServed.name(),
-                    message: format!("ironlb does not serve this Service, because {fix}"),
-                });
+                self.told.insert(id.clone(), (event.clone(), now + REPEAT));
+                events.push(event);
             } else {
                 has_more = true;
             }
@@ -56,6 +52,25 @@ impl Unserved {
         let repeated = self.told.values().map(|(.., due)| *due);
         (events, repeated.chain(self.period.1.filter(|_| has_more)).min())
     }
+}
+
+fn ignored_fields(snapshot: &Snapshot) -> BTreeMap<&ServiceId, &Issue> {
+    let mut ignored = BTreeMap::new();
+    for issue in snapshot.issues.iter().filter(|issue| issue.reason == IssueReason::Ignored) {
+        if let ObjectRef::Service(id) = &issue.object {
+            ignored.insert(id, issue);
+        }
+    }
+    ignored
+}
+
+fn warning(entry: &ServiceVerdict, ignored: Option<&Issue>, snapshot: &Snapshot) -> Option<Event> {
+    let service = &entry.service;
+    if let Err(why) = entry.verdict.ours {
+        let message = format!("ironlb does not serve this Service, because {}", how_to_opt_in(service, why, snapshot)?);
+        return Some(event(service, EventType::Warning, Reason::NotServed, message));
+    }
+    Some(event(service, EventType::Warning, Reason::FieldIgnored, ignored?.text()))
 }
 
 #[cfg(test)]
@@ -106,6 +121,20 @@ mod tests {
         let other = OtherLoadBalancer { product: Product::MetalLb, object: String::new(), serves_classless: true };
         beside.other_load_balancers.push(other);
         assert_eq!(told(&mut beside, &mut memory(), 0), (vec![], None));
+    }
+
+    #[test]
+    fn unknown_annotation_gets_one_event_if_ironlb_serves_the_service() {
+        let metadata = serde_json::json!({"namespace": "n", "name": "s", "annotations": {"ironlb.io/pool": "a"}});
+        let object = serde_json::from_value(serde_json::json!({"metadata": metadata})).unwrap();
+        for (name, service, count) in [("ours", service("n/s"), 1), ("not ours", plain("n/s"), 0)] {
+            let mut now = snapshot(&[eip("a", "10.0.0.1")], &[service]);
+            now.issues = ironlb_translate::service(&object).1;
+            let actions = settle(&mut now, &mut memory(), seconds(0)).into_iter().flat_map(|step| step.actions);
+            let events =
+                actions.filter(|one| matches!(&one.action, Action::Emit(e) if e.message.contains("ironlb.io/pool")));
+            assert_eq!(events.count(), count, "{name}");
+        }
     }
 
     #[test]
