@@ -208,7 +208,12 @@ mod tests {
 
     #[test]
     fn without_a_readable_deployment_the_source_names_the_defaults() {
-        let missing = Missing { part: Part::Controller, error: "refused (403): no".to_owned(), is_forbidden: true };
+        let missing = Missing {
+            part: Part::Controller,
+            error: "refused (403): no".to_owned(),
+            is_forbidden: true,
+            is_not_found: false,
+        };
         for (found, want) in [(Ok(None), "there is no Deployment"), (Err(missing), "cannot be read")] {
             let running = connection().over(found);
             assert_eq!(running.settings, Settings::default());

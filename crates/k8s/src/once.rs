@@ -293,7 +293,8 @@ fn note<T>(read: Result<T, WatchError>, part: Part, all: &mut Vec<Missing>) -> O
 
 fn missing(part: Part, error: &WatchError) -> Missing {
     let is_forbidden = matches!(error, WatchError::Refused { code: 403, .. });
-    Missing { part, error: error.to_string(), is_forbidden }
+    let is_not_found = matches!(error, WatchError::Refused { code: 404, .. });
+    Missing { part, error: error.to_string(), is_forbidden, is_not_found }
 }
 
 #[cfg(test)]

@@ -92,6 +92,25 @@ pub struct Missing {
     pub error: String,
     /// True if the user has no permission to read this part.
     pub is_forbidden: bool,
+    /// True if the API server does not know the resource.
+    pub is_not_found: bool,
+}
+
+impl Missing {
+    /// The name of the CRD, if the part is missing because its CRD is not installed.
+    #[must_use]
+    pub fn absent_crd(&self) -> Option<&'static str> {
+        if !self.is_not_found {
+            return None;
+        }
+        match self.part {
+            Part::Eips => Some("eips.network.kubesphere.io"),
+            Part::BgpConfs => Some("bgpconfs.network.kubesphere.io"),
+            Part::BgpPeers => Some("bgppeers.network.kubesphere.io"),
+            Part::Speakers => Some("speakers.ironlb.io"),
+            _ => None,
+        }
+    }
 }
 
 impl fmt::Display for Missing {

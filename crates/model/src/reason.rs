@@ -20,6 +20,25 @@ impl Reason {
             .find(|one| one.name() == name)
             .unwrap_or(Self::Unrecognized)
     }
+
+    /// The possible causes of this reason that are less severe, or later in the table. `doctor` prints them first.
+    #[must_use]
+    pub fn causes(self) -> &'static [Self] {
+        use Reason::*;
+        match self {
+            ControllerNotReady | PodNotReady => &[RequestFailed, ApiServerUnreachable, NodeNotReady, OOMKilled],
+            NodeNotReady | SpeakerNotReady => &[RequestFailed, ApiServerUnreachable],
+            NoMatchingEip | EipNotFound | WaitingForEip | RequestedAddressNotInEip => &[NoEip],
+            NoFreeAddress => &[EipExhausted],
+            AddressTaken => &[ReservationHeld],
+            AddressOutsideSubnet => &[AddressNotInEip],
+            NoLocalEndpoint => &[NodeExcluded],
+            AddressUnreachable | ConnectionNotVerified => {
+                &[AddressOutsideSubnet, AsymmetricRouting, GatewayUnusable, BgpEipInNodeSubnet, BgpClientInNodeSubnet]
+            }
+            _ => &[],
+        }
+    }
 }
 
 impl fmt::Display for Reason {

@@ -57,11 +57,14 @@ impl Test {
 /// The objects for each message.
 type Cases = BTreeMap<String, Vec<String>>;
 
+/// The severity, the reason, and its name.
+type Kind = (Severity, Reason, String);
+
 /// The results of all checks.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     /// Errors first, then in the order of the table. A later version may report several names that the table does not have.
-    pub(super) all: BTreeMap<(Severity, Reason, String), Cases>,
+    pub(super) all: BTreeMap<Kind, Cases>,
     test: Test,
 }
 
@@ -77,6 +80,25 @@ impl Findings {
             self.all.entry((reason.severity(), reason, name)).or_default().entry(message).or_default().push(object);
         }
         self.test = test;
+    }
+
+    /// The findings in the order of `all`, except that each one follows its possible causes.
+    fn causes_first(&self) -> Vec<(&Kind, &Cases)> {
+        let mut reasons = Vec::new();
+        for (_, reason, _) in self.all.keys() {
+            self.push_after_causes(*reason, &mut reasons);
+        }
+
+        let mut ordered: Vec<_> = self.all.iter().collect();
+        ordered.sort_by_key(|((_, reason, _), _)| reasons.iter().position(|one| one == reason));
+        ordered
+    }
+
+    fn push_after_causes(&self, reason: Reason, reasons: &mut Vec<Reason>) {
+        for (_, cause, _) in self.all.keys().filter(|(_, found, _)| reason.causes().contains(found)) {
+            self.push_after_causes(*cause, reasons);
+        }
+        reasons.push(reason);
     }
 
     fn count(&self, wanted: Severity) -> usize {
@@ -109,7 +131,9 @@ impl Findings {
 
     /// Adds the findings down to this severity, and the result.
     pub(crate) fn show(&self, screen: &mut Screen, lowest: Severity) {
-        for ((severity, reason, name), cases) in self.all.iter().filter(|((severity, ..), _)| *severity <= lowest) {
+        for ((severity, reason, name), cases) in
+            self.causes_first().into_iter().filter(|((severity, ..), _)| *severity <= lowest)
+        {
             screen.paragraph(
                 Tone::of(*severity),
                 &format!("{} {name}: {}", severity.name().to_uppercase(), reason.summary()),
@@ -118,24 +142,35 @@ impl Findings {
             let page = Some(reason.page()).filter(|page| !page.is_empty()).map(|page| format!(" See docs/{page}"));
             screen.line(Tone::Heading, &format!("  Fix: {}{}", reason.fix(), page.unwrap_or_default()));
         }
-        let (tone, result) = match (self.count(Severity::Error), self.count(Severity::Unknown)) {
-            (0, 0) => (Tone::Good, "No errors found.".to_owned()),
-            (0, _) => (Tone::Warning, "No errors found, but some checks have no result.".to_owned()),
-            (errors, 0) => (Tone::Bad, format!("Found {}.", counted(errors, "error"))),
-            (errors, _) => (Tone::Bad, format!("Found {}, and some checks have no result.", counted(errors, "error"))),
-        };
-        let warnings = match (self.count(Severity::Warning), lowest) {
-            (0, _) => String::new(),
-            (count, Severity::Warning) => format!(" See {} above.", counted(count, "warning")),
-            (count, _) => format!(" See {} in ironlb doctor.", counted(count, "warning")),
-        };
-        screen.paragraph(tone, &format!("{result}{warnings}"));
-        screen.line(Tone::Plain, &self.test.text());
+        screen.paragraph(Tone::Plain, &self.test.text());
+        self.show_result(screen, lowest);
+    }
+
+    /// Adds the last line, which is all that some users read.
+    fn show_result(&self, screen: &mut Screen, lowest: Severity) {
+        let errors = self.count(Severity::Error);
+        let warnings = self.count(Severity::Warning);
+        if self.all.is_empty() {
+            return screen.line(Tone::Good, "No errors found.");
+        }
+
+        let mut sentences = Vec::new();
+        if errors > 0 {
+            sentences.push(format!("Found {}.", counted(errors, "error")));
+        }
+        if self.count(Severity::Unknown) > 0 {
+            sentences.push("Some checks have no result.".to_owned());
+        }
+        if warnings > 0 {
+            let place = if lowest == Severity::Warning { "above" } else { "in ironlb doctor" };
+            sentences.push(format!("Review {} {place}: clients may be affected.", counted(warnings, "warning")));
+        }
+        screen.line(if errors > 0 { Tone::Bad } else { Tone::Warning }, &sentences.join(" "));
     }
 
     /// Fields may be added and never change their meaning.
     pub(crate) fn json(&self) -> Value {
-        let findings = self.all.iter().map(|((severity, reason, name), cases)| {
+        let findings = self.causes_first().into_iter().map(|((severity, reason, name), cases)| {
             let cases = cases.iter().map(|(message, objects)| json!({"objects": objects, "message": message}));
             json!({
                 "severity": severity.name(),

@@ -147,7 +147,7 @@ fn with_session(session: &Value) -> Value {
 }
 
 fn missing(part: Part) -> Missing {
-    Missing { part, error: "refused (403): no".to_owned(), is_forbidden: true }
+    Missing { part, error: "refused (403): no".to_owned(), is_forbidden: true, is_not_found: false }
 }
 
 #[test]
@@ -155,7 +155,9 @@ fn a_healthy_cluster_has_no_finding() {
     let found = examine(&facts(&json!({})));
     let text = found.text().to_string();
     assert!(
-        text.starts_with("No errors found.\nConnections from clients were not tested") && found.exit_code() == 0,
+        text.starts_with("Connections from clients were not tested")
+            && text.ends_with("\nNo errors found.\n")
+            && found.exit_code() == 0,
         "{text}"
     );
 }
@@ -331,7 +333,7 @@ fn session_without_an_answer_names_multihop_and_ttl_security() {
 fn unreachable_api_server_is_one_finding_with_its_address() {
     let mut facts = facts(&json!({}));
     facts.installation.server = "https://10.96.0.1".to_owned();
-    let timeout = |part| Missing { part, error: "timed out".to_owned(), is_forbidden: false };
+    let timeout = |part| Missing { part, error: "timed out".to_owned(), is_forbidden: false, is_not_found: false };
     facts.installation.missing = [Part::Services, Part::Eips, Part::Nodes].map(timeout).into();
     let text = examine(&facts).text().to_string();
     assert!(
@@ -589,4 +591,56 @@ fn gateway_is_suggested_for_a_second_network_and_its_problems_are_shown() {
         (site(json!(["192.0.2.254"]), json!([])), ""),
         (site(json!(["192.0.2.254"]), json!([{"eip": "lan", "message": "m"}])), "Warning GatewayUnusable"),
     ]);
+}
+
+#[test]
+fn cause_is_printed_before_its_effects() {
+    let mut cut_off =
+        facts(&json!({"Speaker n1": {"status": {"ready": false, "expiredTime": "2026-01-02T03:04:05Z"}}}));
+    cut_off.installation.leader = None;
+
+    let mut without_crd = facts(&with_conditions("Service web", &[announced("False", "SpeakerNotReady")]));
+    without_crd.installation.missing.push(Missing {
+        is_forbidden: false,
+        is_not_found: true,
+        ..missing(Part::Speakers)
+    });
+
+    let without_eip =
+        facts(&json!({"Eip lan": null, "Eip routed": null, "Service far": null, "Service web": {"status": null}}));
+    let old_address = facts(&json!({
+        "Service web": service("198.51.100.1"),
+        "Speaker n2": {"status": {"layer2": {"owned": [{"vip": "198.51.100.1", "interface": "eth0"}]}}},
+    }));
+    for (name, facts, want) in [
+        ("a node without the API server", cut_off, &["ApiServerUnreachable", "ControllerNotReady"][..]),
+        ("a deleted CRD", without_crd, &["CrdMissing"]),
+        ("no Eip", without_eip, &["NoEip", "NoMatchingEip"]),
+        ("an address of a former range", old_address, &["AddressNotInEip", "AddressOutsideSubnet"]),
+    ] {
+        let page = examine(&facts).json();
+        let reasons: Vec<_> = page["findings"].as_array().unwrap().iter().map(|one| one["reason"].clone()).collect();
+        assert_eq!(reasons, want, "{name}");
+    }
+}
+
+/// A cycle in `Reason::causes` would overflow the stack.
+#[test]
+fn all_reasons_can_be_ordered() {
+    let reasons = ironlb_model::Reason::CHAPTERS.iter().flat_map(|(_, all)| *all);
+    let found = reasons.map(|&reason| ironlb_diagnose::ObjectFinding {
+        reason,
+        name: reason.to_string(),
+        object: String::new(),
+        message: String::new(),
+    });
+    assert_eq!(Findings::new(found.collect()).json()["findings"][0]["reason"], "CrdMissing");
+}
+
+#[test]
+fn range_of_another_lan_names_the_subnets_and_ends_with_the_warning() {
+    let facts = facts(&json!({"Eip lan": {"spec": {"address": "198.51.100.0/28"}}, "Service web": null}));
+    let text = examine(&facts).text().to_string();
+    assert!(text.contains("the nodes are in 192.0.2.0/24\n"), "{text}");
+    assert_eq!(text.lines().last(), Some("Review 1 warning above: clients may be affected."));
 }

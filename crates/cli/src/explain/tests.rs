@@ -344,7 +344,12 @@ fn openelb_still_runs() {
 
 #[test]
 fn parts_that_may_not_be_read_are_left_out() {
-    let missing = |part: Part| Missing { part, error: "refused (403): forbidden".to_owned(), is_forbidden: true };
+    let missing = |part: Part| Missing {
+        part,
+        error: "refused (403): forbidden".to_owned(),
+        is_forbidden: true,
+        is_not_found: false,
+    };
     let cluster = objects(&[web("", "", HELD)]);
     let hidden = [missing(Part::Services), missing(Part::Eips), missing(Part::Speakers)];
     insta::assert_snapshot!(page_with(&cluster, &running(), &hidden));
@@ -378,7 +383,8 @@ fn the_error_for_a_missing_service_names_similar_services() {
     let id = ServiceId::new("shop", "wbe");
     let message = nothing_to_explain(&id, &objects(&[web("", "", "")]), &[], "https://localhost");
     assert_eq!(message, "there is no Service shop/wbe; of type LoadBalancer there are shop/web");
-    let missing = |is_forbidden| Missing { part: Part::Services, error: "why".to_owned(), is_forbidden };
+    let missing =
+        |is_forbidden| Missing { part: Part::Services, error: "why".to_owned(), is_forbidden, is_not_found: false };
     let message = nothing_to_explain(&id, &Snapshot::default(), &[missing(true)], "https://localhost");
     assert!(message.contains("lack the permission to get services in namespace shop"), "{message}");
     let message = nothing_to_explain(&id, &Snapshot::default(), &[missing(false)], "https://localhost");

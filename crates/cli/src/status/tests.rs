@@ -136,7 +136,8 @@ fn json_output() {
 
 #[test]
 fn parts_that_may_not_be_read_are_null_in_json() {
-    let missing = |part| Missing { part, error: "refused (403): no".to_owned(), is_forbidden: true };
+    let missing =
+        |part| Missing { part, error: "refused (403): no".to_owned(), is_forbidden: true, is_not_found: false };
     let all = [Part::Services, Part::Eips, Part::Speakers, Part::Leader].map(missing);
     let page = json::render(&Snapshot::default(), &running(2), None, &all);
     for part in ["services", "eips", "speakers"] {
@@ -158,7 +159,8 @@ fn long_lists_are_cut_and_counted() {
 
 #[test]
 fn parts_that_may_not_be_read_are_left_out() {
-    let missing = |part| Missing { part, error: "refused (403): no".to_owned(), is_forbidden: true };
+    let missing =
+        |part| Missing { part, error: "refused (403): no".to_owned(), is_forbidden: true, is_not_found: false };
     let all = [Part::Services, Part::Eips, Part::Speakers, Part::Leader].map(missing);
     let text = render(&Snapshot::default(), &running(2), None, &all).to_string();
     assert!(text.contains("the leader is not known"), "{text}");

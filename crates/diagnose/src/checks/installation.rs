@@ -37,7 +37,9 @@ fn unread(ironlb: &Installation, found: &mut Findings) {
         return found.add(Reason::RequestFailed, format!("API server {}", ironlb.server), &missing.error);
     }
     for missing in &ironlb.missing {
-        if missing.is_forbidden {
+        if let Some(crd) = missing.absent_crd() {
+            found.add(Reason::CrdMissing, crd, "");
+        } else if missing.is_forbidden {
             found.add(Reason::Forbidden, missing.part.permission(), "");
         } else {
             found.add(Reason::RequestFailed, missing.part.permission(), &missing.error);
@@ -48,7 +50,11 @@ fn unread(ironlb: &Installation, found: &mut Findings) {
 fn controller(ironlb: &Installation, found: &mut Findings) {
     let Some(controller) = &ironlb.controller else {
         if ironlb.has(&[Part::Controller]) {
-            found.add(Reason::ControllerNotReady, "Deployment ironlb-controller", "it does not exist");
+            found.add(
+                Reason::ControllerNotReady,
+                "Deployment ironlb-controller",
+                "it does not exist; install the chart",
+            );
         }
         return;
     };

@@ -13,6 +13,11 @@ use crate::service::{ServiceState, service_states};
 use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
+    // The conditions then show only effects of the missing CRD, and their advice would mislead.
+    if ironlb.missing.iter().any(|missing| missing.absent_crd().is_some()) {
+        return;
+    }
+
     let pools = Pools::new(snapshot);
     for ServiceState { service, assigned, announced } in service_states(snapshot, &ironlb.missing) {
         let object = ObjectRef::Service(service.id.clone());

@@ -58,18 +58,20 @@ macro_rules! reasons {
     };
 }
 
-// Causes come before their effects, because `doctor` lists its findings in this order.
+// Causes come before their effects, because `doctor` lists its findings in this order. `Reason::causes` has the exceptions.
 reasons! {
     "The installation" {
         Forbidden: Unknown, "You lack permissions, so some checks did not run.",
             "Ask for these permissions, or run the command in the controller with `kubectl exec`.", "command-line.md";
         RequestFailed: Unknown, "Requests to the API server failed, so some checks did not run.",
-            "Check that the API server works and that ironlb's CRDs are installed. If `kubectl` works and the command fails in a pod, pods cannot reach the API server: check the network plugin, the firewall of the nodes, and NetworkPolicies.",
+            "Check that the API server works. If `kubectl` works and the command fails in a pod, pods cannot reach the API server: check the network plugin, the firewall of the nodes, and NetworkPolicies.",
             "troubleshooting.md#pods-cannot-reach-the-api-server";
+        CrdMissing: Error, "CRDs of ironlb are not installed. Deleting a CRD also deletes its objects.",
+            "Run `helm upgrade` with your values, or apply `ironlb.yaml` again. Then create your Eips and BGP objects again. Services keep their addresses.", "install.md#upgrade";
         PodSecurityViolation: Error, "Pod Security refuses each new speaker pod, because it needs the host network.",
             "Label ironlb's namespace with `pod-security.kubernetes.io/enforce=privileged`.";
         ControllerNotReady: Error, "Controllers are missing. Without a leader, no Service gets an address and conditions are out of date.",
-            "Install the chart, or check the pods of the Deployment `ironlb-controller` and their logs.", "troubleshooting.md#the-pods-do-not-start";
+            "Check the pods of the Deployment `ironlb-controller` and their logs, and that their nodes reach the API server.", "troubleshooting.md#the-pods-do-not-start";
         PodNotReady: Error, "Pods of ironlb are missing, not ready, or not upgraded yet.",
             "Read the Events of the pod and of its DaemonSet or Deployment with `kubectl describe`, and the log of the pod.", "troubleshooting.md#the-pods-do-not-start";
         OOMKilled: Warning, "Pods of ironlb ran out of memory.",
@@ -96,9 +98,9 @@ reasons! {
     }
     "Nodes" {
         NodeNotReady: Error, "The node that could announce the address is not Ready, or has the condition `NetworkUnavailable`.",
-            "Start the node, or check the pod of its network plugin. Delete a Node that is gone.";
+            "Start the node. If it runs, check its connection to the API server, and the pod of its network plugin. Delete a Node that is gone.";
         SpeakerNotReady: Error, "No speaker reports for the node. It is starting, has exited, or cannot reach the API server.",
-            "Check the node's power and link, the pod of the DaemonSet `ironlb-speaker` on it, and its log. If the node should have no speaker, run `kubectl delete speaker NODE`.", "troubleshooting.md#speakers";
+            "Check the pod of the DaemonSet `ironlb-speaker` on the node and its log, and that the node runs and reaches the API server. If the node should have no speaker, run `kubectl delete speaker NODE`.", "troubleshooting.md#speakers";
         ApiServerUnreachable: Error, "A speaker runs without the API server, so it serves its addresses with old objects.",
             "Restore the connection from the node to the API server. Check its firewall, its routes and the switch.";
         DuplicateNodeAddress: Error, "Several nodes have the same InternalIP, so they cannot reach each other and have the same BGP router ID.",
@@ -253,7 +255,7 @@ reasons! {
     }
     "The connection test of doctor" {
         AddressUnreachable: Error, "A connection to the address failed.",
-            "Start with any errors above. Then check the causes in the message, which begins with the likeliest.",
+            "Start with the findings above. Then check the causes in the message, which begins with the likeliest.",
             "troubleshooting.md#no-client-reaches-the-address";
         ServiceUnreachable: Error, "Packets seem to reach a node, but no pod accepts the connection.",
             "Check that the pods listen on the `targetPort`, and that no NetworkPolicy or firewall blocks the port.",

@@ -31,7 +31,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         .await?;
     ns.apply(&manifests::service("sticky", &ns.prefixed("routed"), "sessionAffinity: ClientIP")).await?;
 
-    contains(&exec(ns, "status --wait --timeout 100s", 0).await?, &[" is the leader", "No errors found."])?;
+    contains(&exec(ns, "status --wait --timeout 100s", 0).await?, &[" is the leader", "warnings in ironlb doctor"])?;
     let explained = exec(ns, &format!("explain service {}/web", ns.name()), 0).await?;
     contains(&explained, &["as Deployment ironlb-system/ironlb-controller runs", "endpoints: 1 of 1 ready"])?;
     ensure!(!explained.contains("Left out"), "{explained}");
@@ -47,7 +47,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let on_terminal = format!(
         "script -qec 'kubectl -n {NAMESPACE} exec -it deployment/ironlb-controller -- ironlb doctor' /dev/null"
     );
-    contains(&site.shell(&ns.directory()?, &on_terminal).await?, &["\u{1b}[32mNo errors found."])?;
+    contains(&site.shell(&ns.directory()?, &on_terminal).await?, &["\u{1b}[33mReview "])?;
 
     let outcome = async {
         problems(ns).await?;
