@@ -10,13 +10,17 @@ use std::net::{IpAddr, SocketAddr};
 
 use ironlb_ipam::{Vip, plan};
 use ironlb_model::{
-    ConditionStatus, EipName, ObjectRef, Prefix, Reason, ReportedInterface, ServiceId, Snapshot, SpeakerReport, subnets,
+    ConditionStatus, EipName, IpFamily, ObjectRef, Prefix, Reason, ReportedInterface, ServiceId, Snapshot,
+    SpeakerReport, subnets,
 };
 
 use self::failure::Failure;
 use crate::announcers::Announcers;
 use crate::finding::{Findings, Installation, ObjectFinding};
 use crate::service::visible_overlay;
+
+/// The test tries this many other nodes. Chosen: a second broken node must not hide that the others work.
+const OTHER_NODES: usize = 3;
 
 /// An announced address, and a TCP port of one of its Services.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,6 +30,8 @@ pub struct Target {
     pub address: SocketAddr,
     /// The node port on a node that announces the address. `None` if the Service has no node ports.
     pub node_port: Option<SocketAddr>,
+    /// The same node port on a few other nodes.
+    pub other_node_ports: Vec<SocketAddr>,
 }
 
 /// The result for one [`Target`].
@@ -35,6 +41,8 @@ pub struct Attempt {
     pub outcome: Outcome,
     /// The node port is tried only after a failure.
     pub node_port: Option<Outcome>,
+    /// The node port of another node that works. Other nodes are tried only if the first one is silent.
+    pub working_node_port: Option<SocketAddr>,
 }
 
 /// How one connection ended.
@@ -83,11 +91,13 @@ pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Ta
             let Some(details) = ironlb.services.get(&entry.service.id) else { continue };
             let node = announcer_address(snapshot, vip, &announcers);
             for &(port, node_port) in &details.tcp_ports {
+                let node_port = node.zip(node_port).map(SocketAddr::from);
                 targets.push(Target {
                     service: entry.service.id.clone(),
                     eip: vip.eip.clone(),
                     address: SocketAddr::new(vip.address, port),
-                    node_port: node.zip(node_port).map(SocketAddr::from),
+                    node_port,
+                    other_node_ports: node_port.map(|first| on_other_nodes(snapshot, first)).unwrap_or_default(),
                 });
             }
         }
@@ -119,6 +129,13 @@ fn announcer_address(snapshot: &Snapshot, vip: &Vip, announcers: &Announcers<'_>
     addresses.find(|own| own.is_ipv4() == vip.address.is_ipv4())
 }
 
+/// This node port on other nodes that are Ready.
+fn on_other_nodes(snapshot: &Snapshot, node_port: SocketAddr) -> Vec<SocketAddr> {
+    let others = snapshot.nodes.values().filter(|node| node.ready && !node.addresses.contains(&node_port.ip()));
+    let addresses = others.filter_map(|node| node.next_hop(IpFamily::of(node_port.ip())));
+    addresses.take(OTHER_NODES).map(|address| SocketAddr::new(address, node_port.port())).collect()
+}
+
 /// Orders the targets in rounds: the first port of each address, then the second port, and so on.
 fn in_turns(by_address: BTreeMap<IpAddr, Vec<Target>>) -> Vec<Target> {
     let mut rounds: BTreeMap<usize, Vec<Target>> = BTreeMap::new();
@@ -147,7 +164,7 @@ fn in_turns(by_address: BTreeMap<IpAddr, Vec<Target>>) -> Vec<Target> {
 pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Prefix]) -> Vec<ObjectFinding> {
     let mut found = Findings::default();
     for attempt in attempts.iter().filter(|attempt| attempt.outcome != Outcome::Works) {
-        let Attempt { target, outcome, node_port } = attempt;
+        let Attempt { target, outcome, node_port, .. } = attempt;
         let (reason, cause) = Failure { snapshot, attempt, attempts, own }.diagnose();
         let comparison = match (target.node_port, node_port) {
             (Some(address), Some(outcome)) => format!(" (node port {address}: {outcome})"),

@@ -1,5 +1,6 @@
 //! Opens the connections of the connection test. It sends no data.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -12,7 +13,7 @@ use crate::facts::ClusterFacts;
 
 /// Chosen: Linux sends a SYN again after 1 s and after 3 s, so two lost packets do not fail the test.
 const TIMEOUT: Duration = Duration::from_secs(4);
-/// Chosen with [`AT_ONCE`]: if all connections time out, the test takes 32 s.
+/// Chosen with [`AT_ONCE`]: if all connections time out, the test takes 48 s.
 const MAX_TARGETS: usize = 200;
 const AT_ONCE: usize = 50;
 
@@ -45,5 +46,16 @@ async fn attempt(target: Target) -> Attempt {
         Some(address) if outcome != Outcome::Works => Some(tcp::open_and_close(address, TIMEOUT).await),
         _ => None,
     };
-    Attempt { target, outcome, node_port }
+    let working_node_port = match node_port {
+        Some(Outcome::NoAnswer(_)) => first_working(&target.other_node_ports).await,
+        _ => None,
+    };
+    Attempt { target, outcome, node_port, working_node_port }
+}
+
+async fn first_working(addresses: &[SocketAddr]) -> Option<SocketAddr> {
+    let connections = addresses.iter().map(|address| tcp::open_and_close(*address, TIMEOUT));
+    let outcomes = futures::future::join_all(connections).await;
+    let position = outcomes.iter().position(|outcome| *outcome == Outcome::Works)?;
+    addresses.get(position).copied()
 }

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use ironlb_model::well_known::annotation::DRAIN;
 use ironlb_model::{Eip, Prefix, Reason, ReportedInterface, Snapshot, SpeakerReport};
 
 use super::{Attempt, Outcome, is_on_link, other_default_interface, shared_subnet};
@@ -73,6 +74,9 @@ impl Failure<'_> {
                 "check that loadBalancerSourceRanges allows this machine".to_owned(),
             );
         }
+        if let Some(cause) = self.silent_node() {
+            return (Reason::AddressUnreachable, cause);
+        }
         if self.works_on_other_port() {
             // The announcement and the routes are the same for all ports.
             if self.attempt.node_port == Some(Outcome::Works) {
@@ -96,6 +100,17 @@ impl Failure<'_> {
             return (Reason::ConnectionNotVerified, format!("check the routes to the nodes and back; {causes}"));
         }
         (Reason::AddressUnreachable, causes)
+    }
+
+    /// The cause if the node port works on another node, but not on the one that announces the address.
+    fn silent_node(&self) -> Option<String> {
+        let working = self.attempt.working_node_port?;
+        let silent = self.attempt.target.node_port?.ip();
+        let node = &self.snapshot.nodes.values().find(|node| node.addresses.contains(&silent))?.name;
+        Some(format!(
+            "node port {working} of another node works, so check node {node}: its firewall, its kube-proxy, and its \
+             path to the pods; to move its addresses away, run `kubectl annotate --overwrite node {node} {DRAIN}=true`"
+        ))
     }
 
     /// Why packets may not reach the node, or replies may not come back. `None` if the objects show no cause.

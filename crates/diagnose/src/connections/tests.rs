@@ -70,7 +70,7 @@ fn attempt(address: &str, outcome: Outcome, node_port: Option<Outcome>) -> Attem
     let (site, ironlb) = site();
     let target =
         connection_targets(&site, &ironlb).0.into_iter().find(|one| one.address.to_string() == address).unwrap();
-    Attempt { target, outcome, node_port }
+    Attempt { target, outcome, node_port, working_node_port: None }
 }
 
 #[test]
@@ -113,6 +113,20 @@ fn cause_fits_the_protocol_and_the_evidence() {
             assert_eq!(text.contains(suspect), cause == suspect, "{own}: {text}");
         }
     }
+}
+
+#[test]
+fn silent_owner_is_named_if_another_node_works() {
+    let (mut site, ironlb) = site();
+    for number in 2..9 {
+        add_node(&mut site, &format!("n{number}"), &format!("192.0.2.{number}"), &[]);
+    }
+    let others = connection_targets(&site, &ironlb).0.remove(0).other_node_ports;
+    assert_eq!(others, [2, 3, 4].map(|last| SocketAddr::from(([192, 0, 2, last], 30080))));
+
+    let attempts = [Attempt { working_node_port: Some(others[0]), ..attempt("10.0.0.1:80", SILENT, Some(SILENT)) }];
+    let found = connection_findings(&site, &attempts, &[]).remove(0);
+    assert!(found.reason == AddressUnreachable && found.message.contains("check node n1"), "{found:?}");
 }
 
 #[test]
