@@ -61,7 +61,7 @@ pub use drain::{Drain, drain};
 pub use gateways::{GatewayCheck, GatewayProblem, Gateways};
 pub use local_view::{Established, ExcludeLabel, LocalView, ProxyProbe};
 pub use memory::Memory;
-pub use rebalance::{Move, rebalance};
+pub use rebalance::{Imbalance, Move, rebalance};
 pub use report::MAX_OWNED;
 pub use return_path::{Arrivals, BadReturnPath, KernelPaths};
 pub use rules::{ConnectionDraining, NodeProbes, PathChecks, ProxyMode, RuleInputs, RulePlan};

@@ -22,6 +22,17 @@ pub struct Move {
     pub service: ServiceId,
     pub from: NodeName,
     pub to: NodeName,
+    pub cause: Imbalance,
+}
+
+/// Why a vip should move.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Imbalance {
+    /// The owner is less preferred than another node, or cannot use the gateway.
+    Misplaced,
+    /// The owner has far more vips than an election would give it.
+    VeryUneven,
+    Uneven,
 }
 
 /// Returns vips to their preferred nodes, and balances each group of vips that the same nodes can own, with the fewest moves.
@@ -94,19 +105,31 @@ impl<'a> Group<'a> {
     fn moves(mut self, candidates: &Candidates<'_>) -> Vec<Move> {
         let mut moves = Vec::new();
         while let Some((fewest, to)) = self.loads().into_iter().min()
-            && let Some((vip, from)) = self.misplaced.pop().or_else(|| self.take_above(fewest + 1))
+            && let Some((vip, from, cause)) = self.take_next(fewest + 1)
         {
             self.owned.entry(to).or_default().push(vip);
             let [from, to] = [from, to].map(|n| candidates.nodes[n].name.clone());
-            moves.push(Move { vip: vip.address, service: vip.service.id.clone(), from, to });
+            moves.push(Move { vip: vip.address, service: vip.service.id.clone(), from, to, cause });
         }
         moves
     }
 
-    /// Takes a vip from the node with the most, if that node has more than `limit`.
-    fn take_above(&mut self, limit: usize) -> Option<(&'a Vip<'a>, usize)> {
-        let (_, from) = self.loads().into_iter().max().filter(|(most, _)| *most > limit)?;
-        Some((self.owned.get_mut(&from)?.pop()?, from))
+    /// Takes a misplaced vip, or else one from the node with the most, if that node has more than `limit`.
+    fn take_next(&mut self, limit: usize) -> Option<(&'a Vip<'a>, usize, Imbalance)> {
+        if let Some((vip, from)) = self.misplaced.pop() {
+            return Some((vip, from, Imbalance::Misplaced));
+        }
+        let (most, from) = self.loads().into_iter().max().filter(|(most, _)| *most > limit)?;
+        let cause = if self.is_very_uneven(most) { Imbalance::VeryUneven } else { Imbalance::Uneven };
+        Some((self.owned.get_mut(&from)?.pop()?, from, cause))
+    }
+
+    /// True if this load exceeds the even share by half, and by three vips. Chosen: an election exceeds it by at most
+    /// a quarter, and a few vips on one node do no harm.
+    fn is_very_uneven(&self, load: usize) -> bool {
+        let total: usize = self.loads().iter().map(|(vips, _)| vips).sum();
+        let share = total.div_ceil(self.owned.len().max(1));
+        load >= share + share.div_ceil(2).max(3)
     }
 
     /// The number of vips of each node, and the node.
@@ -201,6 +224,22 @@ mod tests {
             }
             let targets: Vec<_> = rebalance(&site, ExcludeLabel::default()).into_iter().map(|one| one.to).collect();
             assert_eq!(targets, want.iter().copied().map(node_name).collect::<Vec<_>>(), "{unusable:?}");
+        }
+    }
+
+    #[test]
+    fn cause_tells_a_large_imbalance_from_a_small_one() {
+        for (name, owned, preferred, want) in [
+            ("few vips on one node", [3, 0, 0, 0], None, Imbalance::Uneven),
+            ("after an election", [25, 25, 25, 5], None, Imbalance::Uneven),
+            ("after a rolling reboot", [8, 0, 0, 0], None, Imbalance::VeryUneven),
+            ("away from the preferred node", [1, 0, 0, 0], Some(1), Imbalance::Misplaced),
+        ] {
+            let mut site = owning(owned, 0);
+            if let Some(node) = preferred {
+                prefer(&mut site, &[&[node]]);
+            }
+            assert_eq!(rebalance(&site, ExcludeLabel::default())[0].cause, want, "{name}");
         }
     }
 

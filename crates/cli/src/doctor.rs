@@ -2,9 +2,12 @@
 
 mod connect;
 mod findings;
+mod spread;
 mod tcp;
 
 use std::process::ExitCode;
+
+use ironlb_k8s::once::read_endpoints;
 
 use crate::cluster::Connection;
 use crate::facts::ClusterFacts;
@@ -28,7 +31,10 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let clients = args.connection.connect().await?;
-    let facts = ClusterFacts::read_all(&args.connection, &clients).await;
+    let mut facts = ClusterFacts::read_all(&args.connection, &clients).await;
+    // Only the suggestion to rebalance needs the endpoints, so a failure is no finding.
+    facts.snapshot.endpoints = read_endpoints(&clients.ordinary).await.unwrap_or_default();
+
     let mut findings = examine(&facts);
     if !args.no_connect {
         let (found, test) = connect::test(&facts).await;
@@ -40,7 +46,9 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
 
 /// Runs all checks that open no connection.
 pub(crate) fn examine(facts: &ClusterFacts) -> Findings {
-    Findings::new(ironlb_diagnose::findings(&facts.snapshot, &facts.installation))
+    let mut found = ironlb_diagnose::findings(&facts.snapshot, &facts.installation);
+    found.extend(spread::findings(facts));
+    Findings::new(found)
 }
 
 #[cfg(test)]

@@ -93,7 +93,7 @@ async fn read(client: &Client, running: &Running) -> anyhow::Result<Snapshot> {
 
 fn plan(moves: &[Move]) -> String {
     let mut table = Table::new(&["ADDRESS", "SERVICE", "FROM", "TO"]);
-    for Move { vip, service, from, to } in moves {
+    for Move { vip, service, from, to, .. } in moves {
         table.row(Tone::Plain, [vip.to_string(), service.to_string(), from.to_string(), to.to_string()]);
     }
     let mut screen = Screen::default();

@@ -10,7 +10,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use http::StatusCode;
 use http::header::DATE;
-use ironlb_model::{Controller, Issue, Leader, Missing, OtherLoadBalancer, Part, ServiceId, Settings, Snapshot};
+use ironlb_model::{
+    Controller, Endpoints, Issue, Leader, Missing, OtherLoadBalancer, Part, ServiceId, Settings, Snapshot,
+};
 use jiff::fmt::rfc2822;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -110,6 +112,12 @@ pub async fn read_cluster(
     snapshot.issues = issues;
     expire_reports(client, &trusted.own, &mut snapshot).await;
     ClusterView { snapshot, missing }
+}
+
+/// The endpoints of all Services. `None` if they cannot be read.
+pub async fn read_endpoints(client: &Client) -> Option<BTreeMap<ServiceId, Arc<Endpoints>>> {
+    let store = read::<EndpointSlices>(client).await.ok()?;
+    Some(store.view().merged())
 }
 
 /// Takes the reports of silent speakers as expired, if no controller leads that would mark them. A Lease that cannot be read changes nothing.

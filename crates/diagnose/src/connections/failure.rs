@@ -39,7 +39,7 @@ impl Failure<'_> {
             return (Reason::AddressUnreachable, cause.to_owned());
         }
         if self.snapshot.services.get(&self.attempt.target.service).is_some_and(|service| service.is_always_announced) {
-            // `doctor` reads no endpoints, so it cannot tell whether the Service has pods.
+            // The snapshot may lack the endpoints, so it does not show whether the Service has pods.
             let cause = "the Service has ironlb.io/announce: Always, so it may have no ready pod; check that its pods or other \
                          software on the nodes accept connections";
             return (Reason::AddressUnreachable, cause.to_owned());

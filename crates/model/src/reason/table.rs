@@ -252,6 +252,8 @@ reasons! {
             "troubleshooting.md#the-address-gets-no-answer";
         MultipleResponders: Error, "Several hosts answer for the address, so clients may reach the wrong one.",
             "Find the other host by its MAC address, and give it another address. If it is a node, set `ipvs.strictARP: true` for kube-proxy.";
+        RebalanceSuggested: Warning, "An address is not on its preferred node, or one node answers for far more addresses than the others.",
+            "Run `kubectl ironlb rebalance` to see the moves, and add `--yes` to make them.", "command-line.md#rebalance";
     }
     "The connection test of doctor" {
         AddressUnreachable: Error, "A connection to the address failed.",

@@ -60,9 +60,17 @@ async fn preferred_nodes(ns: &TestNamespace<'_>, plugin: &Plugin<'_>, vips: &[st
     ns.kubectl(&["patch", "eip", ns.name(), "--type=merge", "--patch", &patch]).await?;
     contains(&plugin.call(&["explain", "service", &format!("{}/s0", ns.name())]).await?, &["prefers n2, then n1"])?;
     ensure!(owners(cluster, vips).await?.len() == 3, "the preference has moved an address");
+    contains(&doctor(ns).await?, &["WARNING RebalanceSuggested", "node n2 is preferred"])?;
     plugin.call(&["rebalance", "--yes"]).await?;
     ensure!(owners(cluster, vips).await? == ["n2"].into(), "the first choice does not own all addresses");
+    let found = doctor(ns).await?;
+    ensure!(!found.contains("RebalanceSuggested"), "{found}");
     Ok(())
+}
+
+/// The exit code does not matter, because earlier scenarios may have left findings.
+async fn doctor(ns: &TestNamespace<'_>) -> Result<String> {
+    ns.cluster().site.shell(&ns.directory()?, "./ironlb doctor --no-connect || true").await
 }
 
 async fn owners<'a>(cluster: &'a TestCluster, vips: &[std::net::Ipv4Addr]) -> Result<BTreeSet<&'a str>> {
