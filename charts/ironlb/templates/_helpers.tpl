@@ -123,11 +123,11 @@ livenessProbe:
 {{/* Environment variables with the names of the node, the pod and the namespace. */}}
 {{- define "ironlb.podEnv" -}}
 - name: NODE_NAME
-  valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+  valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
 - name: POD_NAME
-  valueFrom: {fieldRef: {fieldPath: metadata.name}}
+  valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}
 - name: POD_NAMESPACE
-  valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+  valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}
 {{- end }}
 
 {{/* The security context of all pods but the speakers. OpenShift chooses the user itself, and refuses another one. */}}

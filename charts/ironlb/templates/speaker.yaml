@@ -66,7 +66,7 @@ spec:
           env:
             {{- include "ironlb.podEnv" . | nindent 12 }}
             - name: POD_UID
-              valueFrom: {fieldRef: {fieldPath: metadata.uid}}
+              valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.uid}}
             {{- with .Values.speaker.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

@@ -5,6 +5,7 @@ use ironlb_lab::wait_for;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::Value;
 
+use super::explain::{Plugin, contains};
 use crate::cluster::{PATIENCE, TestCluster};
 use crate::namespace::TestNamespace;
 use crate::release::{self, NAMESPACE, RELEASE, checkout};
@@ -25,9 +26,11 @@ const COMPONENTS: [&str; 2] = ["controller", "speaker"];
 async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
     let site = &cluster.site;
+    Plugin::unpack(ns).await?;
     site.helm(&["uninstall", RELEASE, "--namespace", NAMESPACE, "--wait", "--timeout=10m"]).await?;
     site.kubectl(&["delete", "namespace", NAMESPACE]).await?;
     site.shell(&checkout(""), "kubectl delete -f crds").await?;
+    contains(&site.shell(&ns.directory()?, "./ironlb doctor || true").await?, &["ERROR CrdMissing"])?;
 
     let image = format!("localhost/ironlb/ironlb:{VERSION}");
     site.apply(&manifest(cluster, &image, "").await?).await?;
@@ -56,6 +59,11 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let report = web::stop(probe).await?;
     ensure!(report.failed() == 0, "connections failed: {report}");
     owner::stays_with(cluster, vip, node).await?;
+
+    // Helm 4 adopts objects in this way. It fails if the chart omits a default inside an atomic field.
+    let workloads = "--selector=app.kubernetes.io/component in (controller,speaker)";
+    let adopt = ["apply", "--server-side", "--field-manager=helm", "--dry-run=server", "-f", "-"];
+    site.kubectl_with(&[&adopt[..], &[workloads]].concat(), &second).await?;
 
     let older = ["annotate", "--overwrite", "crd/eips.network.kubesphere.io", "ironlb.io/crd-version=0"];
     let refusal = site.kubectl(&older).await.err().context("a CRD became older")?.to_string();
