@@ -14,7 +14,7 @@ row() {
         >>"$IRONLB_BENCH_TABLE"
 }
 # Always both packages, because cargo builds dependencies again for each other set of packages.
-bench() { scripts/with-lab.sh cargo bench --quiet --locked --package ironlb-bench --package ironlb-e2e --bench "$1"; }
+bench() { scripts/with-lab.sh cargo bench --quiet --locked --package ironlb-bench --package ironlb-e2e --bench "$1" -- "${@:2}"; }
 example() { cargo run --quiet --locked --release --package "$1" --example "$2" -- "${@:3}"; }
 
 # The benchmarks measure the released build.
@@ -67,6 +67,11 @@ if ((EUID == 0)); then
     IRONLB_IMAGES=$PWD/image/bench bench failover || failed=1
     # Layer 2 with up to ten speakers, without kubelets.
     bench speakers || failed=1
+    # The load on the API server and the LAN. These figures have no limits; the test api_load asserts how they grow.
+    for size in '10 bgp' '25 bgp' '50 bgp' '10 layer2' '25 layer2' '1 bgp --objects=999'; do
+        read -ra arguments <<<"$size"
+        bench many_nodes "${arguments[@]}" || failed=1
+    done
 else
     echo 'not root: skipping ARP answers, BGP and BFD with other routers, and failovers'
 fi

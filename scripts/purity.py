@@ -70,7 +70,7 @@ ARROWS = {
     # BGP and BFD, tested with other routers
     "interop": {"lab", "model", "host", "bgp", "bgp-proto", "bfd-proto"},
     # benchmarks: they measure the decisions, and run the controller's binary
-    "bench": {"model", "ipam", "publish", "api", "apiserver"},
+    "bench": {"model", "ipam", "publish", "api", "apiserver", "lab"},
     # values for the tests of pure crates; it links proptest, which draws random numbers
     "sim": {"model"},
 }

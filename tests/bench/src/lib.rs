@@ -7,13 +7,20 @@
 #![forbid(unsafe_code)]
 
 mod cluster;
+mod costs;
+mod many_nodes;
 mod process;
 mod services;
+mod site;
+mod stand_ins;
 mod stopwatch;
 mod table;
 
 pub use cluster::{Cluster, newcomer, settled};
+pub use costs::Costs;
+pub use many_nodes::{Incident, ManyNodes};
 pub use process::{Metrics, Process};
 pub use services::{ServiceGroup, Shown};
+pub use site::{Site, service};
 pub use stopwatch::{compare, report};
 pub use table::row;

@@ -131,7 +131,7 @@ impl Process {
 
 /// A page of metrics.
 #[derive(Debug, Clone)]
-pub struct Metrics(String);
+pub struct Metrics(pub(crate) String);
 
 impl Metrics {
     /// The sum of a metric over all label sets that contain every text of `labels`.

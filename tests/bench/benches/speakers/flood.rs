@@ -17,7 +17,7 @@ use ironlb_membership::{Claim, Epoch, Hello, Keys, Part, State};
 use ironlb_model::{HelloKey, MacAddr};
 use serde_json::Value;
 
-use crate::site::{NODES, Site};
+use crate::{NODES, Site};
 
 /// The length of each flood.
 const LENGTH: Duration = Duration::from_secs(10);

@@ -4,7 +4,6 @@
 //! `memory`, `busy`.
 
 mod flood;
-mod site;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -12,14 +11,15 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use ironlb_bench::row;
+use ironlb_bench::{Site, row, service};
 use ironlb_lab::arp::{self, ArpQuery};
 use ironlb_lab::netns::NIC;
 use ironlb_lab::probe::{Failure, Probe};
 use ironlb_lab::{Lifetime, PATIENCE, Sandbox, sandbox, wait_for};
 use serde_json::json;
 
-use crate::site::{NODES, Site, service};
+/// The most nodes of a measurement. The two hosts after them are clients.
+const NODES: u8 = 10;
 
 /// How often each fault is repeated. The table has the worst result.
 const REPEATS: usize = 20;
@@ -63,7 +63,7 @@ fn is_wanted(part: &str) -> bool {
 
 async fn measure(sandbox: &Sandbox) -> Result<bool> {
     println!("Layer 2: hosts with a speaker and a web server, and a real API server. Run this on an idle machine.");
-    let mut site = Site::start(sandbox).await?;
+    let mut site = Site::start(sandbox, NODES, &[]).await?;
     let eip = |name: &str, address: &str, detection: &str| {
         json!({"apiVersion": "network.kubesphere.io/v1alpha2", "kind": "Eip", "metadata": {"name": name},
                "spec": {"address": address, "protocol": "layer2", "layer2": {"conflictDetection": detection}}})

@@ -9,16 +9,14 @@ use anyhow::{Context, Result, ensure};
 use futures::stream::{self, StreamExt, TryStreamExt};
 use ironlb_api::names::annotation;
 use ironlb_apiserver::ApiServer;
-use ironlb_bench::Process;
 use ironlb_lab::netns::Netns;
 use ironlb_lab::probe::{ONE_SYN, Probe};
-use ironlb_lab::{Network, PATIENCE, Sandbox, wait_for};
+use ironlb_lab::{Network, PATIENCE, RouterSpec, Sandbox, wait_for};
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, PostParams};
 use serde_json::{Value, json};
 
-/// The most nodes of a measurement. The two hosts after them are clients.
-pub(crate) const NODES: u8 = 10;
+use crate::Process;
 
 const METRICS_PORT: u16 = 7487;
 
@@ -31,13 +29,16 @@ const SERVES_VIPS: &str = "table inet vips { chain prerouting { type nat hook pr
     ip6 daddr fd00::1:0/112 tcp dport 80 redirect; }; }";
 
 /// A LAN with nodes, and the programs on them.
-pub(crate) struct Site {
-    pub(crate) server: ApiServer,
-    network: Network,
+#[derive(Debug)]
+pub struct Site {
+    pub server: ApiServer,
+    pub network: Network,
     binary: PathBuf,
     kubeconfig: PathBuf,
     speakers: BTreeMap<u8, Process>,
-    _controller: Process,
+    pub controller: Process,
+    /// The number of hosts that can be nodes. The two hosts after them are clients.
+    nodes: u8,
     web_servers: Vec<Child>,
 }
 
@@ -53,10 +54,9 @@ impl Drop for Site {
 
 impl Site {
     /// Starts the network, the API server, the controller and the web servers, but no speaker.
-    pub(crate) async fn start(sandbox: &Sandbox) -> Result<Self> {
-        let binary =
-            PathBuf::from(std::env::var_os("IRONLB_BINARY").context("IRONLB_BINARY, the program that is measured")?);
-        let network = Network::up(sandbox, NODES + 2, &[]).await?;
+    pub async fn start(sandbox: &Sandbox, nodes: u8, routers: &[RouterSpec]) -> Result<Self> {
+        let binary = binary()?;
+        let network = Network::up(sandbox, nodes + 2, routers).await?;
         network.connect_sandbox().await?;
         let flags = [
             "--bind-address=0.0.0.0",
@@ -67,18 +67,19 @@ impl Site {
         let kubeconfig = on_the_lan(&server)?;
         let applied = Command::new(&binary).args(["crds", "apply", "--kubeconfig"]).arg(server.admin()).output()?;
         ensure!(applied.status.success(), "crds apply: {}", String::from_utf8_lossy(&applied.stderr));
-        let controller = Process::controller(&binary, &server.admin(), server.directory(), "controller")?;
+        let controller = Process::controller(&binary, &kubeconfig, server.directory(), "controller")?;
         let mut site = Self {
             server,
             network,
             binary,
             kubeconfig,
             speakers: BTreeMap::new(),
-            _controller: controller,
+            controller,
+            nodes,
             web_servers: Vec::new(),
         };
         site.apply(&[json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "ironlb-system"}})])?;
-        for number in 1..=NODES + 2 {
+        for number in 1..=nodes + 2 {
             site.prepare_host(number).await?;
         }
         Ok(site)
@@ -88,7 +89,7 @@ impl Site {
         let host = self.host(number);
         let subnet = format!("172.20.0.{number}/16");
         host.exec(&["ip", "address", "add", &subnet, "dev", "eth0"]).await?;
-        if number > NODES {
+        if number > self.nodes {
             return Ok(());
         }
         host.exec(&["nft", SERVES_VIPS]).await?;
@@ -99,12 +100,12 @@ impl Site {
         Ok(())
     }
 
-    pub(crate) fn host(&self, number: u8) -> Netns {
+    pub fn host(&self, number: u8) -> Netns {
         self.network.host(number.into())
     }
 
     /// Creates objects with kubectl.
-    pub(crate) fn apply(&self, objects: &[Value]) -> Result<()> {
+    pub fn apply(&self, objects: &[Value]) -> Result<()> {
         let file = self.server.directory().join("objects.json");
         std::fs::write(&file, json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string())?;
         self.server
@@ -113,7 +114,7 @@ impl Site {
     }
 
     /// Creates many objects in namespace `default`, several at a time.
-    pub(crate) async fn create(&self, objects: Vec<Value>) -> Result<()> {
+    pub async fn create(&self, objects: Vec<Value>) -> Result<()> {
         let client = self.server.client().await?;
         let created = stream::iter(objects).map(|object| {
             let client = client.clone();
@@ -128,20 +129,12 @@ impl Site {
     }
 
     /// Makes a host a node, and starts its speaker.
-    pub(crate) fn add_node(&mut self, number: u8) -> Result<()> {
-        let name = self.host(number).name().to_owned();
-        self.apply(&[json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}})])?;
-        let status = json!({"status": {
-            "addresses": [{"type": "InternalIP", "address": format!("192.168.0.{number}")}],
-            "conditions": [{"type": "Ready", "status": "True", "reason": "KubeletReady", "message": "",
-                            "lastHeartbeatTime": "2026-01-01T00:00:00Z", "lastTransitionTime": "2026-01-01T00:00:00Z"}],
-        }});
-        let patch = status.to_string();
-        self.server.kubectl(&["patch", "node", &name, "--subresource=status", "--type=merge", "-p", &patch])?;
+    pub fn add_node(&mut self, number: u8) -> Result<()> {
+        self.apply(&[node(self.host(number).name(), [192, 168, 0, number].into())])?;
         self.start_speaker(number)
     }
 
-    pub(crate) fn start_speaker(&mut self, number: u8) -> Result<()> {
+    pub fn start_speaker(&mut self, number: u8) -> Result<()> {
         let host = self.host(number);
         let state = self.state_of(number);
         let arguments = [
@@ -168,26 +161,26 @@ impl Site {
     }
 
     /// Kills the speaker of a node (SIGKILL). The node and its web server go on.
-    pub(crate) fn kill_speaker(&mut self, number: u8) {
+    pub fn kill_speaker(&mut self, number: u8) {
         self.speakers.remove(&number);
     }
 
     /// Kills the speaker of a node and pulls its cable, as a power cut does.
-    pub(crate) fn cut_power(&mut self, number: u8) -> Result<()> {
+    pub fn cut_power(&mut self, number: u8) -> Result<()> {
         self.network.cable(number.into(), false)?;
         self.kill_speaker(number);
         Ok(())
     }
 
     /// Starts a node again after a power cut. Waits until all speakers hear each other.
-    pub(crate) async fn power_on(&mut self, number: u8) -> Result<()> {
+    pub async fn power_on(&mut self, number: u8) -> Result<()> {
         std::fs::remove_dir_all(self.state_of(number))?;
         self.network.cable(number.into(), true)?;
         self.start_speaker(number)?;
         self.all_hear_each_other().await
     }
 
-    pub(crate) async fn all_hear_each_other(&self) -> Result<()> {
+    pub async fn all_hear_each_other(&self) -> Result<()> {
         let all = self.speakers.len() as u64;
         for (number, speaker) in &self.speakers {
             wait_for(PATIENCE, &format!("the speaker of n{number} to hear {all} speakers"), || async {
@@ -200,17 +193,17 @@ impl Site {
         Ok(())
     }
 
-    pub(crate) fn speakers(&self) -> impl Iterator<Item = &Process> {
+    pub fn speakers(&self) -> impl Iterator<Item = &Process> {
         self.speakers.values()
     }
 
     /// The nodes whose speakers run.
-    pub(crate) fn running(&self) -> impl Iterator<Item = u8> + '_ {
+    pub fn running(&self) -> impl Iterator<Item = u8> + '_ {
         self.speakers.keys().copied()
     }
 
     /// The sum of a metric over all speakers.
-    pub(crate) async fn sum(&self, metric: &str, labels: &[&str]) -> Result<u64> {
+    pub async fn sum(&self, metric: &str, labels: &[&str]) -> Result<u64> {
         let mut sum = 0;
         for speaker in self.speakers() {
             sum += speaker.metrics().await?.sum(metric, labels);
@@ -219,10 +212,28 @@ impl Site {
     }
 
     /// Starts to connect to a vip, 100 times a second.
-    pub(crate) fn probe(&self, vip: IpAddr) -> Result<Probe> {
+    pub fn probe(&self, vip: IpAddr) -> Result<Probe> {
         let log = self.server.directory().join(format!("client-{vip}.log"));
-        Ok(Probe::start(&self.host(NODES + 1), SocketAddr::new(vip, 80), &log, ONE_SYN)?)
+        Ok(Probe::start(&self.host(self.nodes + 1), SocketAddr::new(vip, 80), &log, ONE_SYN)?)
     }
+}
+
+/// The program in `IRONLB_BINARY`, or else the one that `make lab-images` has built beside this test.
+fn binary() -> Result<PathBuf> {
+    if let Some(binary) = std::env::var_os("IRONLB_BINARY") {
+        return Ok(binary.into());
+    }
+    let test = std::env::current_exe()?;
+    Ok(test.ancestors().nth(2).context("the directory of the build")?.join("ironlb"))
+}
+
+/// A Ready Node. The API server keeps the status of a new Node.
+pub(crate) fn node(name: &str, address: IpAddr) -> Value {
+    json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "status": {
+        "addresses": [{"type": "InternalIP", "address": address}],
+        "conditions": [{"type": "Ready", "status": "True", "reason": "KubeletReady", "message": "",
+                        "lastHeartbeatTime": "2026-01-01T00:00:00Z", "lastTransitionTime": "2026-01-01T00:00:00Z"}],
+    }})
 }
 
 /// A kubeconfig for the hosts of the LAN. The certificate of the API server names only 127.0.0.1.
@@ -236,7 +247,7 @@ fn on_the_lan(server: &ApiServer) -> Result<PathBuf> {
 }
 
 /// A Service of one Eip, and its endpoints. `families` are `IPv4` and `IPv6`.
-pub(crate) fn service(name: &str, eip: &str, families: &[&str], address: Option<&str>) -> Vec<Value> {
+pub fn service(name: &str, eip: &str, families: &[&str], address: Option<&str>) -> Vec<Value> {
     let policy = if families.len() == 2 { "RequireDualStack" } else { "SingleStack" };
     let mut objects = vec![json!({
         "apiVersion": "v1", "kind": "Service",
