@@ -28,7 +28,8 @@ pub struct SessionSpec {
     pub families: BTreeMap<IpFamily, FamilySettings>,
     /// From the BgpPeer, or else from the BgpConf.
     pub graceful_restart: Option<GracefulRestart>,
-    /// The nodes that the BgpPeer does not select. With `sendMax` above 1, the nodes with a session advertise paths to them.
+    /// The nodes that the BgpPeer does not select. The nodes with a session advertise paths to them.
+    /// Empty without `sendMax` above 1, because each route gets a copy of these names.
     pub unselected: BTreeSet<NodeName>,
 }
 
@@ -137,6 +138,11 @@ pub(super) fn sessions(
                 continue;
             }
         };
+        let mut unselected = BTreeSet::new();
+        if families.values().any(|settings| settings.add_path_send > 1) {
+            let others = snapshot.nodes.values().filter(|other| !peering.selects(other));
+            unselected.extend(others.map(|other| other.name.clone()));
+        }
         let session = SessionSpec {
             peering: resolved,
             requested: peering.neighbor.clone(),
@@ -144,7 +150,7 @@ pub(super) fn sessions(
             local_asn,
             families,
             graceful_restart: peering.graceful_restart.or(conf.graceful_restart),
-            unselected: snapshot.nodes.values().filter(|n| !peering.selects(n)).map(|n| n.name.clone()).collect(),
+            unselected,
         };
         sessions.insert(name.clone(), session);
     }

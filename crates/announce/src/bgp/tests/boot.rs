@@ -80,7 +80,8 @@ fn no_path_leads_to_a_booting_node_without_a_session() {
     let mut site = bgp_site(2, 1);
     edit_node(&mut site, 0, |node| node.labels = [("edge", "yes")].into());
     let edge = Selector::labels([("edge".to_owned(), "yes".to_owned())].into());
-    put_peer(&mut site, "leaf1", Peering { node_selector: Some(edge), ..peering("192.0.2.254", 65001) });
+    let families = [(IpFamily::V4, FamilySettings { add_path_send: 2, ..FamilySettings::default() })].into();
+    put_peer(&mut site, "leaf1", Peering { node_selector: Some(edge), families, ..peering("192.0.2.254", 65001) });
     for is_booting in [false, true] {
         other(&mut site).bgp.booting = is_booting;
         let found = decide_for(&site, &current_view(), &mut Memory::default(), at(100));

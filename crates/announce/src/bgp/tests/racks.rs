@@ -113,6 +113,17 @@ fn source_is_no_floating_address() {
     }
 }
 
+#[test]
+fn routes_name_no_other_nodes_without_send_max() {
+    let mut site = bgp_site(3, 1);
+    edit_node(&mut site, 0, |node| node.labels = [("edge", "yes")].into());
+    let node_selector = Some(Selector::labels([("edge".to_owned(), "yes".to_owned())].into()));
+    put_peer(&mut site, "leaf1", Peering { node_selector, ..peering("192.0.2.1", 65001) });
+
+    let plan = decide_for(&site, &view(0, 3), &mut Memory::default(), at(100)).bgp;
+    assert_eq!(plan.vips[&vip(0)].others, BTreeSet::new());
+}
+
 fn report_router(site: &mut Snapshot, node: u32, number: u8) {
     Arc::make_mut(site.speakers.get_mut(&node_name(node)).unwrap())
         .bgp
