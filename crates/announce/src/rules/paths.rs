@@ -14,7 +14,6 @@ use ironlb_model::{
 
 use super::ring::Rings;
 use super::{ConnectionDraining, RuleInputs};
-use crate::judge::selects;
 use crate::vips::Vip;
 
 /// The time between two rounds of probes.
@@ -36,6 +35,19 @@ pub(crate) fn blocked_paths<'a>(
     own: &'a BTreeSet<BlockedPath>,
 ) -> impl Iterator<Item = &'a BlockedPath> {
     snapshot.speakers.values().filter(|report| report.ready).flat_map(|report| &report.blocked_paths).chain(own)
+}
+
+/// For each Eip and each address of a blocked sender: the first node that reports it.
+///
+/// One report is enough to stop the sender. So only this node checks it again, and the others forget it.
+fn witnesses(snapshot: &Snapshot) -> BTreeMap<(&EipName, IpAddr), &NodeName> {
+    let mut witnesses = BTreeMap::new();
+    for report in snapshot.speakers.values().filter(|report| report.ready) {
+        for path in &report.blocked_paths {
+            witnesses.entry((&path.eip, path.address)).or_insert(&report.node);
+        }
+    }
+    witnesses
 }
 
 /// The way between this node and a neighbor, for the vips of one Eip and family.
@@ -136,13 +148,22 @@ impl PathChecks {
         }
         self.last_request = requests.values().max().copied();
         self.had_failures = blocked_paths(inputs.snapshot, blocked).next().is_some();
+        let witnesses = witnesses(inputs.snapshot);
         for path in paths {
             let is_requested = requested.contains(&inputs.report.node) || requested.contains(&path.neighbor);
             let has_failed_at_neighbor = path.has_failed_at_neighbor(inputs);
+            let id = path.id(path.neighbor_address, path.own_address);
+
             // An old failure between two other nodes would otherwise prevent each later move.
-            let has_failed = blocked.contains(&path.failure()) || has_failed_at_neighbor;
-            if path.has_rules && (is_requested || has_failed) && self.running.len() < SpeakerReport::MAX_PATHS {
-                let id = path.id(path.neighbor_address, path.own_address);
+            let witness = witnesses.get(&(&path.eip, path.neighbor_address));
+            let is_witness = witness == Some(&&inputs.report.node);
+            let is_witnessed = witnesses.get(&(&path.eip, path.own_address)) == Some(&&path.neighbor);
+            let is_checked = is_requested || is_witness || is_witnessed;
+            if !is_checked && witness.is_some() && blocked.remove(&path.failure()) {
+                self.running.remove(&id);
+            }
+
+            if path.has_rules && is_checked && self.running.len() < SpeakerReport::MAX_PATHS {
                 self.running.insert(
                     id,
                     Check { path, rounds: 0, controls: BTreeSet::new(), has_passed: false, has_failed_at_neighbor },
@@ -227,10 +248,10 @@ fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
         let of_family = vips.iter().filter(|vip| IpFamily::of(vip.address) == family);
         for ((_, interface), group) in group(of_family, &rings) {
             let (eip, targets) = (group.eip, group.targets_in_turn());
-            let lan = rings.lans_of(group.first).filter(|(nic, _)| nic.index == interface);
-            for (neighbor, member) in lan.flat_map(|(_, members)| members) {
-                if may_be_in_ring(inputs.snapshot, &inputs.report.node, eip)
-                    && may_be_in_ring(inputs.snapshot, neighbor, eip)
+            let Some((_, lan)) = rings.lans_of(group.first).find(|(nic, _)| nic.index == interface) else { continue };
+            for (neighbor, member) in lan {
+                if rings.may_include(&inputs.report.node, eip, lan)
+                    && rings.may_include(neighbor, eip, lan)
                     && let Some(own_address) = rings.own_address(member)
                 {
                     paths.push(Path {
@@ -250,12 +271,15 @@ fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
     paths
 }
 
-/// Groups the vips by Eip and interface index. Vips without a TCP port are left out.
-fn group<'a>(vips: impl Iterator<Item = &'a Vip<'a>>, rings: &Rings<'_>) -> BTreeMap<(&'a EipName, u32), VipGroup<'a>> {
+/// Groups the vips by Eip and interface index. Vips without a TCP port, and BGP vips without a ring, are left out.
+fn group<'a>(vips: impl Iterator<Item = &'a Vip<'a>>, rings: &Rings<'a>) -> BTreeMap<(&'a EipName, u32), VipGroup<'a>> {
     let mut groups = BTreeMap::new();
     for vip in vips {
         let Some(eip) = vip.eip.as_deref() else { continue };
-        for (nic, _) in rings.lans_of(vip) {
+        for (nic, lan) in rings.lans_of(vip) {
+            if !vip.in_layer2() && rings.is_too_large(vip, lan) {
+                continue;
+            }
             let group =
                 groups.entry((&eip.name, nic.index)).or_insert(VipGroup { eip, first: vip, targets: BTreeMap::new() });
             for (service, _) in &vip.served {
@@ -271,9 +295,4 @@ fn group<'a>(vips: impl Iterator<Item = &'a Vip<'a>>, rings: &Rings<'_>) -> BTre
     }
     groups.retain(|_, group| !group.targets.is_empty());
     groups
-}
-
-/// True if the node can own a vip of the Eip. With BGP, a ring has all nodes of the subnet.
-fn may_be_in_ring(snapshot: &Snapshot, node: &NodeName, eip: &Eip) -> bool {
-    eip.in_bgp() || snapshot.nodes.get(node).is_some_and(|node| selects(eip, node))
 }

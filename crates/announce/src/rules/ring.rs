@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_model::{
-    EipName, Hop, Interface, IpFamily, Node, NodeName, Prefix, SpeakerReport, TrafficPolicy, is_subnet,
+    Eip, EipName, Hop, Interface, IpFamily, Node, NodeName, Prefix, SpeakerReport, TrafficPolicy, is_subnet,
 };
 
 use super::{RuleInputs, RulePlan, blocked_paths};
@@ -80,6 +80,21 @@ impl<'a> Rings<'a> {
         let mut nics = member.report.interfaces.iter();
         let nic = nics.find(|nic| nic.prefixes.iter().any(|prefix| prefix.addr() == member.address))?;
         ring_address(snapshot.nodes.get(&report.node)?, report, &nic.prefixes, IpFamily::of(member.address))
+    }
+
+    /// True if more nodes of this LAN serve the vip than a ring can have.
+    pub(super) fn is_too_large(&self, vip: &Vip<'_>, lan: &Members<'a>) -> bool {
+        self.ring(vip, lan).is_none()
+    }
+
+    /// True if the node can be in a ring of this Eip. With BGP, a ring has all nodes of a small subnet.
+    pub(super) fn may_include(&self, node: &NodeName, eip: &Eip, lan: &Members<'a>) -> bool {
+        let has_all = eip.in_bgp() && lan.len() <= MAX_OTHERS;
+        has_all || self.inputs.snapshot.nodes.get(node).is_some_and(|node| self.may_announce(node, eip))
+    }
+
+    fn may_announce(&self, node: &Node, eip: &Eip) -> bool {
+        selects(eip, node) && (eip.in_layer2() || has_peer(self.inputs, node))
     }
 
     /// The hops of these vips. Adds the nodes to probe to `plan`.
@@ -185,10 +200,7 @@ impl<'a> Rings<'a> {
         };
         let is_selected = || {
             let node = self.inputs.snapshot.nodes.get(&report.node);
-            vip.eip
-                .as_ref()
-                .zip(node)
-                .is_none_or(|(eip, node)| selects(eip, node) && (eip.in_layer2() || has_peer(self.inputs, node)))
+            vip.eip.as_ref().zip(node).is_none_or(|(eip, node)| self.may_announce(node, eip))
         };
         (vip.is_served_without_endpoints || vip.served.iter().any(has_pod)) && is_selected()
     }

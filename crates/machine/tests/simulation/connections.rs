@@ -311,3 +311,33 @@ fn draining_without_the_check_forgets_old_failures_and_sends_no_probe() {
     assert_eq!((reported_failures(&cluster), sent_probes(&cluster)), (0, sent));
     assert_eq!(cluster.path(vip(0), 2), [2, 0, 1, 2]);
 }
+
+#[test]
+fn the_probes_of_a_cordon_do_not_grow_with_earlier_cordons() {
+    let mut cluster = started(10, 1);
+    filter_sources(&mut cluster, true);
+    for node in cluster.all().rev() {
+        let before = sent_probes(&cluster);
+        cluster.fault(Fault::Cordon(node, true));
+        cluster.run(10_000);
+        // Nine neighbors, and one witness for each of ten senders. Two directions, and eight rounds.
+        assert!(sent_probes(&cluster) - before <= (9 + 10) * 2 * 8, "n{node}");
+        let failures = cluster.site.speakers.values().flat_map(|report| &report.blocked_paths);
+        assert_eq!(BTreeSet::from_iter(failures.map(|path| &path.node)).len(), 10, "n{node}");
+    }
+
+    filter_sources(&mut cluster, false);
+    cluster.fault(Fault::Cordon(5, false));
+    cluster.run(10_000);
+    assert_eq!(reported_failures(&cluster), 0);
+}
+
+#[test]
+fn a_subnet_that_is_too_large_for_a_bgp_ring_is_probed_only_for_layer2() {
+    for (mut cluster, neighbors) in [(started_with_bgp(16, 1), 15), (started_with_bgp(17, 1), 0), (started(17, 1), 16)]
+    {
+        cluster.fault(Fault::Cordon(0, true));
+        cluster.run(10_000);
+        assert_eq!(sent_probes(&cluster), neighbors * 2 * 8);
+    }
+}
