@@ -119,7 +119,7 @@ site: ## build the documentation site from docs/; open site/index.html
 
 # --- test ---------------------------------------------------------------------------------------------------------------
 
-# `make test-all SHARD=2/7` runs the second of seven shards of the test programs. CI runs all shards at the same time.
+# `make test-all SHARD=2/8` runs the second of eight shards of the test programs. CI runs all shards at the same time.
 SHARD = 1/1
 # The tests that are not in Rust belong to the first shard.
 SCRIPT_TESTS = $(if $(filter 1/%,$(SHARD)),test-chart test-monitoring test-image-writer)

@@ -202,9 +202,19 @@ spec:
                         gracefulRestart:
                           description: The router keeps the routes while this speaker restarts.
                           type: boolean
+                        holdSeconds:
+                          description: >-
+                            The negotiated hold time, while the session is established. 0 means that it
+                            never expires.
+                          format: int64
+                          type: integer
                         interface:
                           description: The interface through which the router is reached.
                           type: string
+                        keepaliveSeconds:
+                          description: The time between two KEEPALIVE messages, while the session is established.
+                          format: int64
+                          type: integer
                         lastEnd:
                           description: |-
                             Why the last session that was established ended: what the router said, and what was said to it. Attempts since then leave it as
@@ -217,12 +227,26 @@ spec:
                         lastError:
                           description: "Why it last went down, or does not come up: what the router said, and what was said to it."
                           type: string
+                        lastErrorCode:
+                          description: "The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `BadPeerAs`, `BadRouterId`, `HoldTimerExpired` or `Other`."
+                          type: string
                         lastErrorTime:
                           description: The time of `lastError`.
                           format: date-time
                           type: string
                         localAddress:
                           description: This end of the connection, `192.0.2.1:179`.
+                          type: string
+                        localAs:
+                          description: The node's AS number in this session.
+                          format: int64
+                          maximum: 4294967295.0
+                          minimum: 0.0
+                          type: integer
+                        neighbor:
+                          description: >-
+                            The router's address or interface, from the BgpPeer or from the node's default
+                            route.
                           type: string
                         peer:
                           description: The name of the BgpPeer.
@@ -396,14 +420,34 @@ spec:
                         type: string
                       maxItems: 8
                       type: array
-                    hears:
-                      description: >-
-                        The other nodes whose speakers this one hears here. Absent if no vip can be
-                        answered here.
-                      items:
-                        type: string
-                      maxItems: 1000
-                      type: array
+                    hellos:
+                      description: The other speakers on this LAN. Absent if no vip can be answered here.
+                      properties:
+                        heardCount:
+                          description: The number of other nodes whose hellos arrive.
+                          format: int64
+                          type: integer
+                        missing:
+                          description: Up to 8 of the nodes that are not heard.
+                          items:
+                            type: string
+                          maxItems: 8
+                          type: array
+                        missingCount:
+                          description: >-
+                            The number of nodes that report hellos in a subnet of this interface, and are
+                            not heard.
+                          format: int64
+                          type: integer
+                        unexpected:
+                          description: >-
+                            Up to 8 nodes that are heard, although they have another subnet or no current
+                            report.
+                          items:
+                            type: string
+                          maxItems: 8
+                          type: array
+                      type: object
                     mac:
                       description: Its MAC address, `02:00:00:00:00:01`.
                       type: string
@@ -457,6 +501,12 @@ spec:
                         cause:
                           description: Why the node took the vip, such as `node n1 did not answer any more`.
                           type: string
+                        epoch:
+                          description: >-
+                            Grows by one with each move of the vip. Of two owners on one LAN, the one with
+                            the higher epoch is the newer.
+                          format: int64
+                          type: integer
                         interface:
                           description: The network interface it is answered on.
                           type: string
@@ -480,14 +530,8 @@ spec:
                     format: int64
                     type: integer
                 type: object
-              members:
-                description: The nodes whose speakers this one regards as alive, itself included.
-                items:
-                  type: string
-                maxItems: 1000
-                type: array
               membersCount:
-                description: The number of members.
+                description: The number of nodes whose speakers this one hears, including itself.
                 format: int64
                 type: integer
               observedTime:
@@ -551,6 +595,7 @@ spec:
                 format: int64
                 type: integer
             type: object
+            x-kubernetes-map-type: atomic
         title: Speaker
         type: object
     served: true

@@ -200,8 +200,13 @@ spec:
                       description: The node's BGP identifier.
                       type: string
                   type: object
-                description: By node name.
+                description: Up to 16 of these nodes, by name. The Speakers show all nodes.
                 type: object
+                x-kubernetes-map-type: atomic
+              nodesCount:
+                description: The number of nodes that run BGP.
+                format: int64
+                type: integer
             type: object
         title: BgpConf
         type: object
@@ -395,8 +400,13 @@ spec:
                       description: The node's BGP identifier.
                       type: string
                   type: object
-                description: By node name.
+                description: Up to 16 of these nodes, by name. The Speakers show all nodes.
                 type: object
+                x-kubernetes-map-type: atomic
+              nodesCount:
+                description: The number of nodes that run BGP.
+                format: int64
+                type: integer
             type: object
         title: BgpConf
         type: object

@@ -464,6 +464,14 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              establishedCount:
+                description: The number of nodes whose session is established.
+                format: int64
+                type: integer
+              nodesCount:
+                description: The number of nodes that should have a session with this peer.
+                format: int64
+                type: integer
               nodesPeerStatus:
                 additionalProperties:
                   description: One node's session.
@@ -632,8 +640,11 @@ spec:
                           type: string
                       type: object
                   type: object
-                description: By node name.
+                description: >-
+                  The sessions of up to 16 nodes, by name. Failed sessions take precedence.
+                  `ironlb bgp` shows all sessions.
                 type: object
+                x-kubernetes-map-type: atomic
             type: object
         title: BgpPeer
         type: object
@@ -1091,6 +1102,14 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              establishedCount:
+                description: The number of nodes whose session is established.
+                format: int64
+                type: integer
+              nodesCount:
+                description: The number of nodes that should have a session with this peer.
+                format: int64
+                type: integer
               nodesPeerStatus:
                 additionalProperties:
                   description: One node's session.
@@ -1259,8 +1278,11 @@ spec:
                           type: string
                       type: object
                   type: object
-                description: By node name.
+                description: >-
+                  The sessions of up to 16 nodes, by name. Failed sessions take precedence.
+                  `ironlb bgp` shows all sessions.
                 type: object
+                x-kubernetes-map-type: atomic
             type: object
         title: BgpPeer
         type: object

@@ -19,6 +19,7 @@ spec:
           - bgpconfs.network.kubesphere.io
           - bgppeers.network.kubesphere.io
           - speakers.ironlb.io
+          - speakersummaries.ironlb.io
         operations: [UPDATE, DELETE]
       - apiGroups: [""]
         apiVersions: ["*"]

@@ -34,7 +34,7 @@ jobs:
       fail-fast: false
       matrix:
         # One shard for each of SITES in scripts/parallel_tests.py. With any other number, the shards still run every test.
-        shard: [1, 2, 3, 4, 5, 6, 7]
+        shard: [1, 2, 3, 4, 5, 6, 7, 8]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:

@@ -26,11 +26,11 @@ rules:
     verbs: [patch]
   # The reports of the speakers. The controller deletes the report of a removed node.
   - apiGroups: [ironlb.io]
-    resources: [speakers]
+    resources: [speakers, speakersummaries]
     verbs: [get, list, watch, delete]
   # The controller marks the report of a silent speaker as expired.
   - apiGroups: [ironlb.io]
-    resources: [speakers/status]
+    resources: [speakers/status, speakersummaries/status]
     verbs: [patch]
   # `list` is for `ironlb doctor`: only an Event can say why the API server refuses the status of a Service.
   - apiGroups: [events.k8s.io]

@@ -30,7 +30,7 @@ spec:
         scope: "*"
       - apiGroups: [ironlb.io]
         apiVersions: ["*"]
-        resources: [speakers/status]
+        resources: [speakers/status, speakersummaries/status]
         operations: [UPDATE]
         scope: "*"
       - apiGroups: [""]
@@ -74,8 +74,6 @@ spec:
     - {name: {{ $name }}Before, expression: "oldObject.{{ $value }}"}
     - {name: {{ $name }}After, expression: "object.{{ $value }}"}
     {{- end }}
-    - {name: nodesBefore, expression: "oldObject.?status.nodesPeerStatus.or(oldObject.?status.nodesConfStatus).orValue({})"}
-    - {name: nodesAfter, expression: "object.?status.nodesPeerStatus.or(object.?status.nodesConfStatus).orValue({})"}
   # A loop over a very long list would exceed the cost limit of CEL, and the real controller could not write. So in such a list only the
   # number of entries is checked. The token cannot make a list that long.
   validations:
@@ -139,12 +137,7 @@ spec:
       reason: Forbidden
       message: the controller may only change the conditions of a Service that begin with ironlb.io/
     - expression: >-
-        !(variables.resource in ['bgpconfs', 'bgppeers']) || variables.nodesAfter == variables.nodesBefore
-        || variables.nodesAfter.all(node, variables.nodesAfter[?node] == variables.nodesBefore[?node])
-      reason: Forbidden
-      message: the controller may only remove the key of a node from this status
-    - expression: >-
-        variables.resource != 'speakers'
+        !(variables.resource in ['speakers', 'speakersummaries'])
         || variables.statusAfter.?ready == optional.of(false)
            && variables.statusAfter.?conditions.orValue([]).all(one, one.type == 'Ready' && one.status == 'False')
            && [variables.statusBefore, variables.statusAfter].all(status, status.all(field,

@@ -2,7 +2,7 @@
 {{- $hooks := list }}
 
 {{- if .Values.crds.apply }}
-{{- $names := list "eips.network.kubesphere.io" "bgpconfs.network.kubesphere.io" "bgppeers.network.kubesphere.io" "speakers.ironlb.io" }}
+{{- $names := list "eips.network.kubesphere.io" "bgpconfs.network.kubesphere.io" "bgppeers.network.kubesphere.io" "speakers.ironlb.io" "speakersummaries.ironlb.io" }}
 {{- $rule := dict "group" "apiextensions.k8s.io" "resource" "customresourcedefinitions" "names" $names "verbs" (list "get" "create" "patch") }}
 {{- $hooks = append $hooks (dict "component" "crds" "events" "pre-install,pre-upgrade" "weight" -5 "retries" 3
   "args" (list "crds" "apply") "rules" (list $rule)) }}

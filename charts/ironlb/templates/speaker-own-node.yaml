@@ -1,6 +1,6 @@
 {{- if include "ironlb.hasAdmissionPolicies" . }}
 {{- $labels := dict "root" $ "component" "policy" }}
-# Limits each speaker to the objects of its own node: its Speaker, its Lease, and its key in the statuses of BgpConf and BgpPeers.
+# Limits each speaker to the objects of its own node: its Speaker, its SpeakerSummary and its Lease.
 # The API server takes the node's name from the token of the speaker's pod.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -17,13 +17,8 @@ spec:
     resourceRules:
       - apiGroups: [ironlb.io]
         apiVersions: ["*"]
-        resources: [speakers, speakers/status]
+        resources: [speakers, speakers/status, speakersummaries, speakersummaries/status]
         operations: [CREATE, UPDATE]
-        scope: "*"
-      - apiGroups: [network.kubesphere.io]
-        apiVersions: ["*"]
-        resources: [bgpconfs/status, bgppeers/status]
-        operations: [UPDATE]
         scope: "*"
       - apiGroups: [coordination.k8s.io]
         apiVersions: ["*"]
@@ -36,43 +31,30 @@ spec:
   variables:
     - name: node
       expression: request.userInfo.?extra[?'authentication.kubernetes.io/node-name'][?0].orValue('')
-    # The keys of all nodes: a BgpPeer has the first of the two fields, a BgpConf the second.
-    - name: before
-      expression: oldObject.?status.nodesPeerStatus.or(oldObject.?status.nodesConfStatus).orValue({})
-    - name: after
-      expression: object.?status.nodesPeerStatus.or(object.?status.nodesConfStatus).orValue({})
   validations:
     - expression: variables.node != ''
       reason: Forbidden
       message: >-
         this token of ServiceAccount ironlb-speaker names no node: use the token of a speaker's pod. Before Kubernetes 1.32 the
         API server needs the feature gate ServiceAccountTokenPodNodeInfo, which is on by default
-    - expression: request.resource.resource != 'speakers' || request.name == variables.node
+    - expression: request.resource.group != 'ironlb.io' || request.name == variables.node
       reason: Forbidden
-      messageExpression: "'the speaker of node ' + variables.node + ' may only write Speaker ' + variables.node"
+      messageExpression: "'the speaker of node ' + variables.node + ' may only write ' + request.kind.kind + ' ' + variables.node"
     - expression: request.resource.resource != 'leases' || request.name == 'ironlb-speaker-' + variables.node
       reason: Forbidden
       messageExpression: "'the speaker of node ' + variables.node + ' may only write Lease ironlb-speaker-' + variables.node"
     # The real speaker corrects only the status. Metadata could fill the object, so that no correction fits into etcd.
     - expression: >-
-        request.resource.resource != 'speakers'
+        request.resource.group != 'ironlb.io'
         || ['labels', 'annotations', 'finalizers', 'ownerReferences'].all(field, oldObject == null
                ? !(field in object.metadata)
                : object.metadata[?field] == oldObject.metadata[?field])
       reason: Forbidden
-      message: a speaker may write only the status of its Speaker
+      message: a speaker may write only the status of its objects
     # With a finalizer, a Lease would outlast its pod and block the deletion of the namespace.
     - expression: request.resource.resource != 'leases' || !('finalizers' in object.metadata)
       reason: Forbidden
       message: the Lease of a speaker may have no finalizer
-    - expression: >-
-        request.subResource != 'status' || request.resource.resource == 'speakers'
-        || (oldObject.?status.conditions == object.?status.conditions
-            && variables.before.all(key, key == variables.node
-                                         || (key in variables.after && variables.before[key] == variables.after[key]))
-            && variables.after.all(key, key == variables.node || key in variables.before))
-      reason: Forbidden
-      messageExpression: "'the speaker of node ' + variables.node + ' may only write key ' + variables.node + ' in this status'"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -16,15 +16,11 @@ rules:
   - apiGroups: [network.kubesphere.io]
     resources: [eips, bgpconfs, bgppeers]
     verbs: [get, list, watch]
-  # A speaker writes the key of its node.
-  - apiGroups: [network.kubesphere.io]
-    resources: [bgpconfs/status, bgppeers/status]
-    verbs: [patch]
   - apiGroups: [ironlb.io]
-    resources: [speakers]
+    resources: [speakers, speakersummaries]
     verbs: [get, list, watch, create, patch]
   - apiGroups: [ironlb.io]
-    resources: [speakers/status]
+    resources: [speakers/status, speakersummaries/status]
     verbs: [patch]
   {{- include "ironlb.openelbRules" . | nindent 2 }}
 ---

@@ -12,6 +12,6 @@ rules:
     resources: [eips, bgpconfs]
     verbs: [get, list, watch]
   - apiGroups: [ironlb.io]
-    resources: [speakers]
+    resources: [speakers, speakersummaries]
     verbs: [get, list, watch]
 {{- end }}

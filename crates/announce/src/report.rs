@@ -76,6 +76,8 @@ fn bgp_report(plan: &BgpPlan, view: &LocalView, advertised: &[IpAddr]) -> BgpRep
         established: view.established.iter().map(|(peer, up)| (peer.clone(), up.families.clone())).collect(),
         routers: plan.sessions.iter().filter_map(|(peer, session)| Some((peer.clone(), session.router?))).collect(),
         booting: plan.is_booting,
+        identity: None,
+        sessions: BTreeMap::new(),
         down: BTreeMap::new(),
         refused: BTreeMap::new(),
         advertised_count: u64::try_from(advertised.len()).unwrap_or(u64::MAX),

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ironlb_model::{
-    AddressRange, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, Pool, Prefix, Rejected, Replies,
+    AddressRange, Interface, InterfaceName, Interfaces, IpFamily, Neighbor, NodeName, Pool, Prefix, Rejected, Replies,
     RoutingNumbers, Rules, Snapshot, SpeakerReport, TrafficPolicy, is_link_local, is_subnet,
 };
 
@@ -67,6 +67,8 @@ pub struct RuleInputs<'a> {
     pub step: &'a Step,
     /// The report of this node.
     pub report: &'a SpeakerReport,
+    /// For each LAN: the other nodes whose hellos arrive.
+    pub heard: &'a BTreeMap<InterfaceName, BTreeSet<NodeName>>,
     pub interfaces: &'a Interfaces,
     pub proxy: ProxyMode,
     pub probes: &'a NodeProbes,

@@ -103,7 +103,11 @@ pub struct GracefulRestart {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BgpConfStatus {
-    /// By node name.
+    /// The number of nodes that run BGP.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nodes_count: Option<i64>,
+    /// Up to 16 of these nodes, by name. The Speakers show all nodes.
+    #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes_conf_status: Option<BTreeMap<String, NodeConfStatus>>,
     /// Conditions; OpenELB writes none.

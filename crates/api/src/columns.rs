@@ -57,6 +57,8 @@ const COLUMNS: &[Column] = &[
     wide("Speaker", "key", "string", ".status.keyId"),
     wide("Speaker", "observed", "date", ".status.observedTime"),
     column("Speaker", "age", "date", CREATED),
+    column("SpeakerSummary", "ready", "boolean", ".status.ready"),
+    column("SpeakerSummary", "age", "date", CREATED),
 ];
 
 /// The columns of a kind.

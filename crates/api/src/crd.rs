@@ -14,7 +14,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 use kube::CustomResourceExt;
 
 use crate::rules::{RULES, Versions};
-use crate::{BgpConf, BgpPeer, Eip, Speaker};
+use crate::{BgpConf, BgpPeer, Eip, Speaker, SpeakerSummary};
 use crate::{columns, limits};
 use ironlb_model::well_known::annotation;
 
@@ -30,7 +30,7 @@ pub const OLD_VERSION: &str = "v1alpha1";
 /// The first minor version of Kubernetes that accepts `isIP` and `isCIDR` in a new CRD. `scripts/manifests.sh` has the same number.
 const RULES_SINCE: u32 = 31;
 
-/// The four CRDs: Eip, BgpConf, BgpPeer, Speaker.
+/// The CRDs of Eip, BgpConf, BgpPeer, Speaker and SpeakerSummary.
 #[must_use]
 pub fn crds() -> Vec<CustomResourceDefinition> {
     vec![
@@ -38,6 +38,7 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         with_old_version(finish(with_optional_spec(BgpConf::crd()))),
         with_old_version(finish(with_optional_spec(BgpPeer::crd()))),
         finish(Speaker::crd()),
+        finish(SpeakerSummary::crd()),
     ]
 }
 

@@ -3,7 +3,7 @@
 //! - [`Eip`], [`BgpConf`] and [`BgpPeer`] of group `network.kubesphere.io` are OpenELB's kinds with every field of its
 //!   versions `v1alpha1` and `v1alpha2` in one schema, and our optional additions.
 //! - [`Speaker`] of group `ironlb.io` is what each node's speaker reports.
-//! - [`crds()`] gives the four CRDs; the files under `crds/` are its output (`cargo run -p ironlb-api --example crds -- crds/`).
+//! - [`crds()`] gives the CRDs; the files under `crds/` are its output (`cargo run -p ironlb-api --example crds -- crds/`).
 //! - [`names`] holds annotations, labels, finalizers and condition types.
 //!
 //! This crate does not interpret fields. Crate `translate` reads addresses, selectors and the two spellings of a field.
@@ -34,7 +34,7 @@ pub use ironlb_model::well_known as names;
 
 pub use eip::{Eip, EipBgp, EipLayer2, EipSpec, EipStatus, Protocol, Quota, Reservation};
 pub use speaker::{
-    BlockedPath, OwnedVip, Speaker, SpeakerBfd, SpeakerBgp, SpeakerForwarding, SpeakerInterface, SpeakerLayer2,
-    SpeakerListener, SpeakerSession, SpeakerSessionFamily, SpeakerSpec, SpeakerStatus, UnusableGateway, VipConflict,
-    WithheldVip,
+    BlockedPath, OwnedVip, Speaker, SpeakerBfd, SpeakerBgp, SpeakerForwarding, SpeakerHellos, SpeakerInterface,
+    SpeakerLayer2, SpeakerListener, SpeakerSession, SpeakerSessionFamily, SpeakerSpec, SpeakerStatus, SpeakerSummary,
+    UnusableGateway, VipConflict, WithheldVip,
 };

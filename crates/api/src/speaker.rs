@@ -1,5 +1,7 @@
 //! Kind `Speaker`: what the speaker of one node sees and does. Named after the node and written by that speaker. The controller only
 //! marks a report as expired.
+//!
+//! Kind `SpeakerSummary` has the part that other speakers need (`docs/design/watches-and-writes.md`).
 
 use ironlb_model::MAX_CONFLICTS;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -17,7 +19,7 @@ pub const MAX_OWNED: usize = 1000;
 pub const MAX_WITHHELD: usize = 100;
 
 // The limits of the other lists. Chosen: more than a large node has.
-const MAX_NODES: usize = 1000;
+const MAX_NAMED: usize = ironlb_model::LanReport::MAX_NAMED;
 const MAX_INTERFACES: usize = ironlb_model::SpeakerReport::MAX_INTERFACES;
 const MAX_PREFIXES: usize = 256;
 const MAX_ALTERNATIVE_NAMES: usize = 8;
@@ -51,9 +53,27 @@ const KEPT_PREFIXES: usize = ironlb_model::SpeakerReport::KEPT_PREFIXES;
 )]
 pub struct SpeakerSpec {}
 
+/// A SpeakerSummary has only a status.
+#[derive(CustomResource, Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[kube(
+    group = "ironlb.io",
+    version = "v1alpha1",
+    kind = "SpeakerSummary",
+    plural = "speakersummaries",
+    singular = "speakersummary",
+    no_spec,
+    status = "SpeakerStatus",
+    derive = "PartialEq",
+    derive = "Default",
+    doc = "The fields of a Speaker that other speakers watch. It is internal to ironlb; read the Speaker instead."
+)]
+pub struct SpeakerSummarySpec {}
+
 /// What a speaker reports, on change and at most every few seconds.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+// Otherwise `managedFields` would name each field, and add a third to each watch event.
+#[schemars(extend("x-kubernetes-map-type" = "atomic"))]
 pub struct SpeakerStatus {
     /// The speaker's version of ironlb.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -89,11 +109,7 @@ pub struct SpeakerStatus {
     /// True if kube-proxy on the node answers. Other nodes are preferred as owners of vips in Layer 2 if it does not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kube_proxy_answers: Option<bool>,
-    /// The nodes whose speakers this one regards as alive, itself included.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(extend("maxItems" = MAX_NODES))]
-    pub members: Option<Vec<String>>,
-    /// The number of members.
+    /// The number of nodes whose speakers this one hears, including itself.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members_count: Option<i64>,
     /// The ID of the newest key with which this speaker authenticates its hellos. The ID is not secret.
@@ -139,7 +155,7 @@ impl SpeakerStatus {
     pub fn within_limits(mut self) -> Self {
         // Other nodes decide by the interfaces on which vips can be answered, and by their subnets. So these are cut last.
         if let Some(interfaces) = self.interfaces.as_mut().filter(|all| all.len() > MAX_INTERFACES) {
-            interfaces.sort_by_key(|interface| interface.hears.is_none());
+            interfaces.sort_by_key(|interface| interface.hellos.is_none());
         }
         let mut longest = MAX_OWNED;
         loop {
@@ -164,12 +180,14 @@ impl SpeakerStatus {
                 prefixes.truncate(limit);
             }
             cut(&mut interface.alternative_names, MAX_ALTERNATIVE_NAMES);
-            cut(&mut interface.hears, MAX_NODES.min(longest));
+            if let Some(hellos) = &mut interface.hellos {
+                cut(&mut hellos.missing, MAX_NAMED.min(longest));
+                cut(&mut hellos.unexpected, MAX_NAMED.min(longest));
+            }
         }
         cut(&mut self.other_addresses, ironlb_model::SpeakerReport::MAX_OTHER_ADDRESSES);
         cut(&mut self.gateways, MAX_GATEWAYS);
         cut(&mut self.unusable_gateways, MAX_GATEWAYS);
-        cut(&mut self.members, MAX_NODES.min(longest));
         cut(&mut self.withheld, MAX_WITHHELD.min(longest));
         cut(&mut self.conflicts, MAX_CONFLICTS);
         cut(&mut self.conditions, MAX_CONDITIONS);
@@ -211,10 +229,29 @@ pub struct SpeakerInterface {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_PREFIXES))]
     pub prefixes: Option<Vec<String>>,
-    /// The other nodes whose speakers this one hears here. Absent if no vip can be answered here.
+    /// The other speakers on this LAN. Absent if no vip can be answered here.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(extend("maxItems" = MAX_NODES))]
-    pub hears: Option<Vec<String>>,
+    pub hellos: Option<SpeakerHellos>,
+}
+
+/// Whose hellos arrive on an interface. Only the nodes that differ from their reports are named.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SpeakerHellos {
+    /// The number of other nodes whose hellos arrive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub heard_count: Option<i64>,
+    /// The number of nodes that report hellos in a subnet of this interface, and are not heard.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missing_count: Option<i64>,
+    /// Up to 8 of the nodes that are not heard.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_NAMED))]
+    pub missing: Option<Vec<String>>,
+    /// Up to 8 nodes that are heard, although they have another subnet or no current report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxItems" = MAX_NAMED))]
+    pub unexpected: Option<Vec<String>>,
 }
 
 /// What a speaker answers for in Layer 2.
@@ -285,6 +322,9 @@ pub struct OwnedVip {
     /// A Service that holds it, `namespace/name`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
+    /// Grows by one with each move of the vip. Of two owners on one LAN, the one with the higher epoch is the newer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub epoch: Option<i64>,
     /// Since when the node owns the vip.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
@@ -366,6 +406,18 @@ pub struct SpeakerSession {
     /// Since when it is established, if it is.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub established_time: Option<Time>,
+    /// The router's address or interface, from the BgpPeer or from the node's default route.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub neighbor: Option<String>,
+    /// The node's AS number in this session.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub local_as: Option<Asn>,
+    /// The negotiated hold time, while the session is established. 0 means that it never expires.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hold_seconds: Option<i64>,
+    /// The time between two KEEPALIVE messages, while the session is established.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keepalive_seconds: Option<i64>,
     /// This end of the connection, `192.0.2.1:179`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub local_address: Option<String>,
@@ -397,6 +449,9 @@ pub struct SpeakerSession {
     /// Why it last went down, or does not come up: what the router said, and what was said to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
+    /// The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `BadPeerAs`, `BadRouterId`, `HoldTimerExpired` or `Other`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_error_code: Option<String>,
     /// The time of `lastError`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_error_time: Option<Time>,

@@ -31,6 +31,10 @@ pub(crate) enum ConnectError {
 }
 
 impl ConnectError {
+    pub(crate) fn is_refused(&self) -> bool {
+        matches!(self, Self::Connect { error, .. } if error.kind() == ErrorKind::ConnectionRefused)
+    }
+
     pub(crate) fn is_unreachable(&self) -> bool {
         matches!(self, Self::Connect { error, .. } if error.kind() == ErrorKind::HostUnreachable)
     }

@@ -50,6 +50,8 @@ pub struct SessionStatus {
     pub last_end_at: Option<Timestamp>,
     /// Why the session has no connection.
     pub trouble: Option<String>,
+    /// True if `trouble` is a TCP connection that the peer has refused.
+    pub is_refused: bool,
     /// Messages of all sessions with this peer since the start.
     pub counters: Counters,
     /// Number of advertised prefixes. This value and the next two are at most a second old.
@@ -81,6 +83,7 @@ impl SessionStatus {
             last_end: None,
             last_end_at: None,
             trouble: None,
+            is_refused: false,
             counters: Counters::default(),
             advertised: BTreeMap::new(),
             pending: 0,

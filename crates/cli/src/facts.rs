@@ -4,7 +4,7 @@ use ironlb_diagnose::{Installation, SessionDetails, SpeakerDetails};
 use ironlb_k8s::Clients;
 use ironlb_k8s::once::{Details, EndpointsOf, SpeakerStatuses, leader, read_cluster, read_details};
 use ironlb_model::well_known::condition::READY;
-use ironlb_model::{Missing, Part, Snapshot};
+use ironlb_model::{Missing, Part, SessionError, Snapshot};
 use jiff::Timestamp;
 
 use crate::bgp::sessions;
@@ -85,6 +85,7 @@ impl ClusterFacts {
             installation.speakers.entry(session.node.clone()).or_default().sessions.push(SessionDetails {
                 peer: session.reported.peer.clone(),
                 why_down: session.why_down(),
+                error: session.reported.last_error_code.as_deref().map(SessionError::from_code).unwrap_or_default(),
                 why_bfd_is_down: session.why_bfd_is_down(),
                 recent_end: session.recent_end(now),
                 has_bfd: session.reported.bfd.is_some(),

@@ -127,6 +127,7 @@ fn lists(namespace: &str) -> Vec<(&'static str, String, ListParams)> {
         openelb("bgpconfs"),
         openelb("bgppeers"),
         ("speakers", "/apis/ironlb.io/v1alpha1/speakers".to_owned(), all()),
+        ("speakersummaries", "/apis/ironlb.io/v1alpha1/speakersummaries".to_owned(), all()),
         ("nodes", "/api/v1/nodes".to_owned(), all()),
         ("namespaces", "/api/v1/namespaces".to_owned(), all()),
         ("services", "/api/v1/services".to_owned(), all().fields("spec.type=LoadBalancer")),

@@ -4,15 +4,15 @@
 
 pub(crate) mod json;
 
-use std::fmt;
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use ironlb_diagnose::{ServiceState, named, service_states};
 use ironlb_model::well_known::condition::{ACCEPTED, READY};
 use ironlb_model::{
-    Condition, ConditionStatus, Eip, InterfaceName, Leader, Missing, NodeName, Part, Reason, Severity, Snapshot,
-    SpeakerReport,
+    Condition, ConditionStatus, Eip, InterfaceName, LanReport, Leader, Missing, NodeName, Part, Reason, Severity,
+    Snapshot, SpeakerReport,
 };
 use tokio::time::Instant;
 
@@ -24,6 +24,9 @@ use crate::table::Table;
 
 /// How many Services each list has. Chosen, because a screen has some forty lines, and most Services have the same reason.
 const MAX_LISTED: usize = 20;
+
+/// With more nodes, one line stands for the healthy ones. Chosen like [`MAX_LISTED`].
+const MAX_NODES: usize = 20;
 
 /// The pause between two looks of `--wait`. Chosen: speakers write their reports every 2 s.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -214,10 +217,27 @@ fn speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
     }
     let mut table =
         Table::new(&["NODE", "STATUS", "SPEAKER", "LAN MEMBERS", "LAYER 2 ADDRESSES", "BGP ADDRESSES", "CONFLICTS"]);
+    let has_many = by_node(snapshot, knows_nodes).count() > MAX_NODES;
+    let mut healthy: Vec<&SpeakerReport> = Vec::new();
+    let mut without_speaker = 0;
     for (name, node, report) in by_node(snapshot, knows_nodes) {
+        let is_healthy = node == "ready" && report.is_some_and(|report| report.ready && report.conflicts.is_empty());
+        match report {
+            Some(report) if has_many && is_healthy && hears_most(report) => {
+                healthy.push(report);
+                continue;
+            }
+            // A large cluster may run speakers only on its edge nodes.
+            None if has_many => {
+                without_speaker += 1;
+                continue;
+            }
+            _ => {}
+        }
+
         let cells = match report.filter(|report| report.ready) {
             Some(report) => [
-                lans(snapshot, report).iter().map(Lan::to_string).collect::<Vec<_>>().join(", "),
+                report.lans.iter().map(lan_members).collect::<Vec<_>>().join(", "),
                 report.owned_count.to_string(),
                 report.bgp.advertised_count.to_string(),
                 report.conflicts.len().to_string(),
@@ -226,37 +246,46 @@ fn speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
         };
         let [hears, answers, advertises, conflicts] = cells;
         let speaker = speaker_is(report).to_owned();
-        let is_healthy = node == "ready" && report.is_some_and(|report| report.ready && report.conflicts.is_empty());
         let tone = if is_healthy { Tone::Plain } else { Tone::Warning };
         table.row(tone, [name.to_string(), node.to_owned(), speaker, hears, answers, advertises, conflicts]);
     }
-    table.lines()
-}
 
-/// The other speakers on the LAN of an interface.
-#[derive(Debug, PartialEq, Eq)]
-struct Lan<'a> {
-    interface: &'a InterfaceName,
-    heard: usize,
-    /// The nodes with a ready speaker and an interface on the same subnet that are not heard.
-    missing: Vec<&'a NodeName>,
-}
-
-impl fmt::Display for Lan<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { interface, heard, missing } = self;
-        write!(f, "{heard}/{} on {interface}", heard + missing.len())?;
-        if missing.is_empty() { Ok(()) } else { write!(f, " (not {})", named(missing.iter())) }
+    if !healthy.is_empty() {
+        table.row(Tone::Plain, summary_row(&healthy));
     }
+    let mut lines = table.lines();
+    if without_speaker > 0 {
+        lines.push((Tone::Warning, format!("nodes whose speaker has never reported: {without_speaker}")));
+    }
+    lines
 }
 
-fn lans<'a>(snapshot: &'a Snapshot, report: &'a SpeakerReport) -> Vec<Lan<'a>> {
-    let lan = |(interface, heard): (&'a InterfaceName, &std::collections::BTreeSet<NodeName>)| Lan {
-        interface,
-        heard: heard.len(),
-        missing: snapshot.unheard(report, interface),
-    };
-    report.hears.iter().map(lan).collect()
+/// True unless the fault is probably at this node. All nodes miss a dead one until its report expires.
+fn hears_most(report: &SpeakerReport) -> bool {
+    report.lans.values().all(|lan| lan.missing_count == 0 || lan.missing_count < lan.heard_count)
+}
+
+fn summary_row(healthy: &[&SpeakerReport]) -> [String; 7] {
+    let missing: BTreeSet<&NodeName> =
+        healthy.iter().flat_map(|report| report.lans.values()).flat_map(|lan| &lan.missing).collect();
+    let owned = healthy.iter().map(|report| report.owned_count).fold(0, u64::saturating_add);
+    let advertised = healthy.iter().map(|report| report.bgp.advertised_count);
+    let fewest = advertised.clone().min().unwrap_or(0);
+    let most = advertised.max().unwrap_or(0);
+    [
+        format!("{} healthy", healthy.len()),
+        "ready".to_owned(),
+        "ready".to_owned(),
+        if missing.is_empty() { String::new() } else { format!("not {}", named(missing.iter())) },
+        format!("{owned} in total"),
+        if fewest == most { format!("{most} each") } else { format!("{fewest} to {most} each") },
+        "0".to_owned(),
+    ]
+}
+
+fn lan_members((interface, lan): (&InterfaceName, &LanReport)) -> String {
+    let heard = format!("{}/{} on {interface}", lan.heard_count, lan.heard_count.saturating_add(lan.missing_count));
+    if lan.missing.is_empty() { heard } else { format!("{heard} (not {})", named(lan.missing.iter())) }
 }
 
 fn eips(snapshot: &Snapshot) -> Lines {

@@ -7,17 +7,16 @@ use ironlb_ipam::{Verdict, Vip};
 use ironlb_model::well_known::condition::ANNOUNCED;
 use ironlb_model::{
     Condition, ConditionStatus, Eip, EipName, InterfaceName, IpFamily, NodeName, Reason, Record, Severity, ShortVec,
-    Snapshot, SpeakerReport, WithheldVip,
+    Snapshot, SpeakerReport, WithheldVip, is_same_lan,
 };
 
 use crate::causes::Causes;
 use crate::condition::condition;
 use crate::obstacle::Protocol;
-use crate::text::{MAX_NAMED, counted, joined};
+use crate::text::{MAX_NAMED, joined};
 
-/// Up to this number of vips in BGP, the condition of each names the nodes and routers. Chosen: when one node comes or goes, the controller
-/// writes all these conditions again. With more vips, `explain` and the Speakers name the nodes.
-const NAMED_UP_TO: usize = 500;
+/// It names no node or router. Otherwise each node that joins or leaves would rewrite all Services.
+const ADVERTISED: &str = "advertised by at least one node";
 
 /// The established sessions of a node, by BgpPeer, with the families that they carry.
 type Sessions = BTreeMap<String, BTreeSet<IpFamily>>;
@@ -39,6 +38,10 @@ impl Withholding<'_> {
     }
 
     fn text(&self) -> String {
+        if self.why.reason == Reason::NoEndpoints {
+            // All nodes have this cause, and the one that reports it changes with the set of nodes.
+            return self.why.message.clone();
+        }
         format!("{}: {}", self.node, self.why.message)
     }
 }
@@ -49,20 +52,18 @@ pub struct Announcers<'a> {
     answering: Vec<Answering<'a>>,
     /// The nodes that answer for a vip on an interface without a subnet that contains the vip.
     off_subnet: BTreeSet<(IpAddr, &'a NodeName)>,
-    /// The nodes that advertise a vip in BGP, with their established sessions. Sorted by vip, then node.
-    advertising: Vec<(IpAddr, &'a NodeName, &'a Sessions)>,
-    advertised: usize,
+    /// The reports that count, by node.
+    current: Vec<&'a SpeakerReport>,
+    /// The vips that any node advertises in BGP.
+    advertised: BTreeSet<IpAddr>,
     /// The Eips that are advertised only to certain BgpPeers, with these BgpPeers.
     limited: BTreeMap<&'a EipName, &'a BTreeSet<String>>,
-    /// True if a policy may stop a route to some BgpPeers. Reports only say that at least one BgpPeer has the route.
-    has_policy: bool,
     /// Sorted by vip, then node.
     withheld: Vec<Withholding<'a>>,
     /// A speaker whose report does not list all its vips.
     cut: Option<&'a NodeName>,
     /// True if a list of owned vips was cut below its limit, because the Speaker was too large. That cut does not spare new vips.
     may_omit_new_vips: bool,
-    any: bool,
     /// The vips that an expired report of a Ready node lists, with this node.
     expired: BTreeMap<IpAddr, &'a NodeName>,
     pub(crate) causes: Causes<'a>,
@@ -97,18 +98,12 @@ impl<'a> Announcers<'a> {
         let mut all = Self {
             answering: Vec::new(),
             off_subnet: BTreeSet::new(),
-            advertising: Vec::new(),
-            advertised: 0,
+            current: Vec::new(),
+            advertised: BTreeSet::new(),
             limited: snapshot.eips.values().filter_map(|eip| Some((&eip.name, eip.routes.peers.as_ref()?))).collect(),
-            has_policy: snapshot
-                .bgp_confs
-                .values()
-                .filter_map(|conf| conf.local_config.as_ref())
-                .any(|own| own.policy.is_some()),
             withheld: Vec::new(),
             cut: None,
             may_omit_new_vips: false,
-            any: false,
             expired: BTreeMap::new(),
             causes: Causes::new(snapshot),
         };
@@ -119,11 +114,14 @@ impl<'a> Announcers<'a> {
                 all.expired.extend(vips.map(|vip| (*vip, node)));
                 continue;
             }
-            all.any = true;
             all.may_omit_new_vips |= report.unlisted() > 0 && report.owned.len() < SpeakerReport::MAX_OWNED;
             all.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
             all.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
-            all.advertising.extend(report.bgp.advertised.iter().map(|vip| (*vip, node, &report.bgp.established)));
+            // Most nodes advertise the same vips, and a comparison is faster than the inserts.
+            if all.advertised != report.bgp.advertised {
+                all.advertised.extend(&report.bgp.advertised);
+            }
+            all.current.push(report);
             all.withheld.extend(report.withheld.iter().map(|why| Withholding { node, why }));
             let advertised = u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
             if report.unlisted() > 0 || report.bgp.advertised_count > advertised {
@@ -133,8 +131,6 @@ impl<'a> Announcers<'a> {
         // A stable sort keeps the nodes in order.
         all.answering.sort_by_key(|(vip, ..)| *vip);
         all.answering = without_replaced(&all.answering, snapshot);
-        all.advertising.sort_by_key(|(vip, ..)| *vip);
-        all.advertised = all.advertising.chunk_by(|one, other| one.0 == other.0).count();
         all.withheld.sort_by_key(|one| one.why.vip);
         all
     }
@@ -184,7 +180,7 @@ impl<'a> Announcers<'a> {
     }
 
     fn is_advertised(&self, vip: &Vip) -> bool {
-        !of_vip(&self.advertising, vip.address, |(vip, ..)| *vip).is_empty()
+        self.advertised.contains(&vip.address)
     }
 
     pub(crate) fn answering(&self, vip: IpAddr) -> Vec<(NodeName, InterfaceName)> {
@@ -194,9 +190,9 @@ impl<'a> Announcers<'a> {
 
     /// The nodes that advertise this vip in BGP, with the BgpPeers that may have the route.
     pub(crate) fn advertising(&self, vip: &Vip) -> Vec<(NodeName, BTreeSet<String>)> {
-        let advertising = of_vip(&self.advertising, vip.address, |(vip, ..)| *vip);
+        let advertising = self.current.iter().filter(|report| report.bgp.advertised.contains(&vip.address));
         let names = |peers| self.may_have(vip, peers).map(str::to_owned).collect();
-        advertising.iter().map(|(_, node, peers)| ((*node).clone(), names(peers))).collect()
+        advertising.map(|report| (report.node.clone(), names(&report.bgp.established))).collect()
     }
 
     /// The BgpPeers of these sessions that carry the family of this vip, and to which its Eip is advertised.
@@ -253,7 +249,7 @@ impl<'a> Announcers<'a> {
             return layer2;
         }
         let bgp = self.advertised(of).unwrap_or_else(|| self.missing(of, Protocol::Bgp));
-        let message = format!("Layer 2: {}; {BGP_PART}{}", layer2.message, bgp.message);
+        let message = format!("Layer 2: {}; BGP: {}", layer2.message, bgp.message);
         if bgp.reason == Reason::AddressFamilyNotEnabled {
             // An Eip with both families is often routed only in IPv4.
             return VipFinding { message, ..layer2 };
@@ -299,17 +295,7 @@ impl<'a> Announcers<'a> {
 
     /// `None` if no node advertises the vip by BGP.
     fn advertised(&self, of: &Vip) -> Option<VipFinding<'a>> {
-        let advertising =
-            Some(of_vip(&self.advertising, of.address, |(vip, ..)| *vip)).filter(|all| !all.is_empty())?;
-        let message = if self.advertised > NAMED_UP_TO {
-            "advertised to routers; kubectl get speakers shows by which nodes".to_owned()
-        } else {
-            let nodes: BTreeSet<&str> = advertising.iter().map(|(_, node, _)| node.as_str()).collect();
-            let peers: BTreeSet<&str> = advertising.iter().flat_map(|(_, _, peers)| self.may_have(of, peers)).collect();
-            let some = if self.has_policy && peers.len() > 1 { "some or all of " } else { "" };
-            format!("advertised by {} to {some}{}", named("node", &nodes), named("BgpPeer", &peers))
-        };
-        Some(found(ConditionStatus::True, Reason::Bgp, message))
+        self.is_advertised(of).then(|| found(ConditionStatus::True, Reason::Bgp, ADVERTISED.to_owned()))
     }
 
     /// The reason for the condition. If a working node is on the subnet of a vip, a `Local` Service only lacks an endpoint there.
@@ -344,7 +330,7 @@ impl<'a> Announcers<'a> {
 
         // The objects of all nodes can say more than one speaker. But without any report, a node with a cut list may announce the vip.
         let reported = most_frequent(&reports);
-        let is_certain = self.any && (reported.is_some() || self.cut.is_none());
+        let is_certain = !self.current.is_empty() && (reported.is_some() || self.cut.is_none());
         if is_certain && let Some((reason, cause)) = self.causes.of(of, protocol, reported) {
             return found(ConditionStatus::False, reason, format!("no node announces it ({cause})"));
         }
@@ -369,8 +355,11 @@ impl<'a> Announcers<'a> {
     fn as_reported(&self, of: &Vip, name: &'a str, reports: &[Withholding<'_>]) -> VipFinding<'a> {
         let alike = reports.iter().filter(|one| one.why.reason == name);
         let mut parts: Vec<String> = alike.take(MAX_NAMED).map(Withholding::text).collect();
-        if reports.len() > parts.len() {
-            parts.push(format!("and {}", counted(reports.len() - parts.len(), "more node")));
+        // No count, because it would change with each node that joins or leaves.
+        let has_more = reports.len() > parts.len();
+        parts.dedup();
+        if has_more && name != Reason::NoEndpoints {
+            parts.push("and more nodes".to_owned());
         }
         let mut message = format!("no node announces it ({})", parts.join("; "));
         let reason = self.of_placement(of, Reason::named(name));
@@ -403,7 +392,7 @@ impl<'a> Announcers<'a> {
             );
             return found(ConditionStatus::Unknown, Reason::SpeakerNotReady, message);
         }
-        if self.any {
+        if !self.current.is_empty() {
             found(
                 ConditionStatus::False,
                 Reason::NotYetAnnounced,
@@ -420,20 +409,30 @@ fn answers<'t>(answering: impl Iterator<Item = &'t Answering<'t>>) -> String {
     joined(answering.map(|(_, node, nic)| format!("node {node} answers on {nic}")), ", ")
 }
 
-/// The owners without those that another owner has replaced. Kubernetes needs about 40 s to notice that a node is dead. Until then, the last
-/// report of the node says that it hears the next owner, and the next owner does not hear the node.
+/// The owners without those that another owner has replaced. The report of a dead node expires only after 40 s.
 fn without_replaced<'a>(answering: &[Answering<'a>], snapshot: &Snapshot) -> Vec<Answering<'a>> {
-    let hears = |one: &NodeName, other: &NodeName| {
-        snapshot.speakers.get(one).is_some_and(|report| report.hears.values().any(|heard| heard.contains(other)))
-    };
-    let of_each_vip = answering.chunk_by(|one, other| one.0 == other.0);
-    let current = of_each_vip.flat_map(|owners| {
-        let replaces = |node, next| hears(node, next) && !hears(next, node);
-        owners
-            .iter()
-            .filter(move |(_, node, _)| owners.len() == 1 || !owners.iter().any(|(_, next, _)| replaces(node, next)))
-    });
-    current.copied().collect()
+    let mut current = Vec::with_capacity(answering.len());
+    for owners in answering.chunk_by(|one, other| one.0 == other.0) {
+        for owner in owners {
+            if !owners.iter().any(|next| next != owner && has_replaced(next, owner, snapshot)) {
+                current.push(*owner);
+            }
+        }
+    }
+    current
+}
+
+/// True if the first owner has a newer claim than the second, on the same LAN.
+fn has_replaced((vip, next, next_on): &Answering<'_>, (_, old, old_on): &Answering<'_>, snapshot: &Snapshot) -> bool {
+    let (Some(next), Some(old)) = (snapshot.speakers.get(*next), snapshot.speakers.get(*old)) else { return false };
+    let (Some(epoch), Some(lan)) = (next.epochs.get(vip), old.lans.get(*old_on)) else { return false };
+    // Epochs are serial numbers (RFC 1982).
+    let is_newer = old.epochs.get(vip).is_none_or(|before| epoch.wrapping_sub(*before).cast_signed() > 0);
+
+    // Each LAN, and each part of a divided LAN, has its own owner and counts its own epochs.
+    let has_same_subnet = is_same_lan(old.prefixes_of(old_on), next.prefixes_of(next_on));
+    let was_beside = if has_same_subnet { !lan.may_miss(&next.node) } else { lan.may_hear_unexpected(&next.node) };
+    is_newer && was_beside
 }
 
 /// The vips for which this node answers on an interface without a subnet that contains the vip.
@@ -444,16 +443,6 @@ fn off_subnet(report: &SpeakerReport) -> impl Iterator<Item = IpAddr> {
     };
     report.owned.iter().filter(move |(vip, name)| is_off(vip, name)).map(|(vip, _)| *vip)
 }
-
-/// The number of names, and some of them.
-fn named(what: &str, names: &BTreeSet<&str>) -> String {
-    let some: Vec<&str> = names.iter().take(MAX_NAMED).copied().collect();
-    let more = if names.len() > some.len() { ", ..." } else { "" };
-    format!("{} ({}{more})", counted(names.len(), what), some.join(", "))
-}
-
-/// The beginning of the part about BGP, in the message of a vip with both protocols.
-pub const BGP_PART: &str = "BGP: ";
 
 /// The entries of one vip, in a list that is sorted by vip.
 fn of_vip<T>(sorted: &[T], vip: IpAddr, key: impl Fn(&T) -> IpAddr) -> &[T] {

@@ -5,8 +5,8 @@ use std::net::Ipv4Addr;
 
 use ironlb_model::well_known::condition::{ACCEPTED, ESTABLISHED};
 use ironlb_model::{
-    BgpConf, BgpPeer, Condition, ConditionStatus, Issue, IssueReason, LocalBgpConfig, NodeName, ObjectRef, Peering,
-    Reason, Snapshot,
+    BgpConf, BgpPeer, Condition, ConditionStatus, ConfNodes, Issue, IssueReason, LocalBgpConfig, NodeName, NodeSession,
+    ObjectRef, PeerNodes, Peering, Reason, RouterIdentity, Snapshot, SpeakerReport,
 };
 
 use crate::announcers::is_condition_reason;
@@ -20,6 +20,9 @@ const EXPIRED: &str =
 
 pub(crate) const NO_CONF: &str = "there is no BgpConf named default with an AS number";
 const NOT_REPORTED: &str = "no node that it selects has reported a session yet";
+
+/// A status lists at most this many nodes. Chosen: each write goes to all speakers, and routers commonly use 16 paths.
+const MAX_LISTED: usize = 16;
 
 /// The sessions with one BgpPeer, by node. The error says why a session is down.
 #[must_use]
@@ -41,6 +44,46 @@ pub fn sessions<'a>(snapshot: &'a Snapshot, peer: &str) -> BTreeMap<&'a NodeName
         }
     }
     sessions
+}
+
+/// The sessions that a BgpPeer should show. Failed sessions take precedence.
+#[must_use]
+pub fn peer_nodes(snapshot: &Snapshot, peer: &BgpPeer) -> PeerNodes {
+    let Some(peering) = &peer.peering else { return PeerNodes::default() };
+    let mut all = Vec::from_iter(sessions(snapshot, &peer.name));
+    all.sort_by_key(|(_, session)| session.is_ok());
+
+    let reports = all.iter().take(MAX_LISTED).filter_map(|(node, _)| snapshot.speakers.get(*node));
+    PeerNodes {
+        count: all.len(),
+        established: all.iter().filter(|(_, session)| session.is_ok()).count(),
+        listed: reports.map(|report| (report.node.clone(), node_session(report, &peer.name, peering))).collect(),
+    }
+}
+
+/// Completes a reported session with the settings of its BgpPeer.
+fn node_session(report: &SpeakerReport, peer: &str, peering: &Peering) -> NodeSession {
+    // GoBGP's names. A session that does not come up passes through four states, which must not cause writes.
+    let state = if !report.ready {
+        "UNKNOWN"
+    } else if report.bgp.established.contains_key(peer) {
+        "ESTABLISHED"
+    } else if peering.admin_down || report.bgp.refused.contains_key(peer) {
+        "IDLE"
+    } else {
+        "ACTIVE"
+    };
+
+    let reported = report.bgp.sessions.get(peer).cloned().unwrap_or_default();
+    NodeSession {
+        state: state.to_owned(),
+        is_admin_down: peering.admin_down,
+        is_external: reported.local_asn.is_some_and(|own| !peering.asn.is_internal(own)),
+        peer_asn: peering.asn.number().or(reported.peer_asn),
+        connect_retry_seconds: Some(peering.timers.connect_retry.as_secs()),
+        hold_seconds: Some(peering.timers.hold_time.as_secs()),
+        ..reported
+    }
 }
 
 /// The conditions that a BgpPeer should have.
@@ -148,6 +191,22 @@ fn refusal<'a>(
     reasons.all(|other| other == Some(first)).then_some(first)
 }
 
+/// The nodes that a BgpConf should show.
+#[must_use]
+pub fn conf_nodes(snapshot: &Snapshot, conf: &BgpConf) -> ConfNodes {
+    if conf.local_config.is_none() {
+        return ConfNodes::default();
+    }
+    let listed = identities(snapshot).take(MAX_LISTED).map(|(node, own)| (node.clone(), Some(own)));
+    ConfNodes { count: identities(snapshot).count(), listed: listed.collect() }
+}
+
+/// The AS number and router ID in each current report.
+fn identities(snapshot: &Snapshot) -> impl Iterator<Item = (&NodeName, RouterIdentity)> {
+    let current = snapshot.speakers.values().filter(|report| report.ready && snapshot.nodes.contains_key(&report.node));
+    current.filter_map(|report| Some((&report.node, report.bgp.identity?)))
+}
+
 /// The conditions that a BgpConf should have.
 #[must_use]
 pub fn conf_conditions(snapshot: &Snapshot, conf: &BgpConf) -> Vec<Condition> {
@@ -155,7 +214,7 @@ pub fn conf_conditions(snapshot: &Snapshot, conf: &BgpConf) -> Vec<Condition> {
     let accepted = accepted(snapshot, &object, conf.local_config.is_some());
     let issues = issues(snapshot, &object);
     let state = match &conf.local_config {
-        Some(own) => check_identity(snapshot, conf, own).and_then(|()| check_fields(&issues)),
+        Some(own) => check_identity(snapshot, own).and_then(|()| check_fields(&issues)),
         None => Err((Reason::named(&accepted.reason), accepted.message.clone())),
     };
     let ready = ready(state.map(|()| "the nodes use this BgpConf".to_owned()));
@@ -163,11 +222,11 @@ pub fn conf_conditions(snapshot: &Snapshot, conf: &BgpConf) -> Vec<Condition> {
 }
 
 /// Fails unless the nodes have an AS number, and each has its own router ID.
-pub(crate) fn check_identity(snapshot: &Snapshot, conf: &BgpConf, own: &LocalBgpConfig) -> Result<(), Found> {
+pub(crate) fn check_identity(snapshot: &Snapshot, own: &LocalBgpConfig) -> Result<(), Found> {
     if !has_as_number(own) {
         return Err((Reason::BgpNotConfigured, "BGP is off: there is no AS number in spec.as".to_owned()));
     }
-    let Some((id, nodes)) = clash(snapshot, conf) else { return Ok(()) };
+    let Some((id, nodes)) = clash(snapshot) else { return Ok(()) };
     let named: Vec<&str> = nodes.iter().take(MAX_NAMED).map(|node| node.as_str()).collect();
     let more = if nodes.len() > named.len() { ", ..." } else { "" };
     let fix = if own.router_id.is_some() {
@@ -183,12 +242,10 @@ pub(crate) fn check_identity(snapshot: &Snapshot, conf: &BgpConf, own: &LocalBgp
 }
 
 /// The first BGP identifier that several nodes have.
-pub(crate) fn clash<'a>(snapshot: &Snapshot, conf: &'a BgpConf) -> Option<(Ipv4Addr, Vec<&'a NodeName>)> {
+pub(crate) fn clash(snapshot: &Snapshot) -> Option<(Ipv4Addr, Vec<&NodeName>)> {
     let mut by_id: BTreeMap<Ipv4Addr, Vec<&NodeName>> = BTreeMap::new();
-    let counts =
-        |node| snapshot.nodes.contains_key(node) && snapshot.speakers.get(node).is_none_or(|report| report.ready);
-    for (node, id) in conf.nodes.iter().filter(|(node, _)| counts(*node)) {
-        by_id.entry((*id)?).or_default().push(node);
+    for (node, own) in identities(snapshot) {
+        by_id.entry(own.id).or_default().push(node);
     }
     by_id.into_iter().find(|(_, nodes)| nodes.len() > 1)
 }

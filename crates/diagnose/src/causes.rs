@@ -113,8 +113,8 @@ impl<'a> Causes<'a> {
 
     /// False if the report of `node` shows that no hello of `other` arrives on this interface.
     pub(crate) fn may_hear(&self, node: &NodeName, interface: &InterfaceName, other: &NodeName) -> bool {
-        let heard = self.snapshot.speakers.get(node).and_then(|report| report.hears.get(interface));
-        heard.is_none_or(|heard| heard.contains(other))
+        let lan = self.snapshot.speakers.get(node).and_then(|report| report.lans.get(interface));
+        lan.is_none_or(|lan| !lan.may_miss(other))
     }
 
     /// The cause if each node that the Eip selects has an obstacle. It names the nodes that are nearest to announcing.
@@ -153,8 +153,8 @@ impl<'a> Causes<'a> {
         let own = self.snapshot.speakers.get(node)?.interfaces.iter().find(|own| own.name == *interface)?;
         let is_chosen = self.snapshot.nodes.get(node)?.layer2_interface.is_some();
         let is_beside = |(other, nic): &Nic<'_>| {
-            let heard = self.snapshot.speakers.get(&other.name).and_then(|report| report.hears.get(&nic.name));
-            heard.is_some_and(|heard| heard.contains(node)) || is_same_lan(&own.prefixes, &nic.prefixes)
+            let lan = self.snapshot.speakers.get(&other.name).and_then(|report| report.lans.get(&nic.name));
+            lan.is_some_and(|lan| lan.may_hear_unexpected(node)) || is_same_lan(&own.prefixes, &nic.prefixes)
         };
         let nics = self.on_subnet(vip);
         let is_in_doubt =

@@ -5,8 +5,8 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use ironlb_model::{
-    Condition, Controller, Leader, Missing, NodeName, Part, PodState, Reason, ServiceDetails, ServiceId, Severity,
-    SpeakerSet,
+    Condition, Controller, Leader, Missing, NodeName, Part, PodState, Reason, ServiceDetails, ServiceId, SessionError,
+    Severity, SpeakerSet,
 };
 
 /// A problem of one object.
@@ -97,6 +97,7 @@ pub struct SessionDetails {
     pub peer: String,
     /// `None` if the session is established.
     pub why_down: Option<String>,
+    pub error: SessionError,
     /// `None` if BFD is up or disabled.
     pub why_bfd_is_down: Option<String>,
     /// Why the session went down in the last ten minutes.

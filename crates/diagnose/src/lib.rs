@@ -31,8 +31,8 @@ mod overview;
 mod service;
 mod text;
 
-pub use announcers::{Announcers, BGP_PART};
-pub use bgp::{conf_conditions, peer_conditions, sessions};
+pub use announcers::Announcers;
+pub use bgp::{conf_conditions, conf_nodes, peer_conditions, peer_nodes, sessions};
 pub use checks::findings;
 pub use condition::{condition, is_own_condition};
 pub use connections::{Attempt, Outcome, Target, connection_findings, connection_targets};

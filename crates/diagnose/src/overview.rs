@@ -173,7 +173,7 @@ fn problems(
         }
     }
     for conf in snapshot.bgp_confs.values() {
-        if clash(snapshot, conf).is_some() {
+        if conf.local_config.is_some() && clash(snapshot).is_some() {
             *counts.entry(("BgpConf", Reason::DuplicateRouterId)).or_default() += 1;
         }
     }
@@ -211,7 +211,7 @@ fn kind(object: &ObjectRef) -> &'static str {
 mod tests {
     use std::sync::Arc;
 
-    use ironlb_model::{BgpConf, Eip, IpFamily, IssueReason};
+    use ironlb_model::{Asn, BgpConf, Eip, IpFamily, IssueReason, LocalBgpConfig, RouterIdentity};
 
     use super::*;
     use crate::testing::*;
@@ -300,11 +300,13 @@ mod tests {
     #[test]
     fn overlap_and_equal_router_ids_are_problems() {
         let mut site = snapshot(&[eip("a", "10.0.0.1-10.0.0.9"), eip("b", "10.0.0.9")], &[]);
-        let nodes = ["n1", "n2"].map(|node| {
+        for node in ["n1", "n2"] {
             add_speaker(&mut site, node, &[], &[]);
-            (node.into(), Some([192, 0, 2, 1].into()))
-        });
-        site.bgp_confs.insert("default".into(), Arc::new(BgpConf { nodes: nodes.into(), ..BgpConf::default() }));
+            let report = Arc::make_mut(site.speakers.get_mut(&node.into()).unwrap());
+            report.bgp.identity = Some(RouterIdentity { asn: Asn::new(65000).unwrap(), id: [192, 0, 2, 1].into() });
+        }
+        let conf = BgpConf { local_config: Some(LocalBgpConfig::default()), ..BgpConf::default() };
+        site.bgp_confs.insert("default".into(), Arc::new(conf));
         assert_eq!(
             of(&site).problems,
             [(("BgpConf", Reason::DuplicateRouterId), 1), (("Eip", Reason::EipOverlap), 1)].into()

@@ -45,7 +45,6 @@ pub use leases::speaker_leases::{Holder, SpeakerLease, expire_reports};
 pub use metrics::{API_METRICS, ApiUse};
 pub use search::trusted::TrustedNamespaces;
 pub use stores::{Scope, Stores};
-pub use watch::kind::NodeStatus;
 pub use write::Writer;
 pub use write::events::{Events, Reporter};
 pub use write::outcome::Outcome;

@@ -16,7 +16,9 @@ use crate::search::openelb::{Detection, Search};
 use crate::search::trusted::TrustedNamespaces;
 use crate::sync::Signal;
 use crate::watch::contact::{Contact, Followed};
-use crate::watch::kind::{BgpConfs, BgpPeers, Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers};
+use crate::watch::kind::{
+    BgpConfs, BgpPeers, Eips, EndpointSlices, Kind, Namespaces, Nodes, Services, Speakers, Summaries,
+};
 use crate::watch::store::Store;
 use crate::watch::{Relist, Watch};
 
@@ -26,7 +28,7 @@ pub struct Scope {
     /// Namespaces, for `namespaceSelector`.
     pub namespaces: bool,
     pub endpoints: bool,
-    /// The status of each speaker.
+    /// Speakers and SpeakerSummaries. Of the Speakers, a speaker watches only its own.
     pub speakers: bool,
     /// BgpConfs, BgpPeers, and the policy file that a BgpConf names.
     pub bgp: bool,
@@ -70,6 +72,14 @@ impl Scope {
     }
 }
 
+/// The objects of a kind that a watch gets, in all namespaces.
+#[derive(Debug, Clone, Copy)]
+enum Selection<'a> {
+    All,
+    Labels(&'a str),
+    Name(&'a str),
+}
+
 /// A store, and the channel that requests a new list from its watch.
 #[derive(Debug)]
 pub struct Watched<K: Kind> {
@@ -92,13 +102,16 @@ impl<K: Kind> Watched<K> {
         Self { store: Arc::new(Store::new(Signal::default())), relists: None }
     }
 
-    /// Watches the objects in all namespaces that have these labels.
-    fn start(clients: &Clients, store: Store<K>, labels: Option<String>, tasks: &mut JoinSet<&'static str>) -> Self {
+    fn start(clients: &Clients, store: Store<K>, selection: Selection<'_>, tasks: &mut JoinSet<&'static str>) -> Self {
         let store = Arc::new(store);
         // Depth 4: each loop has one request in flight, and one list answers all of them.
         let (sender, receiver) = mpsc::channel(4);
-        let watch =
+        let labels = if let Selection::Labels(labels) = selection { Some(labels.to_owned()) } else { None };
+        let mut watch =
             Watch::new(clients.ordinary.clone(), Api::all, labels, clients.throttle.clone(), Arc::clone(&store));
+        if let Selection::Name(name) = selection {
+            watch = watch.only(name);
+        }
         tasks.spawn(async move {
             watch.run(receiver).await;
             K::NAME
@@ -133,6 +146,7 @@ pub struct Stores {
     pub nodes: Watched<Nodes>,
     pub endpoints: Watched<EndpointSlices>,
     pub speakers: Watched<Speakers>,
+    pub summaries: Watched<Summaries>,
     pub bgp_confs: Watched<BgpConfs>,
     pub bgp_peers: Watched<BgpPeers>,
     /// Raised when the snapshot or [`Stores::out_of_date_since`] has changed.
@@ -144,6 +158,7 @@ pub struct Stores {
     /// The policy file and the passwords that BGP objects name.
     references: Option<Arc<References>>,
     with_passwords: bool,
+    is_trimmed: bool,
 }
 
 /// A watch that has not yet finished its first list.
@@ -179,23 +194,27 @@ impl Stores {
         let references =
             scope.bgp.then(|| References::start(clients.ordinary.clone(), namespace, signal.clone(), tasks));
         // Headless Services have no vip, but the most and largest slices.
-        let no_headless = Some("!service.kubernetes.io/headless".to_owned());
+        let no_headless = Selection::Labels("!service.kubernetes.io/headless");
         let mut watches = Watches { clients, keeps, signal: &signal, tasks, started: Vec::new() };
-        let speakers: Watched<Speakers> = watches.start(scope.speakers, None);
+        let speakers =
+            watches.start(scope.speakers, node.map_or(Selection::All, |node| Selection::Name(node.as_str())));
+        let summaries: Watched<Summaries> = watches.start(scope.speakers, Selection::All);
         Self {
-            services: watches.start(true, None),
-            eips: watches.start(true, None),
-            namespaces: watches.start(scope.namespaces, None),
-            nodes: watches.start(true, None),
+            services: watches.start(true, Selection::All),
+            eips: watches.start(true, Selection::All),
+            namespaces: watches.start(scope.namespaces, Selection::All),
+            nodes: watches.start(true, Selection::All),
             endpoints: watches.start(scope.endpoints, no_headless),
-            bgp_confs: watches.start(scope.bgp, None),
-            bgp_peers: watches.start(scope.bgp, None),
+            bgp_confs: watches.start(scope.bgp, Selection::All),
+            bgp_peers: watches.start(scope.bgp, Selection::All),
             contact: Contact::start(clients, watches.started, signal.clone(), tasks),
             doubted: node.map(|node| {
                 let leases = (clients.ordinary.clone(), namespace.to_owned());
-                Doubted::start(node.clone(), leases, Arc::clone(&speakers.store), signal.clone(), tasks)
+                Doubted::start(node.clone(), leases, Arc::clone(&summaries.store), signal.clone(), tasks)
             }),
             speakers,
+            summaries,
+            is_trimmed: scope.is_trimmed,
             signal,
             openelb,
             references,
@@ -233,6 +252,7 @@ impl Stores {
         check(&self.nodes, &mut out);
         check(&self.endpoints, &mut out);
         check(&self.speakers, &mut out);
+        check(&self.summaries, &mut out);
         check(&self.bgp_confs, &mut out);
         check(&self.bgp_peers, &mut out);
         if let Some(detection) = &self.openelb
@@ -271,7 +291,7 @@ impl Stores {
             namespaces: self.namespaces.objects(),
             nodes,
             endpoints,
-            speakers: self.speakers.objects(),
+            speakers: if self.is_trimmed { self.summaries.objects() } else { self.speakers.objects() },
             bgp_confs: self.bgp_confs.objects(),
             bgp_peers: self.bgp_peers.objects(),
             policies: self.references.as_ref().map(|references| references.policies()).unwrap_or_default(),
@@ -302,6 +322,7 @@ impl Stores {
             of(&self.nodes),
             of(&self.endpoints),
             of(&self.speakers),
+            of(&self.summaries),
             of(&self.bgp_confs),
             of(&self.bgp_peers),
         ];
@@ -350,13 +371,13 @@ struct Watches<'a> {
 }
 
 impl Watches<'_> {
-    fn start<K: Kind>(&mut self, is_used: bool, labels: Option<String>) -> Watched<K> {
+    fn start<K: Kind>(&mut self, is_used: bool, selection: Selection<'_>) -> Watched<K> {
         if !is_used {
             return Watched::idle();
         }
         let (is_trimmed, node) = self.keeps;
         let store = Store::new(self.signal.clone()).trimmed(is_trimmed).on_node(node.cloned());
-        let watched = Watched::start(self.clients, store, labels, self.tasks);
+        let watched = Watched::start(self.clients, store, selection, self.tasks);
         self.started.push(Arc::<Store<K>>::clone(&watched.store));
         watched
     }

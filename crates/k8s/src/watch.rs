@@ -58,6 +58,7 @@ type Events<K> = BoxStream<'static, watcher::Result<Event<ReceivedObject<K>>>>;
 /// Keeps a store up to date.
 pub(crate) struct Watch<K: Kind> {
     objects: Api<ReceivedObject<K>>,
+    fields: Option<String>,
     labels: Option<String>,
     throttle: Throttle,
     store: Arc<Store<K>>,
@@ -76,7 +77,12 @@ impl<K: Kind> Watch<K> {
     ) -> Self {
         let objects = scope(observed(client, Arc::clone(&store)));
         let backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
-        Self { objects, labels, throttle, store, backoff, page: PageSize::LARGEST }
+        Self { objects, fields: None, labels, throttle, store, backoff, page: PageSize::LARGEST }
+    }
+
+    /// Watches only the object with this name.
+    pub(crate) fn only(self, name: &str) -> Self {
+        Self { fields: Some(format!("metadata.name={name}")), ..self }
     }
 
     /// Runs until aborted, and then leaves the store as it was.
@@ -138,8 +144,11 @@ impl<K: Kind> Watch<K> {
     fn events(&self) -> Events<K> {
         let time = WATCH_TIME + random_up_to(WATCH_TIME);
         let seconds = u32::try_from(time.as_secs()).unwrap_or(u32::MAX);
-        let config =
-            watcher::Config { label_selector: self.labels.clone(), ..watcher::Config::default().timeout(seconds) };
+        let config = watcher::Config {
+            label_selector: self.labels.clone(),
+            field_selector: self.fields.clone(),
+            ..watcher::Config::default().timeout(seconds)
+        };
         watcher(self.objects.clone(), config.page_size(self.page.objects())).boxed()
     }
 

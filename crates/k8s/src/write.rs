@@ -3,6 +3,7 @@
 //! The patches are plain JSON, so tests can compare them. [`events`] has a queue of its own. [`crds`] and [`objects`] apply what the
 //! chart installs.
 
+mod bgp;
 mod condition;
 pub mod crds;
 mod eip;
@@ -12,7 +13,6 @@ pub(crate) mod outcome;
 mod service;
 mod speaker;
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ironlb_api as api;
@@ -66,13 +66,13 @@ impl Writer {
         self.replace_status::<api::Eip>(patch.eip.as_str(), patch.version, status).await
     }
 
-    /// Replaces the conditions of a BgpConf or BgpPeer. The rest of the status stays.
-    pub async fn patch_conditions(&self, patch: &ObjectPatch) -> Outcome {
-        let conditions = condition::list(&patch.conditions, patch.generation, wall_time());
+    /// Replaces the status of a BgpConf or BgpPeer.
+    pub async fn patch_bgp_object(&self, patch: &ObjectPatch) -> Outcome {
+        let status = bgp::status(patch, wall_time());
         match &patch.object {
-            ObjectRef::BgpConf(name) => self.merge_conditions::<api::BgpConf>(name, patch.version, conditions).await,
-            ObjectRef::BgpPeer(name) => self.merge_conditions::<api::BgpPeer>(name, patch.version, conditions).await,
-            other => Outcome::Refused { code: 0, message: format!("{other} has no conditions of this kind") },
+            ObjectRef::BgpConf(name) => self.replace_status::<api::BgpConf>(name, patch.version, status).await,
+            ObjectRef::BgpPeer(name) => self.replace_status::<api::BgpPeer>(name, patch.version, status).await,
+            other => Outcome::Refused { code: 0, message: format!("{other} has no status of this kind") },
         }
     }
 
@@ -117,25 +117,25 @@ impl Writer {
 
     /// Writes the whole status of the Speaker object of `node`. Creates the object if it does not exist.
     pub async fn apply_speaker(&self, node: &NodeName, status: &api::SpeakerStatus) -> Outcome {
-        let speakers: Api<PartialObjectMeta<api::Speaker>> = Api::all(self.client.clone());
-        let write = || speaker::replace::<api::Speaker>(&self.client, node.as_str(), "/status", status);
-        let written = write().await;
-        if written != Outcome::Gone {
-            return written;
-        }
-        let params = PatchParams::apply(SPEAKER_MANAGER).force();
-        let (version, kind) = (api::Speaker::api_version(&()), api::Speaker::kind(&()));
-        let object =
-            Patch::Apply(serde_json::json!({"apiVersion": version, "kind": kind, "metadata": {"name": node.as_str()}}));
-        match outcome_of(REQUEST_TIMEOUT, None, speakers.patch(node.as_str(), &params, &object)).await {
-            Outcome::Written { .. } | Outcome::Unchanged { .. } => write().await,
-            other => other,
-        }
+        speaker::apply::<api::Speaker>(&self.client, node.as_str(), status).await
+    }
+
+    /// Writes the whole status of the SpeakerSummary of `node`. Creates the object if it does not exist.
+    pub async fn apply_summary(&self, node: &NodeName, status: &api::SpeakerStatus) -> Outcome {
+        speaker::apply::<api::SpeakerSummary>(&self.client, node.as_str(), status).await
     }
 
     /// Marks the report of `node` as expired, and replaces its conditions. The rest stays, because a speaker that has only lost the API
     /// server still uses its key and its addresses. A speaker that is back replaces the whole status.
     pub async fn expire_speaker(&self, node: &NodeName) -> Outcome {
+        // The summary comes first, because other nodes may withhold routes until they read it.
+        // Conditions that the node has forged must go, or the admission policy refuses the write.
+        let mark = serde_json::json!({"ready": false, "conditions": null});
+        let of_summary = self.merge_status::<api::SpeakerSummary>(node, mark).await;
+        if !matches!(of_summary, Outcome::Written { .. } | Outcome::Gone) {
+            return of_summary;
+        }
+
         let now = crate::time::api_time(wall_time());
         let not_ready = serde_json::json!({
             "type": api::names::condition::READY,
@@ -144,10 +144,17 @@ impl Writer {
             "message": "the speaker has exited or cannot reach the API server; check the node and the speaker's pod",
             "lastTransitionTime": now,
         });
-        let mark = serde_json::json!({"status": {"ready": false, "expiredTime": now, "conditions": [not_ready]}});
+        let mark = serde_json::json!({"ready": false, "expiredTime": now, "conditions": [not_ready]});
+        match self.merge_status::<api::Speaker>(node, mark).await {
+            Outcome::Gone => of_summary,
+            outcome => outcome,
+        }
+    }
+
+    async fn merge_status<K: Resource<DynamicType = ()>>(&self, node: &NodeName, status: Value) -> Outcome {
         let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
-        let speakers = kube::core::Request::new(api::Speaker::url_path(&(), None));
-        let request = speakers.patch_subresource("status", node.as_str(), &params, &Patch::Merge(mark));
+        let patch = Patch::Merge(serde_json::json!({"status": status}));
+        let request = speaker::objects::<K>().patch_subresource("status", node.as_str(), &params, &patch);
         outcome_of_request(&self.client, None, request).await
     }
 
@@ -164,33 +171,17 @@ impl Writer {
         answer.map(drop).map_err(|error| described(&of_error(&error)))
     }
 
-    /// Writes only the key of `node` in the status of a BgpPeer. `None` removes the key.
-    pub async fn apply_peer_key(&self, node: &NodeName, peer: &str, key: Option<&api::NodePeerStatus>) -> Outcome {
-        speaker::key::<api::BgpPeer>(&self.client, peer, "nodesPeerStatus", node.as_str(), key).await
-    }
-
-    /// Writes only the key of `node` in the status of a BgpConf. `None` removes the key.
-    pub async fn apply_conf_key(&self, node: &NodeName, conf: &str, key: Option<&api::NodeConfStatus>) -> Outcome {
-        speaker::key::<api::BgpConf>(&self.client, conf, "nodesConfStatus", node.as_str(), key).await
-    }
-
-    /// Removes the keys of deleted nodes from the status of a BgpConf or BgpPeer.
-    pub async fn remove_keys(&self, object: &ObjectRef, nodes: &BTreeSet<NodeName>, seen: ResourceVersion) -> Outcome {
-        let gone: serde_json::Map<String, Value> = nodes.iter().map(|node| (node.to_string(), Value::Null)).collect();
-        match object {
-            ObjectRef::BgpConf(name) => {
-                self.merge_status::<api::BgpConf>(name, seen, serde_json::json!({"nodesConfStatus": gone})).await
-            }
-            ObjectRef::BgpPeer(name) => {
-                self.merge_status::<api::BgpPeer>(name, seen, serde_json::json!({"nodesPeerStatus": gone})).await
-            }
-            other => Outcome::Refused { code: 0, message: format!("{other} has no keys of nodes") },
-        }
-    }
-
     pub async fn delete_speaker(&self, node: &NodeName) -> Outcome {
-        let speakers: Api<PartialObjectMeta<api::Speaker>> = Api::all(self.client.clone());
-        match tokio::time::timeout(REQUEST_TIMEOUT, speakers.delete(node.as_str(), &DeleteParams::default())).await {
+        self.delete::<api::Speaker>(node).await
+    }
+
+    pub async fn delete_summary(&self, node: &NodeName) -> Outcome {
+        self.delete::<api::SpeakerSummary>(node).await
+    }
+
+    async fn delete<K: Resource<DynamicType = ()> + Clone + std::fmt::Debug>(&self, node: &NodeName) -> Outcome {
+        let objects: Api<PartialObjectMeta<K>> = Api::all(self.client.clone());
+        match tokio::time::timeout(REQUEST_TIMEOUT, objects.delete(node.as_str(), &DeleteParams::default())).await {
             Ok(Ok(_)) => Outcome::Gone,
             Ok(Err(error)) => of_error(&error),
             Err(_) => Outcome::Unknown { message: format!("no answer within {REQUEST_TIMEOUT:?}") },
@@ -208,29 +199,5 @@ impl Writer {
         let patch: Patch<PartialObjectMeta<K>> = Patch::Json(eip::replace_status(seen, status));
         let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
         outcome_of(REQUEST_TIMEOUT, Some(seen), objects.patch_status(name, &params, &patch)).await
-    }
-
-    async fn merge_conditions<K>(&self, name: &str, seen: ResourceVersion, conditions: Value) -> Outcome
-    where
-        K: Resource<DynamicType = (), Scope = kube::core::ClusterResourceScope>,
-        PartialObjectMeta<K>: Resource<DynamicType = (), Scope = kube::core::ClusterResourceScope> + Clone,
-        K: Clone + std::fmt::Debug,
-    {
-        self.merge_status::<K>(name, seen, serde_json::json!({"conditions": conditions})).await
-    }
-
-    async fn merge_status<K>(&self, name: &str, seen: ResourceVersion, status: Value) -> Outcome
-    where
-        K: Resource<DynamicType = (), Scope = kube::core::ClusterResourceScope>,
-        PartialObjectMeta<K>: Resource<DynamicType = (), Scope = kube::core::ClusterResourceScope> + Clone,
-        K: Clone + std::fmt::Debug,
-    {
-        let objects: Api<PartialObjectMeta<K>> = Api::all(self.client.clone());
-        let body = serde_json::json!({
-            "metadata": {"resourceVersion": seen.to_string()},
-            "status": status,
-        });
-        let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
-        outcome_of(REQUEST_TIMEOUT, Some(seen), objects.patch_status(name, &params, &Patch::Merge(body))).await
     }
 }

@@ -155,6 +155,8 @@ pub struct Decision {
     pub is_current: bool,
     /// The BGP plan, and the health checks for kube-proxy.
     pub step: Step,
+    /// For each LAN: the other nodes whose hellos arrive.
+    pub heard: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
     /// When each node last got a request for a planned move, such as a cordon.
     pub move_requests: BTreeMap<NodeName, Timestamp>,
     /// False while a new speaker waits for its rules, and after [`Output::CloseBgp`] in a speaker that ends. Then the plan must not be applied.

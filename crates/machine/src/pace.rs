@@ -12,6 +12,9 @@ const CORRECT_AFTER: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone)]
 pub struct Pace<T> {
     interval: Duration,
+    delay: Duration,
+    /// Since when the content differs from the last write.
+    changed_at: Option<Timestamp>,
     /// The content of the last successful write, and the end of that write.
     written: Option<(T, Timestamp)>,
     writing: Option<T>,
@@ -23,21 +26,37 @@ impl<T: PartialEq> Pace<T> {
     /// Nothing is written yet. `interval`: the shortest time between two writes.
     #[must_use]
     pub fn new(interval: Duration) -> Self {
-        Self { interval, written: None, writing: None, not_before: Timestamp::ZERO, waits_until: None }
+        Self {
+            interval,
+            delay: Duration::ZERO,
+            changed_at: None,
+            written: None,
+            writing: None,
+            not_before: Timestamp::ZERO,
+            waits_until: None,
+        }
+    }
+
+    /// Waits for this long after a change, so that one write also has the changes that follow from it.
+    #[must_use]
+    pub fn with_delay(self, delay: Duration) -> Self {
+        Self { delay, ..self }
     }
 
     /// Returns the content if it must be written now. Call [`Pace::end`] after that write.
     ///
     /// `is_falsified`: the target does not have what the last successful write sent.
     pub fn begin(&mut self, content: T, is_falsified: bool, now: Timestamp) -> Option<&T> {
+        let changed_at = self.changed_at.take().unwrap_or(now);
         let due = match &self.written {
             _ if self.writing.is_some() => None,
             Some((written, at)) if *written == content => is_falsified.then(|| *at + CORRECT_AFTER),
-            _ => Some(now),
+            _ => Some(*self.changed_at.insert(changed_at) + self.delay),
         };
         let due = due.map(|due| due.max(self.not_before));
         self.waits_until = due.filter(|due| *due > now);
         due.filter(|due| *due <= now)?;
+        self.changed_at = None;
         self.not_before = now + self.interval;
         Some(self.writing.insert(content))
     }

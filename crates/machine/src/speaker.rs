@@ -320,13 +320,15 @@ impl Speaker {
         self.decide_at = self.decide_at.map(|_| self.now + OWN_CLAIMS_COUNT);
         let wake_at = step.wake_at;
         if self.life.reports() {
-            let report = self.report(&snapshot, &mut step.announcements);
+            let heard = self.heard_nodes(&snapshot);
+            let report = self.report(&snapshot, &heard, &mut step.announcements);
             let kept = matches!(self.life, Life::Announcing { .. }).then(|| (self.claims(), self.keys.used()));
             let runs_bgp = self.life.runs_bgp() && !self.waits_for_rules();
             let decision = Decision {
                 snapshot,
                 is_current: self.current_since.is_some(),
                 step,
+                heard,
                 move_requests: self.planned_moves.requests.clone(),
                 runs_bgp,
                 report,

@@ -108,6 +108,7 @@ impl Missing {
             Part::BgpConfs => Some("bgpconfs.network.kubesphere.io"),
             Part::BgpPeers => Some("bgppeers.network.kubesphere.io"),
             Part::Speakers => Some("speakers.ironlb.io"),
+            Part::SpeakerSummaries => Some("speakersummaries.ironlb.io"),
             _ => None,
         }
     }
@@ -129,6 +130,7 @@ pub enum Part {
     Namespaces,
     Nodes,
     Speakers,
+    SpeakerSummaries,
     Endpoints,
     OpenElb,
     OtherLoadBalancers,
@@ -150,6 +152,7 @@ impl Part {
             Self::Namespaces => "list namespaces",
             Self::Nodes => "list nodes",
             Self::Speakers => "list speakers.ironlb.io",
+            Self::SpeakerSummaries => "list speakersummaries.ironlb.io",
             Self::Endpoints => "list endpointslices.discovery.k8s.io in the Service's namespace",
             Self::OpenElb => {
                 "list deployments.apps, daemonsets.apps, validatingwebhookconfigurations.admissionregistration.k8s.io and \

@@ -51,7 +51,7 @@ mod topology;
 pub mod well_known;
 
 pub use address::{AddressRange, IpFamily, Pool, PoolSize, Prefix, is_subnet, predecessor, successor};
-pub use bgp::{BgpConf, BgpPeer};
+pub use bgp::{BgpConf, BgpPeer, ConfNodes, NodeSession, PeerNodes, SessionError};
 pub use eip::{Announcement, ConflictDetection, Eip, EipStatus, InterfaceChoice, Reservation, Reservee, Sharing};
 pub use endpoints::{Endpoint, Endpoints, PodKey};
 pub use event::{Event, EventType};
@@ -66,7 +66,8 @@ pub use node::{DrainCause, Namespace, Node};
 pub use other_load_balancer::{OtherLoadBalancer, Product};
 pub use owner::{Candidacy, Carrier, Health};
 pub use patch::{
-    Change, ConditionWrite, EipPatch, EipStatusText, ObjectPatch, ServicePatch, TimedCondition, WriteOutcome,
+    Change, ConditionWrite, EipPatch, EipStatusText, ObjectPatch, ServicePatch, ShownNodes, TimedCondition,
+    WriteOutcome,
 };
 pub use peering::{
     AsPathSettings, Asn, BGP_PORT, BfdSettings, DefaultGateway, Distance, FamilySettings, GracefulRestart,
@@ -90,8 +91,8 @@ pub use service::{
 pub use settings::{SelectionRule, ServiceSelection, Settings};
 pub use snapshot::Snapshot;
 pub use speaker::{
-    BgpReport, BlockedPath, CONFLICT_COUNTS, Interface, Interfaces, MAX_CONFLICTS, ReportedConflict, ReportedInterface,
-    SpeakerReport, Taken, WithheldVip,
+    BgpReport, BlockedPath, CONFLICT_COUNTS, Interface, Interfaces, LanReport, MAX_CONFLICTS, ReportedConflict,
+    ReportedInterface, SpeakerReport, Taken, WithheldVip,
 };
 pub use time::{ResourceVersion, Timestamp, WallTime};
 pub use topology::{is_link_local, is_same_lan, subnets};

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Condition, EipName, IngressAddress, ObjectRef, Record, ResourceVersion, ServiceId, WallTime};
+use crate::{
+    Condition, ConfNodes, EipName, IngressAddress, ObjectRef, PeerNodes, Record, ResourceVersion, ServiceId, WallTime,
+};
 
 /// A change of a label.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,6 +82,17 @@ pub struct ObjectPatch {
     pub generation: i64,
     /// `status.conditions`, the whole list.
     pub conditions: Vec<TimedCondition>,
+    /// The rest of the status.
+    pub nodes: ShownNodes,
+}
+
+/// What the status of a BGP object says about the nodes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ShownNodes {
+    /// Of a BgpConf.
+    Conf(ConfNodes),
+    /// Of a BgpPeer.
+    Peer(PeerNodes),
 }
 
 /// A change of one condition of a Service. The API server merges these conditions by type, and keeps a time that is not written.

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{EipName, InterfaceName, IpFamily, MacAddr, NodeName, Prefix, Reason, RouterIdentity, WallTime};
+use crate::{
+    EipName, InterfaceName, IpFamily, MacAddr, NodeName, NodeSession, Prefix, Reason, RouterIdentity, WallTime,
+};
 
 /// A conflict counts for this long after the other host was last heard. Chosen: common hosts send an ARP request, which names their own
 /// address, about once a minute. So the conflict stays while the host uses the address, and ends soon after the host has stopped.
@@ -123,9 +125,58 @@ pub struct ReportedInterface {
     pub prefixes: Vec<Prefix>,
 }
 
+/// Whose hellos arrive on one interface. Only exceptions are named, so the report does not grow with the LAN.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct LanReport {
+    /// The number of other nodes that are heard.
+    pub heard_count: usize,
+    /// The number of entries that `missing` would have without its limit.
+    pub missing_count: usize,
+    /// The nodes that report hellos in a subnet of this interface, and are not heard.
+    pub missing: BTreeSet<NodeName>,
+    /// The nodes that are heard, although they have another subnet or no current report.
+    pub unexpected: BTreeSet<NodeName>,
+}
+
+impl LanReport {
+    /// The limit of both lists. Chosen: a few names are enough to find the switch or the rack.
+    pub const MAX_NAMED: usize = 8;
+
+    /// Compares the nodes that are heard with those that the reports show on this LAN.
+    #[must_use]
+    pub fn new(heard: &BTreeSet<NodeName>, expected: &BTreeSet<NodeName>) -> Self {
+        Self {
+            heard_count: heard.len(),
+            missing_count: expected.difference(heard).count(),
+            missing: expected.difference(heard).take(Self::MAX_NAMED).cloned().collect(),
+            unexpected: heard.difference(expected).take(Self::MAX_NAMED).cloned().collect(),
+        }
+    }
+
+    /// True if this node of the same subnet is not heard, or may have been cut from that list.
+    #[must_use]
+    pub fn may_miss(&self, node: &NodeName) -> bool {
+        Self::may_list(&self.missing, node)
+    }
+
+    /// True if this node of another subnet is heard, or may have been cut from that list.
+    #[must_use]
+    pub fn may_hear_unexpected(&self, node: &NodeName) -> bool {
+        Self::may_list(&self.unexpected, node)
+    }
+
+    fn may_list(list: &BTreeSet<NodeName>, node: &NodeName) -> bool {
+        list.contains(node) || list.len() >= Self::MAX_NAMED && list.last() < Some(node)
+    }
+}
+
 /// A speaker's report about BGP.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct BgpReport {
+    /// The AS number and router ID of the node. Only set in reports that were read from a Speaker object.
+    pub identity: Option<RouterIdentity>,
+    /// What the node knows of its entry in each BgpPeer. Only set in reports that were read from a Speaker object.
+    pub sessions: BTreeMap<String, NodeSession>,
     /// The BgpPeers with an established session, by name, and the negotiated families.
     pub established: BTreeMap<String, BTreeSet<IpFamily>>,
     /// The router of each BgpPeer, by name. If the session is down, the last router.
@@ -200,8 +251,10 @@ pub struct SpeakerReport {
     pub blocked_paths: BTreeSet<BlockedPath>,
     /// When and why the node took the vips in `owned`.
     pub taken: BTreeMap<IpAddr, Taken>,
-    /// The other nodes whose speakers this one hears, for each interface with a LAN.
-    pub hears: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
+    /// The epoch of the claim on each vip in `owned`. A node that hears no host has no valid claims.
+    pub epochs: BTreeMap<IpAddr, u32>,
+    /// The interfaces on which the speaker sends hellos.
+    pub lans: BTreeMap<InterfaceName, LanReport>,
     /// The ID of the speaker's newest [`HelloKey`](crate::HelloKey). `None` if the speaker has no key.
     pub key_id: Option<String>,
     /// The report about BGP.
@@ -233,24 +286,27 @@ impl SpeakerReport {
     /// The limit of `blocked_paths`, and of the paths that a node checks at once. Chosen: 50 nodes with 10 dual-stack Eips.
     pub const MAX_PATHS: usize = 1000;
 
-    /// What other speakers read of a report. Then changes of the other fields cause no decision on their nodes.
+    /// What other speakers read of a report, from its SpeakerSummary.
+    ///
+    /// Each change reaches all nodes. So no field may change on all nodes because of one Service or one other node.
     #[must_use]
     pub fn trimmed(self) -> Self {
-        let Self { node, ready, macs, interfaces, kube_proxy, key_id, withheld, .. } = self;
+        let Self { node, ready, macs, interfaces, kube_proxy, key_id, mut withheld, .. } = self;
+        withheld.retain(WithheldVip::is_failed_probe);
         let bgp = BgpReport {
             established: self.bgp.established,
             routers: self.bgp.routers,
             booting: self.bgp.booting,
             ..BgpReport::default()
         };
-        let hears = self.hears.into_keys().map(|interface| (interface, BTreeSet::new())).collect();
+        let lans = self.lans.into_keys().map(|interface| (interface, LanReport::default())).collect();
         Self {
             node,
             ready,
             macs,
             interfaces,
             kube_proxy,
-            hears,
+            lans,
             key_id,
             withheld,
             bgp,
@@ -266,7 +322,7 @@ impl SpeakerReport {
     /// True if this interface of the node is on a LAN: it is up, or the speaker keeps it for hellos until its carrier is back.
     #[must_use]
     pub fn is_wired(&self, interface: &InterfaceName, is_up: bool) -> bool {
-        is_up || self.hears.contains_key(interface)
+        is_up || self.lans.contains_key(interface)
     }
 
     /// The number of vips that the node owns and that are missing in `owned`.

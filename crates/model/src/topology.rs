@@ -23,19 +23,15 @@ impl Snapshot {
     pub fn is_electable(&self, node: &NodeName) -> bool {
         self.has_speaker(node) && self.nodes.get(node).is_some_and(|node| node.ready)
     }
-
-    /// The other speakers that send hellos on the LAN of this interface, and that this speaker does not hear there.
-    #[must_use]
-    pub fn unheard(&self, report: &SpeakerReport, interface: &InterfaceName) -> Vec<&NodeName> {
-        let Some(own) = report.interfaces.iter().find(|own| own.name == *interface) else { return Vec::new() };
-        let is_heard = |node| report.hears.get(interface).is_some_and(|heard| heard.contains(node));
-        let others =
-            self.speakers.values().filter(|other| other.ready && other.node != report.node && !is_heard(&other.node));
-        others.filter(|other| other.lans_with(&own.prefixes).next().is_some()).map(|other| &other.node).collect()
-    }
 }
 
 impl SpeakerReport {
+    /// The addresses of a reported interface.
+    #[must_use]
+    pub fn prefixes_of(&self, name: &InterfaceName) -> &[Prefix] {
+        self.interfaces.iter().find(|own| own.name == *name).map_or(&[], |own| &own.prefixes)
+    }
+
     /// The subnets of all reported interfaces.
     pub fn subnets(&self) -> impl Iterator<Item = Prefix> {
         self.interfaces.iter().flat_map(|interface| subnets(&interface.prefixes))
@@ -50,7 +46,7 @@ impl SpeakerReport {
 
     /// The interfaces on which the speaker sends hellos, and that are on one LAN with an interface with these addresses.
     pub fn lans_with<'a>(&'a self, prefixes: &'a [Prefix]) -> impl Iterator<Item = &'a ReportedInterface> {
-        self.interfaces.iter().filter(|own| self.hears.contains_key(&own.name) && is_same_lan(&own.prefixes, prefixes))
+        self.interfaces.iter().filter(|own| self.lans.contains_key(&own.name) && is_same_lan(&own.prefixes, prefixes))
     }
 }
 

@@ -1,7 +1,5 @@
 //! Every write that the controller can make.
 
-use std::collections::BTreeSet;
-
 use ironlb_model::{EipPatch, Event, NodeName, ObjectPatch, ObjectRef, ResourceVersion, ServicePatch};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -21,12 +19,10 @@ pub enum Action {
     PatchService(ServicePatch),
     /// Replaces the status of an Eip.
     PatchEip(EipPatch),
-    /// Replaces the conditions of a BgpConf or BgpPeer.
+    /// Replaces the status of a BgpConf or BgpPeer.
     PatchObject(ObjectPatch),
     /// Removes OpenELB's finalizer from an Eip, BgpConf or BgpPeer.
     RemoveFinalizer { object: ObjectRef, version: ResourceVersion },
-    /// Removes the keys of removed nodes from the status of a BgpConf or BgpPeer.
-    RemoveKeys { object: ObjectRef, version: ResourceVersion, nodes: BTreeSet<NodeName> },
     /// Deletes the Speaker of a removed node.
     DeleteSpeaker(NodeName),
     /// Sends an Event, once. It has no outcome.
@@ -40,7 +36,7 @@ impl Action {
             Self::PatchService(patch) => ObjectRef::Service(patch.id.clone()),
             Self::PatchEip(patch) => ObjectRef::Eip(patch.eip.clone()),
             Self::PatchObject(patch) => patch.object.clone(),
-            Self::RemoveFinalizer { object, .. } | Self::RemoveKeys { object, .. } => object.clone(),
+            Self::RemoveFinalizer { object, .. } => object.clone(),
             Self::DeleteSpeaker(node) => ObjectRef::Speaker(node.clone()),
             Self::Emit(event) => event.object.clone(),
         }
@@ -54,7 +50,6 @@ impl Action {
             Self::PatchEip(_) => "PatchEip",
             Self::PatchObject(_) => "PatchObject",
             Self::RemoveFinalizer { .. } => "RemoveFinalizer",
-            Self::RemoveKeys { .. } => "RemoveKeys",
             Self::DeleteSpeaker(_) => "DeleteSpeaker",
             Self::Emit(_) => "Emit",
         }

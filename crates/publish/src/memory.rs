@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use ironlb_ipam::{ConflictMemory, Overlay, Plan, RefusalCause, RestoreWaits};
 use ironlb_model::{
-    EipName, Event, EventType, NodeName, ObjectRef, Reason, ResourceVersion, Snapshot, Timestamp, WriteOutcome,
+    EipName, Event, EventType, NodeName, ObjectRef, Reason, ResourceVersion, ServiceId, Snapshot, Timestamp,
+    WriteOutcome,
 };
 pub use retries::Retry;
 pub use rewrites::Aim;
@@ -39,7 +40,9 @@ pub struct Memory {
     in_flight: InFlight,
     retries: BTreeMap<ObjectRef, Retry>,
     rewrites: Rewrites,
-    eip_not_before: BTreeMap<EipName, Timestamp>,
+    status_not_before: BTreeMap<ObjectRef, Timestamp>,
+    /// The Services that no report explains any more, each with the end of its wait for the next report.
+    pub(crate) awaited_reports: BTreeMap<ServiceId, Timestamp>,
     /// Events to send.
     events: Vec<Event>,
     restores: RestoreWaits,
@@ -60,7 +63,8 @@ impl Memory {
             in_flight: InFlight::default(),
             retries: BTreeMap::new(),
             rewrites: Rewrites::default(),
-            eip_not_before: BTreeMap::new(),
+            status_not_before: BTreeMap::new(),
+            awaited_reports: BTreeMap::new(),
             events: Vec::new(),
             restores: RestoreWaits::default(),
             conflicts: ConflictMemory::default(),
@@ -148,7 +152,7 @@ impl Memory {
                 && !matches!(object, ObjectRef::Service(id) if is_recreated(id))
         });
         self.rewrites.forget_old(now);
-        self.eip_not_before.retain(|_, not_before| *not_before > now);
+        self.status_not_before.retain(|_, not_before| *not_before > now);
         let contended = self.rewrites.contended(snapshot, now);
         let contended =
             contended.filter(|(service, _)| !self.in_flight.contains(&ObjectRef::Service(service.id.clone())));
@@ -186,14 +190,14 @@ impl Memory {
         self.rewrites.not_before(object, aim, now)
     }
 
-    /// Error if the last write of this Eip's status was too recent. The time is the end of the wait.
-    pub(crate) fn may_write_eip_status(&self, eip: &EipName, now: Timestamp) -> Result<(), Timestamp> {
-        self.eip_not_before.get(eip).filter(|at| **at > now).map_or(Ok(()), |at| Err(*at))
+    /// Error if the last write of this object's status was too recent. The time is the end of the wait.
+    pub(crate) fn may_write_status(&self, object: &ObjectRef, now: Timestamp) -> Result<(), Timestamp> {
+        self.status_not_before.get(object).filter(|at| **at > now).map_or(Ok(()), |at| Err(*at))
     }
 
-    /// Delays the next write of this Eip's status until `not_before`.
-    pub(crate) fn delay_eip_status(&mut self, eip: &EipName, not_before: Timestamp) {
-        self.eip_not_before.insert(eip.clone(), not_before);
+    /// Delays the next write of this object's status until `not_before`.
+    pub(crate) fn delay_status(&mut self, object: &ObjectRef, not_before: Timestamp) {
+        self.status_not_before.insert(object.clone(), not_before);
     }
 
     /// Notes that a write begins.

@@ -1,11 +1,11 @@
 //! What a Service shows: its status, label, record and conditions, and the Events about them.
 
-use ironlb_diagnose::{Announcers, BGP_PART, condition, service_conditions};
+use ironlb_diagnose::{Announcers, condition, service_conditions};
 use ironlb_ipam::{RefusalCause, Verdict};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED, OPTED_IN, REQUEST_IGNORED};
 use ironlb_model::{
-    Change, Condition, ConditionStatus, EipName, Event, EventType, IngressAddress, ObjectRef, Reason, Record, Service,
-    ServicePatch, ShortVec,
+    Change, Condition, ConditionStatus, ConditionWrite, EipName, Event, EventType, IngressAddress, ObjectRef, Reason,
+    Record, Service, ServicePatch, ShortVec,
 };
 
 use crate::condition::changes;
@@ -156,20 +156,19 @@ fn changed<'a>(service: &Service, wanted: &'a ServiceProjection, kind: &str) -> 
 /// The type of the Event after this change of `ironlb.io/Announced`. `None` if the change needs no Event.
 fn announcement_event(before: Option<&Condition>, now: &Condition) -> Option<EventType> {
     match now.status {
-        ConditionStatus::True if differs_only_in_routes(before, now) => None,
         ConditionStatus::True => Some(EventType::Normal),
         ConditionStatus::Unknown if now.reason != Reason::SpeakerNotReady => None,
         ConditionStatus::False | ConditionStatus::Unknown => needs_event(before, now).then_some(EventType::Warning),
     }
 }
 
-/// True if only the nodes or routers of BGP have changed. With many nodes they change often, so that needs no Event.
-fn differs_only_in_routes(before: Option<&Condition>, now: &Condition) -> bool {
-    fn of_layer2(condition: &Condition) -> impl Iterator<Item = &str> {
-        condition.message.split("; ").filter(|part| !part.starts_with(BGP_PART))
-    }
-    let has_same_owners = || before.is_some_and(|before| of_layer2(before).eq(of_layer2(now)));
-    !needs_event(before, now) && (now.reason == Reason::Bgp || now.reason == Reason::Layer2AndBgp && has_same_owners())
+/// True if the patch only replaces the cause in `ironlb.io/Announced` with "no node has reported yet".
+pub(crate) fn only_loses_its_cause(service: &Service, patch: &ServicePatch) -> bool {
+    let [ConditionWrite::Set { condition, .. }] = patch.conditions.as_slice() else { return false };
+    let shows_cause = service.condition(ANNOUNCED).is_some_and(|shown| shown.status == ConditionStatus::False);
+    let changes_more =
+        patch.ingress.is_some() || patch.label.is_some() || patch.record.is_some() || patch.remove_finalizer;
+    shows_cause && condition.reason == Reason::NotYetAnnounced && !changes_more
 }
 
 /// True if the change of this condition needs an Event. A new vip that is not announced yet needs none, nor does a change of only the

@@ -1,4 +1,4 @@
-//! Events about BGP sessions, and the entries of removed nodes in other objects.
+//! Events about BGP sessions, and the Speakers of removed nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use ironlb_diagnose::{MAX_NAMED, sessions};
 /// makes about twelve Events, and the first change is reported at once.
 const EVENT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// ironlb deletes the Speaker and the status entries of a removed node after this time. Chosen: much longer than one watch lags behind
+/// ironlb deletes the Speaker of a removed node after this time. Chosen: much longer than one watch lags behind
 /// another. So no Speaker is deleted because its node is not visible yet.
 const REMOVE_AFTER: Duration = Duration::from_mins(1);
 
@@ -21,7 +21,7 @@ pub(crate) struct KnownSessions {
     known: Option<BTreeMap<String, BTreeMap<NodeName, bool>>>,
     pending: BTreeMap<String, Pending>,
     next_event_at: BTreeMap<String, Timestamp>,
-    /// The nodes that objects still mention although they do not exist, and when the controller first saw that.
+    /// The nodes that still have a Speaker although they do not exist, and when the controller first saw that.
     missing_since: BTreeMap<NodeName, Timestamp>,
 }
 
@@ -66,17 +66,13 @@ impl KnownSessions {
         (events, wake_at)
     }
 
-    /// The nodes that were removed long enough ago and that objects still mention. The time is that of the next check.
+    /// The nodes that were removed long enough ago and that still have a Speaker. The time is that of the next check.
     pub(crate) fn removed_nodes(
         &mut self,
         snapshot: &Snapshot,
         now: Timestamp,
     ) -> (BTreeSet<NodeName>, Option<Timestamp>) {
-        let speakers = snapshot.speakers.keys();
-        let confs = snapshot.bgp_confs.values().flat_map(|conf| conf.nodes.keys());
-        let peers = snapshot.bgp_peers.values().flat_map(|peer| &peer.nodes);
-        let all: BTreeSet<&NodeName> = speakers.chain(confs).chain(peers).collect();
-        let missing = all.into_iter().filter(|node| !snapshot.nodes.contains_key(*node));
+        let missing = snapshot.speakers.keys().filter(|node| !snapshot.nodes.contains_key(*node));
         let since = |node: &NodeName| self.missing_since.get(node).copied().unwrap_or(now);
         self.missing_since = missing.map(|node| (node.clone(), since(node))).collect();
         let ends = self.missing_since.values().map(|since| *since + REMOVE_AFTER).filter(|at| *at > now).min();

@@ -3,20 +3,30 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ironlb_diagnose::{Announcers, EipProjection, conf_conditions, is_own_condition, peer_conditions, project_eips};
+use ironlb_diagnose::{
+    Announcers, EipProjection, conf_conditions, conf_nodes, is_own_condition, peer_conditions, peer_nodes, project_eips,
+};
 use ironlb_ipam::{Overlay, Plan, ServiceVerdict, plan};
-use ironlb_model::{NodeName, ObjectPatch, ObjectRef, ResourceVersion, ServiceId, Snapshot, Timestamp, WallTime};
+use ironlb_model::{ObjectPatch, ObjectRef, ResourceVersion, ServiceId, ShownNodes, Snapshot, Timestamp, WallTime};
 
 use crate::action::{Action, Planned};
 use crate::condition::{are_shown, replacement};
 use crate::eip;
 use crate::in_flight::Write;
 use crate::memory::{Aim, Memory};
-use crate::service::{ServiceProjection, patch_service, project};
+use crate::service::{ServiceProjection, only_loses_its_cause, patch_service, project};
 
 /// After a write of this size, the status of the Eip is not written for a second. Chosen: a full pool of 10,000 long names then costs the
 /// API server about as much as a pool of ten.
 const EIP_BYTES_PER_SECOND: usize = 64 * 1024;
+
+/// The shortest time between two writes of a BgpConf or BgpPeer. Chosen: each write goes to all speakers, and the
+/// reports about a router's restart arrive within 2 s.
+const BGP_STATUS_INTERVAL: Duration = Duration::from_secs(3);
+
+/// How long a Service keeps a cause that no node reports any more. One node reports a cause that all nodes have, and
+/// the next one needs about 2 s when a node joins or leaves.
+const NEXT_REPORT_WITHIN: Duration = Duration::from_secs(5);
 
 /// One round patches at most this many Services. Chosen: an API server with two cores carries out about 1,000 patches in a second, so a new
 /// Service waits for at most a second. A patch with its conditions and Events takes 2 KiB of memory.
@@ -90,6 +100,7 @@ impl DueWrites<'_> {
     fn services(&mut self, plan: &Plan) -> bool {
         let announcers = Announcers::new(self.snapshot);
         let mut due: BTreeMap<Urgency<'_>, _> = BTreeMap::new();
+        let awaited = std::mem::take(&mut self.memory.awaited_reports);
         let mut has_more = false;
         for entry in &plan.services {
             let (service, verdict) = (&entry.service, &entry.verdict);
@@ -105,6 +116,9 @@ impl DueWrites<'_> {
             let Some((patch, events)) = patch_service(service, verdict, &wanted, self.removes_finalizers()) else {
                 continue;
             };
+            if only_loses_its_cause(service, &patch) && self.waits_for_report(&service.id, &awaited) {
+                continue;
+            }
             if !self.may_write(&object()) || self.is_undone(&object(), || aim(entry, &wanted)) {
                 continue;
             }
@@ -129,6 +143,15 @@ impl DueWrites<'_> {
         has_more
     }
 
+    /// Begins or continues the wait for [`NEXT_REPORT_WITHIN`]. `before` has the waits of the last round.
+    fn waits_for_report(&mut self, id: &ServiceId, before: &BTreeMap<ServiceId, Timestamp>) -> bool {
+        let end = before.get(id).copied().unwrap_or(self.now + NEXT_REPORT_WITHIN);
+        self.memory.awaited_reports.insert(id.clone(), end);
+        let waits = self.now < end;
+        self.wake_at(waits.then_some(end));
+        waits
+    }
+
     fn eips(&mut self, plan: &Plan, overlay: &Overlay) {
         for projection in project_eips(self.snapshot, overlay) {
             let (eip, object) = (projection.eip, ObjectRef::Eip(projection.name().clone()));
@@ -136,10 +159,12 @@ impl DueWrites<'_> {
             if patch.is_some() {
                 self.note_failure(&object);
             }
-            if let Some(patch) = patch.filter(|_| self.may_write_eip_status(&projection)) {
+            if let Some(patch) = patch
+                && self.may_write_status(&object)
+            {
                 let aim = Aim::new("PatchEip", &(&eip.uid, eip.generation, &patch.status));
                 if self.may_write(&object) && !self.is_undone(&object, || aim) {
-                    self.memory.delay_eip_status(projection.name(), self.now + interval(projection.bytes()));
+                    self.memory.delay_status(&object, self.now + interval(projection.bytes()));
                     let conditions = patch.status.conditions.iter().map(|timed| timed.condition.clone()).collect();
                     let write = Write { events: eip::events(&projection), conditions, ..Write::new(eip.version, aim) };
                     self.add(write, Action::PatchEip(patch));
@@ -155,47 +180,62 @@ impl DueWrites<'_> {
         self.snapshot.late_openelb.is_empty()
     }
 
-    fn may_write_eip_status(&mut self, projection: &EipProjection<'_>) -> bool {
-        let wait = self.memory.may_write_eip_status(projection.name(), self.now).err();
+    fn may_write_status(&mut self, object: &ObjectRef) -> bool {
+        let wait = self.memory.may_write_status(object, self.now).err();
         self.wake_at(wait);
         wait.is_none()
     }
 
-    /// Writes the conditions of BgpConfs and BgpPeers, and removes OpenELB's finalizer and the entries of removed nodes.
+    /// Writes the statuses of BgpConfs and BgpPeers, and deletes the Speakers of removed nodes.
     fn bgp_objects_and_speakers(&mut self) {
-        let (removed, check_again_at) = self.memory.observe_nodes(self.snapshot, self.now);
-        self.wake_at(check_again_at);
-        let confs = self.snapshot.bgp_confs.values().map(|conf| {
-            let object = ObjectRef::BgpConf(conf.name.clone());
-            let wanted = conf_conditions(self.snapshot, conf);
-            let is_due = conf.has_outdated_conditions || !are_shown(&conf.conditions, &wanted);
-            let conditions = is_due.then(|| replacement(&conf.conditions, &conf.condition_times, &wanted));
-            let nodes: BTreeSet<NodeName> = conf.nodes.keys().filter(|node| removed.contains(*node)).cloned().collect();
-            (object, conf.version, conf.generation, conditions, nodes, conf.has_openelb_finalizer)
-        });
-        let peers = self.snapshot.bgp_peers.values().map(|peer| {
-            let object = ObjectRef::BgpPeer(peer.name.clone());
-            let wanted = peer_conditions(self.snapshot, peer);
-            let is_due = peer.has_outdated_conditions || !are_shown(&peer.conditions, &wanted);
-            let conditions = is_due.then(|| replacement(&peer.conditions, &peer.condition_times, &wanted));
-            let nodes = &peer.nodes & &removed;
-            (object, peer.version, peer.generation, conditions, nodes, peer.has_openelb_finalizer)
-        });
-        let mut due = Vec::new();
-        for (object, version, generation, conditions, nodes, has_finalizer) in confs.chain(peers) {
-            // One write at a time. The next one is due when the snapshot shows this one.
-            if let Some(conditions) = conditions {
-                due.push((version, Action::PatchObject(ObjectPatch { object, version, generation, conditions })));
-            } else if !nodes.is_empty() {
-                due.push((version, Action::RemoveKeys { object, version, nodes }));
-            } else if has_finalizer && self.removes_finalizers() {
-                due.push((version, Action::RemoveFinalizer { object, version }));
-            }
+        let snapshot = self.snapshot;
+        for conf in snapshot.bgp_confs.values() {
+            let wanted = conf_conditions(snapshot, conf);
+            let nodes = conf_nodes(snapshot, conf);
+            let is_due = conf.has_outdated_conditions || !are_shown(&conf.conditions, &wanted) || conf.nodes != nodes;
+            let patch = ObjectPatch {
+                object: ObjectRef::BgpConf(conf.name.clone()),
+                version: conf.version,
+                generation: conf.generation,
+                conditions: replacement(&conf.conditions, &conf.condition_times, &wanted),
+                nodes: ShownNodes::Conf(nodes),
+            };
+            self.bgp_object(patch, is_due, conf.has_openelb_finalizer);
         }
-        let speakers = self.snapshot.speakers.keys().filter(|node| removed.contains(*node));
-        due.extend(speakers.map(|node| (ResourceVersion(0), Action::DeleteSpeaker(node.clone()))));
-        for (version, action) in due {
-            self.add_if_due(version, action);
+
+        for peer in snapshot.bgp_peers.values() {
+            let wanted = peer_conditions(snapshot, peer);
+            let nodes = peer_nodes(snapshot, peer);
+            let is_due = peer.has_outdated_conditions || !are_shown(&peer.conditions, &wanted) || peer.nodes != nodes;
+            let patch = ObjectPatch {
+                object: ObjectRef::BgpPeer(peer.name.clone()),
+                version: peer.version,
+                generation: peer.generation,
+                conditions: replacement(&peer.conditions, &peer.condition_times, &wanted),
+                nodes: ShownNodes::Peer(nodes),
+            };
+            self.bgp_object(patch, is_due, peer.has_openelb_finalizer);
+        }
+
+        let (removed, check_again_at) = self.memory.observe_nodes(snapshot, self.now);
+        self.wake_at(check_again_at);
+        for node in removed {
+            self.add_if_due(ResourceVersion(0), Action::DeleteSpeaker(node));
+        }
+    }
+
+    /// Adds at most one write. The next one is due when the snapshot shows this one.
+    fn bgp_object(&mut self, patch: ObjectPatch, is_due: bool, has_finalizer: bool) {
+        let object = patch.object.clone();
+        let version = patch.version;
+        if is_due {
+            self.note_failure(&object);
+        }
+
+        if is_due && self.may_write_status(&object) {
+            self.add_if_due(version, Action::PatchObject(patch));
+        } else if has_finalizer && self.removes_finalizers() {
+            self.add_if_due(version, Action::RemoveFinalizer { object, version });
         }
     }
 
@@ -206,12 +246,14 @@ impl DueWrites<'_> {
             Action::PatchObject(patch) => {
                 let conditions = patch.conditions.iter().map(|timed| &timed.condition);
                 let own: Vec<_> = conditions.filter(|condition| is_own_condition(&condition.kind)).collect();
-                Aim::new(kind, &(patch.generation, own))
+                Aim::new(kind, &(patch.generation, own, &patch.nodes))
             }
-            Action::RemoveKeys { nodes, .. } => Aim::new(kind, nodes),
             _ => Aim::new(kind, &()),
         };
         if self.may_write(&object) && !self.is_undone(&object, || aim) {
+            if matches!(action, Action::PatchObject(_)) {
+                self.memory.delay_status(&object, self.now + BGP_STATUS_INTERVAL);
+            }
             self.add(Write::new(version, aim), action);
         }
     }

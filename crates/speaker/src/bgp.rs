@@ -7,6 +7,6 @@ mod facts;
 mod metrics;
 mod sessions;
 
-pub(crate) use self::facts::{BgpFacts, ClockPair, PeerKey};
+pub(crate) use self::facts::BgpFacts;
 pub(crate) use self::metrics::{BGP_METRICS, OPENELB_BGP_METRICS};
 pub(crate) use self::sessions::BgpSessions;

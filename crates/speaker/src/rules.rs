@@ -216,11 +216,11 @@ async fn run(
         };
         let decision = decisions.borrow().clone();
         if let Some(decision) = decision.filter(|_| must_load) {
-            let Decision { snapshot, is_current, step, report, move_requests, .. } = &*decision;
+            let Decision { snapshot, is_current, step, report, heard, move_requests, .. } = &*decision;
             let (interfaces, proxy) = (&*Arc::clone(&interfaces.borrow()), *modes.borrow());
             let (is_current, report, probes) = (*is_current, &report.shared, &probes);
             let inputs =
-                RuleInputs { snapshot, is_current, step, report, interfaces, proxy, probes, numbers, draining };
+                RuleInputs { snapshot, is_current, step, report, heard, interfaces, proxy, probes, numbers, draining };
             paths.checks.update(&inputs, move_requests);
             status.blocked_paths = paths.checks.blocked();
             let mut plan = inputs.plan();

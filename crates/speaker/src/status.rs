@@ -3,19 +3,20 @@ use std::net::IpAddr;
 
 use ironlb_announce::MAX_OWNED;
 use ironlb_api::{
-    BlockedPath, OwnedVip, SpeakerForwarding, SpeakerInterface, SpeakerLayer2, SpeakerStatus, UnusableGateway,
-    VipConflict, WithheldVip,
+    BlockedPath, OwnedVip, SpeakerBgp, SpeakerForwarding, SpeakerHellos, SpeakerInterface, SpeakerLayer2,
+    SpeakerSession, SpeakerSessionFamily, SpeakerStatus, UnusableGateway, VipConflict, WithheldVip,
 };
 use ironlb_k8s::poll::hello_key::NoKey;
 use ironlb_machine::{Report, Staleness};
 use ironlb_model::well_known::condition::READY;
 use ironlb_model::{
-    Carrier, EipName, InterfaceName, MacAddr, NodeName, Reason, ReportedConflict, SpeakerReport, WallTime,
+    Carrier, EipName, InterfaceName, LanReport, MacAddr, NodeName, Reason, ReportedConflict, SpeakerReport, WallTime,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::bgp::{BgpFacts, ClockPair};
+use crate::bgp::BgpFacts;
 use crate::kernel_answers::KernelAnswers;
+use crate::return_path::UnusableGateways;
 use crate::rules::MissingRules;
 
 /// The report of the machine, and what only the kernel, the Secret and the BGP sessions show.
@@ -25,7 +26,7 @@ pub(crate) struct SpeakerFacts {
     /// Set while the kernel of this node answers for vips.
     pub(crate) kernel_answers: Option<(KernelAnswers, WallTime)>,
     pub(crate) return_path: crate::return_path::Warning,
-    pub(crate) unusable_gateways: crate::return_path::UnusableGateways,
+    pub(crate) unusable_gateways: UnusableGateways,
     /// Set while this speaker loses other nodes again and again.
     pub(crate) unstable: Option<(BTreeSet<NodeName>, WallTime)>,
     /// Set if this speaker never had a key, with the time of its start.
@@ -72,54 +73,113 @@ impl SpeakerFacts {
     }
 
     pub(crate) fn status(&self, version: &str, now: WallTime) -> SpeakerStatus {
-        let Self { bgp, incarnation, .. } = self;
-        let Report { shared: report, macs, members, services, drain, .. } = &self.report;
-        let owned_vip = |(vip, interface): (&IpAddr, &InterfaceName)| OwnedVip {
-            vip: vip.to_string(),
-            interface: Some(interface.to_string()),
-            service: services.get(vip).map(ToString::to_string),
-            since: report.taken.get(vip).map(|taken| ironlb_k8s::time::api_time(taken.since)),
-            cause: report.taken.get(vip).and_then(|taken| taken.cause.clone()),
-        };
-        let conditions = [self.ready()].into_iter().chain(self.conditions()).collect();
-        let draining = report.recently_owned.iter().filter(|vip| !report.owned.contains_key(vip));
+        let Report { shared: report, macs, members, drain, .. } = &self.report;
+        let mut summary = summary(report, macs, &self.unusable_gateways);
+        for (shown, interface) in summary.interfaces.iter_mut().flatten().zip(&report.interfaces) {
+            shown.hellos = report.lans.get(&interface.name).map(hellos);
+        }
+
         SpeakerStatus {
             version: Some(version.to_owned()),
-            incarnation: Some(incarnation.clone()),
-            ready: Some(report.ready),
-            expired_time: None,
-            interfaces: Some(interfaces(report, macs)),
-            other_addresses: Some(report.other_addresses.iter().map(IpAddr::to_string).collect()),
+            incarnation: Some(self.incarnation.clone()),
             ipvs: Some(report.ipvs),
-            kube_proxy_answers: report.kube_proxy,
             gateways: Some(report.gateways.iter().map(IpAddr::to_string).collect()),
-            unusable_gateways: self.unusable_gateways.as_ref().map(|(messages, _)| {
-                messages
-                    .iter()
-                    .map(|(eip, message)| UnusableGateway { eip: eip.to_string(), message: message.clone() })
-                    .collect()
-            }),
-            members: Some(members.iter().map(NodeName::to_string).collect()),
             members_count: Some(count(members.len())),
-            key_id: report.key_id.clone(),
             layer2: Some(SpeakerLayer2 {
                 owned_count: Some(i64::try_from(report.owned_count).unwrap_or(i64::MAX)),
-                owned: Some(report.owned.iter().map(owned_vip).collect()),
-                draining: Some(draining.take(MAX_OWNED).map(ToString::to_string).collect()),
+                owned: Some(report.owned.iter().map(|(vip, interface)| self.owned_vip(vip, interface)).collect()),
+                ..summary.layer2.unwrap_or_default()
             }),
             forwarding: Some(SpeakerForwarding {
-                families: Some(report.forwards.iter().map(ToString::to_string).collect()),
                 receiving: Some(self.receives_forwarded),
-                blocked_paths: Some(report.blocked_paths.iter().map(blocked_path).collect()),
+                ..summary.forwarding.unwrap_or_default()
             }),
-            bgp: Some(bgp.speaker(&report.bgp, ClockPair::read())),
+            bgp: Some(self.bgp.speaker(&report.bgp, ironlb_host::clock::boot_time())),
             withheld_count: Some(i64::try_from(report.withheld_count).unwrap_or(i64::MAX)),
             withheld: Some(report.withheld.iter().map(withheld).collect()),
             conflicts: Some(report.conflicts.iter().map(conflict).collect()),
             drain: drain.map(|drain| drain.to_string()),
             observed_time: Some(ironlb_k8s::time::api_time(now)),
-            conditions: Some(conditions),
+            conditions: Some([self.ready()].into_iter().chain(self.conditions()).collect()),
+            ..summary
         }
+    }
+
+    fn owned_vip(&self, vip: &IpAddr, interface: &InterfaceName) -> OwnedVip {
+        let taken = self.report.shared.taken.get(vip);
+        OwnedVip {
+            vip: vip.to_string(),
+            interface: Some(interface.to_string()),
+            service: self.report.services.get(vip).map(ToString::to_string),
+            epoch: self.report.shared.epochs.get(vip).copied().map(i64::from),
+            since: taken.map(|taken| ironlb_k8s::time::api_time(taken.since)),
+            cause: taken.and_then(|taken| taken.cause.clone()),
+        }
+    }
+}
+
+/// The status of the SpeakerSummary: the fields that [`SpeakerReport::trimmed`] keeps.
+pub(crate) fn summary(
+    report: &SpeakerReport,
+    macs: &BTreeMap<InterfaceName, MacAddr>,
+    unusable: &UnusableGateways,
+) -> SpeakerStatus {
+    let owned = report.owned.keys().map(|vip| OwnedVip { vip: vip.to_string(), ..OwnedVip::default() });
+    let draining = report.recently_owned.iter().filter(|vip| !report.owned.contains_key(vip));
+    let peers: BTreeSet<&String> = report.bgp.routers.keys().chain(report.bgp.established.keys()).collect();
+    SpeakerStatus {
+        ready: Some(report.ready),
+        interfaces: Some(interfaces(report, macs)),
+        other_addresses: Some(report.other_addresses.iter().map(IpAddr::to_string).collect()),
+        kube_proxy_answers: report.kube_proxy,
+        unusable_gateways: unusable.as_ref().map(|(messages, _)| messages.iter().map(gateway_entry).collect()),
+        key_id: report.key_id.clone(),
+        layer2: Some(SpeakerLayer2 {
+            owned_count: None,
+            owned: Some(owned.collect()),
+            draining: Some(draining.take(MAX_OWNED).map(ToString::to_string).collect()),
+        }),
+        forwarding: Some(SpeakerForwarding {
+            families: Some(report.forwards.iter().map(ToString::to_string).collect()),
+            receiving: None,
+            blocked_paths: Some(report.blocked_paths.iter().map(blocked_path).collect()),
+        }),
+        bgp: Some(SpeakerBgp {
+            booting: report.bgp.booting.then_some(true),
+            sessions: Some(peers.into_iter().map(|peer| session_summary(report, peer)).collect()),
+            ..SpeakerBgp::default()
+        }),
+        withheld: Some(report.withheld.iter().filter(|one| one.is_failed_probe()).map(withheld).collect()),
+        ..SpeakerStatus::default()
+    }
+}
+
+fn session_summary(report: &SpeakerReport, peer: &str) -> SpeakerSession {
+    let router = report.bgp.routers.get(peer);
+    let mut session = SpeakerSession {
+        peer: peer.to_owned(),
+        peer_as: router.map(|router| router.asn.get().into()),
+        peer_router_id: router.map(|router| router.id.to_string()),
+        ..SpeakerSession::default()
+    };
+    if let Some(families) = report.bgp.established.get(peer) {
+        let names = families.iter().map(|family| family.afi_safi_name().to_owned());
+        session.state = Some("ESTABLISHED".to_owned());
+        session.families = Some(names.map(|family| SpeakerSessionFamily { family, ..Default::default() }).collect());
+    }
+    session
+}
+
+fn gateway_entry((eip, message): (&EipName, &String)) -> UnusableGateway {
+    UnusableGateway { eip: eip.to_string(), message: message.clone() }
+}
+
+fn hellos(lan: &LanReport) -> SpeakerHellos {
+    SpeakerHellos {
+        heard_count: Some(count(lan.heard_count)),
+        missing_count: Some(count(lan.missing_count)),
+        missing: Some(lan.missing.iter().map(NodeName::to_string).collect()),
+        unexpected: Some(lan.unexpected.iter().map(NodeName::to_string).collect()),
     }
 }
 
@@ -211,7 +271,7 @@ fn interfaces(report: &SpeakerReport, macs: &BTreeMap<InterfaceName, MacAddr>) -
             mac: macs.get(&interface.name).map(MacAddr::to_string),
             up: Some(interface.up),
             prefixes: Some(interface.prefixes.iter().map(ToString::to_string).collect()),
-            hears: report.hears.get(&interface.name).map(|nodes| nodes.iter().map(ToString::to_string).collect()),
+            hellos: report.lans.contains_key(&interface.name).then(SpeakerHellos::default),
         }
     });
     interfaces.collect()
@@ -231,4 +291,65 @@ fn conflict(ReportedConflict { vip, mac, last_heard: seen }: &ReportedConflict) 
 
 fn count(number: usize) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use ironlb_k8s::watch::kind::{Kind, Summaries};
+    use ironlb_model::{Asn, BgpReport, IpFamily, ReportedInterface, RouterIdentity};
+
+    use super::*;
+
+    #[test]
+    fn summary_has_all_that_other_speakers_read() {
+        let [owned, drained] = [1, 2].map(|last| IpAddr::from([192, 0, 2, last]));
+        let mac = MacAddr([2; 6]);
+        let router = RouterIdentity { asn: Asn::new(65001).unwrap(), id: [192, 0, 2, 254].into() };
+        let reasons = [Reason::NoArpReply, Reason::NoEndpoints].map(|reason| reason.name().to_owned());
+        let prefixes = vec!["192.0.2.9/24".parse().unwrap()];
+        // Without `..`, so that a new field gets a value here.
+        let report = SpeakerReport {
+            node: NodeName::default(),
+            ready: true,
+            macs: vec![mac],
+            interfaces: vec![ReportedInterface {
+                name: "eth0".into(),
+                alternative_names: vec!["ens1".into()],
+                up: true,
+                prefixes,
+            }],
+            other_addresses: vec![drained],
+            ipvs: true,
+            kube_proxy: Some(true),
+            gateways: [drained].into(),
+            unusable_gateways: [("pool".into(), "why".to_owned())].into(),
+            owned: [(owned, "eth0".into())].into(),
+            owned_count: 1,
+            recently_owned: [owned, drained].into(),
+            forwards: [IpFamily::V4].into(),
+            blocked_paths: [ironlb_model::BlockedPath { eip: "pool".into(), node: "n2".into(), address: drained }]
+                .into(),
+            taken: [(owned, Default::default())].into(),
+            epochs: [(owned, 7)].into(),
+            lans: [("eth0".into(), LanReport::new(&["n2".into()].into(), &["n3".into()].into()))].into(),
+            key_id: Some("key".to_owned()),
+            bgp: BgpReport {
+                established: [("up".to_owned(), [IpFamily::V6].into())].into(),
+                routers: [("up".to_owned(), router), ("down".to_owned(), router)].into(),
+                booting: true,
+                advertised: [owned].into(),
+                ..BgpReport::default()
+            },
+            withheld: reasons
+                .map(|reason| ironlb_model::WithheldVip { vip: drained, reason, message: "why".to_owned() })
+                .into(),
+            withheld_count: 2,
+            conflicts: vec![ReportedConflict { vip: owned, mac, last_heard: WallTime(1) }],
+        };
+
+        let unusable = Some((report.unusable_gateways.clone(), WallTime(1)));
+        let status = Some(summary(&report, &[("eth0".into(), mac)].into(), &unusable));
+        let read = Summaries::read(ironlb_api::SpeakerSummary { status, ..Default::default() });
+        assert_eq!(read.value, Some(report.trimmed()));
+    }
 }

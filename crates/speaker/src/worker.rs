@@ -26,7 +26,7 @@ use crate::losses::Losses;
 use crate::metrics::SpeakerMetrics;
 use crate::return_path;
 use crate::rules::NodeRules;
-use crate::status::SpeakerFacts;
+use crate::status::{SpeakerFacts, summary};
 use crate::writes::{Content, Target, Writes};
 
 /// The outputs of the machine that are slow.
@@ -263,14 +263,13 @@ impl Worker {
 
     /// Writes what differs from the last writes.
     fn write(&mut self) {
-        let Context { node, incarnation, stores, hello_keys, bgp, rules, writes, metrics, .. } = &mut self.context;
+        let Context { incarnation, stores, hello_keys, bgp, rules, writes, metrics, .. } = &mut self.context;
         let Some(decision) = &self.decision else {
             metrics.report(None);
             return writes.want(Vec::new(), false);
         };
         let Decision { snapshot, step, report, .. } = &**decision;
         let bgp = bgp.facts(&step.announcements.bgp);
-        let mut wanted = Content::of_bgp(&bgp, snapshot, node);
         let no_key = hello_keys.borrow().clone().err().filter(|_| report.shared.key_id.is_none());
         let rules = rules.status.borrow().clone();
         let facts = SpeakerFacts {
@@ -287,7 +286,11 @@ impl Worker {
             started: self.started,
         };
         metrics.report(Some((&step.announcements, &facts)));
-        wanted.push((Target::Speaker, Content::Speaker(Box::new(facts))));
+        let summary = summary(&report.shared, &report.macs, &self.unusable_gateways);
+        let mut wanted = vec![
+            (Target::Summary, Content::Summary(Box::new(summary))),
+            (Target::Speaker, Content::Speaker(Box::new(facts))),
+        ];
         if let Some((claims, keys)) = &decision.kept {
             wanted.extend([
                 (Target::Claims, Content::Claims(claims.clone())),

@@ -1,46 +1,48 @@
-//! All writes of a speaker: its Speaker object, its node's keys in the statuses of BgpConf and BgpPeers, and the files for the next speaker.
+//! All writes of a speaker: its Speaker, its SpeakerSummary, and the files for the next speaker.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_api::NodeConfStatus;
-use ironlb_host::clock;
-use ironlb_k8s::{NodeStatus, Outcome, Stores, Writer};
+use ironlb_api::SpeakerStatus;
+use ironlb_host::{Backoff, clock};
+use ironlb_k8s::{Outcome, Stores, Writer};
 use ironlb_machine::{HandOver, Pace};
-use ironlb_model::{HelloKey, NodeName, Snapshot};
+use ironlb_model::{HelloKey, NodeName};
 use ironlb_telemetry::fields;
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
-use crate::bgp::{BgpFacts, ClockPair, PeerKey};
 use crate::kept_snapshot::KeptSnapshot;
 use crate::state_directory::{CLAIMS, KEYS, SNAPSHOT, StateDirectory};
 use crate::status::SpeakerFacts;
 
-/// The wait after a failure that only an administrator can correct.
+/// The first and the longest pause after a failed write. Jitter adds up to as much again. Chosen: after an outage of the
+/// API server, other nodes rely on an old report for that long.
+const RETRIES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(8)];
+
+/// The extra wait after a failure that only an administrator can correct.
 const REFUSED_RETRY: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Target {
     Speaker,
-    Conf(String),
-    Peer(String),
+    Summary,
     Claims,
     Keys,
     Snapshot,
 }
 
 impl Target {
-    /// The shortest time between two writes.
-    fn interval(&self) -> Duration {
+    fn pace(&self) -> Pace<Content> {
         match self {
-            // Chosen: 100 speakers write at most 50 times a second.
-            Self::Speaker | Self::Conf(_) | Self::Peer(_) => Duration::from_secs(2),
-            Self::Claims | Self::Keys => Duration::ZERO,
+            // Chosen: 100 speakers write at most 50 times a second. The sessions count a new route within the delay.
+            Self::Speaker => Pace::new(Duration::from_secs(2)).with_delay(Duration::from_millis(300)),
+            Self::Summary => Pace::new(Duration::from_secs(2)),
+            Self::Claims | Self::Keys => Pace::new(Duration::ZERO),
             // Chosen: 10,000 Services are about 4 MB, and a restart seldom needs the changes of the last seconds.
-            Self::Snapshot => Duration::from_secs(5),
+            Self::Snapshot => Pace::new(Duration::from_secs(5)),
         }
     }
 }
@@ -49,34 +51,40 @@ impl Target {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Content {
     Speaker(Box<SpeakerFacts>),
-    /// `None` removes the key.
-    Conf(String, Option<NodeConfStatus>),
-    Peer(String, Option<Box<PeerKey>>),
+    Summary(Box<SpeakerStatus>),
     Claims(HandOver),
     Keys(Vec<HelloKey>),
     Snapshot(Arc<KeptSnapshot>),
 }
 
-impl Content {
-    /// The keys that this node should have, and the removal of those that it has and should not. None while OpenELB runs, because the keys
-    /// are its own.
-    pub(crate) fn of_bgp(facts: &BgpFacts, snapshot: &Snapshot, own: &NodeName) -> Vec<(Target, Self)> {
-        let confs = snapshot.bgp_confs.values().filter_map(|conf| {
-            let key = conf.local_config.as_ref().and_then(|_| facts.conf_key());
-            let is_due = key.is_some() || conf.nodes.contains_key(own);
-            is_due.then(|| (Target::Conf(conf.name.clone()), Self::Conf(conf.name.clone(), key)))
-        });
-        let peers = snapshot.bgp_peers.values().filter_map(|peer| {
-            let key = facts.peer_key(&peer.name, ClockPair::read()).map(Box::new);
-            let is_due = key.is_some() || peer.nodes.contains(own);
-            is_due.then(|| (Target::Peer(peer.name.clone()), Self::Peer(peer.name.clone(), key)))
-        });
-        confs.chain(peers).filter(|_| snapshot.openelb.is_empty()).collect()
-    }
+/// What the API server got, or the extra wait before the next attempt.
+type Written = Result<Option<SpeakerStatus>, Duration>;
+
+/// The writes of one target so far.
+#[derive(Debug)]
+struct History {
+    pace: Pace<Content>,
+    /// The status that the last successful write sent.
+    sent: Option<SpeakerStatus>,
+    backoff: Backoff,
 }
 
-/// What the API server got, or the wait before the next attempt.
-type Written = Result<Option<NodeStatus>, Duration>;
+impl History {
+    fn new(target: &Target) -> Self {
+        Self { pace: target.pace(), sent: None, backoff: Backoff::new(RETRIES[0], RETRIES[1]) }
+    }
+
+    fn end_write(&mut self, written: Written) {
+        match written {
+            Ok(status) => {
+                self.sent = status;
+                self.backoff.succeeded();
+                self.pace.end(Ok(()), clock::now());
+            }
+            Err(extra) => self.pace.end(Err(self.backoff.failed() + extra), clock::now()),
+        }
+    }
+}
 
 /// Where the writes go.
 #[derive(Debug)]
@@ -92,8 +100,7 @@ pub(crate) struct Places {
 #[derive(Debug)]
 pub(crate) struct Writes {
     places: Arc<Places>,
-    /// With the status that the last successful write sent.
-    targets: BTreeMap<Target, (Pace<Content>, Option<NodeStatus>)>,
+    targets: BTreeMap<Target, History>,
     tasks: JoinSet<(Target, Written)>,
 }
 
@@ -107,25 +114,25 @@ impl Writes {
     pub(crate) fn want(&mut self, wanted: Vec<(Target, Content)>, corrects: bool) {
         let mut before = std::mem::take(&mut self.targets);
         for (target, content) in wanted {
-            let (mut pace, sent) = before.remove(&target).unwrap_or_else(|| (Pace::new(target.interval()), None));
-            let is_falsified = corrects && self.places.stored(&target).as_deref() != sent.as_ref();
-            if let Some(content) = pace.begin(content, is_falsified, clock::now()).cloned() {
+            let mut history = before.remove(&target).unwrap_or_else(|| History::new(&target));
+            let is_falsified = corrects && self.places.stored(&target).as_deref() != history.sent.as_ref();
+            if let Some(content) = history.pace.begin(content, is_falsified, clock::now()).cloned() {
                 let (places, target) = (Arc::clone(&self.places), target.clone());
                 self.tasks.spawn(async move { (target, places.write(content).await) });
             }
-            self.targets.insert(target, (pace, sent));
+            self.targets.insert(target, history);
         }
     }
 
     /// Returns when [`Writes::want`] must be called again. Cancel safe.
     pub(crate) async fn changed(&mut self) {
-        let due = self.targets.values().filter_map(|(pace, _)| pace.poll_timeout()).min();
+        let due = self.targets.values().filter_map(|history| history.pace.poll_timeout()).min();
         tokio::select! {
             Some(ended) = self.tasks.join_next() => {
                 // A panic of a write is a bug, and the next process starts anew.
                 let (target, written) = ended.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
-                if let Some((pace, sent)) = self.targets.get_mut(&target) {
-                    pace.end(written.map(|status| *sent = status), clock::now());
+                if let Some(history) = self.targets.get_mut(&target) {
+                    history.end_write(written);
                 }
             }
             () = clock::sleep_until(due) => (),
@@ -134,11 +141,10 @@ impl Writes {
 }
 
 impl Places {
-    fn stored(&self, target: &Target) -> Option<Arc<NodeStatus>> {
+    fn stored(&self, target: &Target) -> Option<Arc<SpeakerStatus>> {
         match target {
             Target::Speaker => self.stores.speakers.own_status(&self.node),
-            Target::Conf(name) => self.stores.bgp_confs.own_status(name),
-            Target::Peer(name) => self.stores.bgp_peers.own_status(name),
+            Target::Summary => self.stores.summaries.own_status(&self.node),
             Target::Claims | Target::Keys | Target::Snapshot => None,
         }
     }
@@ -147,18 +153,14 @@ impl Places {
         let (node, writer) = (&self.node, &self.writer);
         match content {
             Content::Speaker(facts) => {
-                let status = Box::new(facts.status(env!("CARGO_PKG_VERSION"), clock::wall_time()).within_limits());
-                check("Speaker", node.as_str(), writer.apply_speaker(node, &status).await)?;
-                Ok(Some(NodeStatus::Speaker(status)))
+                let status = facts.status(env!("CARGO_PKG_VERSION"), clock::wall_time()).within_limits();
+                check("Speaker", writer.apply_speaker(node, &status).await)?;
+                Ok(Some(status))
             }
-            Content::Conf(name, key) => {
-                check("BgpConf", &name, writer.apply_conf_key(node, &name, key.as_ref()).await)?;
-                Ok(key.map(NodeStatus::Conf))
-            }
-            Content::Peer(name, key) => {
-                let key = key.map(|key| Box::new(key.status));
-                check("BgpPeer", &name, writer.apply_peer_key(node, &name, key.as_deref()).await)?;
-                Ok(key.map(NodeStatus::Peer))
+            Content::Summary(status) => {
+                let status = status.within_limits();
+                check("SpeakerSummary", writer.apply_summary(node, &status).await)?;
+                Ok(Some(status))
             }
             Content::Claims(claims) => {
                 self.write_file(CLAIMS, move |file| file.write_all(claims.encode().as_bytes())).await
@@ -187,16 +189,16 @@ impl Places {
     }
 }
 
-/// The error is the wait before the next attempt.
-fn check(kind: &str, name: &str, outcome: Outcome) -> Result<(), Duration> {
+/// The error is the extra wait before the next attempt.
+fn check(kind: &str, outcome: Outcome) -> Result<(), Duration> {
     match outcome {
         Outcome::Written { .. } | Outcome::Unchanged { .. } => Ok(()),
         Outcome::Refused { code, message } => {
-            warn!(kind, name, code, message, "the API server refuses this node's part of a status; trying again later");
+            warn!(kind, code, message, "the API server refuses this node's status; trying again later");
             Err(REFUSED_RETRY)
         }
         failed => {
-            debug!(kind, name, outcome = failed.category(), "this node's part of a status was not written");
+            debug!(kind, outcome = failed.category(), "this node's status was not written");
             Err(Duration::ZERO)
         }
     }

@@ -2,14 +2,12 @@
 
 mod fields;
 mod local_config;
+mod nodes;
 mod peering;
 mod routes;
 
-use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
-
 use ironlb_api::{self as api, names};
-use ironlb_model::{BgpConf, BgpPeer, Issue, IssueReason, NodeName, ObjectRef};
+use ironlb_model::{BgpConf, BgpPeer, Issue, IssueReason, ObjectRef};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub(crate) use self::routes::{community, large_community, routes, well_known_community};
@@ -36,7 +34,7 @@ pub fn bgp_conf(object: &api::BgpConf) -> (BgpConf, Vec<Issue>) {
         generation: meta.generation.unwrap_or(0),
         has_openelb_finalizer: metadata::has_finalizer(meta, names::finalizer::BGP),
         local_config: is_ours.then_some(local_config),
-        nodes: object.status.iter().filter_map(|s| s.nodes_conf_status.as_ref()).flatten().map(node_of_conf).collect(),
+        nodes: object.status.as_ref().map(nodes::of_conf).unwrap_or_default(),
         conditions: metadata::conditions(conditions, |_| true),
         condition_times: metadata::condition_times(conditions),
         has_outdated_conditions: metadata::are_outdated(conditions, meta),
@@ -59,21 +57,12 @@ pub fn bgp_peer(object: &api::BgpPeer) -> (BgpPeer, Vec<Issue>) {
         generation: meta.generation.unwrap_or(0),
         has_openelb_finalizer: metadata::has_finalizer(meta, names::finalizer::BGP),
         peering: peering.filter(|_| is_ours),
-        nodes: nodes_of_peer(object),
+        nodes: object.status.as_ref().map(nodes::of_peer).unwrap_or_default(),
         conditions: metadata::conditions(conditions, |_| true),
         condition_times: metadata::condition_times(conditions),
         has_outdated_conditions: metadata::are_outdated(conditions, meta),
     };
     (read, problems.issues)
-}
-
-fn node_of_conf((node, own): (&String, &api::NodeConfStatus)) -> (NodeName, Option<Ipv4Addr>) {
-    (node.as_str().into(), own.router_id.as_deref().and_then(|text| text.parse().ok()))
-}
-
-fn nodes_of_peer(object: &api::BgpPeer) -> BTreeSet<NodeName> {
-    let shown = object.status.iter().filter_map(|status| status.nodes_peer_status.as_ref()).flatten();
-    shown.map(|(node, _)| node.as_str().into()).collect()
 }
 
 /// True if the object belongs to a CNI plugin (OpenELB's label). Then an issue reports it.

@@ -41,7 +41,7 @@ pub use node::{namespace, node};
 pub use policy::{POLICY_KEY, policy};
 pub use record::{record, record_text};
 pub use service::service;
-pub use speaker::{speaker, why_down};
+pub use speaker::{speaker, speaker_summary, why_down};
 
 #[cfg(test)]
 mod properties;

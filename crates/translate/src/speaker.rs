@@ -5,13 +5,17 @@ use std::net::IpAddr;
 
 use ironlb_api as api;
 use ironlb_model::{
-    Asn, BgpReport, BlockedPath, InterfaceName, IpFamily, Issue, NodeName, ObjectRef, ReportedConflict,
-    ReportedInterface, RouterIdentity, SpeakerReport, Taken, WallTime, WithheldVip,
+    Asn, BgpReport, BlockedPath, InterfaceName, IpFamily, Issue, LanReport, NodeName, NodeSession, ObjectRef,
+    ReportedConflict, ReportedInterface, RouterIdentity, SpeakerReport, Taken, WallTime, WithheldVip,
 };
 
 use crate::problems::Problems;
 use crate::quote::quoted;
 use crate::service::{family_of, parse_stored};
+
+/// The longest neighbor, in bytes: an IPv6 address and an alternative name of an interface. The controller copies the
+/// text into a BgpPeer, which one node must not be able to fill.
+const MAX_NEIGHBOR: usize = 176;
 
 /// Reads a Speaker. A value that cannot be read comes from another version or from a person. It is left out, and an issue reports
 /// it.
@@ -31,7 +35,7 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
             Err(_) => unreadable("status.interfaces", text),
         }
     }
-    let (mut interfaces, mut hears) = (Vec::new(), BTreeMap::new());
+    let (mut interfaces, mut lans) = (Vec::new(), BTreeMap::new());
     for interface in status.interfaces.iter().flatten() {
         let mut prefixes = Vec::new();
         for text in interface.prefixes.iter().flatten() {
@@ -41,8 +45,8 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
             }
         }
         let name = InterfaceName::from(interface.name.clone());
-        if let Some(nodes) = &interface.hears {
-            hears.insert(name.clone(), nodes.iter().map(|node| node.as_str().into()).collect());
+        if let Some(hellos) = &interface.hellos {
+            lans.insert(name.clone(), lan(hellos));
         }
         let alternative_names = interface.alternative_names.iter().flatten().map(|name| name.as_str().into()).collect();
         interfaces.push(ReportedInterface { name, alternative_names, up: interface.up.unwrap_or(false), prefixes });
@@ -56,10 +60,14 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
     }
     let layer2 = status.layer2.as_ref();
     let (mut owned, mut taken) = (BTreeMap::new(), BTreeMap::new());
+    let mut epochs = BTreeMap::new();
     for entry in layer2.and_then(|l| l.owned.as_deref()).unwrap_or_default() {
         match parse_stored(&entry.vip) {
             Some(vip) => {
                 owned.insert(vip, InterfaceName::from(entry.interface.clone().unwrap_or_default()));
+                if let Some(Ok(epoch)) = entry.epoch.map(u32::try_from) {
+                    epochs.insert(vip, epoch);
+                }
                 if let Some(since) = &entry.since {
                     taken.insert(vip, Taken { since: WallTime(since.0.as_second()), cause: entry.cause.clone() });
                 }
@@ -112,7 +120,8 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
         owned,
         owned_count,
         taken,
-        hears,
+        epochs,
+        lans,
         key_id: status.key_id.clone(),
         bgp: bgp(status),
         withheld,
@@ -120,6 +129,29 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
         conflicts,
     };
     (read, problems.issues)
+}
+
+/// Reads a SpeakerSummary. Only its Speaker reports the values that cannot be read.
+#[must_use]
+pub fn speaker_summary(object: &api::SpeakerSummary) -> SpeakerReport {
+    let object =
+        api::Speaker { metadata: object.metadata.clone(), status: object.status.clone(), ..Default::default() };
+    speaker(&object).0.trimmed()
+}
+
+fn lan(hellos: &api::SpeakerHellos) -> LanReport {
+    let missing: BTreeSet<NodeName> = hellos.missing.iter().flatten().map(|node| node.as_str().into()).collect();
+    LanReport {
+        heard_count: count(hellos.heard_count),
+        missing_count: count(hellos.missing_count).max(missing.len()),
+        missing,
+        unexpected: hellos.unexpected.iter().flatten().map(|node| node.as_str().into()).collect(),
+    }
+}
+
+/// A count that is missing or negative is 0.
+pub(crate) fn count(shown: Option<i64>) -> usize {
+    shown.and_then(|count| usize::try_from(count).ok()).unwrap_or(0)
 }
 
 fn blocked_path(path: &api::BlockedPath) -> Option<BlockedPath> {
@@ -139,6 +171,13 @@ fn bgp(status: &api::SpeakerStatus) -> BgpReport {
     let (established, down): (Vec<_>, Vec<_>) = given.sessions.iter().flatten().partition(is_established);
     let refused = down.iter().filter_map(|session| Some((session.peer.clone(), session.reason.clone()?))).collect();
     BgpReport {
+        identity: identity(given.asn, given.router_id.as_deref()),
+        sessions: given
+            .sessions
+            .iter()
+            .flatten()
+            .map(|session| (session.peer.clone(), node_session(session)))
+            .collect(),
         refused,
         routers: given
             .sessions
@@ -156,7 +195,27 @@ fn bgp(status: &api::SpeakerStatus) -> BgpReport {
 }
 
 fn router(session: &api::SpeakerSession) -> Option<RouterIdentity> {
-    Some(RouterIdentity { asn: Asn::new(session.peer_as?.0)?, id: session.peer_router_id.as_ref()?.parse().ok()? })
+    identity(session.peer_as, session.peer_router_id.as_deref())
+}
+
+pub(crate) fn identity(asn: Option<api::Asn>, router_id: Option<&str>) -> Option<RouterIdentity> {
+    Some(RouterIdentity { asn: Asn::new(asn?.0)?, id: router_id?.parse().ok()? })
+}
+
+fn node_session(session: &api::SpeakerSession) -> NodeSession {
+    let router = router(session);
+    NodeSession {
+        neighbor: session.neighbor.as_ref().filter(|text| text.len() <= MAX_NEIGHBOR).cloned(),
+        local_asn: session.local_as.and_then(|asn| Asn::new(asn.0)),
+        peer_asn: router.map(|router| router.asn),
+        router_id: router.map(|router| router.id),
+        flaps: session.flaps.unwrap_or(0).clamp(0, i32::MAX.into()),
+        negotiated_hold_seconds: session.hold_seconds,
+        keepalive_seconds: session.keepalive_seconds,
+        established_at: session.established_time.as_ref().map(|time| WallTime(time.0.as_second())),
+        ended_at: session.last_end_time.as_ref().map(|time| WallTime(time.0.as_second())),
+        ..NodeSession::default()
+    }
 }
 
 fn families(session: &api::SpeakerSession) -> BTreeSet<IpFamily> {
@@ -188,7 +247,7 @@ mod tests {
             "apiVersion": "ironlb.io/v1alpha1", "kind": "Speaker", "metadata": {"name": "n1"},
             "status": {
                 "ready": true,
-                "interfaces": [{"name": "eth0", "alternativeNames": ["enp1s0"], "mac": "02:00:00:00:00:01", "up": true, "prefixes": ["192.0.2.5/24"], "hears": ["n2"]}, {"name": "tun0"}, {"name": "x", "mac": "nonsense"}],
+                "interfaces": [{"name": "eth0", "alternativeNames": ["enp1s0"], "mac": "02:00:00:00:00:01", "up": true, "prefixes": ["192.0.2.5/24"], "hellos": {"missing": ["n2"]}}, {"name": "tun0"}, {"name": "x", "mac": "nonsense"}],
                 "gateways": ["192.0.2.254", "?"],
                 "layer2": {"ownedCount": 7, "owned": [{"vip": "192.0.2.7", "interface": "eth0", "since": "1970-01-01T00:01:00Z", "cause": "c"}, {"vip": "?"}]},
                 "bgp": {"booting": true, "advertised": ["192.0.2.3", "?"], "loopingAggregates": ["192.0.2.0/24", "?"], "sessions": [{"peer": "leaf1", "state": "ESTABLISHED", "families": [{"family": "ipv6-unicast"}, {"family": "?"}]}, {"peer": "leaf2", "state": "ACTIVE", "lastError": "no route"},
@@ -221,7 +280,7 @@ mod tests {
         assert_eq!(read.owned, [("192.0.2.7".parse().unwrap(), "eth0".into())].into());
         let taken = Taken { since: WallTime(60), cause: Some("c".to_owned()) };
         assert_eq!(read.taken, [("192.0.2.7".parse().unwrap(), taken)].into());
-        assert_eq!(read.hears, [("eth0".into(), ["n2".into()].into())].into());
+        assert_eq!(read.lans, [("eth0".into(), LanReport::new(&[].into(), &["n2".into()].into()))].into());
         assert_eq!(read.withheld.iter().map(|w| w.vip.to_string()).collect::<Vec<_>>(), ["192.0.2.8", "192.0.2.9"]);
         assert_eq!(
             issues.iter().map(|i| i.field.as_str()).collect::<Vec<_>>(),

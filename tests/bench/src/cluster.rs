@@ -153,7 +153,6 @@ pub fn settled(mut snapshot: Snapshot) -> Snapshot {
                 }
                 Action::PatchObject(_)
                 | Action::RemoveFinalizer { .. }
-                | Action::RemoveKeys { .. }
                 | Action::DeleteSpeaker(_)
                 | Action::Emit(_) => {}
             }

@@ -68,8 +68,8 @@ pub async fn wait_until_ready(cluster: &TestCluster) -> Result<()> {
         let unready: Vec<&String> = pods.iter().filter(|(_, pod)| !is_ready(pod)).map(|(name, _)| name).collect();
         ensure!(pods.len() == nodes && unready.is_empty(), "of {} pods {unready:?} are not ready", pods.len());
         let speakers = owner::speakers(cluster).await?;
-        let members = |status: &ironlb_api::SpeakerStatus| status.members.as_ref().map_or(0, Vec::len);
-        let wanted = if speakers.values().all(|status| members(status) == 1) { 1 } else { nodes };
+        let members = |status: &ironlb_api::SpeakerStatus| status.members_count.unwrap_or(0);
+        let wanted = if speakers.values().all(|status| members(status) == 1) { 1 } else { i64::try_from(nodes)? };
         let whole = |status: &ironlb_api::SpeakerStatus| status.ready == Some(true) && members(status) == wanted;
         let broken: Vec<&String> = speakers.iter().filter(|(_, status)| !whole(status)).map(|(node, _)| node).collect();
         ensure!(

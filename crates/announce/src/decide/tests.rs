@@ -622,8 +622,8 @@ fn only_a_node_on_the_lan_of_a_subnet_answers_without_it() {
         let (mut site, address) = (site(2, 1), ip("192.0.2.200"));
         site.eips.insert("pool".into(), Arc::new(eip("pool", "192.0.2.192/26")));
         put_service(&mut site, service("s0", &[address]));
-        let hears = has_hellos.then(|| ("eth1".into(), BTreeSet::new())).into_iter().collect();
-        site.speakers.insert(node_name(0), Arc::new(SpeakerReport { hears, ..reports(0, nics) }));
+        let lans = has_hellos.then(|| ("eth1".into(), ironlb_model::LanReport::default())).into_iter().collect();
+        site.speakers.insert(node_name(0), Arc::new(SpeakerReport { lans, ..reports(0, nics) }));
         let mut view = LocalView { candidates: [node_name(1)].into(), ..view(1, 2) };
         view.lans = vec![heard.into_iter().chain([node_address(1)]).collect()];
         // An owner on another LAN stops, because no node there takes an offer.
@@ -646,7 +646,7 @@ fn an_interface_without_a_carrier_stays_the_lan_of_its_subnet_unless_it_is_a_bri
         let (mut site, mut view) = (site(1, 0), view(0, 1));
         site.eips.insert("pool".into(), Arc::new(eip("pool", "192.0.2.192/26")));
         let eth1 = ironlb_model::Interface { up: false, bridge, ..interface("eth1", &["192.0.2.1/24"]) };
-        Arc::make_mut(site.speakers.get_mut(&node_name(0)).unwrap()).hears.insert(eth1.name.clone(), BTreeSet::new());
+        Arc::make_mut(site.speakers.get_mut(&node_name(0)).unwrap()).lans.insert(eth1.name.clone(), Default::default());
         view.interfaces.by_name.insert(eth1.name.clone(), eth1);
         assert_eq!(decide(&site, &view, &Memory::default(), NOW).interfaces.contains(&"eth1".into()), !bridge);
     }

@@ -53,7 +53,7 @@ impl<'a> Rings<'a> {
         let member = |nic: &Interface, report: &'a SpeakerReport| {
             let node = inputs.snapshot.nodes.get(&report.node)?;
             let address = ring_address(node, report, &nic.prefixes, family)?;
-            let is_heard = inputs.report.hears.get(&nic.name).is_some_and(|heard| heard.contains(&report.node));
+            let is_heard = inputs.heard.get(&nic.name).is_some_and(|heard| heard.contains(&report.node));
             let is_dead = !is_heard && inputs.probes.is_dead(&nic.name, address);
             let forwards = (is_heard || report.ready) && report.forwards.contains(&family);
             Some((&report.node, Member { report, address, is_heard, is_dead, forwards }))

@@ -80,6 +80,7 @@ impl Node0 {
             is_current,
             step,
             report: &step.announcements.report,
+            heard: const { &BTreeMap::new() },
             interfaces,
             proxy,
             probes,

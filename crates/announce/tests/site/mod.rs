@@ -238,7 +238,9 @@ pub(crate) fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
         report.owned = vips().map(|vip| (vip, "eth0".into())).collect();
         report.owned_count = 7;
         report.taken = vips().map(|vip| (vip, Taken::default())).collect();
-        report.hears = [("eth0".into(), [node_name(0)].into())].into();
+        report.epochs = vips().map(|vip| (vip, 7)).collect();
+        report.lans =
+            [("eth0".into(), ironlb_model::LanReport::new(&[node_name(0)].into(), &[node_name(1)].into()))].into();
         report.conflicts = vips()
             .map(|vip| ReportedConflict { vip, mac: MacAddr([2; 6]), last_heard: WallTime(1_700_000_000) })
             .collect();
@@ -246,6 +248,8 @@ pub(crate) fn filled_and_trimmed(site: &Snapshot) -> [Snapshot; 2] {
             established: std::mem::take(&mut report.bgp.established),
             routers: std::mem::take(&mut report.bgp.routers),
             booting: report.bgp.booting,
+            identity: Some(router(9)),
+            sessions: [("p0".to_owned(), Default::default())].into(),
             down: [("p0".to_owned(), None)].into(),
             refused: [("p0".to_owned(), "NoAsn".to_owned())].into(),
             advertised: vips().collect(),

@@ -31,6 +31,10 @@ pub(crate) fn page() -> Result<String> {
         let stored = crd.spec.versions.iter().find(|version| version.storage).context("no version is stored")?;
         let schema = &serde_json::to_value(&stored.schema)?["openAPIV3Schema"];
         write!(page, "\n## {kind}\n\n{} `apiVersion: {}/{}`\n", description(schema), crd.spec.group, stored.name)?;
+        if kind == "SpeakerSummary" {
+            // It has the fields of a Speaker.
+            continue;
+        }
         let (mut spec, mut status) = (Vec::new(), Vec::new());
         fields("spec", &schema["properties"]["spec"], &mut spec)?;
         fields("status", &schema["properties"]["status"], &mut status)?;

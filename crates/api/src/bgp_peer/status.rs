@@ -12,7 +12,14 @@ use crate::Asn;
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BgpPeerStatus {
-    /// By node name.
+    /// The number of nodes that should have a session with this peer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nodes_count: Option<i64>,
+    /// The number of nodes whose session is established.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub established_count: Option<i64>,
+    /// The sessions of up to 16 nodes, by name. Failed sessions take precedence. `ironlb bgp` shows all sessions.
+    #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes_peer_status: Option<BTreeMap<String, NodePeerStatus>>,
     /// Conditions; OpenELB writes none.

@@ -111,8 +111,8 @@ fn as_numbers_take_four_bytes() {
             assert_eq!(schema["maximum"], f64::from(u32::MAX), "{version} {path}");
         }
     }
-    // BgpConf: spec.as, spec.asPerRack, status; BgpPeer: conf twice, config, status twice; in two versions. Speaker: two, in one.
-    assert_eq!(seen, 18);
+    // BgpConf: spec.as, spec.asPerRack, status; BgpPeer: conf twice, config, status twice; in two versions. Speaker and its summary: three.
+    assert_eq!(seen, 22);
 }
 
 #[test]
@@ -209,12 +209,12 @@ fn status_of_a_huge_node_fits_into_etcd_and_keeps_the_subnet_of_its_lan() {
             name: format!("vlan{n}"),
             alternative_names: names(10, 127),
             prefixes: Some(hosts.chain(["192.0.2.1/24".to_owned()]).collect()),
-            hears: names(1000, 253).filter(|_| n >= 290),
+            hellos: (n >= 290).then(|| crate::SpeakerHellos { missing: names(1000, 253), ..Default::default() }),
             ..Default::default()
         }
     };
     let interfaces = Some((0..300).map(interface).collect());
-    let status = crate::SpeakerStatus { interfaces, members: names(5000, 253), ..Default::default() }.within_limits();
+    let status = crate::SpeakerStatus { interfaces, ..Default::default() }.within_limits();
     assert!(serde_json::to_vec(&status).expect("JSON").len() <= 1024 * 1024);
     let last = status.interfaces.iter().flatten().find(|interface| interface.name == "vlan299").expect("it has a LAN");
     assert!(last.prefixes.iter().flatten().any(|prefix| prefix == "192.0.2.1/24"));

@@ -173,10 +173,12 @@ impl Report {
         });
         if !(error.is_silence() && is_kept) {
             self.trouble(error);
+            self.status.is_refused = error.is_refused();
         }
     }
 
     pub(super) fn trouble(&mut self, error: &dyn fmt::Display) {
+        self.status.is_refused = false;
         let message = error.to_string();
         if self.logged.as_ref() != Some(&message) {
             info!(peer = &*self.name, error = message, "no connection to the peer");

@@ -75,6 +75,10 @@ fn views_agree(
     add_speaker(&mut snapshot, "n1", &answers, &withheld);
     Arc::make_mut(snapshot.speakers.get_mut(&NodeName::from("n1")).unwrap()).ready = is_current;
     Arc::make_mut(snapshot.nodes.get_mut(&NodeName::from("n1")).unwrap()).ready = is_ready;
+    // The leader would keep the old cause for some seconds, and no time passes here.
+    for service in snapshot.services.values_mut() {
+        Arc::make_mut(service).conditions.retain(|shown| shown.kind != ANNOUNCED);
+    }
     let (last, events) = settle(&mut snapshot);
 
     let running =

@@ -51,7 +51,7 @@ fn healthy() -> Value {
         json!({"status": {
             "ready": true, "kubeProxyAnswers": true, "bgp": {"sessions": [session], "advertised": ["10.0.0.1"]},
             "layer2": {"owned": if other == "n1" { json!([{"vip": "192.0.2.100", "interface": "eth0"}]) } else { json!([]) }},
-            "interfaces": [{"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hears": [other]}],
+            "interfaces": [{"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hellos": {"unexpected": [other]}}],
             "conditions": [condition("ApiServerUnreachable", "False", "Ready")],
         }})
     };
@@ -226,7 +226,7 @@ fn problems_of_nodes_are_found() {
         |status: Value| json!({"Node n1": {"spec": {"unschedulable": true}}, "Speaker n1": {"status": status}});
     let without_proxy = json!({"status": {"kubeProxyAnswers": false}});
     let same_address = json!({"status": {"addresses": [{"type": "InternalIP", "address": "10.0.2.15"}]}});
-    let deaf = json!([{"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hears": []}]);
+    let deaf = json!([{"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hellos": {"missing": ["n2"]}}]);
     assert_rows([
         (json!({"Speaker n1": null}), "Error SpeakerNotReady"),
         (json!({"Node n3": healthy()["Node n1"]}), "Warning NodeExcluded"),
@@ -287,7 +287,8 @@ fn problems_of_bgp_are_found() {
         (with_session(&json!({"bfd": null})), "Warning BfdDisabled"),
         (with_session(&json!({"gracefulRestart": false})), "Warning GracefulRestartDisabled"),
         (
-            json!({"BgpConf default": {"status": {"nodesConfStatus": {"n1": {"routerId": "192.0.2.1"}, "n2": {"routerId": "192.0.2.1"}}}}}),
+            json!({"Speaker n1": {"status": {"bgp": {"as": 65000, "routerId": "192.0.2.1"}}},
+                   "Speaker n2": {"status": {"bgp": {"as": 65000, "routerId": "192.0.2.1"}}}}),
             "Error DuplicateRouterId",
         ),
         (
@@ -304,15 +305,14 @@ fn problems_of_bgp_are_found() {
 #[test]
 fn the_newest_error_of_a_session_chooses_its_hint() {
     for (error, want) in [
-        (
-            "the peer's OPEN has AS number 1, but 2 is configured; sent to the router: OPEN Message Error/Bad Peer AS",
-            "peerAs",
-        ),
-        ("connection refused; before that: received Bad Peer AS", "start BGP"),
-        ("hold timer expired", "load of the router"),
-        ("the speaker has exited", "next speaker pod"),
+        ("BadPeerAs", "spec.conf.peerAs"),
+        ("BadRouterId", "spec.routerId"),
+        ("ConnectionRefused", "start BGP"),
+        ("HoldTimerExpired", "load of the router"),
+        ("SpeakerExited", "next speaker pod"),
     ] {
-        let session = json!({"state": "IDLE", "lastError": error, "lastEnd": "hold timer expired"});
+        let session =
+            json!({"state": "IDLE", "lastError": "any text", "lastErrorCode": error, "lastEnd": "hold timer expired"});
         let page = examine(&facts(&with_session(&session))).json();
         assert!(page["findings"][0]["cases"][0]["message"].as_str().unwrap().contains(want), "{error}: {page}");
     }
@@ -459,7 +459,7 @@ fn a_large_cluster_has_a_short_text_and_all_objects_in_json() {
         patch[format!("Service s{number:04}")] = waits;
     }
     for number in 0..200 {
-        let down = json!({"peer": format!("tor{number:03}"), "state": "ACTIVE", "lastError": "connection refused"});
+        let down = json!({"peer": format!("tor{number:03}"), "state": "ACTIVE", "lastError": "connection refused", "lastErrorCode": "ConnectionRefused"});
         let plain = json!({"peer": "leaf", "state": "ESTABLISHED"});
         patch[format!("Speaker w{number:03}")] = json!({"status": {"ready": true, "bgp": {"sessions": [down, plain]}}});
     }
@@ -578,7 +578,7 @@ fn short_hold_time_ends_the_warning_about_bfd() {
 fn gateway_is_suggested_for_a_second_network_and_its_problems_are_shown() {
     let site = |gateways: Value, unusable: Value| {
         let interfaces = json!([
-            {"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hears": ["n1"]},
+            {"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hellos": {}},
             {"name": "eth1", "up": true, "prefixes": ["203.0.113.2/24"]},
         ]);
         json!({

@@ -3,7 +3,7 @@
 use ironlb_model::{Condition, Eip, Leader, Missing, Part, Snapshot};
 use serde_json::{Value, json};
 
-use super::{Lacking, Served, by_node, lans, speaker_is};
+use super::{Lacking, Served, by_node, speaker_is};
 use crate::cluster::Running;
 
 pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Value {
@@ -31,8 +31,8 @@ pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Lea
             "node": name.to_string(),
             "nodeIs": node,
             "speaker": speaker_is(report),
-            "hears": report.map(|report| lans(snapshot, report).iter().map(|lan| json!({
-                "interface": lan.interface.to_string(), "speakers": lan.heard, "missing": texts(&lan.missing),
+            "hears": report.map(|report| report.lans.iter().map(|(interface, lan)| json!({
+                "interface": interface.to_string(), "speakers": lan.heard_count, "missing": lan.missing,
             })).collect::<Vec<_>>()),
             "answersFor": report.map(|report| report.owned_count),
             "advertises": report.map(|report| report.bgp.advertised_count),
@@ -93,8 +93,4 @@ fn condition(condition: &Condition) -> Value {
 
 fn left_out(missing: &Missing) -> Value {
     json!({"permission": missing.part.permission(), "error": missing.error, "forbidden": missing.is_forbidden})
-}
-
-fn texts<T: ToString>(things: &[T]) -> Vec<String> {
-    things.iter().map(ToString::to_string).collect()
 }

@@ -75,8 +75,8 @@ fn the_age_of_the_lease_decides_whether_its_holder_leads() {
 }
 
 /// An interface on the LAN of all nodes, on which the speaker hears these nodes.
-fn lan(hears: &[&str]) -> Value {
-    json!([{"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hears": hears}])
+fn lan(heard: usize, missing: &[&str]) -> Value {
+    json!([{"name": "eth0", "up": true, "prefixes": ["192.0.2.1/24"], "hellos": {"heardCount": heard, "missing": missing}}])
 }
 
 /// Nearly everything has a problem.
@@ -88,11 +88,11 @@ fn with_problems() -> Snapshot {
         &mut cluster,
         "n1",
         "True",
-        Some(json!({"ready": true, "interfaces": lan(&["n4"]), "layer2": owns("10.0.0.0"), "conflicts": heard,
+        Some(json!({"ready": true, "interfaces": lan(1, &["n5"]), "layer2": owns("10.0.0.0"), "conflicts": heard,
                     "withheld": [{"vip": "10.0.0.1", "reason": "NoEndpoints", "message": "no endpoint can take a connection"}]})),
     );
-    with_node(&mut cluster, "n4", "True", Some(json!({"ready": true, "interfaces": lan(&["n1", "n5"])})));
-    with_node(&mut cluster, "n5", "True", Some(json!({"ready": true, "interfaces": lan(&["n4"])})));
+    with_node(&mut cluster, "n4", "True", Some(json!({"ready": true, "interfaces": lan(2, &[])})));
+    with_node(&mut cluster, "n5", "True", Some(json!({"ready": true, "interfaces": lan(1, &["n1"])})));
     with_node(&mut cluster, "n2", "False", Some(json!({"ready": false})));
     with_node(&mut cluster, "n3", "True", None);
     with_node(&mut cluster, "n6", "True", Some(json!({"ready": false, "layer2": owns("10.0.0.2")})));
@@ -172,4 +172,19 @@ fn parts_that_may_not_be_read_are_left_out() {
             .to_string()
             .contains("there is no Deployment ironlb-controller")
     );
+}
+
+#[test]
+fn many_healthy_nodes_get_one_line() {
+    let mut cluster = Snapshot::default();
+    let healthy = json!({"ready": true, "interfaces": lan(499, &["deaf"]), "layer2": {"ownedCount": 2}});
+    for number in 0..500 {
+        with_node(&mut cluster, &format!("edge-{number}"), "True", Some(healthy.clone()));
+        with_node(&mut cluster, &format!("worker-{number}"), "True", None);
+    }
+    with_node(&mut cluster, "dead", "False", Some(json!({"ready": false})));
+    with_node(&mut cluster, "deaf", "True", Some(json!({"ready": true, "interfaces": lan(0, &["edge-0"])})));
+
+    let lines: Vec<String> = speakers(&cluster, true).into_iter().map(|(_, line)| line).collect();
+    insta::assert_snapshot!(lines.join("\n"));
 }

@@ -38,9 +38,9 @@ fn condition_says_that_clients_may_not_reach_an_owner() {
     let (status, reason, message) = announced(&one).unwrap();
     assert_eq!((status, reason.as_str()), (ConditionStatus::False, "NoArpReply"));
     assert!(message.starts_with("node n1 answers on eth0, but node n2 reports: no host answered"), "{message}");
-    report(&mut one, "n1").hears = [("eth0".into(), ["n3".into()].into())].into();
+    report(&mut one, "n1").lans = [("eth0".into(), lan(&["n3"], &["n2", "n3"]))].into();
     assert_eq!(announced(&one).unwrap().1, "Layer2", "the frames of n2 reach no other host");
-    report(&mut one, "n1").hears = [("eth0".into(), ["n2".into()].into())].into();
+    report(&mut one, "n1").lans = [("eth0".into(), lan(&["n2"], &["n2", "n3"]))].into();
     assert_eq!(announced(&one).unwrap().1, "NoArpReply");
     cut_power(&mut one, "n2");
     assert_eq!(announced(&one).unwrap().1, "Layer2", "a dead node tests no vips");
@@ -75,7 +75,7 @@ fn check_on_two_lans(rows: &[Row]) {
         let mut site = holding(&["10.0.0.1"]);
         add_node(&mut site, "n1", "192.0.2.1", &[("eth0", &["192.0.2.1/24"]), ("eth1", &["10.0.0.201/24"])]);
         add_node(&mut site, "n2", "192.0.2.2", &[("eth0", &["192.0.2.2/24"]), ("eth1", &[])]);
-        report(&mut site, "n1").hears = [("eth1".into(), BTreeSet::new())].into();
+        report(&mut site, "n1").lans = [("eth1".into(), lan(&[], &[]))].into();
         change(&mut site);
         let found = announced(&site).unwrap();
         let status = if *is_announced { ConditionStatus::True } else { ConditionStatus::False };
@@ -97,7 +97,7 @@ fn condition_tells_of_both_protocols_and_is_true_only_if_both_work() {
         in_both(site, answers, advertises);
         reasons.iter().for_each(|reason| withhold(site, "n2", "10.0.0.1", reason));
     }
-    let both = "Layer 2: node n1 answers on eth1; BGP: advertised by 1 node (n2) to 1 BgpPeer (leaf)";
+    let both = "Layer 2: node n1 answers on eth1; BGP: advertised by at least one node";
     check_on_two_lans(&[
         (|site| in_both(site, true, true), true, "Layer2AndBgp", both),
         (|site| in_both(site, true, false), false, "NotYetAnnounced", "answers on eth1; BGP: no node has reported yet"),
@@ -117,7 +117,7 @@ fn condition_tells_of_both_protocols_and_is_true_only_if_both_work() {
             |site| reported(site, false, true, &["BgpSessionDown"]),
             false,
             "NotYetAnnounced",
-            "; BGP: advertised by 1 node",
+            "; BGP: advertised by at least one node",
         ),
         (
             |site| reported(site, false, true, &["InterfaceNotFound", "BgpSessionDown"]),
@@ -137,7 +137,7 @@ fn condition_tells_of_both_protocols_and_is_true_only_if_both_work() {
             "BgpSessionDown",
             "Layer 2: no node has reported yet",
         ),
-        (|site| reported(site, false, false, &["NoEndpoints"]), false, "NoEndpoints", "no node announces it (n2: m)"),
+        (|site| reported(site, false, false, &["NoEndpoints"]), false, "NoEndpoints", "no node announces it (m)"),
         (
             |site| {
                 in_both(site, true, false);
@@ -183,7 +183,7 @@ fn answer_on_another_lan_does_not_count_unless_clients_may_be_there() {
                 answer(site, "n2", "eth0");
                 // An unused bridge of containers.
                 report(site, "n1").interfaces[1].up = false;
-                report(site, "n1").hears.clear();
+                report(site, "n1").lans.clear();
             },
             true,
             "AddressOutsideSubnet",
@@ -238,7 +238,7 @@ fn answer_on_another_lan_does_not_count_unless_clients_may_be_there() {
         (
             |site| {
                 answer(site, "n2", "eth0");
-                report(site, "n1").hears = [("eth1".into(), ["n2".into()].into())].into();
+                report(site, "n1").lans = [("eth1".into(), lan(&["n2"], &[]))].into();
             },
             true,
             "AddressOutsideSubnet",
@@ -307,7 +307,7 @@ fn condition_has_the_reason_why_no_node_announces() {
     add_speaker(&mut one, "n2", &[], &[("10.0.0.1", "NoReadyEndpoint", "no endpoint is ready")]);
     add_speaker(&mut one, "n3", &[], &[("10.0.0.1", "NoReadyEndpoint", "no endpoint is ready")]);
     add_speaker(&mut one, "n4", &[], &[("10.0.0.1", "Excluded", "excluded")]);
-    let message = "no node announces it (n2: no endpoint is ready; n3: no endpoint is ready; and 1 more node)";
+    let message = "no node announces it (n2: no endpoint is ready; n3: no endpoint is ready; and more nodes)";
     assert_eq!(announced(&one), text(ConditionStatus::False, "NoReadyEndpoint", message));
     add_speaker(&mut one, "n5", &[], &[("10.0.0.1", "Excluded", "excluded")]);
     assert_eq!(announced(&one).unwrap().1, "Excluded", "of two equally frequent reasons, the first by name");
@@ -361,17 +361,35 @@ fn expired_report_neither_announces_nor_hides_a_reason() {
 fn condition_does_not_name_an_owner_that_was_replaced() {
     let mut one = holding(&["10.0.0.1"]);
     let both = "node n1 answers on eth0, node n2 answers on eth0";
-    // In the last case, each part of a divided LAN has an owner.
-    for (heard_by_n1, heard_by_n2, message) in
-        [(vec!["n2"], vec!["n1"], both), (vec!["n2"], vec![], "node n2 answers on eth0"), (vec![], vec![], both)]
-    {
-        for (node, heard) in [("n1", heard_by_n1), ("n2", heard_by_n2)] {
+    let only_n2 = "node n2 answers on eth0";
+    for (name, epochs, subnet_of_n2, lan_of_n1, message) in [
+        ("n1 is dead", [1, 2], "10.0.0.202/24", lan(&["n2"], &["n2"]), only_n2),
+        ("the epoch wraps around", [u32::MAX, 0], "10.0.0.202/24", lan(&["n2"], &["n2"]), only_n2),
+        ("equal epochs", [2, 2], "10.0.0.202/24", lan(&["n2"], &["n2"]), both),
+        ("a divided LAN", [1, 2], "10.0.0.202/24", lan(&[], &["n2"]), both),
+        ("two LANs", [1, 2], "10.0.0.202/16", lan(&[], &[]), both),
+        ("two subnets on one LAN", [1, 2], "10.0.0.202/16", lan(&["n2"], &[]), only_n2),
+    ] {
+        for (node, epoch, prefix) in [("n1", epochs[0], "10.0.0.201/24"), ("n2", epochs[1], subnet_of_n2)] {
             add_speaker(&mut one, node, &[("10.0.0.1", "eth0")], &[]);
-            let report = std::sync::Arc::make_mut(one.speakers.get_mut(&NodeName::from(node)).unwrap());
-            report.hears = [("eth0".into(), heard.into_iter().map(NodeName::from).collect())].into();
+            let prefixes = vec![prefix.parse().unwrap()];
+            let eth0 = ironlb_model::ReportedInterface {
+                name: "eth0".into(),
+                alternative_names: Vec::new(),
+                up: true,
+                prefixes,
+            };
+            report(&mut one, node).interfaces = vec![eth0];
+            report(&mut one, node).epochs = [(ip("10.0.0.1"), epoch)].into();
         }
-        assert_eq!(announced(&one), text(ConditionStatus::True, "Layer2", message));
+        report(&mut one, "n1").lans = [("eth0".into(), lan_of_n1)].into();
+        assert_eq!(announced(&one), text(ConditionStatus::True, "Layer2", message), "{name}");
     }
+}
+
+fn lan(heard: &[&str], expected: &[&str]) -> ironlb_model::LanReport {
+    let [heard, expected] = [heard, expected].map(|nodes| nodes.iter().copied().map(NodeName::from).collect());
+    ironlb_model::LanReport::new(&heard, &expected)
 }
 
 #[test]
@@ -415,57 +433,25 @@ fn advertise(snapshot: &mut Snapshot, node: &str, vips: &[&str], peers: &[&str])
 }
 
 #[test]
-fn condition_counts_the_advertising_nodes_and_names_some() {
+fn condition_needs_one_advertising_node_and_does_not_change_with_further_ones() {
     let mut one = holding(&["10.0.0.1"]);
-    advertise(&mut one, "n1", &["10.0.0.1"], &["leaf1"]);
-    let message = "advertised by 1 node (n1) to 1 BgpPeer (leaf1)";
-    assert_eq!(announced(&one), text(ConditionStatus::True, "Bgp", message));
-    for node in ["n2", "n3", "n4"] {
-        advertise(&mut one, node, &["10.0.0.1"], &["leaf1", "leaf2"]);
+    advertise(&mut one, "n1", &["10.0.0.2"], &["leaf1"]);
+    assert_eq!(announced(&one).unwrap().0, ConditionStatus::False);
+    for (node, peer) in [("n2", "leaf1"), ("n3", "leaf2")] {
+        advertise(&mut one, node, &["10.0.0.1"], &[peer]);
+        assert_eq!(announced(&one), text(ConditionStatus::True, "Bgp", ADVERTISED));
     }
-    advertise(&mut one, "n5", &["10.0.0.2"], &["leaf9"]);
-    let message = "advertised by 4 nodes (n1, n2, n3, ...) to 2 BgpPeers (leaf1, leaf2)";
-    assert_eq!(announced(&one), text(ConditionStatus::True, "Bgp", message));
-    let local_config =
-        ironlb_model::LocalBgpConfig { policy: Some("export".to_owned()), ..ironlb_model::LocalBgpConfig::default() };
-    let conf = ironlb_model::BgpConf { local_config: Some(local_config), ..ironlb_model::BgpConf::default() };
-    one.bgp_confs.insert("default".to_owned(), conf.into());
-    let message = "advertised by 4 nodes (n1, n2, n3, ...) to some or all of 2 BgpPeers (leaf1, leaf2)";
-    assert_eq!(
-        announced(&one),
-        text(ConditionStatus::True, "Bgp", message),
-        "only the speakers know what the policy does"
-    );
 }
 
 #[test]
-fn condition_names_the_peers_of_each_address() {
+fn condition_has_the_state_of_each_address() {
     let mut two = holding(&["10.0.0.1", "fd00::1"]);
-    advertise(&mut two, "n1", &["10.0.0.1", "fd00::1"], &["leaf1"]);
-    let report = std::sync::Arc::make_mut(two.speakers.get_mut(&NodeName::from("n1")).unwrap());
-    report.bgp.established.insert("leaf2".to_owned(), [IpFamily::V6].into());
-    let message = "10.0.0.1: advertised by 1 node (n1) to 1 BgpPeer (leaf1); fd00::1: advertised by 1 node (n1) to 1 BgpPeer (leaf2)";
-    assert_eq!(announced(&two), text(ConditionStatus::True, "Bgp", message));
-
     advertise(&mut two, "n1", &["10.0.0.1"], &["leaf1"]);
     let report = std::sync::Arc::make_mut(two.speakers.get_mut(&NodeName::from("n1")).unwrap());
     let (reason, message) = ("AddressFamilyNotEnabled".to_owned(), "no session carries the IPv6 address".to_owned());
     report.withheld = vec![WithheldVip { vip: ip("fd00::1"), reason, message }];
-    let message = "10.0.0.1: advertised by 1 node (n1) to 1 BgpPeer (leaf1); fd00::1: no node announces it (n1: no session carries the IPv6 address)";
+    let message = "10.0.0.1: advertised by at least one node; fd00::1: no node announces it (n1: no session carries the IPv6 address)";
     assert_eq!(announced(&two), text(ConditionStatus::False, "AddressFamilyNotEnabled", message));
-}
-
-#[test]
-fn condition_names_no_node_if_thousands_of_vips_are_advertised() {
-    let mut many = holding(&["10.0.0.1"]);
-    let vips: Vec<String> = (0..=NAMED_UP_TO).map(|n| format!("10.0.{}.{}", n / 200, 1 + n % 200)).collect();
-    let vips: Vec<&str> = vips.iter().map(String::as_str).collect();
-    advertise(&mut many, "n1", &vips, &["leaf1"]);
-    assert!(!announced(&many).unwrap().2.contains("n1"));
-    advertise(&mut many, "n1", &vips[1..], &["leaf1"]);
-    assert!(announced(&many).unwrap().1 != "Bgp", "the list does not contain the vip");
-    advertise(&mut many, "n1", &vips[..NAMED_UP_TO], &["leaf1"]);
-    assert!(announced(&many).unwrap().2.contains("n1"));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Checks of the BgpConf, the BgpPeers and the sessions.
 
 use ironlb_model::well_known::condition::ESTABLISHED;
-use ironlb_model::{Distance, Neighbor, ObjectRef, Part, Peering, Reason, Snapshot, SpeakerReport};
+use ironlb_model::{Distance, Neighbor, ObjectRef, Part, Peering, Reason, SessionError, Snapshot, SpeakerReport};
 
 use crate::bgp::{check_identity, peer_conditions};
 use crate::finding::{Findings, Installation, SessionDetails};
@@ -9,14 +9,20 @@ use crate::finding::{Findings, Installation, SessionDetails};
 /// Up to this hold time, the user has done what a router without BFD allows. It is the hold time of FRR's profile `datacenter`.
 const SHORT_HOLD_SECONDS: u64 = 9;
 
-/// Words in the error of a session, in lower case, and the likely fix. The first match counts.
-const HINTS: [(&str, &str); 5] = [
-    ("speaker has exited", "wait for the next speaker pod on this node"),
-    ("peer as", "set spec.conf.peerAs to the AS number of the router, and let the router expect that of the BgpConf"),
-    ("identifier", "give each node and the router its own router ID: remove spec.routerId from the BgpConf"),
-    ("refuse", "start BGP on the router, and check the address and the port in the BgpPeer"),
-    ("hold timer", "check the network between node and router, and the load of the router"),
-];
+fn likely_fix(error: SessionError) -> Option<&'static str> {
+    Some(match error {
+        SessionError::SpeakerExited => "wait for the next speaker pod on this node",
+        SessionError::BadPeerAs => {
+            "set spec.conf.peerAs to the AS number of the router, and let the router expect that of the BgpConf"
+        }
+        SessionError::BadRouterId => {
+            "give each node and the router its own router ID: remove spec.routerId from the BgpConf"
+        }
+        SessionError::ConnectionRefused => "start BGP on the router, and check the address and the port in the BgpPeer",
+        SessionError::HoldTimerExpired => "check the network between node and router, and the load of the router",
+        SessionError::Other => return None,
+    })
+}
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for conf in snapshot.bgp_confs.values() {
@@ -29,7 +35,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
             snapshot.issues.iter().any(|issue| issue.object == object && issue.reason.reason() == Reason::InvalidField);
         let shown = conf.conditions.iter().filter(|shown| shown.kind == Reason::InvalidField && !is_known);
         if let Some(own) = &conf.local_config
-            && let Err((reason, message)) = check_identity(snapshot, conf, own)
+            && let Err((reason, message)) = check_identity(snapshot, own)
         {
             found.add(reason, &object, message);
         }
@@ -81,9 +87,7 @@ fn session(
         if let Some(reason) = report.bgp.refused.get(&session.peer) {
             return found.add_named(reason, object, why);
         }
-        // The error may go on with an older one.
-        let newest = why.split("; before that").next().unwrap_or_default().to_lowercase();
-        let hint = HINTS.iter().find(|(words, _)| newest.contains(words)).map(|(_, hint)| *hint);
+        let hint = likely_fix(session.error);
         let multihop = "the router is in no subnet of this node, so set spec.ebgpMultihop in the BgpPeer, and multihop on the router";
         let hint = hint.or(peering.filter(|peering| needs_multihop(snapshot, report, peering)).map(|_| multihop));
         return found.add(

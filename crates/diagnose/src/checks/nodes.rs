@@ -21,8 +21,8 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         let node = object(&report.node);
         details.problems.iter().for_each(|(name, message)| found.add_named(name, &node, message));
         if details.problems.iter().all(|(name, _)| *name != Reason::MissingHellos) {
-            for interface in report.hears.keys() {
-                let unheard = snapshot.unheard(report, interface);
+            for (interface, lan) in &report.lans {
+                let unheard: Vec<_> = lan.missing.iter().filter(|other| snapshot.has_speaker(other)).collect();
                 if !unheard.is_empty() {
                     found.add(
                         Reason::SpeakerNotHeard,
@@ -76,7 +76,7 @@ fn missing_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
     let has_all_pods = ironlb.daemon_set.as_ref().is_some_and(|set| set.scheduled >= set.wanted);
     let is_heard = |node| {
         let current = snapshot.speakers.values().filter(|report| report.ready);
-        current.flat_map(|report| report.hears.values()).any(|heard| heard.contains(node))
+        current.flat_map(|report| report.lans.values()).any(|lan| lan.unexpected.contains(node))
     };
     let not_selected = "the DaemonSet does not select it; see speaker.nodeSelector and speaker.tolerations";
     for (name, node) in snapshot.nodes.iter().filter(|(name, _)| !snapshot.has_speaker(name)) {

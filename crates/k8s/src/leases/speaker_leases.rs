@@ -6,9 +6,9 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use ironlb_host::backoff::spread;
+use ironlb_host::Backoff;
 use ironlb_host::clock::{now, sleep_until, wall_time};
-use ironlb_model::{NodeName, Snapshot, WallTime};
+use ironlb_model::{NodeName, Snapshot, SpeakerReport, WallTime};
 use ironlb_translate::parse_version;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -27,13 +27,14 @@ use crate::leases::leadership::Leadership;
 use crate::leases::silence::{EXPIRES_AFTER, LIST_INTERVAL, Leases, RENEW_INTERVAL, Renewal, Silence, lease_name};
 use crate::stores::Stores;
 use crate::sync::{Signal, locked};
-use crate::watch::kind::Speakers;
+use crate::watch::kind::{Kind, Summaries};
 use crate::watch::store::Store;
 use crate::write::outcome::{Outcome, described, outcome_of_request};
 use crate::write::{SPEAKER_MANAGER, Writer};
 
-/// The pause after a failed renewal. Chosen: several attempts fit into the time before the report expires.
-const RETRY: Duration = Duration::from_secs(2);
+/// The first and the longest pause after a failed renewal. Jitter adds up to as much again. Chosen: several attempts fit
+/// into the time before the report expires.
+const RETRIES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
 
 /// A speaker, as its Lease names it.
 #[derive(Debug, Clone)]
@@ -62,6 +63,7 @@ impl SpeakerLease {
         tasks.spawn(async move {
             // With a sender in this task, the wait cannot fail.
             let (_sender, mut was_refused) = (sender, false);
+            let mut backoff = Backoff::new(RETRIES[0], RETRIES[1]);
             loop {
                 let _ = is_held.wait_for(|is_held| *is_held).await;
                 let begun = now();
@@ -69,6 +71,7 @@ impl SpeakerLease {
                 match outcome {
                     Some(Outcome::Written { .. }) => {
                         was_refused = false;
+                        backoff.succeeded();
                         sleep_until(Some(begun + RENEW_INTERVAL)).await;
                         continue;
                     }
@@ -78,7 +81,7 @@ impl SpeakerLease {
                     }
                     outcome => debug!(error = outcome.as_ref().map(described), "the speaker's Lease was not renewed"),
                 }
-                sleep(spread(RETRY)).await;
+                sleep(backoff.failed()).await;
             }
         });
         lease
@@ -130,15 +133,13 @@ impl Observer {
     }
 
     /// Waits for the next list that succeeds, and passes it to `silence`.
-    async fn observe(&mut self, speakers: &Store<Speakers>) {
+    async fn observe(&mut self, ready_nodes: impl Fn() -> BTreeSet<NodeName>) {
         loop {
             self.ticks.tick().await;
             match self.list().await {
                 Ok(leases) => {
-                    let reports = speakers.objects().into_iter();
-                    let nodes = reports.filter(|(_, report)| report.ready).map(|(node, _)| node);
                     self.was_refused = false;
-                    return self.silence.observe(leases, nodes, now());
+                    return self.silence.observe(leases, ready_nodes().into_iter(), now());
                 }
                 Err(error @ WatchError::Refused { code: 403, .. }) if !self.was_refused => {
                     warn!(%error, "cannot list the Leases of the speakers; no report expires meanwhile");
@@ -182,6 +183,16 @@ impl Observer {
     }
 }
 
+fn ready_nodes<K: Kind<Key = NodeName, Value = SpeakerReport>>(reports: &Store<K>) -> BTreeSet<NodeName> {
+    reports.objects().into_iter().filter(|(_, report)| report.ready).map(|(node, _)| node).collect()
+}
+
+/// The expired summaries whose Speaker was deleted, by the controller or by an administrator.
+fn orphaned_summaries(stores: &Stores) -> Vec<NodeName> {
+    let expired = stores.summaries.objects().into_iter().filter(|(_, summary)| !summary.ready);
+    expired.map(|(node, _)| node).filter(|node| stores.speakers.get(node).is_none()).collect()
+}
+
 /// Marks the reports of silent speakers as expired while this replica leads. A standby observes too, so a new leader does not wait anew.
 pub async fn expire_reports(
     client: Client,
@@ -191,10 +202,11 @@ pub async fn expire_reports(
 ) -> Infallible {
     let (writer, mut observer) = (Writer::new(client.clone()), Observer::new(client, namespace));
     loop {
-        observer.observe(&stores.speakers).await;
+        observer.observe(|| &ready_nodes(&stores.speakers) | &ready_nodes(&stores.summaries)).await;
         let next_list = now() + LIST_INTERVAL;
+        let may_write = || leadership.leads(now()) && stores.out_of_date_since().is_none() && now() < next_list;
         for node in observer.silence.silent() {
-            if !leadership.leads(now()) || stores.out_of_date_since().is_some() || now() >= next_list {
+            if !may_write() {
                 break;
             }
             match writer.expire_speaker(&node).await {
@@ -206,6 +218,14 @@ pub async fn expire_reports(
                     info!(%node, error = described(&outcome), "cannot mark the report of a silent speaker; trying again")
                 }
             }
+        }
+
+        for node in orphaned_summaries(&stores) {
+            if !may_write() {
+                break;
+            }
+            let outcome = writer.delete_summary(&node).await;
+            debug!(%node, outcome = outcome.category(), "deleting the summary of a deleted Speaker");
         }
     }
 }
@@ -224,7 +244,7 @@ impl Doubted {
     pub(crate) fn start(
         own: NodeName,
         (client, namespace): (Client, String),
-        speakers: Arc<Store<Speakers>>,
+        summaries: Arc<Store<Summaries>>,
         signal: Signal,
         tasks: &mut JoinSet<&'static str>,
     ) -> Arc<Self> {
@@ -249,11 +269,11 @@ impl Doubted {
                 let mut observer = Observer::new(client.clone(), namespace.clone());
                 let observing = async {
                     // The routes go within seconds. A wrong guess only keeps them until the next renewal.
-                    observer.observe(&speakers).await;
+                    observer.observe(|| ready_nodes(&summaries)).await;
                     observer.silence.guess(wall_time());
                     loop {
                         publish(observer.silence.silent());
-                        observer.observe(&speakers).await;
+                        observer.observe(|| ready_nodes(&summaries)).await;
                     }
                 };
                 tokio::select! {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ironlb_api::{Speaker, SpeakerStatus};
+use ironlb_api::{Speaker, SpeakerStatus, SpeakerSummary};
 use ironlb_model::{Missing, NodeName, Part, PodState, Reason, ServiceDetails, ServiceId, SpeakerSet};
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Pod, Service};
@@ -40,10 +40,11 @@ pub struct Details {
 
 /// Reads the details, and adds the BGP objects and the missing parts to the view.
 pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &mut ClusterView) -> Details {
-    let (confs, peers, statuses, daemon_set, pods, services, others) = futures::join!(
+    let (confs, peers, statuses, summaries, daemon_set, pods, services, others) = futures::join!(
         read::<BgpConfs>(client),
         read::<BgpPeers>(client),
         read::<Statuses>(client),
+        check_summaries(client),
         get_speaker_set(client, trusted),
         fill::<Pods>(client, |client| Api::namespaced(client, &trusted.own), Some(POD_LABELS.to_owned())),
         read::<LoadBalancers>(client),
@@ -57,6 +58,7 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
     snapshot.bgp_confs = objects(confs, Part::BgpConfs, missing, issues);
     snapshot.bgp_peers = objects(peers, Part::BgpPeers, missing, issues);
     note(others, Part::OtherLoadBalancers, missing);
+    note(summaries, Part::SpeakerSummaries, missing);
     let details = Details {
         statuses: objects(statuses, Part::Speakers, missing, issues),
         daemon_set: note(daemon_set, Part::SpeakerSet, missing).flatten(),
@@ -68,6 +70,12 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
     missing.sort_by_key(|missing| missing.part);
     missing.dedup_by_key(|missing| missing.part);
     details
+}
+
+/// No check needs the summaries, but a speaker does not become ready without their CRD.
+async fn check_summaries(client: &Client) -> Result<(), WatchError> {
+    let summaries: Api<SpeakerSummary> = Api::all(client.clone());
+    answered(summaries.list_metadata(&ListParams::default().limit(1))).await.map(drop)
 }
 
 async fn refusals(client: &Client) -> BTreeMap<ServiceId, String> {
@@ -166,7 +174,7 @@ macro_rules! kind {
 
             fn read(object: $object) -> Reading<Self> {
                 let key = Self::key(&object.metadata);
-                Reading { key, value: $value_of(object), issues: Vec::new(), uid: String::new(), of_nodes: Vec::new() }
+                Reading { key, value: $value_of(object), issues: Vec::new(), uid: String::new(), of_node: None }
             }
         }
     };

@@ -37,9 +37,9 @@ pub trait Kind: Clone + Debug + Send + Sync + 'static {
     /// Translates an object. Problems become issues.
     fn read(object: Self::Object) -> Reading<Self>;
 
-    /// The parts of the object that speakers write, with the name of each speaker's node.
-    fn node_statuses(_object: Self::Object) -> Vec<(String, NodeStatus)> {
-        Vec::new()
+    /// The status, if a speaker writes this object.
+    fn node_status(_object: Self::Object) -> Option<NodeStatus> {
+        None
     }
 
     /// What speakers read of a value. `None` if they read nothing.
@@ -54,15 +54,8 @@ pub trait Kind: Clone + Debug + Send + Sync + 'static {
     fn index_all(_view: &Self::View, _objects: &BTreeMap<Self::Key, Arc<Self::Value>>) {}
 }
 
-/// The part of an object that the speaker of one node writes.
-#[derive(Debug, Clone, PartialEq)]
-pub enum NodeStatus {
-    Speaker(Box<api::SpeakerStatus>),
-    /// The node's key in the status of a BgpConf.
-    Conf(api::NodeConfStatus),
-    /// The node's key in the status of a BgpPeer.
-    Peer(Box<api::NodePeerStatus>),
-}
+/// The name of a node, and the status that its speaker has written.
+pub type NodeStatus = (String, Arc<api::SpeakerStatus>);
 
 #[derive(Debug, Clone)]
 pub struct Reading<K: Kind> {
@@ -72,8 +65,8 @@ pub struct Reading<K: Kind> {
     pub issues: Vec<Issue>,
     /// The uid if the object cannot be read, otherwise empty. A value has its own uid.
     pub uid: String,
-    /// See [`Kind::node_statuses`].
-    pub of_nodes: Vec<(String, NodeStatus)>,
+    /// See [`Kind::node_status`].
+    pub of_node: Option<NodeStatus>,
 }
 
 impl<K: Kind> Reading<K> {
@@ -88,7 +81,7 @@ impl<K: Kind> Reading<K> {
             message,
         });
         let uid = metadata.uid.clone().unwrap_or_default();
-        Self { key, value: None, issues: issue.into_iter().collect(), uid, of_nodes: Vec::new() }
+        Self { key, value: None, issues: issue.into_iter().collect(), uid, of_node: None }
     }
 }
 
@@ -129,12 +122,12 @@ macro_rules! kind {
 
             fn read(object: $object) -> Reading<Self> {
                 let (value, issues): ($value, _) = $read(&object);
-                let of_nodes = Self::node_statuses(object);
+                let of_node = Self::node_status(object);
                 // The clone shares its text with the value. A key from the metadata would need a second copy of the text.
-                Reading { key: value.$id.clone(), value: Some(value), issues, uid: String::new(), of_nodes }
+                Reading { key: value.$id.clone(), value: Some(value), issues, uid: String::new(), of_node }
             }
 
-            $(fn node_statuses(object: $object) -> Vec<(String, NodeStatus)> {
+            $(fn node_status(object: $object) -> Option<NodeStatus> {
                 $statuses(object)
             })?
 
@@ -148,26 +141,22 @@ macro_rules! kind {
 kind!(Services, "services", Service => model::Service, id: ServiceId, service_id, Some(ObjectRef::Service), translate::service, model::Service::trimmed);
 kind!(Nodes, "nodes", Node => model::Node, name: NodeName, named, Some(ObjectRef::Node), translate::node);
 kind!(Eips, "eips", api::Eip => model::Eip, name: EipName, named, Some(ObjectRef::Eip), translate::eip);
-kind!(BgpConfs, "bgpconfs", api::BgpConf => model::BgpConf, name: String, named, Some(ObjectRef::BgpConf), translate::bgp_conf; conf_keys);
-kind!(BgpPeers, "bgppeers", api::BgpPeer => model::BgpPeer, name: String, named, Some(ObjectRef::BgpPeer), translate::bgp_peer; peer_keys);
-kind!(Speakers, "speakers", api::Speaker => SpeakerReport, node: NodeName, named, Some(ObjectRef::Speaker), translate::speaker, |report: SpeakerReport| Some(report.trimmed()); speaker_status);
+kind!(BgpConfs, "bgpconfs", api::BgpConf => model::BgpConf, name: String, named, Some(ObjectRef::BgpConf), translate::bgp_conf, |conf: model::BgpConf| Some(conf.trimmed()));
+kind!(BgpPeers, "bgppeers", api::BgpPeer => model::BgpPeer, name: String, named, Some(ObjectRef::BgpPeer), translate::bgp_peer, |peer: model::BgpPeer| Some(peer.trimmed()));
+kind!(Speakers, "speakers", api::Speaker => SpeakerReport, node: NodeName, named, Some(ObjectRef::Speaker), translate::speaker, |_| None; speaker_status);
+kind!(Summaries, "speakersummaries", api::SpeakerSummary => SpeakerReport, node: NodeName, named, None, |object| {
+    (translate::speaker_summary(object), Vec::new())
+}; summary_status);
 kind!(Namespaces, "namespaces", Namespace => model::Namespace, name: NamespaceName, named, None, |object| {
     (translate::namespace(object), Vec::new())
 });
 
-fn conf_keys(object: api::BgpConf) -> Vec<(String, NodeStatus)> {
-    let keys = object.status.and_then(|status| status.nodes_conf_status).into_iter().flatten();
-    keys.map(|(node, key)| (node, NodeStatus::Conf(key))).collect()
+fn speaker_status(object: api::Speaker) -> Option<NodeStatus> {
+    object.metadata.name.zip(object.status.map(Arc::new))
 }
 
-fn peer_keys(object: api::BgpPeer) -> Vec<(String, NodeStatus)> {
-    let keys = object.status.and_then(|status| status.nodes_peer_status).into_iter().flatten();
-    keys.map(|(node, key)| (node, NodeStatus::Peer(Box::new(key)))).collect()
-}
-
-fn speaker_status(object: api::Speaker) -> Vec<(String, NodeStatus)> {
-    let status = object.status.map(|status| NodeStatus::Speaker(Box::new(status)));
-    object.metadata.name.zip(status).into_iter().collect()
+fn summary_status(object: api::SpeakerSummary) -> Option<NodeStatus> {
+    object.metadata.name.zip(object.status.map(Arc::new))
 }
 
 #[derive(Debug, Clone)]
@@ -216,7 +205,7 @@ impl Kind for EndpointSlices {
             key: Self::key(&object.metadata),
             issues: Vec::new(),
             uid: String::new(),
-            of_nodes: Vec::new(),
+            of_node: None,
         }
     }
 

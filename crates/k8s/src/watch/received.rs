@@ -145,7 +145,7 @@ fn is_of_another_writer(entry: &RawValue) -> bool {
         && is_readable()
 }
 
-/// Empties the keys of nodes that cannot be parsed. One node's write must not make a BgpConf or BgpPeer unreadable for all nodes.
+/// Empties the keys of nodes that cannot be parsed. A status from another writer must not make a BgpConf or BgpPeer unreadable for all nodes.
 fn empty_unreadable_keys<T: DeserializeOwned>(object: &mut Value, map: &str) {
     let keys = object.pointer_mut(map).and_then(Value::as_object_mut).into_iter().flat_map(|keys| keys.values_mut());
     for key in keys.filter(|key| T::deserialize(&**key).is_err()) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use ironlb_api::SpeakerStatus;
 use ironlb_host::clock::now;
 use ironlb_model::{Issue, NodeName, ResourceVersion, Timestamp};
 use tokio::time::Instant;
@@ -36,7 +37,7 @@ struct Contents<K: Kind> {
     issues: BTreeMap<K::Key, Vec<Issue>>,
     /// The uids of the objects that cannot be read.
     unreadable: BTreeMap<K::Key, String>,
-    own: BTreeMap<K::Key, Arc<NodeStatus>>,
+    own: BTreeMap<K::Key, Arc<SpeakerStatus>>,
     version: ResourceVersion,
     has_listed: bool,
     /// When the API server accepted the watch that is open now.
@@ -51,7 +52,7 @@ pub(crate) struct Listing<K: Kind> {
     objects: BTreeMap<K::Key, Arc<K::Value>>,
     issues: BTreeMap<K::Key, Vec<Issue>>,
     unreadable: BTreeMap<K::Key, String>,
-    own: BTreeMap<K::Key, Arc<NodeStatus>>,
+    own: BTreeMap<K::Key, Arc<SpeakerStatus>>,
 }
 
 impl<K: Kind> Listing<K> {
@@ -112,13 +113,13 @@ impl<K: Kind> Store<K> {
 
     /// The part of this object that the speaker of this node writes, as the API server has it.
     #[must_use]
-    pub fn own_status(&self, key: &K::Key) -> Option<Arc<NodeStatus>> {
+    pub fn own_status(&self, key: &K::Key) -> Option<Arc<SpeakerStatus>> {
         self.with(|c| c.own.get(key).cloned())
     }
 
-    fn own_of(&self, of_nodes: Vec<(String, NodeStatus)>) -> Option<Arc<NodeStatus>> {
-        let own = self.node.as_ref()?.as_str();
-        of_nodes.into_iter().find(|(node, _)| node == own).map(|(_, status)| Arc::new(status))
+    fn own_of(&self, of_node: Option<NodeStatus>) -> Option<Arc<SpeakerStatus>> {
+        let (node, status) = of_node?;
+        (node == self.node.as_ref()?.as_str()).then_some(status)
     }
 
     fn trim(&self, mut reading: Reading<K>) -> Reading<K> {
@@ -193,8 +194,8 @@ impl<K: Kind> Store<K> {
     }
 
     pub(crate) fn add_to(&self, listing: &mut Listing<K>, reading: Reading<K>) {
-        let Reading { key, value, issues, uid, of_nodes } = self.trim(reading);
-        listing.own.extend(self.own_of(of_nodes).map(|own| (key.clone(), own)));
+        let Reading { key, value, issues, uid, of_node } = self.trim(reading);
+        listing.own.extend(self.own_of(of_node).map(|own| (key.clone(), own)));
         if value.is_none() && !issues.is_empty() {
             listing.unreadable.insert(key.clone(), uid);
         }
@@ -227,8 +228,8 @@ impl<K: Kind> Store<K> {
     }
 
     pub(crate) fn apply(&self, reading: Reading<K>, version: ResourceVersion) {
-        let Reading { key, value, issues, uid, of_nodes } = self.trim(reading);
-        let own = self.own_of(of_nodes);
+        let Reading { key, value, issues, uid, of_node } = self.trim(reading);
+        let own = self.own_of(of_node);
         let has_new_own = own != self.own_status(&key);
         // A store has one writer, so the value stays the same between two locks.
         let before = self.get(&key);
@@ -249,7 +250,7 @@ impl<K: Kind> Store<K> {
     }
 
     pub(crate) fn delete(&self, key: K::Key, version: ResourceVersion) {
-        self.apply(Reading { key, value: None, issues: Vec::new(), uid: String::new(), of_nodes: Vec::new() }, version);
+        self.apply(Reading { key, value: None, issues: Vec::new(), uid: String::new(), of_node: None }, version);
     }
 
     pub(crate) fn freshness<R>(&self, act: impl FnOnce(&mut Freshness) -> R) -> R {

@@ -1,12 +1,12 @@
-//! The writes of a speaker: its Speaker object, and the key of its node in the statuses of BgpConf and BgpPeers.
+//! The writes of a speaker: the statuses of its Speaker and its SpeakerSummary.
 //!
-//! Each write replaces the whole part. A server-side apply or a merge patch would leave the fields that another writer has added.
+//! Each write replaces the whole status. A server-side apply or a merge patch would leave the fields that another writer has added.
 
 use http::header::{CONTENT_TYPE, HeaderValue};
 use kube::api::{Patch, PatchParams};
 use kube::{Client, Resource};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::SPEAKER_MANAGER;
 use crate::write::outcome::{Outcome, outcome_of_request};
@@ -19,41 +19,39 @@ struct Add<'a, T> {
     value: &'a T,
 }
 
-/// Replaces the value at this path of the status. The API server answers 422 if the parent of the path is missing.
-pub(super) async fn replace<K>(client: &Client, name: &str, path: &str, value: &impl Serialize) -> Outcome
-where
-    K: Resource<DynamicType = ()>,
-{
-    let operations = Patch::Merge([Add { op: "add", path, value }]);
-    send::<K>(client, name, &operations, "application/json-patch+json").await
-}
-
-/// Replaces this node's key in a map of the status. `None` removes the key.
-pub(super) async fn key<K>(client: &Client, name: &str, map: &str, node: &str, key: Option<&impl Serialize>) -> Outcome
-where
-    K: Resource<DynamicType = ()>,
-{
-    if let Some(key) = key {
-        // The name of a node has no character that a JSON pointer escapes.
-        match replace::<K>(client, name, &format!("/status/{map}/{node}"), key).await {
-            // The status has no such map yet, so a merge leaves no foreign field.
-            Outcome::Refused { code: 422, .. } => {}
-            outcome => return outcome,
-        }
+/// Replaces the status. Creates the object if it does not exist.
+pub(super) async fn apply<K: Resource<DynamicType = ()>>(
+    client: &Client,
+    name: &str,
+    status: &impl Serialize,
+) -> Outcome {
+    let written = replace_status::<K>(client, name, status).await;
+    if written != Outcome::Gone {
+        return written;
     }
-    let merge: Patch<Value> = Patch::Merge(json!({"status": {map: {node: key}}}));
-    send::<K>(client, name, &merge, "application/merge-patch+json").await
+
+    let object = json!({"apiVersion": K::api_version(&()), "kind": K::kind(&()), "metadata": {"name": name}});
+    let request = objects::<K>().patch(name, &PatchParams::apply(SPEAKER_MANAGER).force(), &Patch::Apply(object));
+    match outcome_of_request(client, None, request).await {
+        Outcome::Written { .. } | Outcome::Unchanged { .. } => replace_status::<K>(client, name, status).await,
+        other => other,
+    }
 }
 
-async fn send<K>(client: &Client, name: &str, body: &Patch<impl Serialize>, content_type: &'static str) -> Outcome
-where
-    K: Resource<DynamicType = ()>,
-{
+async fn replace_status<K: Resource<DynamicType = ()>>(
+    client: &Client,
+    name: &str,
+    status: &impl Serialize,
+) -> Outcome {
     let params = PatchParams { field_manager: Some(SPEAKER_MANAGER.to_owned()), ..PatchParams::default() };
-    let request = kube::core::Request::new(K::url_path(&(), None)).patch_subresource("status", name, &params, body);
-    let request = request.map(|mut request| {
-        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
-        request
-    });
+    let operations = Patch::Merge([Add { op: "add", path: "/status", value: status }]);
+    let mut request = objects::<K>().patch_subresource("status", name, &params, &operations);
+    if let Ok(request) = &mut request {
+        request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json-patch+json"));
+    }
     outcome_of_request(client, None, request).await
+}
+
+pub(super) fn objects<K: Resource<DynamicType = ()>>() -> kube::core::Request {
+    kube::core::Request::new(K::url_path(&(), None))
 }

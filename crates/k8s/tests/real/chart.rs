@@ -1,21 +1,20 @@
 //! The roles and admission policies of the chart, tested with the real token of a speaker's pod.
 
 use std::collections::BTreeMap;
+
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use http::header::WARNING;
 use ironlb_api as api;
-use ironlb_api::bgp_peer::PeerState;
 use ironlb_k8s::{Clients, Holder, Outcome, Scope, SpeakerLease, Stores, Writer};
-use ironlb_model::{NodeName, ObjectPatch, ObjectRef, Settings};
-use ironlb_translate::parse_version;
+use ironlb_model::{NodeName, ObjectPatch, ObjectRef, ResourceVersion, Settings, ShownNodes};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, Pod, Secret, ServiceAccount};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::client::Body;
 use kube::{Api, Resource};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::task::JoinSet;
 
 use crate::{clients, create, eventually, shared};
@@ -61,11 +60,6 @@ async fn refusal(request: impl AsyncFnMut() -> Outcome) -> Result<String> {
     }
 }
 
-fn session(state: &str) -> api::NodePeerStatus {
-    let peer_state = PeerState { session_state: Some(state.to_owned()), ..PeerState::default() };
-    api::NodePeerStatus { peer_state: Some(peer_state), ..api::NodePeerStatus::default() }
-}
-
 #[tokio::test]
 async fn speaker_writes_only_its_own_node_and_reads_the_secrets_for_bgp() -> Result<()> {
     let (server, admin) = (shared().await?, clients().await?);
@@ -74,20 +68,6 @@ async fn speaker_writes_only_its_own_node_and_reads_the_secrets_for_bgp() -> Res
     let accounts: Api<ServiceAccount> = Api::namespaced(client.clone(), NAMESPACE);
     create(&accounts, json!({"metadata": {"name": "ironlb-speaker"}})).await?;
     server.apply_chart(NAMESPACE, &["templates/speaker-rbac.yaml", "templates/speaker-own-node.yaml"])?;
-
-    // 1,000 nodes have a session, written by another writer. The policy compares their keys at each write.
-    let (peers, confs): (Api<api::BgpPeer>, Api<api::BgpConf>) = (Api::all(client.clone()), Api::all(client.clone()));
-    let spec = json!({"conf": {"neighborAddress": "192.0.2.1", "peerAs": 65001}});
-    let peer = json!({"apiVersion": GROUP, "kind": "BgpPeer", "metadata": {"name": NAMESPACE}, "spec": spec});
-    create(&peers, peer).await?;
-    let conf = json!({"apiVersion": GROUP, "kind": "BgpConf", "metadata": {"name": NAMESPACE}, "spec": {}});
-    create(&confs, conf).await?;
-    let keys: BTreeMap<String, Value> =
-        (1..=1000).map(|node| (format!("chart-{node}"), json!(session("ESTABLISHED")))).collect();
-    let conditions = json!([{"type": "Accepted", "status": "True", "reason": "Accepted", "message": "",
-                             "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
-    let status = Patch::Merge(json!({"status": {"nodesPeerStatus": keys, "conditions": conditions}}));
-    peers.patch_status(NAMESPACE, &PatchParams::default(), &status).await?;
 
     let speaker = speaker(&admin, OWN).await?;
     let writer = Writer::new(speaker.ordinary.clone());
@@ -103,44 +83,31 @@ async fn speaker_writes_only_its_own_node_and_reads_the_secrets_for_bgp() -> Res
     tokio::time::timeout(crate::PATIENCE, in_force).await.context("the policy never takes effect")?;
 
     // The usual writes of a speaker.
-    let (down, identity) = (session("IDLE"), api::NodeConfStatus::default());
     for outcome in [
         answer(async || writer.apply_speaker(&own, &nothing).await).await,
-        answer(async || writer.apply_peer_key(&own, NAMESPACE, Some(&down)).await).await,
-        answer(async || writer.apply_peer_key(&own, NAMESPACE, None).await).await,
-        answer(async || writer.apply_conf_key(&own, NAMESPACE, Some(&identity)).await).await,
-        answer(async || writer.apply_conf_key(&own, NAMESPACE, None).await).await,
+        answer(async || writer.apply_summary(&own, &nothing).await).await,
     ] {
         ensure!(!matches!(outcome, Outcome::Refused { .. } | Outcome::Gone), "{outcome:?}");
     }
-    let left = peers.get(NAMESPACE).await?.status.and_then(|status| status.nodes_peer_status).unwrap_or_default();
-    ensure!(left.len() == 999 && !left.contains_key(OWN), "{} keys are left", left.len());
 
-    // A write replaces the whole key, also the fields of another writer.
-    let forged = json!({"status": {"nodesPeerStatus": {OWN: {"peerState": {"description": "forged"}}}}});
-    let with_token: Api<api::BgpPeer> = Api::all(speaker.ordinary.clone());
-    with_token.patch_status(NAMESPACE, &PatchParams::default(), &Patch::Merge(forged)).await?;
-    answer(async || writer.apply_peer_key(&own, NAMESPACE, Some(&down)).await).await;
-    let keys = peers.get(NAMESPACE).await?.status.and_then(|status| status.nodes_peer_status).unwrap_or_default();
-    ensure!(keys.get(OWN) == Some(&down), "{:?}", keys.get(OWN));
-
-    // The same writes for another node, and a write that only the controller makes.
-    let seen = peers.get(NAMESPACE).await?.metadata;
-    let (object, version) =
-        (ObjectRef::BgpPeer(NAMESPACE.to_owned()), parse_version(seen.resource_version.as_deref().unwrap_or_default()));
-    let patch = ObjectPatch { object: object.clone(), version, generation: 1, conditions: vec![] };
-    let others = [other.clone()].into();
-    let only_key = format!("may only write key {OWN} in this status");
+    // The same writes for another node, and those that only the controller makes.
     let mut refusals = vec![
         (
             refusal(async || writer.apply_speaker(&other, &nothing).await).await?,
             format!("may only write Speaker {OWN}"),
         ),
-        (refusal(async || writer.apply_peer_key(&other, NAMESPACE, Some(&down)).await).await?, only_key.clone()),
-        (refusal(async || writer.apply_conf_key(&other, NAMESPACE, Some(&identity)).await).await?, only_key.clone()),
-        (refusal(async || writer.remove_keys(&object, &others, version).await).await?, only_key.clone()),
-        (refusal(async || writer.patch_conditions(&patch).await).await?, only_key),
+        (
+            refusal(async || writer.apply_summary(&other, &nothing).await).await?,
+            format!("may only write SpeakerSummary {OWN}"),
+        ),
     ];
+    for (object, nodes) in [
+        (ObjectRef::BgpConf(NAMESPACE.to_owned()), ShownNodes::Conf(Default::default())),
+        (ObjectRef::BgpPeer(NAMESPACE.to_owned()), ShownNodes::Peer(Default::default())),
+    ] {
+        let patch = ObjectPatch { object, version: ResourceVersion(1), generation: 1, conditions: vec![], nodes };
+        refusals.push((refusal(async || writer.patch_bgp_object(&patch).await).await?, "cannot patch".to_owned()));
+    }
     // The real speaker does not correct metadata. An administrator may write it.
     let speakers: Api<api::Speaker> = Api::all(speaker.ordinary.clone());
     let owner = json!({"apiVersion": "v1", "kind": "Node", "name": "gone", "uid": "1"});

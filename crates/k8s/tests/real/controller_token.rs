@@ -8,7 +8,7 @@ use ironlb_k8s::poll::hello_key::{SECRET, provide};
 use ironlb_k8s::{Candidacy, Clients, Events, Leadership, Outcome, Reporter, Scope, Stores, Timing, Writer};
 use ironlb_model::{
     Change, ConditionStatus, ConditionWrite, EipPatch, Event, EventType, IngressAddress, ObjectPatch, ObjectRef,
-    ResourceVersion, ServiceId, ServicePatch,
+    ResourceVersion, ServiceId, ServicePatch, ShownNodes,
 };
 use ironlb_translate::parse_version;
 use kube::Client;
@@ -110,7 +110,7 @@ async fn objects_of_openelb(admin: &Client) -> Result<()> {
             "Speaker",
             finalizer::BGP,
             Value::Null,
-            json!({"ready": true, "members": ["n1"]}),
+            json!({"ready": true, "membersCount": 1}),
         ),
         (SERVICES.to_owned(), "v1", "Service", finalizer::BGP, service_spec(), json!({"conditions": [other]})),
     ] {
@@ -197,12 +197,8 @@ async fn refuses_changes(controller: &Client) -> Result<()> {
         refuses(controller, MERGE, &path, finalizers(&["example.org/a"]), &changes).await?;
         patch(&path, &[finalizers(&[]), json!({"metadata": {"managedFields": [{}]}})]).await?;
     }
-    let keys = [json!({"new": {}}), json!({"n1": {"routerId": "192.0.2.1"}})];
-    let keys = keys.map(|key| json!({"status": {"nodesConfStatus": key}}));
-    patch(&format!("{GROUP}/bgpconfs/{NAME}/status"), &keys).await?;
-    patch(&format!("{GROUP}/bgppeers/{NAME}/status"), &[json!({"status": {"nodesPeerStatus": {"new": {}}}})]).await?;
     let reports =
-        [json!({"ready": true}), json!({"ready": false, "members": null}), json!({"ready": false, "keyId": "a"})];
+        [json!({"ready": true}), json!({"ready": false, "membersCount": null}), json!({"ready": false, "keyId": "a"})];
     patch(&format!("{SPEAKERS}/{NAME}/status"), &reports.map(|status| json!({"status": status}))).await?;
 
     let path = format!("{LEASES}/ironlb-controller");
@@ -261,12 +257,16 @@ async fn statuses_and_finalizers(admin: &Client, writer: &Writer) -> Result<()> 
         EipPatch { eip: NAME.into(), version: seen("eips").await?, generation: 1, status: eip_status(&[], None) };
     written("Eip", async || writer.patch_eip(&patch).await).await?;
     let bgp = [("bgpconfs", ObjectRef::BgpConf(NAME.into())), ("bgppeers", ObjectRef::BgpPeer(NAME.into()))];
-    for (kind, object) in &bgp {
-        let patch =
-            ObjectPatch { object: object.clone(), version: seen(kind).await?, generation: 1, conditions: vec![] };
-        written(kind, async || writer.patch_conditions(&patch).await).await?;
-        let version = seen(kind).await?;
-        written(kind, async || writer.remove_keys(object, &["n1".into()].into(), version).await).await?;
+    let nodes = [ShownNodes::Conf(Default::default()), ShownNodes::Peer(Default::default())];
+    for ((kind, object), nodes) in bgp.iter().zip(nodes) {
+        let patch = ObjectPatch {
+            object: object.clone(),
+            version: seen(kind).await?,
+            generation: 1,
+            conditions: vec![],
+            nodes,
+        };
+        written(kind, async || writer.patch_bgp_object(&patch).await).await?;
     }
     for (kind, object) in bgp.iter().chain([&("eips", ObjectRef::Eip(NAME.into()))]) {
         let version = seen(kind).await?;
@@ -279,9 +279,16 @@ async fn statuses_and_finalizers(admin: &Client, writer: &Writer) -> Result<()> 
         &json!({"apiVersion": "ironlb.io/v1alpha1", "kind": "Speaker", "metadata": {"name": "new"}}),
     )
     .await?;
-    for node in [NAME, "new"] {
+    // The last node has only a summary, with a condition that the controller may not write.
+    let condition = json!({"type": "X", "status": "True", "reason": "X", "message": "",
+                           "lastTransitionTime": "2026-01-02T03:04:05Z"});
+    let ready: ironlb_api::SpeakerStatus = serde_json::from_value(json!({"ready": true, "conditions": [condition]}))?;
+    written("summary", async || Writer::new(admin.clone()).apply_summary(&"orphan".into(), &ready).await).await?;
+    for node in [NAME, "new", "orphan"] {
         written("Speaker", async || writer.expire_speaker(&node.into()).await).await?;
     }
+    let forged = answer(async || writer.apply_summary(&"orphan".into(), &ready).await).await;
+    ensure!(matches!(forged, Outcome::Refused { code: 403, .. }), "{forged:?}");
     Ok(())
 }
 

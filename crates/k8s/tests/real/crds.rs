@@ -26,7 +26,7 @@ async fn crds_replace_those_of_openelb_and_never_newer_ones() -> Result<()> {
     let api: Api<CustomResourceDefinition> = Api::all(client.clone());
 
     let first = outcomes(&client).await?;
-    assert_eq!(first.len(), 4);
+    assert_eq!(first.len(), 5);
     assert!(first.iter().all(|(_, outcome)| *outcome == CrdOutcome::Created), "{first:?}");
     let again = outcomes(&client).await?;
     assert!(again.iter().all(|(_, outcome)| *outcome == CrdOutcome::Unchanged), "{again:?}");

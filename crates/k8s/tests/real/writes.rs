@@ -223,7 +223,7 @@ async fn status_of_an_eip_is_replaced_and_its_finalizer_removed() -> Result<()> 
 }
 
 #[tokio::test]
-async fn conditions_of_a_bgp_conf_do_not_change_the_rest_of_its_status() -> Result<()> {
+async fn status_of_a_bgp_conf_is_replaced() -> Result<()> {
     let clients = clients().await?;
     let confs: Api<api::BgpConf> = Api::all(clients.ordinary.clone());
     create(&confs, json!({"apiVersion": "network.kubesphere.io/v1alpha2", "kind": "BgpConf", "metadata": {"name": "second"}, "spec": {}}))
@@ -232,6 +232,10 @@ async fn conditions_of_a_bgp_conf_do_not_change_the_rest_of_its_status() -> Resu
     let seen = version(&confs.patch_status("second", &PatchParams::default(), &Patch::Merge(theirs)).await?.metadata);
     let patch = ObjectPatch {
         object: ObjectRef::BgpConf("second".to_owned()),
+        nodes: ironlb_model::ShownNodes::Conf(ironlb_model::ConfNodes {
+            count: 20,
+            listed: [("n2".into(), None)].into(),
+        }),
         version: seen,
         generation: 1,
         conditions: vec![TimedCondition {
@@ -240,13 +244,13 @@ async fn conditions_of_a_bgp_conf_do_not_change_the_rest_of_its_status() -> Resu
         }],
     };
     let writer = Writer::new(clients.ordinary.clone());
-    assert_eq!(writer.patch_conditions(&patch).await.category(), "Written");
-    assert_eq!(writer.patch_conditions(&patch).await, Outcome::Conflict);
+    assert_eq!(writer.patch_bgp_object(&patch).await.category(), "Written");
+    assert_eq!(writer.patch_bgp_object(&patch).await, Outcome::Conflict);
     let status = serde_json::to_value(confs.get("second").await?.status)?;
-    assert_eq!(status["nodesConfStatus"]["n1"]["as"], 65000);
+    assert_eq!((&status["nodesConfStatus"], &status["nodesCount"]), (&json!({"n2": {}}), &json!(20)));
     assert_eq!(status["conditions"][0]["type"], "FieldIgnored");
     let elsewhere = ObjectPatch { object: ObjectRef::Node("n1".into()), ..patch };
-    assert_eq!(writer.patch_conditions(&elsewhere).await.category(), "Refused");
+    assert_eq!(writer.patch_bgp_object(&elsewhere).await.category(), "Refused");
     Ok(())
 }
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use ironlb_announce::{Announcements, MAX_OWNED, drain};
 use ironlb_model::{
-    Carrier, InterfaceName, MacAddr, NodeName, ReportedInterface, Snapshot, SpeakerReport, Timestamp, WallTime,
+    Carrier, InterfaceName, LanReport, MacAddr, NodeName, ReportedInterface, Snapshot, SpeakerReport, Timestamp,
+    WallTime,
 };
 
 use super::{Life, Speaker};
@@ -28,17 +29,28 @@ fn listed(mut owned: Vec<(&IpAddr, &InterfaceName)>, snapshot: &Snapshot) -> BTr
 
 impl Speaker {
     /// Completes the report of a decision with what this node does on its LANs.
-    pub(super) fn report(&self, snapshot: &Snapshot, decided: &mut Announcements) -> Report {
+    pub(super) fn report(
+        &self,
+        snapshot: &Snapshot,
+        heard: &BTreeMap<InterfaceName, BTreeSet<NodeName>>,
+        decided: &mut Announcements,
+    ) -> Report {
         let answered = self.answered_with_carrier();
         let owned_count = u64::try_from(answered.len()).unwrap_or(u64::MAX);
         let owned = listed(answered, snapshot);
         let taken = owned.keys().filter_map(|vip| Some((*vip, self.taken.get(vip)?.clone()))).collect();
         let services = owned.keys().filter_map(|vip| Some((*vip, decided.layer2.get(vip)?.service.clone()))).collect();
+        let claims = self.claims().claims;
+        let epochs = owned.iter().filter_map(|(vip, name)| Some((*vip, claims.get(name)?.get(vip)?.0))).collect();
+        let lans =
+            heard.iter().map(|(name, heard)| (name.clone(), LanReport::new(heard, &self.senders_on(name, snapshot))));
+
         let shared = SpeakerReport {
             owned_count,
             taken,
             owned,
-            hears: self.heard_nodes(snapshot),
+            epochs,
+            lans: lans.collect(),
             key_id: self.keys.newest_id().map(str::to_owned),
             conflicts: self.conflicts.counted(),
             ..std::mem::take(&mut decided.report)
@@ -69,13 +81,13 @@ impl Speaker {
     }
 
     /// For each LAN: the nodes whose hellos arrive.
-    fn heard_nodes(&self, snapshot: &Snapshot) -> BTreeMap<InterfaceName, BTreeSet<NodeName>> {
+    pub(super) fn heard_nodes(&self, snapshot: &Snapshot) -> BTreeMap<InterfaceName, BTreeSet<NodeName>> {
         let mut hears = BTreeMap::new();
         // A LAN without a carrier stays in the last report. Otherwise the next speaker would answer for its vips on another LAN.
         if matches!(self.life, Life::Leaving { .. })
             && let Some(last) = snapshot.speakers.get(&self.config.node)
         {
-            for name in last.hears.keys() {
+            for name in last.lans.keys() {
                 if self.down_since.contains_key(name) {
                     hears.insert(name.clone(), BTreeSet::new());
                 }

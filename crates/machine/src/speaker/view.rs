@@ -98,6 +98,13 @@ impl Speaker {
         self.lans.values_mut().zip(found).for_each(|(lan, others)| lan.expect(others));
     }
 
+    /// The other nodes whose current reports show hellos on the LAN of this interface.
+    pub(super) fn senders_on(&self, interface: &InterfaceName, snapshot: &Snapshot) -> BTreeSet<NodeName> {
+        let own = self.subnets(interface);
+        let senders = self.others_on(interface, snapshot).filter(|other| other.ready && sends_on(other, &own));
+        senders.map(|other| other.node.clone()).collect()
+    }
+
     /// True if the report of another living speaker says that it sends hellos on the LAN of this interface.
     pub(super) fn has_sender_on(&self, interface: &InterfaceName, snapshot: &Snapshot) -> bool {
         let own = self.subnets(interface);

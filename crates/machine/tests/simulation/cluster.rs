@@ -189,6 +189,8 @@ pub(crate) struct Cluster {
     pub(crate) site: Arc<Snapshot>,
     /// True if `site` has a change that the watches have not sent.
     has_changed: bool,
+    /// How often a speaker has changed what all speakers watch.
+    pub(crate) summary_writes: usize,
     pub(crate) has_api_server: bool,
     pub(crate) has_router: bool,
     pub(crate) draining: ConnectionDraining,
@@ -257,6 +259,7 @@ impl Cluster {
             processes: Vec::new(),
             nodes: site.nodes.keys().map(|_| Node { view: Arc::clone(&site), ..Node::default() }).collect(),
             has_changed: false,
+            summary_writes: 0,
             has_api_server: true,
             has_router: true,
             draining: ConnectionDraining::Auto,

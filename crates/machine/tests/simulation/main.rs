@@ -221,6 +221,26 @@ fn failover_of_300_vips_without_hellos_takes_seconds() {
     }
 }
 
+/// Each write of a summary reaches all nodes, so their number must not depend on the nodes.
+#[test]
+fn only_owners_write_their_summaries() {
+    let mut cluster = Cluster::new(12, 1, 1, Bug::None);
+    cluster.run(20_000);
+    let new = site::vip(1);
+    for fault in [
+        Fault::Power(owner(&mut cluster), false),
+        Fault::Allocate(new, TrafficPolicy::Cluster, vec![0, 1]),
+        Fault::MovePods(new, Vec::new()),
+        Fault::MovePods(new, vec![0, 1]),
+        Fault::Delete(0),
+    ] {
+        cluster.summary_writes = 0;
+        cluster.fault(fault.clone());
+        cluster.run(60_000);
+        assert!(cluster.summary_writes <= 2, "{fault:?}: {}", cluster.summary_writes);
+    }
+}
+
 /// A power cut behind a switch that answers ARP for the dead node.
 fn power_cut_behind_a_proxy(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);

@@ -259,7 +259,8 @@ fn with_both_protocols_a_new_owner_causes_an_event_and_a_new_route_does_not() {
             let report = std::sync::Arc::make_mut(held.speakers.get_mut(&ironlb_model::NodeName::from(node)).unwrap());
             report.bgp.advertised.extend(advertising.contains(&node).then(|| ip("10.0.0.1")));
         }
-        let (events, service) = (patch_of(&held).unwrap().1, after(&held));
+        let Some((_, events)) = patch_of(&held) else { return 0 };
+        let service = after(&held);
         held.services.insert(service.id.clone(), std::sync::Arc::new(service));
         events.len()
     };

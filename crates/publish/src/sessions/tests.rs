@@ -5,28 +5,17 @@ use ironlb_model::{Asn, Event, Issue, LocalBgpConfig, Neighbor, Peering};
 
 use super::*;
 use crate::testing::*;
-use ironlb_diagnose::{conf_conditions, peer_conditions};
+use ironlb_diagnose::{conf_conditions, peer_conditions, peer_nodes};
 use ironlb_model::well_known::condition::ESTABLISHED;
-use ironlb_model::{BgpConf, ConditionStatus, IssueReason};
+use ironlb_model::{BgpConf, BgpReport, ConditionStatus, IssueReason, RouterIdentity, SpeakerReport, WriteOutcome};
 
-fn peer(name: &str, nodes: &[&str]) -> Arc<BgpPeer> {
+fn peer(name: &str) -> Arc<BgpPeer> {
     let peering = Peering::new(Neighbor::Address(ip("192.0.2.254")), Asn::new(65001).unwrap());
-    Arc::new(BgpPeer {
-        name: name.to_owned(),
-        peering: Some(peering),
-        nodes: nodes.iter().map(|node| NodeName::from(*node)).collect(),
-        ..BgpPeer::default()
-    })
+    Arc::new(BgpPeer { name: name.to_owned(), peering: Some(peering), ..BgpPeer::default() })
 }
 
-fn conf(local_config: LocalBgpConfig, nodes: &[(&str, &str)]) -> BgpConf {
-    let nodes = nodes.iter().map(|(node, id)| (NodeName::from(*node), id.parse().ok()));
-    BgpConf {
-        name: "default".to_owned(),
-        local_config: Some(local_config),
-        nodes: nodes.collect(),
-        ..BgpConf::default()
-    }
+fn conf(local_config: LocalBgpConfig) -> BgpConf {
+    BgpConf { name: "default".to_owned(), local_config: Some(local_config), ..BgpConf::default() }
 }
 
 fn local_config() -> LocalBgpConfig {
@@ -36,8 +25,8 @@ fn local_config() -> LocalBgpConfig {
 /// One peer, a BgpConf, and nodes. Each node's session with the peer is up, or down with a reason.
 fn site(sessions: &[(&str, Result<(), &str>)]) -> Snapshot {
     let mut site = snapshot(&[], &[]);
-    site.bgp_peers.insert("leaf".to_owned(), peer("leaf", &[]));
-    site.bgp_confs.insert("default".to_owned(), Arc::new(conf(local_config(), &[])));
+    site.bgp_peers.insert("leaf".to_owned(), peer("leaf"));
+    site.bgp_confs.insert("default".to_owned(), Arc::new(conf(local_config())));
     for (node, session) in sessions {
         set(&mut site, node, *session);
     }
@@ -161,7 +150,14 @@ fn object_with_invalid_fields_is_not_fully_accepted() {
 fn bgp_conf_names_nodes_with_equal_identifiers() {
     let site = site(&[("n1", Ok(())), ("n2", Ok(())), ("n3", Ok(()))]);
     let ready = |own: LocalBgpConfig, nodes: &[(&str, &str)]| {
-        let last = conf_conditions(&site, &conf(own, nodes)).pop().unwrap();
+        let mut site = site.clone();
+        for (node, id) in nodes {
+            let identity = Some(RouterIdentity { asn: Asn::new(65000).unwrap(), id: id.parse().unwrap() });
+            let bgp = BgpReport { identity, ..BgpReport::default() };
+            let report = SpeakerReport { node: (*node).into(), ready: true, bgp, ..SpeakerReport::default() };
+            site.speakers.insert(report.node.clone(), Arc::new(report));
+        }
+        let last = conf_conditions(&site, &conf(own)).pop().unwrap();
         (last.status, last.reason.to_string(), last.message)
     };
     let (status, reason, _) = ready(local_config(), &[("n1", "192.0.2.1"), ("n2", "192.0.2.2")]);
@@ -219,7 +215,8 @@ fn write_conditions(site: &mut Snapshot) {
 fn data_of_a_deleted_node_is_removed_after_a_minute() {
     let mut known = KnownSessions::default();
     let mut site = site(&[("n1", Ok(()))]);
-    site.bgp_peers.insert("leaf".to_owned(), peer("leaf", &["n1", "n2"]));
+    add_speaker(&mut site, "n2", &[], &[]);
+    site.nodes.remove(&NodeName::from("n2"));
     assert_eq!(known.removed_nodes(&site, seconds(0)), ([].into(), Some(seconds(60))));
     assert_eq!(known.removed_nodes(&site, seconds(59)), ([].into(), Some(seconds(60))));
     assert_eq!(known.removed_nodes(&site, seconds(60)), ([NodeName::from("n2")].into(), None));
@@ -248,4 +245,34 @@ fn bgp_eip_is_ready_if_the_objects_give_it_a_session() {
     assert_eq!(reason(&site, "10.0.0.1"), "NoBgpPeer");
     site.bgp_confs.clear();
     assert_eq!(reason(&site, "10.0.0.1"), "BgpNotConfigured");
+}
+
+#[test]
+fn bgp_peer_lists_failed_sessions_first_and_counts_all() {
+    let mut site = site(&[("z-down", Err("no answer"))]);
+    for number in 0..99 {
+        set(&mut site, &format!("n{number}"), Ok(()));
+    }
+    let nodes = peer_nodes(&site, &site.bgp_peers["leaf"]);
+    assert_eq!((nodes.count, nodes.established, nodes.listed.len()), (100, 99, 16));
+    assert_eq!(nodes.listed[&NodeName::from("z-down")].state, "ACTIVE");
+}
+
+#[test]
+fn bgp_peer_is_written_at_a_bounded_rate() {
+    let mut site = site(&[]);
+    let mut memory = memory();
+    let mut written_at = Vec::new();
+    for second in 0..10 {
+        set(&mut site, &format!("n{second}"), Ok(()));
+        for planned in crate::step(&site, &mut memory, seconds(second)).actions {
+            if let crate::Action::PatchObject(patch) = planned.action
+                && matches!(patch.object, ObjectRef::BgpPeer(_))
+            {
+                written_at.push(second);
+                memory.on_written(planned.id, WriteOutcome::Written { version: patch.version }, seconds(second));
+            }
+        }
+    }
+    assert_eq!(written_at, [0, 3, 6, 9]);
 }

@@ -286,7 +286,7 @@ fn faults_of_bgp_objects_become_conditions() {
     assert!(step(&snapshot, &mut memory, seconds(2)).actions.is_empty());
     // The user corrects the object, so the condition is removed.
     snapshot.issues.clear();
-    let observed = step(&snapshot, &mut memory, seconds(3));
+    let observed = step(&snapshot, &mut memory, seconds(4));
     let [Planned { action: Action::PatchObject(patch), .. }] = observed.actions.as_slice() else {
         panic!("{observed:?}")
     };
@@ -557,4 +557,24 @@ fn replace_keeps_the_addresses_and_a_second_edit_moves_them_as_apply_does() {
         }
     }
     assert!(moved >= 4, "{moved}");
+}
+
+#[test]
+fn another_reporter_of_the_same_cause_rewrites_no_service() {
+    let cause = [("10.0.0.1", "NoEndpoints", "no endpoint is ready")];
+    let mut site = snapshot(&[eip("a", "10.0.0.0/24")], &[service("n/s").holds(&["10.0.0.1"])]);
+    add_speaker(&mut site, "n1", &[], &cause);
+    let mut memory = memory();
+    crate::testing::settle(&mut site, &mut memory, seconds(0));
+
+    for (name, second, node, reported, is_written) in [
+        ("n1 leaves the report to a new node", 10, "n1", &[][..], false),
+        ("that node reports", 12, "n2", &cause, false),
+        ("the cause ends", 20, "n2", &[], false),
+        ("no report follows", 25, "n2", &[], true),
+    ] {
+        add_speaker(&mut site, node, &[], reported);
+        let actions = step(&site, &mut memory, seconds(second)).actions;
+        assert_eq!(actions.iter().any(|one| matches!(one.action, Action::PatchService(_))), is_written, "{name}");
+    }
 }

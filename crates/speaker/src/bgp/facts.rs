@@ -1,4 +1,4 @@
-//! The facts about BGP sessions for the Speaker object, and for the statuses of BgpConf and BgpPeers in OpenELB's form. Pure.
+//! The facts about BGP sessions for the Speaker object. Pure.
 //!
 //! Two values are equal if no reader needs the difference. Counters change all the time, and a session that does not come up changes
 //! between four states. These changes are not written. So in a cluster without its routers, no speaker writes.
@@ -9,16 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ironlb_announce::BgpPlan;
-use ironlb_api::bgp_peer::{MessageCounts, Messages, PeerState, Queues, TimersState};
-use ironlb_api::{
-    NodeConfStatus, NodePeerStatus, SpeakerBfd, SpeakerBgp, SpeakerListener, SpeakerSession, SpeakerSessionFamily,
-};
-use ironlb_bgp::{Listening, SessionStatus, Status, bfd};
-use ironlb_bgp_proto::codec::MessageKind;
+use ironlb_api::{SpeakerBfd, SpeakerBgp, SpeakerListener, SpeakerSession, SpeakerSessionFamily};
+use ironlb_bgp::{Listening, Status, bfd};
+use ironlb_bgp_proto::codec::iana::{error, open};
 use ironlb_bgp_proto::{Down, DownReason, State};
-use ironlb_host::clock;
 use ironlb_k8s::time::api_time;
-use ironlb_model::{Asn, BgpReport, IpFamily, PeerAs, Peering, Reason, RouterIdentity, Timestamp, WallTime};
+use ironlb_model::{Asn, BgpReport, IpFamily, Peering, Reason, RouterIdentity, SessionError, Timestamp, WallTime};
 
 pub(super) const EXITED: &str = "the speaker has exited";
 
@@ -37,13 +33,9 @@ pub(crate) struct BgpFacts {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct PeerFacts {
     neighbor: String,
-    asn: PeerAs,
     last_router: Option<RouterIdentity>,
     local_asn: Asn,
     admin_down: bool,
-    families: Vec<IpFamily>,
-    hold_time: Duration,
-    connect_retry: Duration,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -56,37 +48,6 @@ struct PeerContent {
     ended: Option<Down>,
     advertised: BTreeMap<IpFamily, u64>,
     bfd: Option<(ironlb_bfd_proto::State, Option<ironlb_bfd_proto::State>, u64)>,
-}
-
-/// This node's key in the status of a BgpPeer.
-#[derive(Debug, Clone)]
-pub(crate) struct PeerKey {
-    pub(crate) status: NodePeerStatus,
-    content: PeerContent,
-}
-
-impl PartialEq for PeerKey {
-    fn eq(&self, other: &Self) -> bool {
-        self.content == other.content
-    }
-}
-
-/// Boot clock and wall clock, read together, to convert times.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct ClockPair {
-    now: Timestamp,
-    wall: WallTime,
-}
-
-impl ClockPair {
-    pub(crate) fn read() -> Self {
-        Self { now: clock::now(), wall: clock::wall_time() }
-    }
-
-    fn wall(self, at: Timestamp) -> WallTime {
-        let ago = i64::try_from(self.now.since(at).as_secs()).unwrap_or(i64::MAX);
-        WallTime(self.wall.0.saturating_sub(ago))
-    }
 }
 
 impl PartialEq for BgpFacts {
@@ -102,23 +63,19 @@ impl PartialEq for BgpFacts {
 
 impl BgpFacts {
     pub(crate) fn new(plan: &BgpPlan, unmet: &BTreeMap<String, String>, status: Arc<Status>) -> Self {
-        let facts = |peering: &Peering, local_asn: Asn, families: Vec<IpFamily>| PeerFacts {
+        let facts = |peering: &Peering, local_asn: Asn| PeerFacts {
             neighbor: peering.neighbor.to_string(),
-            asn: peering.asn,
             last_router: None,
             local_asn,
             admin_down: peering.admin_down,
-            families,
-            hold_time: peering.timers.hold_time,
-            connect_retry: peering.timers.connect_retry,
         };
         let own = plan.own.as_ref().map(|own| (own.asn, own.router_id)).map_err(ToString::to_string);
         let sessions = plan.sessions.iter().map(|(name, spec)| {
-            let facts = facts(&spec.peering, spec.local_asn, spec.families.keys().copied().collect());
+            let facts = facts(&spec.peering, spec.local_asn);
             (name.clone(), PeerFacts { last_router: spec.router, ..facts })
         });
         let refused = plan.refused.iter().filter_map(|(name, refused)| {
-            let facts = facts(refused.peer.peering.as_ref()?, refused.local_asn, Vec::new());
+            let facts = facts(refused.peer.peering.as_ref()?, refused.local_asn);
             Some((name.clone(), facts))
         });
         let reasons = plan.refused.iter().map(|(name, refused)| (name.clone(), refused.reason.to_string()));
@@ -177,8 +134,22 @@ impl BgpFacts {
         }
     }
 
-    pub(crate) fn speaker(&self, report: &BgpReport, clocks: ClockPair) -> SpeakerBgp {
-        let sessions: Vec<SpeakerSession> = self.peers.keys().map(|peer| self.session(peer, clocks)).collect();
+    /// The kind of the newest error in [`BgpFacts::error`].
+    fn error_kind(&self, peer: &str) -> Option<SessionError> {
+        if let Some(error) = self.unmet.get(peer) {
+            return Some(if error == EXITED { SessionError::SpeakerExited } else { SessionError::Other });
+        }
+        let status = self.status.sessions.get(peer)?;
+        if status.trouble.is_some() && status.state != State::Established {
+            return Some(if status.is_refused { SessionError::ConnectionRefused } else { SessionError::Other });
+        }
+        status.last_down.as_ref().map(kind_of_end)
+    }
+
+    /// `boot_time` is the time from 1970 to the start of the node's clock.
+    pub(crate) fn speaker(&self, report: &BgpReport, boot_time: Duration) -> SpeakerBgp {
+        let sessions: Vec<SpeakerSession> =
+            self.peers.iter().map(|(peer, facts)| self.session(peer, facts, boot_time)).collect();
         let listeners = self.status.listener.addresses.iter().map(|(address, listening)| SpeakerListener {
             address: address.to_string(),
             port: match listening {
@@ -205,39 +176,39 @@ impl BgpFacts {
         }
     }
 
-    fn session(&self, peer: &str, clocks: ClockPair) -> SpeakerSession {
-        let time = |at: Timestamp| api_time(clocks.wall(at));
+    fn session(&self, peer: &str, facts: &PeerFacts, boot_time: Duration) -> SpeakerSession {
+        // Rounded only once, because a time that differs between two reports would rewrite the BgpPeer.
+        let time = |at: Timestamp| api_time(WallTime(count((boot_time + at.since(Timestamp::ZERO)).as_secs())));
         let status = self.status.sessions.get(peer).filter(|_| !self.refused.contains_key(peer));
         // The next speaker of this node reads the last router here, before it has a session.
         let router = match status.and_then(super::config::established) {
             Some(established) => Some(established.router),
-            None => self.peers.get(peer).and_then(|facts| facts.last_router),
+            None => facts.last_router,
         };
-        let peer_as = router.map(|router| router.asn.get().into());
-        let peer_router_id = router.map(|router| router.id.to_string());
-        let Some(status) = status else {
-            let state = Some(state_name(State::Idle).to_owned());
-            return SpeakerSession {
-                peer: peer.to_owned(),
-                state,
-                reason: self.refused.get(peer).map(|reason| (*reason).to_owned()),
-                last_error: self.error(peer),
-                peer_as,
-                peer_router_id,
-                ..SpeakerSession::default()
-            };
+        let idle = SpeakerSession {
+            peer: peer.to_owned(),
+            state: Some(state_name(State::Idle).to_owned()),
+            reason: self.refused.get(peer).map(|reason| (*reason).to_owned()),
+            neighbor: Some(facts.neighbor.clone()),
+            local_as: Some(facts.local_asn.get().into()),
+            peer_as: router.map(|router| router.asn.get().into()),
+            peer_router_id: router.map(|router| router.id.to_string()),
+            last_error: self.error(peer),
+            last_error_code: self.error_kind(peer).map(|kind| kind.code().to_owned()),
+            ..SpeakerSession::default()
         };
+        let Some(status) = status else { return idle };
+
+        let negotiated = status.negotiated.as_ref();
         let restart = status.negotiated.as_ref().map(|n| n.graceful_restart.is_some_and(|restart| restart.is_mutual));
         SpeakerSession {
-            peer: peer.to_owned(),
             state: Some(state_name(status.state).to_owned()),
-            reason: None,
             since: Some(time(status.since)),
             established_time: status.established_at.map(time),
             local_address: status.local.map(|address| address.to_string()),
             remote_address: status.remote.map(|address| address.to_string()),
-            peer_as,
-            peer_router_id,
+            hold_seconds: negotiated.map(|negotiated| count(negotiated.hold_time.unwrap_or_default().as_secs())),
+            keepalive_seconds: negotiated.and_then(|negotiated| negotiated.keepalive).map(|time| count(time.as_secs())),
             interface: status.interface.clone(),
             flaps: Some(count(status.flaps)),
             families: status.negotiated.as_ref().map(|negotiated| {
@@ -250,52 +221,26 @@ impl BgpFacts {
             }),
             graceful_restart: restart,
             bfd: status.bfd.as_ref().map(speaker_bfd),
-            last_error: self.error(peer),
             last_error_time: status.last_down_at.map(time),
             last_end: status.last_end.as_ref().map(describe),
             last_end_time: status.last_end_at.map(time),
+            ..idle
         }
     }
+}
 
-    /// `None` while this node has no BGP configuration.
-    pub(crate) fn conf_key(&self) -> Option<NodeConfStatus> {
-        let (asn, router_id) = self.own.as_ref().ok()?;
-        Some(NodeConfStatus { router_id: Some(router_id.to_string()), asn: Some(asn.get().into()) })
-    }
-
-    pub(crate) fn peer_key(&self, peer: &str, clocks: ClockPair) -> Option<PeerKey> {
-        let facts = self.peers.get(peer)?;
-        let status = self.status.sessions.get(peer);
-        let negotiated = status.and_then(|status| status.negotiated.as_ref());
-        let time = |at: Timestamp| api_time(clocks.wall(at)).0.to_string();
-        let seconds = |length: Duration| length.as_secs().to_string();
-        let state = status.map_or(State::Idle, |status| status.state);
-        let peer_as = negotiated.map(|negotiated| negotiated.peer_as).or(facts.asn.number());
-        let peer_state = PeerState {
-            neighbor_address: Some(facts.neighbor.clone()),
-            session_state: Some(state_name(state).to_owned()),
-            admin_state: facts.admin_down.then(|| "DOWN".to_owned()),
-            router_id: negotiated.map(|negotiated| negotiated.peer_id.to_string()),
-            local_as: Some(facts.local_asn.get().into()),
-            peer_as: peer_as.map(|asn| asn.get().into()),
-            peer_type: (!facts.asn.is_internal(facts.local_asn)).then_some(1),
-            flops: status.map(|status| count(status.flaps)).filter(|flaps| *flaps > 0),
-            out_q: status.map(|status| count(status.pending)).filter(|pending| *pending > 0),
-            messages: status.map(messages),
-            queues: Some(Queues::default()),
-            ..PeerState::default()
-        };
-        let timers_state = TimersState {
-            connect_retry: Some(seconds(facts.connect_retry)),
-            hold_time: Some(seconds(facts.hold_time)),
-            keepalive_interval: negotiated.and_then(|n| n.keepalive).map(seconds),
-            negotiated_hold_time: negotiated.map(|n| seconds(n.hold_time.unwrap_or_default())),
-            uptime: status.and_then(|status| status.established_at).map(time),
-            downtime: status.and_then(|status| status.last_end_at).map(time),
-            ..TimersState::default()
-        };
-        let status = NodePeerStatus { peer_state: Some(peer_state), timers_state: Some(timers_state) };
-        Some(PeerKey { status, content: self.content(peer)? })
+/// The NOTIFICATION of either side says what was wrong (RFC 4271 section 6).
+fn kind_of_end(down: &Down) -> SessionError {
+    let notification = match &down.reason {
+        DownReason::HoldTimerExpired | DownReason::SendHoldTimerExpired => return SessionError::HoldTimerExpired,
+        DownReason::NotificationReceived(received) => Some(received),
+        _ => down.sent.as_ref(),
+    };
+    match notification.map(|notification| (notification.code, notification.subcode)) {
+        Some((error::OPEN, open::BAD_PEER_AS)) => SessionError::BadPeerAs,
+        Some((error::OPEN, open::BAD_IDENTIFIER)) => SessionError::BadRouterId,
+        Some((error::HOLD_TIMER | error::SEND_HOLD_TIMER, _)) => SessionError::HoldTimerExpired,
+        _ => SessionError::Other,
     }
 }
 
@@ -331,23 +276,6 @@ fn speaker_bfd(status: &bfd::Status) -> SpeakerBfd {
         downs: Some(count(status.downs)),
         message: status.trouble.as_ref().map(ToString::to_string),
     }
-}
-
-fn messages(status: &SessionStatus) -> Messages {
-    let direction = |counts: &[u64; 5]| {
-        let of =
-            |kind: MessageKind| counts.get(kind.index()).copied().filter(|count| *count > 0).map(|c| c.to_string());
-        MessageCounts {
-            notification: of(MessageKind::Notification),
-            update: of(MessageKind::Update),
-            open: of(MessageKind::Open),
-            keepalive: of(MessageKind::Keepalive),
-            refresh: of(MessageKind::RouteRefresh),
-            total: Some(counts.iter().sum::<u64>().to_string()),
-            ..MessageCounts::default()
-        }
-    };
-    Messages { received: Some(direction(&status.counters.received)), sent: Some(direction(&status.counters.sent)) }
 }
 
 fn count(number: impl TryInto<i64>) -> i64 {

@@ -80,6 +80,7 @@ async fn speaker_columns(server: &Server, report: &mut Report) -> anyhow::Result
     let of = crds::copy("Speaker", "v1alpha1");
     done(server.apply(&of, &of.object("shown", &Value::Null)).await?)?;
     let owned = OwnedVip {
+        epoch: Some(1),
         vip: "192.0.2.10".to_owned(),
         interface: Some("eth0".to_owned()),
         service: Some("default/web".to_owned()),
@@ -89,7 +90,6 @@ async fn speaker_columns(server: &Server, report: &mut Report) -> anyhow::Result
     let status = SpeakerStatus {
         version: Some("0.1.0".to_owned()),
         ready: Some(true),
-        members: Some(vec!["n1".to_owned(), "n2".to_owned()]),
         members_count: Some(2),
         bgp: Some(SpeakerBgp { established: Some("1/2".to_owned()), ..SpeakerBgp::default() }),
         layer2: Some(SpeakerLayer2 { owned_count: Some(1), owned: Some(vec![owned]), draining: None }),

@@ -109,15 +109,18 @@ async fn speakers_gone(ns: &TestNamespace<'_>) -> Result<()> {
     let scale = async |replicas: usize| {
         at_home(&["scale", "deployment", "ironlb-controller", &format!("--replicas={replicas}")]).await
     };
-    let names = async |nodes: usize| {
-        let wanted = format!("advertised by {nodes} node");
-        wait_for(PATIENCE, &wanted, || async {
-            Ok(ns.condition("wide", condition::ANNOUNCED, "True").await?.message.starts_with(&wanted).then_some(()))
-        })
-        .await
+    let has_reports = async |nodes: usize| {
+        for kind in ["speakers", "speakersummaries"] {
+            wait_for(PATIENCE, &format!("{nodes} current {kind}"), || async {
+                let ready = site.kubectl(&["get", kind, "--output=jsonpath={..status.ready}"]).await?;
+                Ok((ready.matches("true").count() == nodes).then_some(()))
+            })
+            .await?;
+        }
+        ns.condition("wide", condition::ANNOUNCED, "True").await
     };
     let replicas = release::pods(cluster, "controller").await?.len();
-    names(site.nodes().len()).await?;
+    has_reports(site.nodes().len()).await?;
     let outcome = async {
         scale(0).await?;
         only_on(Some(last)).await?;
@@ -134,7 +137,7 @@ async fn speakers_gone(ns: &TestNamespace<'_>) -> Result<()> {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         scale(replicas).await?;
-        names(1).await?;
+        has_reports(1).await?;
         count(&frr.paths(&prefix).await?, 1).context("after the reports have expired")
     }
     .await;
@@ -142,7 +145,7 @@ async fn speakers_gone(ns: &TestNamespace<'_>) -> Result<()> {
     site.kubectl(&["uncordon", last]).await?;
     only_on(None).await?;
     outcome?;
-    names(site.nodes().len()).await?;
+    has_reports(site.nodes().len()).await?;
     release::wait_until_ready(cluster).await
 }
 

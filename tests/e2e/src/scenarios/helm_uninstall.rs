@@ -45,6 +45,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         "bgpconfs.network.kubesphere.io",
         "bgppeers.network.kubesphere.io",
         "speakers.ironlb.io",
+        "speakersummaries.ironlb.io",
     ] {
         ensure!(crds.contains(crd), "the CRD {crd} is missing: {crds}");
     }

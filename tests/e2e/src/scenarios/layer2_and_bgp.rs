@@ -73,9 +73,9 @@ async fn without_layer2(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
     let client = fabric::probe(ns, ns.cluster().site.router(1), vip, "routed").await?;
     patch(ns, json!({"protocol": "bgp", "bgp": null})).await?;
     owner::no_answer(ns.cluster(), vip).await?;
-    shows(ns, "True", "Bgp", &["advertised by 3 nodes"]).await?;
+    shows(ns, "True", "Bgp", &["advertised by at least one node"]).await?;
     patch(ns, json!({"protocol": "layer2", "bgp": {"enabled": true}, "interface": "missing0"})).await?;
-    shows(ns, "False", "InterfaceNotFound", &["Layer 2: no node", "advertised by 3 nodes"]).await?;
+    shows(ns, "False", "InterfaceNotFound", &["Layer 2: no node", "advertised by at least one node"]).await?;
     patch(ns, json!({"interface": null})).await?;
     has_both(ns, vip, &ALL).await?;
     let report = web::stop(client).await?;
@@ -105,7 +105,7 @@ async fn used_address(ns: &TestNamespace<'_>, used: Ipv4Addr) -> Result<()> {
 async fn has_both(ns: &TestNamespace<'_>, vip: Ipv4Addr, nodes: &[&str]) -> Result<()> {
     fabric::wait_for_next_hops(ns, vip, nodes).await?;
     owner::of(ns.cluster(), vip).await?;
-    shows(ns, "True", "Layer2AndBgp", &["answers on", &format!("advertised by {} node", nodes.len())]).await
+    shows(ns, "True", "Layer2AndBgp", &["answers on", "advertised by at least one node"]).await
 }
 
 async fn patch(ns: &TestNamespace<'_>, spec: Value) -> Result<()> {

@@ -4,14 +4,9 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use ironlb_api::BgpPeer;
-use kube::Config;
-use kube::api::{Api, Patch, PatchParams};
-use kube::config::{KubeConfigOptions, Kubeconfig};
 use serde_json::{Value, json};
 
 use crate::cluster::TestCluster;
-use crate::fabric;
 use crate::namespace::TestNamespace;
 use crate::release::{self, NAMESPACE};
 use crate::runner::Scenario;
@@ -46,8 +41,8 @@ const CONTROLLER: [Permission; 12] = [
     ("", "services/status", "patch", ""),
     (OURS, "eips bgpconfs bgppeers", "get list watch patch", ""),
     (OURS, "eips/status bgpconfs/status bgppeers/status", "patch", ""),
-    ("ironlb.io", "speakers", "get list watch delete", ""),
-    ("ironlb.io", "speakers/status", "patch", ""),
+    ("ironlb.io", "speakers speakersummaries", "get list watch delete", ""),
+    ("ironlb.io", "speakers/status speakersummaries/status", "patch", ""),
     ("events.k8s.io", "events", "create list", ""),
     // To detect other load balancers.
     ("apps", "daemonsets", "list", "speaker metallb-speaker kube-vip-ds kube-vip lbnodeagent cilium"),
@@ -70,13 +65,12 @@ const CONTROLLER_IN_ITS_NAMESPACE: [Permission; 8] = [
     ("", "pods", "list", ""),
 ];
 
-const SPEAKER: [Permission; 6] = [
+const SPEAKER: [Permission; 5] = [
     ("", "services nodes", "get list watch", ""),
     ("discovery.k8s.io", "endpointslices", "get list watch", ""),
     (OURS, "eips bgpconfs bgppeers", "get list watch", ""),
-    (OURS, "bgpconfs/status bgppeers/status", "patch", ""),
-    ("ironlb.io", "speakers", "get list watch create patch", ""),
-    ("ironlb.io", "speakers/status", "patch", ""),
+    ("ironlb.io", "speakers speakersummaries", "get list watch create patch", ""),
+    ("ironlb.io", "speakers/status speakersummaries/status", "patch", ""),
 ];
 
 const SPEAKER_IN_ITS_NAMESPACE: [Permission; 3] = [
@@ -160,27 +154,12 @@ async fn speaker_token_is_limited(ns: &TestNamespace<'_>) -> Result<()> {
         site.kubectl(&command).await.unwrap_or_else(|error| format!("{error:#}"))
     };
 
-    // `kubectl patch` reads the status first, which a speaker may not. `kubectl apply` of 1.31 cannot write a status.
-    let client = Config::from_custom_kubeconfig(Kubeconfig::read_from(&config)?, &KubeConfigOptions::default()).await?;
-    let peers: Api<BgpPeer> = Api::all(client.try_into()?);
-
-    // No node has a session with this peer.
-    let unused = json!({"conf": {"peerAs": 65001, "neighborAddress": "192.0.2.1"},
-                        "nodeSelector": {"matchLabels": {"e2e.ironlb.io/none": ""}}});
-    ns.apply(&fabric::object(ns, "BgpPeer", ns.name(), unused)).await?;
     for (node, may) in [(site.node(1).name(), true), (site.node(2).name(), false)] {
         // A speaker may change no metadata.
         let label = json!({"metadata": {"labels": {"e2e.ironlb.io/tried": null}}}).to_string();
-        let key = json!({"apiVersion": format!("{OURS}/v1alpha2"), "kind": "BgpPeer", "metadata": {"name": ns.name()},
-                         "status": {"nodesPeerStatus": {node: {"peerState": {"sessionState": "IDLE"}}}}});
-        let patch = ["patch", "--dry-run=server", "--type=merge"];
-        let options = PatchParams::apply("e2e").dry_run();
-        let applied = peers.patch_status(ns.name(), &options, &Patch::Apply(key)).await;
-        for (answer, allowed) in [
-            (ask(&[patch.as_slice(), &["speaker", node, "--patch", &label]].concat()).await, "patched"),
-            (applied.map_or_else(|error| error.to_string(), |_| "was applied".to_owned()), "was applied"),
-        ] {
-            let want = if may { allowed } else { "may only write" };
+        for kind in ["speaker", "speakersummary"] {
+            let answer = ask(&["patch", "--dry-run=server", "--type=merge", kind, node, "--patch", &label]).await;
+            let want = if may { "patched" } else { "may only write" };
             ensure!(answer.contains(want), "of node {node}: {answer:?} lacks {want:?}");
         }
     }

@@ -114,8 +114,6 @@ fn only_peers_that_may_have_the_route_are_listed() {
     edit_eip(&mut site, |eip| eip.routes.peers = Some(["leaf7".to_owned()].into()));
     let explained = explain(&site, &ironlb_model::ServiceId::new("n", "s")).unwrap();
     assert_eq!(explained.vips[0].advertising, [("n1".into(), BTreeSet::from(["leaf7".to_owned()]))]);
-    let announced = explained.conditions.iter().find(|condition| condition.kind == ironlb_model::ANNOUNCED).unwrap();
-    assert_eq!(announced.message, "advertised by 1 node (n1) to 1 BgpPeer (leaf7)");
 }
 
 #[test]

@@ -207,7 +207,7 @@ impl Kind for Reads {
     }
 
     fn read(_: Self::Object) -> Reading<Self> {
-        Reading { key: 0, value: Some(0), issues: Vec::new(), uid: String::new(), of_nodes: Vec::new() }
+        Reading { key: 0, value: Some(0), issues: Vec::new(), uid: String::new(), of_node: None }
     }
 
     fn index(view: &Self::View, _: &u8, _: Option<&u8>, _: Option<&Arc<u8>>) {
@@ -333,8 +333,8 @@ mod properties {
         }
 
         fn read(object: Self::Object) -> Reading<Self> {
-            let Reading { key, value, issues, uid, of_nodes } = EndpointSlices::read(object);
-            Reading { key, value, issues, uid, of_nodes }
+            let Reading { key, value, issues, uid, of_node } = EndpointSlices::read(object);
+            Reading { key, value, issues, uid, of_node }
         }
 
         fn index(view: &EndpointsByService, key: &SliceKey, _before: Option<&Slice>, after: Option<&Arc<Slice>>) {

@@ -96,6 +96,7 @@ impl Cluster {
             let trimmed = stored.insert(report).clone().trimmed();
             if self.site.speakers.get(&name).is_none_or(|before| **before != trimmed) {
                 Arc::make_mut(&mut self.site).speakers.insert(name, Arc::new(trimmed));
+                self.summary_writes += 1;
                 self.has_changed = true;
             }
         }

@@ -80,13 +80,15 @@ impl Cluster {
 
     /// `None` before the first decision of the process.
     fn with_rule_inputs<T>(&self, pid: Pid, work: impl FnOnce(&RuleInputs<'_>, &Decision) -> T) -> Option<T> {
-        let decision @ Decision { snapshot, is_current, step, report, .. } = self.processes[pid].rules.as_deref()?;
+        let decision @ Decision { snapshot, is_current, step, report, heard, .. } =
+            self.processes[pid].rules.as_deref()?;
         let (is_current, report, interfaces) =
             (*is_current, &report.shared, &self.interfaces(self.processes[pid].node));
         let (proxy, probes) = (ProxyMode::Netfilter, &NodeProbes::default());
         let numbers = ironlb_model::RoutingNumbers::DEFAULT;
         Some(work(
             &RuleInputs {
+                heard,
                 snapshot,
                 is_current,
                 step,

@@ -119,10 +119,9 @@ impl Simulation {
         match action {
             Action::PatchService(patch) => self.patch_service(patch),
             Action::PatchEip(patch) => Ok(self.patch_eip(patch)),
-            Action::RemoveFinalizer { .. }
-            | Action::PatchObject(_)
-            | Action::RemoveKeys { .. }
-            | Action::DeleteSpeaker(_) => Err(format!("unexpected action: {action:?}")),
+            Action::RemoveFinalizer { .. } | Action::PatchObject(_) | Action::DeleteSpeaker(_) => {
+                Err(format!("unexpected action: {action:?}"))
+            }
             Action::Emit(event) => {
                 if let Some(text) = event.message.strip_prefix("assigned address ") {
                     let ironlb_model::ObjectRef::Service(id) = &event.object else { return Err(format!("{event:?}")) };

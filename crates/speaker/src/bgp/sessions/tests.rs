@@ -10,9 +10,7 @@ use ironlb_model::{
 };
 
 use super::*;
-use crate::bgp::ClockPair;
 use crate::testing::{peering, site};
-use crate::writes::{Content, Target};
 
 /// Three nodes, one Service in a pool with protocol bgp, and these BgpPeers.
 fn with_peers(peers: &[(&str, Peering)]) -> Snapshot {
@@ -181,10 +179,6 @@ fn failed_connection_attempts_do_not_change_the_facts() {
     assert_eq!(idle, connecting);
     assert_ne!(idle, facts(&snapshot, is_up));
     assert_ne!(idle, facts(&snapshot, |session| session.trouble = Some("connection refused".to_owned())));
-    let key = facts(&snapshot, is_up).peer_key("leaf", ClockPair::read()).expect("a key").status;
-    let state = key.peer_state.expect("a state");
-    assert_eq!((state.session_state.as_deref(), state.peer_type), (Some("ESTABLISHED"), Some(1)));
-    assert_eq!((state.neighbor_address.as_deref(), state.admin_state), (Some("192.0.2.254"), None));
 }
 
 #[test]
@@ -196,20 +190,15 @@ fn failed_attempts_keep_the_end_of_the_last_session() {
         session.last_end_at = at(5);
         session.last_down = down(DownReason::ConnectFailed, None, false);
         session.last_down_at = at(9);
+        session.is_refused = true;
         session.trouble = Some("connection refused".to_owned());
     });
-    let clocks = ClockPair::read();
-    let sessions = facts.speaker(&BgpReport::default(), clocks).sessions.expect("a list");
+    let sessions = facts.speaker(&BgpReport::default(), Duration::ZERO).sessions.expect("a list");
     let session = &sessions[0];
     assert_eq!(session.last_error.as_deref(), Some("connection refused"));
     assert_eq!(session.last_end.as_deref(), Some("BFD is down; sent to the router: Cease/BFD Down"));
     assert_ne!(session.last_end_time, session.last_error_time);
-    let key = facts.peer_key("leaf", clocks).expect("a key").status.timers_state.expect("timers");
-    assert_eq!(
-        key.downtime,
-        session.last_end_time.as_ref().map(|time| time.0.to_string()),
-        "OpenELB's field is the time of the last end"
-    );
+    assert_eq!(session.last_error_code.as_deref(), Some("ConnectionRefused"));
 }
 
 #[test]
@@ -222,7 +211,7 @@ fn bgp_peer_without_possible_session_has_a_reason() {
     snapshot.bgp_confs.insert("default".to_owned(), Arc::new(conf));
     assert_eq!(configured(&snapshot).setup.sessions.keys().collect::<Vec<_>>(), ["leaf"]);
     let facts = facts(&snapshot, is_up);
-    let sessions = facts.speaker(&BgpReport::default(), ClockPair::read()).sessions.expect("a list");
+    let sessions = facts.speaker(&BgpReport::default(), Duration::ZERO).sessions.expect("a list");
     let reported = |n: usize| {
         let session = &sessions[n];
         (session.peer.as_str(), session.reason.as_deref(), session.last_error.as_deref().unwrap_or_default())
@@ -233,8 +222,7 @@ fn bgp_peer_without_possible_session_has_a_reason() {
     assert!(message.starts_with("BgpPeer leaf has the session with this neighbour"), "{message}");
     let message = "the BgpPeer has IPv6, but spec.families of the BgpConf does not; change one of the two";
     assert_eq!(reported(2), ("six", Some("AddressFamilyNotEnabled"), message));
-    let state = |peer: &str| facts.peer_key(peer, ClockPair::read())?.status.peer_state?.session_state;
-    assert_eq!(state("leaf-again").as_deref(), Some("IDLE"));
+    assert_eq!(sessions[1].state.as_deref(), Some("IDLE"));
 }
 
 #[test]
@@ -243,35 +231,15 @@ fn last_error_has_the_notification_of_either_side() {
     let error = |reason: DownReason, sent: Option<Notification>| {
         let down = Down { reason, sent, was_up: true, retry_at: None };
         let facts = facts(&snapshot, |session| session.last_down = Some(down));
-        let sessions = facts.speaker(&BgpReport::default(), ClockPair::read()).sessions.expect("a list");
-        sessions[0].last_error.clone().expect("an error")
+        let sessions = facts.speaker(&BgpReport::default(), Duration::ZERO).sessions.expect("a list");
+        [&sessions[0].last_error_code, &sessions[0].last_error].map(|text| text.clone().expect("an error")).join(": ")
     };
     let theirs = DownReason::NotificationReceived(Notification::new(2, 2, Vec::new()));
-    assert_eq!(error(theirs, None), "the peer sent OPEN Message Error/Bad Peer AS");
+    assert_eq!(error(theirs, None), "BadPeerAs: the peer sent OPEN Message Error/Bad Peer AS");
     assert_eq!(
         error(DownReason::HoldTimerExpired, Some(Notification::new(4, 0, Vec::new()))),
-        "hold timer expired; sent to the router: Hold Timer Expired"
+        "HoldTimerExpired: hold timer expired; sent to the router: Hold Timer Expired"
     );
-}
-
-#[test]
-fn keys_follow_the_sessions_unless_openelb_runs() {
-    let mut snapshot = with_peers(&[("leaf", peering())]);
-    let keys = |facts: &BgpFacts, snapshot: &Snapshot| Content::of_bgp(facts, snapshot, &own());
-    let down = keys(&facts(&snapshot, |_| ()), &snapshot);
-    let targets: Vec<&Target> = down.iter().map(|(target, _)| target).collect();
-    assert_eq!(targets, [&Target::Conf("default".to_owned()), &Target::Peer("leaf".to_owned())]);
-    assert_eq!(down, keys(&facts(&snapshot, |session| session.counters.sent = [1; 5]), &snapshot));
-    assert_ne!(down, keys(&facts(&snapshot, is_up), &snapshot));
-    // An earlier run of this speaker left a key in a BgpPeer that does not select this node now.
-    let mut peer = snapshot.bgp_peers["leaf"].as_ref().clone();
-    peer.nodes.insert(own());
-    peer.peering = peer.peering.map(|peering| Peering { node_selector: Some(Selector::never()), ..peering });
-    snapshot.bgp_peers.insert("leaf".to_owned(), Arc::new(peer));
-    let none = BgpFacts::new(&plan(&snapshot), &BTreeMap::new(), Arc::default());
-    assert_eq!(keys(&none, &snapshot)[1].1, Content::Peer("leaf".to_owned(), None));
-    snapshot.openelb.push("Deployment a/b".to_owned());
-    assert_eq!(keys(&none, &snapshot), [], "the keys are OpenELB's");
 }
 
 #[tokio::test]
@@ -285,7 +253,7 @@ async fn speaker_that_ends_names_itself_as_the_cause() {
         .for_each(|own| own.listen_port = None);
     let (plan, mut sessions) = (plan(&snapshot), BgpSessions::start(1, false));
     let error = |sessions: &BgpSessions| {
-        sessions.facts(&plan).speaker(&BgpReport::default(), ClockPair::read()).sessions?.pop()?.last_error
+        sessions.facts(&plan).speaker(&BgpReport::default(), Duration::ZERO).sessions?.pop()?.last_error
     };
     sessions.apply(&plan, &snapshot, &own(), &no_password);
     sessions.leave(Leave::ForRestart).await;
@@ -299,6 +267,6 @@ fn report_has_the_last_router_after_the_session_has_ended() {
     let mut plan = plan(&with_peers(&[("leaf", peering())]));
     plan.sessions.get_mut("leaf").unwrap().router = Some(site::router(7));
     let facts = BgpFacts::new(&plan, &BTreeMap::new(), Arc::default());
-    let sessions = facts.speaker(&BgpReport::default(), ClockPair::read()).sessions.unwrap();
+    let sessions = facts.speaker(&BgpReport::default(), Duration::ZERO).sessions.unwrap();
     assert_eq!((sessions[0].peer_as, sessions[0].peer_router_id.as_deref()), (Some(65_001.into()), Some("192.0.2.7")));
 }
