@@ -144,6 +144,9 @@ speaker:
   # Whether open TCP connections survive a planned move of their address. `auto`: yes, unless a check finds that the network drops forwarded
   # packets. `always`: yes, without that check. `never`: no, and nodes send no packets with a foreign source address to each other.
   connectionDraining: auto
+  # How many speakers an upgrade replaces at once: a number, or a percentage such as `10%`. With BGP and more than one, enable graceful
+  # restart first. Without it, an address is unreachable if all nodes that advertise it are upgraded at once.
+  maxSurge: 1
   gateways:
     # The bits of packet marks and connection marks that `spec.gateways` of the Eips uses: five or more adjacent bits, as a string.
     markMask: "0xff"

@@ -19,7 +19,7 @@ spec:
   updateStrategy:
     # The new speaker of a node is ready before the old speaker stops. Then the new one takes over the vips. No container port
     # is declared, because two pods with the same host port cannot run on one node.
-    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+    rollingUpdate: {maxSurge: {{ toJson .Values.speaker.maxSurge }}, maxUnavailable: 0}
   template:
     metadata:
       labels:
