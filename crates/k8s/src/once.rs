@@ -301,7 +301,7 @@ fn note<T>(read: Result<T, WatchError>, part: Part, all: &mut Vec<Missing>) -> O
 
 fn missing(part: Part, error: &WatchError) -> Missing {
     let is_forbidden = matches!(error, WatchError::Refused { code: 403, .. });
-    let is_not_found = matches!(error, WatchError::Refused { code: 404, .. });
+    let is_not_found = matches!(error, WatchError::NoSuchKind);
     Missing { part, error: error.to_string(), is_forbidden, is_not_found }
 }
 

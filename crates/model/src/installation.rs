@@ -97,7 +97,7 @@ pub struct Missing {
 }
 
 impl Missing {
-    /// The name of the CRD, if the part is missing because its CRD is not installed.
+    /// The name of the CRD, if the part is missing because its CRD is not installed. The CRDs for BGP are optional.
     #[must_use]
     pub fn absent_crd(&self) -> Option<&'static str> {
         if !self.is_not_found {
@@ -105,8 +105,6 @@ impl Missing {
         }
         match self.part {
             Part::Eips => Some("eips.network.kubesphere.io"),
-            Part::BgpConfs => Some("bgpconfs.network.kubesphere.io"),
-            Part::BgpPeers => Some("bgppeers.network.kubesphere.io"),
             Part::Speakers => Some("speakers.ironlb.io"),
             Part::SpeakerSummaries => Some("speakersummaries.ironlb.io"),
             _ => None,

@@ -183,7 +183,7 @@ reasons! {
     "Eips" {
         NoEip: Warning, "The cluster has no Eip, so no Service can get an address.", "Create an Eip with free addresses.", "eip.md";
         EipOverlap: Error, "Two Eips have the same addresses, and only the older one gives them out.", "Remove the addresses from `spec.address` of one of them.";
-        EipExhausted: Warning, "The Eip has no free address.", "Enlarge `spec.address`, or add an Eip.";
+        EipExhausted: Warning, "The Eip has no free address.", "Enlarge `spec.address`. Another Eip can also serve new Services, but the warning then stays.";
         AddressConflict: Error, "A host outside the cluster uses the address.",
             "Find the host by its MAC address and give it another address; the reason ends within five minutes. Or leave the address to the host: move each Service that has it with the command in its message, and exclude it from the Eip.", "eip.md#an-address-that-another-host-uses";
         AddressOutsideSubnet: Warning, "The Layer 2 address is in no subnet of a node, so clients need a route to it.",
@@ -253,7 +253,7 @@ reasons! {
         MultipleResponders: Error, "Several hosts answer for the address, so clients may reach the wrong one.",
             "Find the other host by its MAC address, and give it another address. If it is a node, set `ipvs.strictARP: true` for kube-proxy.";
         RebalanceSuggested: Warning, "An address is not on its preferred node, or one node answers for far more addresses than the others.",
-            "Run `kubectl ironlb rebalance` to see the moves, and add `--yes` to make them.", "command-line.md#rebalance";
+            "Run `kubectl ironlb rebalance` to see the moves, and add `--yes` to make them.", "layer2.md#spread-the-addresses-again";
     }
     "The connection test of doctor" {
         AddressUnreachable: Error, "A connection to the address failed.",
