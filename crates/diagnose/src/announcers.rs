@@ -284,7 +284,7 @@ impl<'a> Announcers<'a> {
             let message = format!("{answers}, but node {node} reports: {}", problem.message);
             return Some(VipFinding { status: ConditionStatus::False, reason: &problem.reason, message });
         }
-        if reached.iter().all(is_off) {
+        if reached.iter().all(is_off) && !self.causes.eip(of).is_some_and(|eip| eip.names_network_of(vip)) {
             // No node can see whether clients reach the address.
             let said = "the interface has no subnet with this address, which is fine if clients or their router look for the \
                         address on this LAN";

@@ -231,6 +231,13 @@ impl Eip {
         self.gateways.iter().copied().find(|gateway| gateway.is_ipv4() == vip.is_ipv4())
     }
 
+    /// True if the Eip names the interface and the router for this address, so the nodes need no address in its subnet.
+    #[must_use]
+    pub fn names_network_of(&self, vip: IpAddr) -> bool {
+        let names_interface = self.interface != InterfaceChoice::BySubnet || !self.interfaces.is_empty();
+        names_interface && self.gateway_for(vip).is_some()
+    }
+
     /// The position of the first selector in `layer2.preferredNodeSelectors` that matches the node.
     #[must_use]
     pub fn preference_for(&self, node: &Node) -> Option<usize> {

@@ -368,6 +368,11 @@ fn problems_of_eips_are_found() {
         (address("192.0.2.100, no address"), "Error InvalidField"),
         (address("192.0.2.100,198.51.100.0/28"), "Warning AddressOutsideSubnet"),
         (address("192.0.2.100-192.0.3.5"), "Warning AddressOutsideSubnet"),
+        (
+            json!({"Eip lan": {"spec": {"address": "192.0.2.100,198.51.100.0/28", "interface": "eth0",
+                                        "gateways": ["198.51.100.254"]}}}),
+            "",
+        ),
         (json!({"Eip lan": {"spec": {"interface": "eth9"}}}), "Error InterfaceNotFound"),
         (json!({"Eip lan": {"spec": {"interface": "eth0"}}}), ""),
         (json!({"Eip routed": {"spec": {"interface": "eth9"}}}), ""),
@@ -639,7 +644,10 @@ fn all_reasons_can_be_ordered() {
 
 #[test]
 fn range_of_another_lan_names_the_subnets_and_ends_with_the_warning() {
-    let facts = facts(&json!({"Eip lan": {"spec": {"address": "198.51.100.0/28"}}, "Service web": null}));
+    let bridge = json!({"name": "cni0", "up": true, "prefixes": ["10.244.1.1/24"]});
+    let interfaces = json!([healthy()["Speaker n1"]["status"]["interfaces"][0], bridge]);
+    let facts = facts(&json!({"Eip lan": {"spec": {"address": "198.51.100.0/28"}}, "Service web": null,
+                              "Speaker n1": {"status": {"interfaces": interfaces}}}));
     let text = examine(&facts).text().to_string();
     assert!(text.contains("the nodes are in 192.0.2.0/24\n"), "{text}");
     assert_eq!(text.lines().last(), Some("Review 1 warning above: clients may be affected."));

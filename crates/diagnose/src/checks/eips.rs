@@ -90,36 +90,53 @@ fn missing_gateway(snapshot: &Snapshot, eip: &Eip) -> Option<String> {
     None
 }
 
-/// The subnets of the nodes, the likeliest LAN first: it has the most InternalIPs, and then the most nodes.
-fn node_subnets(snapshot: &Snapshot) -> Vec<Prefix> {
-    let mut counts: BTreeMap<Prefix, (usize, usize)> = BTreeMap::new();
+/// How the nodes use a subnet. The greater one is likelier to be a LAN.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct SubnetUse {
+    internal_ips: usize,
+    nodes: usize,
+}
+
+fn node_subnets(snapshot: &Snapshot) -> BTreeMap<Prefix, SubnetUse> {
+    let mut subnets: BTreeMap<Prefix, SubnetUse> = BTreeMap::new();
     for report in snapshot.speakers.values() {
         let addresses = snapshot.nodes.get(&report.node).map(|node| node.addresses.as_slice()).unwrap_or_default();
         for subnet in report.subnets() {
-            let (internal_ips, nodes) = counts.entry(subnet).or_default();
-            *internal_ips += addresses.iter().filter(|address| subnet.contains(*address)).count();
-            *nodes += 1;
+            let used = subnets.entry(subnet).or_default();
+            used.internal_ips += addresses.iter().filter(|address| subnet.contains(*address)).count();
+            used.nodes += 1;
         }
     }
-
-    let mut subnets: Vec<Prefix> = counts.keys().copied().collect();
-    subnets.sort_by_key(|subnet| Reverse(counts.get(subnet)));
     subnets
 }
 
+/// The subnets to suggest for an Eip, the likeliest LAN first.
+fn suggested_subnets(subnets: &BTreeMap<Prefix, SubnetUse>, family: IpFamily) -> String {
+    let mut suggested: Vec<_> = subnets.iter().filter(|(subnet, _)| IpFamily::of(subnet.addr()) == family).collect();
+    suggested.sort_by_key(|(_, used)| Reverse(**used));
+
+    // A subnet of one node without its InternalIP is probably that of its pods.
+    let is_lan = |used: &SubnetUse| used.internal_ips > 0 || used.nodes > 1;
+    match suggested.first() {
+        None => return format!("no {family} subnet"),
+        Some((_, best)) if is_lan(best) => suggested.retain(|(_, used)| is_lan(used)),
+        Some(_) => {}
+    }
+    named(suggested.iter().map(|(subnet, _)| subnet))
+}
+
 /// Layer 2 is for addresses on a LAN of the nodes, and BGP for the others.
-fn placement(eip: &Eip, lans: &[Prefix], found: &mut Findings) {
+fn placement(eip: &Eip, lans: &BTreeMap<Prefix, SubnetUse>, found: &mut Findings) {
     let ends =
-        |range: &AddressRange| [range.first(), range.last()].map(|end| lans.iter().find(|lan| lan.contains(&end)));
+        |range: &AddressRange| [range.first(), range.last()].map(|end| lans.keys().find(|lan| lan.contains(&end)));
+    let needs_subnet = |range: &AddressRange| !eip.in_bgp() && !eip.names_network_of(range.first());
     let mut ranges = eip.pool.ranges().iter();
     if !eip.in_layer2() {
         if let Some((range, lan)) = ranges.find_map(|range| Some((range, ends(range).into_iter().flatten().next()?))) {
             found.add(Reason::BgpEipInNodeSubnet, object(eip), format!("{range} overlaps subnet {lan}"));
         }
-    } else if let Some(range) = ranges.find(|range| !eip.in_bgp() && ends(range).contains(&None)) {
-        let family = range.family();
-        let subnets = named(lans.iter().filter(|lan| IpFamily::of(lan.addr()) == family));
-        let subnets = if subnets.is_empty() { format!("no {family} subnet") } else { subnets };
+    } else if let Some(range) = ranges.find(|range| needs_subnet(range) && ends(range).contains(&None)) {
+        let subnets = suggested_subnets(lans, range.family());
         let message = format!("no subnet of a node has all of {range}; the nodes are in {subnets}");
         found.add(Reason::AddressOutsideSubnet, object(eip), message);
     }

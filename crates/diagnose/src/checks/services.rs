@@ -25,7 +25,18 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
             Some(refusal) => found.add(Reason::StatusNotWritten, &object, refusal),
             None => found.add_condition(&object, &assigned),
         }
-        announced.iter().for_each(|announced| found.add_condition(&object, announced));
+        match announced {
+            // One case for all owners, so that the case of the Eip, which names the subnets, is printed too.
+            Some(announced) if announced.reason == Reason::AddressOutsideSubnet => {
+                found.add(
+                    Reason::AddressOutsideSubnet,
+                    &object,
+                    "the owner's interface has no subnet with the address",
+                );
+            }
+            Some(announced) => found.add_condition(&object, &announced),
+            None => {}
+        }
         let mut eips = service.addresses().filter_map(|address| pools.eip_of(address, &service.id));
         let has_affinity = ironlb.services.get(&service.id).is_some_and(|details| details.has_affinity);
         if has_affinity && snapshot.nodes.len() > 1 && eips.any(|eip| pools.eip(eip).in_bgp()) {

@@ -141,6 +141,7 @@ impl Failure<'_> {
         }
         if let Some((report, interface)) = self.owner()
             && !is_on_link(&interface.prefixes, self.vip())
+            && !self.eip().is_some_and(|eip| eip.names_network_of(self.vip()))
         {
             return Some(format!(
                 "the address is in no subnet of {} on node {}, so correct the Eip or add routes ({SECOND_NETWORK})",
