@@ -55,7 +55,8 @@ fn maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &SpeakerDet
         let cause = if details.problems.iter().any(|(name, _)| *name == Reason::NftablesRulesMissing) {
             format!("connection draining may not work (see {})", Reason::NftablesRulesMissing.name())
         } else if report.forwards.is_empty() {
-            "connection draining is turned off".to_owned()
+            "connection draining is turned off (chart values speaker.connectionDraining and speaker.nftables)"
+                .to_owned()
         } else {
             "no healthy node can take the open connections".to_owned()
         };

@@ -251,7 +251,7 @@ reasons! {
             "Check what lies between the nodes. On Wi-Fi, set the interface to promiscuous mode. Turn off the anti-spoofing of a hypervisor or cloud for these addresses. On a switch, exempt them from Dynamic ARP Inspection.",
             "troubleshooting.md#the-address-gets-no-answer";
         MultipleResponders: Error, "Several hosts answer for the address, so clients may reach the wrong one.",
-            "Find the other host by its MAC address, and give it another address. If it is a node, set `ipvs.strictARP: true` for kube-proxy.";
+            "Find the other host by its MAC address, and give it another address, or request another one for the Service with the annotation `ironlb.io/addresses`. If the host is a node, set `ipvs.strictARP: true` for kube-proxy.";
         RebalanceSuggested: Warning, "An address is not on its preferred node, or one node answers for far more addresses than the others.",
             "Run `kubectl ironlb rebalance` to see the moves, and add `--yes` to make them.", "layer2.md#spread-the-addresses-again";
     }
