@@ -321,9 +321,13 @@ impl Speaker {
         let wake_at = step.wake_at;
         if self.life.reports() {
             let heard = self.heard_nodes(&snapshot);
-            let report = self.report(&snapshot, &heard, &mut step.announcements);
+            let mut report = self.report(&snapshot, &heard, &mut step.announcements);
             let kept = matches!(self.life, Life::Announcing { .. }).then(|| (self.claims(), self.keys.used()));
             let runs_bgp = self.life.runs_bgp() && !self.waits_for_rules();
+            if !runs_bgp {
+                // This may be the last report, and the facts show the end of the sessions only later.
+                report.shared.bgp.established.clear();
+            }
             let decision = Decision {
                 snapshot,
                 is_current: self.current_since.is_some(),
