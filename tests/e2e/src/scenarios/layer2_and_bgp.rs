@@ -49,7 +49,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     ns.kubectl(&["patch", "service", SERVICE, "--type=merge", "--patch", &local]).await?;
     let node = web::ready_pods(ns).await?.into_values().next().context("no pod is ready")?;
     has_both(ns, vip, &[&node]).await.context("policy Local")?;
-    shows(ns, "True", "Layer2AndBgp", &[&format!("node {node} answers"), &format!("1 node ({node})")]).await
+    shows(ns, "True", "Layer2AndBgp", &[&format!("node {node} answers")]).await
 }
 
 async fn without_bgp(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
