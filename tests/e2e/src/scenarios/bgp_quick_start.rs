@@ -240,15 +240,15 @@ async fn writes_nothing(ns: &TestNamespace<'_>) -> Result<()> {
     all_kinds_are_ready(ns).await?;
     let quiet = if cluster.scale.everything { 12 * QUIET } else { QUIET };
     let mut before = versions(cluster).await?;
-    // Earlier writes may still follow: a speaker writes at most every 2 s.
+    // Earlier writes may still follow: a speaker writes at most every 2 s, and the controller a BgpPeer every 3 s.
     let begun = Instant::now();
     loop {
-        tokio::time::sleep(Duration::from_secs(3)).await;
+        tokio::time::sleep(Duration::from_secs(6)).await;
         let now = versions(cluster).await?;
         if now == before {
             break;
         }
-        ensure!(begun.elapsed() < PATIENCE, "ironlb writes every 3 s: {now:?}");
+        ensure!(begun.elapsed() < PATIENCE, "ironlb keeps writing: {now:?}");
         before = now;
     }
     tokio::time::sleep(quiet).await;
