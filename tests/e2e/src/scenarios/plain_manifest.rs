@@ -73,7 +73,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 
     let deleted = site.kubectl_with(&["delete", "-f", "-"], &second).await;
     let refusal = deleted.err().context("`kubectl delete -f` deleted the CRDs")?.to_string();
-    ensure!(refusal.matches("ironlb keeps its CRDs and its namespace").count() == 5, "{refusal}");
+    ensure!(refusal.matches("ironlb keeps its CRDs and its namespace").count() == 6, "{refusal}");
     wait_for(PATIENCE, "every pod of ironlb to be gone", || async {
         Ok(pods(cluster).await?.is_empty().then_some(()))
     })
