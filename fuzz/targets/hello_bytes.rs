@@ -12,11 +12,11 @@ fuzz_target!(|data: &[u8]| {
     let _ = datagram::parse(data);
     assert_eq!(Keys::new(&[[1; 32].into()]).verify(data), None);
     let mut now = Timestamp::from_millis(1);
-    let mut lan = Lan::new(Config { node: "n1".into(), incarnation: 1, boot_time: Duration::ZERO, timing: Timing::default() }, 0, now);
+    let mut lan = Lan::new(Config { node: "n1".into(), incarnation: 1, boot_time: Duration::ZERO, timing: Timing::default() }, now);
     lan.set_link(now, Link { is_up: true, ..Link::default() });
     lan.adopt(now, &[([192, 0, 2, 7].into(), Default::default())].into(), true);
-    for payload in data.chunks(120) {
-        if let Some(hello) = Hello::parse(&[b"ilb\x02", payload].concat()) {
+    for payload in data.chunks(180) {
+        if let Some(hello) = Hello::parse(&[b"ilb\x03", payload].concat()) {
             assert_eq!(Hello::parse(&hello.encode()).as_ref(), Some(&hello));
             lan.hear(now, &hello);
         }

@@ -1,7 +1,7 @@
-//! The frames in which speakers send messages to each other: UDP over IPv4, to all hosts on the LAN.
+//! The frames in which speakers send messages to each other: UDP over IPv4, to one MAC address or to all hosts.
 //!
-//! The MAC address is the broadcast address, as in an ARP request. So each switch forwards the frame as it forwards ARP requests. A host
-//! that is no speaker ignores the frame, because no process has the port.
+//! The IP destination is always the broadcast address. So no kernel answers with an ICMP error, although no process has
+//! the port (RFC 1122 section 3.2.2), and the receiver needs no IPv4 address.
 //!
 //! Only a host on the LAN can make such a frame. A pod or a host behind a router cannot, because its packets are forwarded.
 
@@ -29,7 +29,7 @@ pub const MAX_FRAME: usize = 1514;
 
 /// Makes a frame. `address` is 0.0.0.0 if the interface has no IPv4 address, as in DHCP. `None` if the payload is too long.
 #[must_use]
-pub fn frame(source: MacAddr, address: Ipv4Addr, payload: &[u8]) -> Option<Vec<u8>> {
+pub fn frame(source: MacAddr, destination: MacAddr, address: Ipv4Addr, payload: &[u8]) -> Option<Vec<u8>> {
     let mut bytes = vec![0; ETHERNET + IPV4 + UDP + payload.len()];
     if bytes.len() > MAX_FRAME {
         return None;
@@ -38,7 +38,7 @@ pub fn frame(source: MacAddr, address: Ipv4Addr, payload: &[u8]) -> Option<Vec<u
     let to_all = Ipv4Addr::BROADCAST;
     let (ethernet, packet) = bytes.split_at_mut_checked(ETHERNET)?;
     MutableEthernetPacket::new(ethernet)?.populate(&Ethernet {
-        destination: MacAddr::BROADCAST.0.into(),
+        destination: destination.0.into(),
         source: source.0.into(),
         ethertype: EtherTypes::Ipv4,
         payload: Vec::new(),
@@ -75,7 +75,7 @@ pub fn frame(source: MacAddr, address: Ipv4Addr, payload: &[u8]) -> Option<Vec<u
     Some(bytes)
 }
 
-/// The payload. `None` if this is another frame, a damaged one, or not a broadcast from this LAN.
+/// The payload. `None` if this is another frame, a damaged one, or not from this LAN.
 #[must_use]
 pub fn parse(frame: &[u8]) -> Option<&[u8]> {
     let ethernet = EthernetPacket::new(frame)?;
@@ -92,9 +92,7 @@ pub fn parse(frame: &[u8]) -> Option<&[u8]> {
     let datagram = packet.get(..length)?.get(header..)?;
     let udp = UdpPacket::new(datagram).filter(|_| is_udp && is_whole && header >= IPV4)?;
     let is_ours = (udp.get_source(), udp.get_destination()) == (PORT, PORT) && source.is_unicast();
-    let is_from_lan = MacAddr(ethernet.get_destination().into()) == MacAddr::BROADCAST
-        && ip.get_destination().is_broadcast()
-        && ip.get_ttl() == TTL;
+    let is_from_lan = ip.get_destination().is_broadcast() && ip.get_ttl() == TTL;
     let checksum = udp::ipv4_checksum(&udp, &ip.get_source(), &ip.get_destination());
     let is_intact = usize::from(udp.get_length()) == datagram.len() && [0, checksum].contains(&udp.get_checksum());
     let payload = datagram.get(UDP..)?;
@@ -111,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_damaged_or_foreign_frame_has_no_payload() {
-        let good = frame(SENDER, Ipv4Addr::new(192, 0, 2, 1), b"hello").unwrap();
+        let good = frame(SENDER, MacAddr::BROADCAST, Ipv4Addr::new(192, 0, 2, 1), b"hello").unwrap();
         assert_eq!(parse(&good), Some(&b"hello"[..]));
         let padded = [good.as_slice(), &[0; 9]].concat();
         assert_eq!(parse(&padded), Some(&b"hello"[..]));
@@ -121,19 +119,18 @@ mod tests {
             bad[place] ^= 0x21;
             assert_eq!(parse(&bad), None, "byte {place}");
         }
-        assert_eq!(frame(SENDER, Ipv4Addr::UNSPECIFIED, &[0; 1473]), None);
-        assert!(frame(SENDER, Ipv4Addr::UNSPECIFIED, &[0; 1472]).is_some());
+        assert_eq!(frame(SENDER, MacAddr::BROADCAST, Ipv4Addr::UNSPECIFIED, &[0; 1473]), None);
+        assert!(frame(SENDER, MacAddr::BROADCAST, Ipv4Addr::UNSPECIFIED, &[0; 1472]).is_some());
     }
 
     #[test]
     fn only_a_broadcast_that_no_host_has_forwarded_has_a_payload() {
-        let mut good = frame(SENDER, Ipv4Addr::new(192, 0, 2, 1), b"hello").unwrap();
+        let mut good = frame(SENDER, MacAddr::BROADCAST, Ipv4Addr::new(192, 0, 2, 1), b"hello").unwrap();
         // No UDP checksum, so that the destination can change.
         good[40..42].fill(0);
         assert!(parse(&good).is_some());
         for (what, place, bytes) in [
-            ("to one MAC address", 0, &[2, 0, 0, 0, 0, 2][..]),
-            ("forwarded once", 22, &[254]),
+            ("forwarded once", 22, &[254][..]),
             ("forwarded with the last hop", 22, &[1]),
             ("to one host", 30, &[192, 0, 2, 2]),
             ("to the broadcast address of the subnet", 30, &[192, 0, 2, 255]),

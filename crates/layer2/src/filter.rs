@@ -1,7 +1,7 @@
 //! Which frames the kernel passes to a packet socket.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use ironlb_layer2_proto::{Floods, datagram};
 use ironlb_model::MacAddr;
@@ -81,9 +81,12 @@ impl Protocol {
                 SockFilter::new(RETURN, 0, 0, 0),
             ],
             // A forwarded packet has the MAC address of a node or a router. It must not count as a flood of that host.
+            // The filter sees all IPv4 traffic of the node, so the first test is the one that nearly all packets fail.
             Self::Hello => vec![
+                SockFilter::new(LOAD_WORD, 0, 0, 30), // destination address
+                SockFilter::new(JUMP_IF_EQUAL, 0, 12, Ipv4Addr::BROADCAST.to_bits()),
                 SockFilter::new(LOAD_BYTE, 0, 0, PACKET_TYPE),
-                SockFilter::new(JUMP_IF_EQUAL, 0, 10, libc::PACKET_BROADCAST.into()),
+                SockFilter::new(JUMP_IF_AT_LEAST, 10, 0, libc::PACKET_MULTICAST.into()),
                 SockFilter::new(LOAD_BYTE, 0, 0, 22), // time to live
                 SockFilter::new(JUMP_IF_EQUAL, 0, 8, datagram::TTL.into()),
                 SockFilter::new(LOAD_BYTE, 0, 0, 23), // protocol

@@ -2,8 +2,8 @@
 //!
 //! Packet sockets send and receive past the firewall of the node, as for ARP.
 
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future as _, poll_fn};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -14,7 +14,7 @@ use std::time::Duration;
 use ironlb_host::clock::{now, thread_cpu_time};
 use ironlb_layer2_proto::packet::{Packet, arp, ndp};
 use ironlb_layer2_proto::{Floods, datagram};
-use ironlb_model::{InterfaceName, Interfaces, MacAddr, Prefix, Timestamp};
+use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr, Prefix, Timestamp};
 use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
 use tracing::{debug, warn};
@@ -25,7 +25,7 @@ use crate::raw::{FRAME_BUFFER, PacketSocket, Protocol};
 /// dead.
 const ANSWERS: Duration = Duration::from_secs(3);
 
-/// The number of frames that are read within [`BATCH_TIME`] without a pause. Chosen: as many as all speakers of a LAN send at most.
+/// The number of frames that are read within [`BATCH_TIME`] without a pause. Chosen: the replies of 100 speakers to one request.
 const BATCH: u32 = 100;
 const BATCH_TIME: Duration = Duration::from_millis(100);
 
@@ -33,7 +33,7 @@ const BATCH_TIME: Duration = Duration::from_millis(100);
 /// does its other work meanwhile. Chosen: a flood costs a sixth of a core, and the hellos of other speakers are still read in time.
 const PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(100)];
 
-/// A host floods if it sends more hellos than this in a second. A speaker that hears another one sends at most 500.
+/// A host floods if it sends more hellos than this in a second. A speaker sends at most 500 replies.
 const FLOOD_OF_HELLOS: u32 = 600;
 
 /// The same for ARP, and for Neighbour Discovery. Chosen: twice the frames of a node that announces 500 vips a second. The batches allow 5,000.
@@ -87,21 +87,30 @@ impl Lans {
         }
     }
 
-    /// Sends a message to all speakers on the LAN.
+    /// Sends a message to each of these MAC addresses.
     ///
     /// # Errors
     /// The interface is missing or cannot send now. The next message tries again.
-    pub fn send(&mut self, interface: &InterfaceName, payload: &[u8]) -> io::Result<()> {
-        let facts = self.interfaces.borrow().by_name.get(interface).cloned().ok_or(io::ErrorKind::NotFound)?;
+    pub fn send(&mut self, interface: &InterfaceName, payload: &[u8], receivers: &[MacAddr]) -> io::Result<()> {
+        let interfaces = Arc::clone(&self.interfaces.borrow());
+        let facts = interfaces.by_name.get(interface).ok_or(io::ErrorKind::NotFound)?;
         let source = facts.mac.ok_or(io::ErrorKind::AddrNotAvailable)?;
-        let frame = datagram::frame(source, facts.ipv4().unwrap_or(Ipv4Addr::UNSPECIFIED), payload);
-        let frame = frame.ok_or(io::ErrorKind::InvalidInput)?;
-        self.open(interface, facts.index)?.hellos.send(&frame)
+        let address = facts.ipv4().unwrap_or(Ipv4Addr::UNSPECIFIED);
+
+        let socket = &self.open(interface, facts.index)?.hellos;
+        let mut result = Ok(());
+        for receiver in receivers {
+            let frame = datagram::frame(source, *receiver, address, payload).ok_or(io::ErrorKind::InvalidInput)?;
+            // A full queue may drop only one of the frames.
+            result = result.and(socket.send(&frame));
+        }
+        result
     }
 
-    /// Probes these addresses by ARP or NDP.
-    pub fn probe(&mut self, interface: &InterfaceName, addresses: &BTreeSet<IpAddr>) {
-        if let Err(error) = self.try_probe(interface, addresses, false) {
+    /// Probes addresses by ARP or NDP. Each has the MAC address of a node, or [`MacAddr::BROADCAST`].
+    pub fn probe(&mut self, interface: &InterfaceName, probes: &BTreeMap<IpAddr, MacAddr>) {
+        if let Err(error) = probes.iter().try_for_each(|(address, to)| self.send_probe(interface, *address, *to, false))
+        {
             warn!(iface = %interface, %error, "cannot send an ARP or NDP probe");
         }
     }
@@ -110,35 +119,23 @@ impl Lans {
     ///
     /// # Errors
     /// The interface is missing or cannot send now.
-    pub fn resolve(&mut self, interface: &InterfaceName, address: IpAddr) -> io::Result<()> {
-        self.try_probe(interface, &[address].into(), true)
+    pub fn resolve(&mut self, interface: &InterfaceName, address: IpAddr, to: MacAddr) -> io::Result<()> {
+        self.send_probe(interface, address, to, true)
     }
 
-    fn try_probe(&mut self, interface: &InterfaceName, addresses: &BTreeSet<IpAddr>, is_node: bool) -> io::Result<()> {
-        let facts = self.interfaces.borrow().by_name.get(interface).cloned().ok_or(io::ErrorKind::NotFound)?;
-        let mac = facts.mac.ok_or(io::ErrorKind::AddrNotAvailable)?;
+    fn send_probe(&mut self, interface: &InterfaceName, address: IpAddr, to: MacAddr, is_node: bool) -> io::Result<()> {
+        let interfaces = Arc::clone(&self.interfaces.borrow());
+        let facts = interfaces.by_name.get(interface).ok_or(io::ErrorKind::NotFound)?;
+        let probe = probe_packet(facts, address, to, is_node).ok_or(io::ErrorKind::AddrNotAvailable)?;
+
         let sockets = self.open(interface, facts.index)?;
         sockets.hosts_until = now() + ANSWERS;
-        for address in addresses {
-            let protocol = Protocol::of(*address);
-            let socket = match sockets.hosts.entry(protocol) {
-                Entry::Occupied(open) => open.into_mut(),
-                Entry::Vacant(missing) => missing.insert(Listener::open(facts.index, protocol)?),
-            };
-            let own = facts.prefixes.iter().find(|own| own.contains(address)).map(Prefix::addr);
-            let probe = match (own, address) {
-                // A node that starts takes a probe of its own new address for another host with this address.
-                (Some(IpAddr::V6(own)), IpAddr::V6(address)) if is_node || address.is_unicast_link_local() => {
-                    Packet::Ndp(ndp::Packet { source: own, ..ndp::Packet::probe(mac, *address) })
-                }
-                (Some(IpAddr::V4(own)), IpAddr::V4(address)) if is_node => {
-                    Packet::Arp(arp::Packet { sender_ip: own, ..arp::Packet::probe(mac, *address) })
-                }
-                _ => Packet::probe(mac, *address),
-            };
-            socket.send(probe.frame_to(MacAddr::BROADCAST).as_bytes())?;
-        }
-        Ok(())
+        let protocol = Protocol::of(address);
+        let socket = match sockets.hosts.entry(protocol) {
+            Entry::Occupied(open) => open.into_mut(),
+            Entry::Vacant(missing) => missing.insert(Listener::open(facts.index, protocol)?),
+        };
+        socket.send(probe.frame_to(to).as_bytes())
     }
 
     fn open(&mut self, interface: &InterfaceName, index: u32) -> io::Result<&mut Sockets> {
@@ -208,6 +205,24 @@ impl Lans {
             self.pause = Some(Box::pin(tokio::time::sleep((used * 5).clamp(shortest, longest))));
         }
     }
+}
+
+/// The probe for `address`. `None` if the interface has no MAC address.
+fn probe_packet(interface: &Interface, address: IpAddr, to: MacAddr, is_node: bool) -> Option<Packet> {
+    let mac = interface.mac?;
+    let own = interface.prefixes.iter().find(|own| own.contains(&address)).map(Prefix::addr);
+    Some(match (own, address) {
+        // A node that starts takes a probe of its own new address for another host with this address.
+        (Some(IpAddr::V6(source)), IpAddr::V6(address)) if is_node || address.is_unicast_link_local() => {
+            let probe = ndp::Packet::probe(mac, address);
+            let destination = if to.is_unicast() { address } else { probe.destination };
+            Packet::Ndp(ndp::Packet { source, destination, ..probe })
+        }
+        (Some(IpAddr::V4(sender_ip)), IpAddr::V4(address)) if is_node => {
+            Packet::Arp(arp::Packet { sender_ip, ..arp::Packet::probe(mac, address) })
+        }
+        _ => Packet::probe(mac, address),
+    })
 }
 
 /// A socket, and the hosts that flood it.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_announce::{Drain, Established, ProxyProbe, Step};
-use ironlb_membership::Notice;
+use ironlb_membership::{Notice, Probes};
 use ironlb_model::{
     BlockedPath, Carrier, DefaultGateway, HelloKey, InterfaceName, Interfaces, IpFamily, MacAddr, NodeName, Prefix,
     ServiceId, Snapshot, SpeakerReport, Timestamp, WallTime,
@@ -105,10 +105,10 @@ pub enum Output {
     Announce(InterfaceName, BTreeSet<IpAddr>),
     /// Announce this vip once, because a host outside the cluster uses it (RFC 5227 section 2.4).
     Defend(InterfaceName, IpAddr),
-    /// Send this hello to all hosts on the LAN.
-    Hello(InterfaceName, Vec<u8>),
+    /// Send this hello to each of these MAC addresses. One of them can be [`MacAddr::BROADCAST`].
+    Hello(InterfaceName, Vec<u8>, Vec<MacAddr>),
     /// Send an ARP probe or a Neighbour Solicitation for each of these addresses.
-    Probe(InterfaceName, BTreeSet<IpAddr>),
+    Probe(InterfaceName, Probes),
     /// Apply this decision instead of the last one.
     Decided(Box<Decision>),
     /// End the BGP sessions, and forget the last decision.

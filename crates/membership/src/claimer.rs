@@ -74,11 +74,10 @@ impl Claimer {
         self.free.extend(std::mem::take(&mut self.watched).vips.into_iter().map(|(vip, (at, _))| (vip, at)));
     }
 
-    /// Claims each free vip whose wait and probes have ended. `is_hello_near`: a hello could show a claim at once.
+    /// Claims each free vip whose wait and probes have ended.
     pub(crate) fn claim(
         &mut self,
         now: Timestamp,
-        is_hello_near: bool,
         members: &Members,
         owners: &mut Owners,
         prober: &mut Prober,
@@ -96,10 +95,6 @@ impl Claimer {
         self.free.extend(self.watched.find_free(prober).into_iter().map(|vip| (vip, awake)));
         let mut claims = Vec::new();
         for (vip, since, is_probed) in due {
-            // A node answers as soon as it claims, but the other nodes learn the claim only from a hello. On a large LAN, hellos are rare.
-            if !lacks_hellos && !is_hello_near && (!is_probed || prober.has_probed(vip)) {
-                continue;
-            }
             if is_probed {
                 let is_new = self.new.contains(&vip);
                 let Some(answers) = prober.probe_before_claim(vip, is_new) else { continue };
@@ -155,7 +150,6 @@ impl Claimer {
             }
             _ => (BETWEEN_CANDIDATES, Duration::ZERO),
         };
-        // On a large LAN, the candidate before this one waits for its next hello.
-        Some(between.max(members.pause() * 2) * rank + probing + change + last)
+        Some(between * rank + probing + change + last)
     }
 }

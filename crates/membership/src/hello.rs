@@ -3,13 +3,14 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
-use ironlb_model::{Carrier, Health, NodeName};
+use ironlb_model::{Carrier, Health, MacAddr, NodeName};
 
 use crate::claims::{Claim, Epoch};
 use crate::keys::TRAILER;
+use crate::remark::{MAX_REMARKS, MemberId, Remark, RemarkKind};
 
 /// The first bytes of every hello. The last one is the format. It changes only if older speakers must ignore the hello.
-const MAGIC: [u8; 4] = *b"ilb\x02";
+const MAGIC: [u8; 4] = *b"ilb\x03";
 
 /// The longest hello with its MACs. An IPv6 packet may have 1,280 bytes on every LAN (RFC 8200 section 5). The rest is for headers.
 const MAX_LENGTH: usize = 1_200;
@@ -19,6 +20,7 @@ const LEAVING: u8 = 1 << 1;
 const HEARS: u8 = 1 << 2;
 const CARRIER_LOST: u8 = 1 << 3;
 const CARRIER_RECOVERS: u8 = 1 << 4;
+const REQUEST: u8 = 1 << 5;
 
 const IPV4: u8 = 4;
 const IPV6: u8 = 6;
@@ -37,7 +39,19 @@ pub enum State {
     Leaving,
 }
 
-/// A message to all speakers on the LAN.
+/// The part of a [`Health`] whose change can change an election.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct HealthLevel {
+    carrier: Carrier,
+    is_stale: bool,
+    is_cut_off: bool,
+}
+
+pub(crate) fn health_level(health: Health) -> HealthLevel {
+    HealthLevel { carrier: health.carrier, is_stale: health.is_stale(), is_cut_off: health.is_cut_off() }
+}
+
+/// A message to other speakers on the LAN.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
     /// The sender's node.
@@ -46,22 +60,30 @@ pub struct Hello {
     pub interface: u32,
     /// A random number for each start of a speaker.
     pub incarnation: u64,
-    /// Grows with each hello of this interface, also from one speaker of the node to the next.
+    /// Nanoseconds since 1970. Grows with each hello of this interface.
     pub sequence: u64,
+    /// The sequence number of the sender's last news.
+    pub news: u64,
     /// What the sender can do.
     pub state: State,
+    /// True if each receiver must reply with all its claims.
+    pub is_request: bool,
     /// The sender's link to the cluster. The message has whole seconds.
     pub health: Health,
-    /// The longest time until the next hello. The message has whole milliseconds.
+    /// The longest time until the next fast hello. The message has whole milliseconds.
     pub interval: Duration,
     /// The sender is silent when this number of hellos is missing.
     pub multiplier: u8,
+    /// The destination of hellos to the sender. Unlike the source of the frame, it is authenticated.
+    pub mac: MacAddr,
     /// The sender's IPv4 address on this LAN.
     pub ipv4: Option<Ipv4Addr>,
     /// The sender's link-local IPv6 address on this LAN.
     pub ipv6: Option<Ipv6Addr>,
     /// A part of the sender's claims.
     pub part: Part,
+    /// What the sender knows about other speakers, at most 14 remarks.
+    pub remarks: Vec<Remark>,
 }
 
 /// A part of a table of claims. A long table needs several hellos.
@@ -84,13 +106,29 @@ pub(crate) fn length(vip: IpAddr) -> usize {
 
 /// The bytes for claims in a hello of this node.
 pub(crate) fn room(node: &NodeName) -> usize {
-    MAX_LENGTH.saturating_sub(HEADER + node.as_str().len() + TRAILER)
+    MAX_LENGTH.saturating_sub(HEADER + node.as_str().len() + MAX_REMARKS * REMARK_LENGTH + TRAILER)
 }
 
-/// The bytes of a hello without the name of the node and the claims.
-const HEADER: usize = 4 + 1 + 1 + 2 + 4 + 8 + 8 + 4 + 2 + 2 + 4 + 16 + 1 + 2 + 2;
+/// The bytes of a hello without the name of the node, the claims and the remarks.
+const HEADER: usize = 4 + 1 + 1 + 2 + 4 + 8 + 8 + 8 + 4 + 2 + 2 + 6 + 4 + 16 + 1 + 2 + 2 + 1;
+
+const REMARK_LENGTH: usize = 1 + 8 + 4 + 6 + 8;
 
 impl Hello {
+    /// The ID by which remarks name the sender.
+    #[must_use]
+    pub fn sender(&self) -> MemberId {
+        MemberId::new(&self.node, self.interface)
+    }
+
+    pub(crate) fn remarks_about(&self, member: MemberId) -> impl Iterator<Item = &Remark> {
+        self.remarks.iter().filter(move |remark| remark.member == member)
+    }
+
+    pub(crate) fn is_reply(&self) -> bool {
+        !self.is_request && self.remarks.iter().any(|remark| remark.kind == RemarkKind::Addressed)
+    }
+
     /// The bytes to pass to [`Keys::sign`](crate::Keys::sign).
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
@@ -105,23 +143,28 @@ impl Hello {
             Carrier::Recovering => CARRIER_RECOVERS,
             Carrier::Lost => CARRIER_LOST,
         };
+        let request = if self.is_request { REQUEST } else { 0 };
         let interval = u16::try_from(self.interval.as_millis()).unwrap_or(u16::MAX);
         let name = self.node.as_str().as_bytes();
+
         let mut bytes = Vec::with_capacity(MAX_LENGTH);
         bytes.extend(MAGIC);
-        bytes.extend([flags | carrier, self.multiplier]);
+        bytes.extend([flags | carrier | request, self.multiplier]);
         bytes.extend(interval.to_be_bytes());
         bytes.extend(self.interface.to_be_bytes());
         bytes.extend(self.incarnation.to_be_bytes());
         bytes.extend(self.sequence.to_be_bytes());
+        bytes.extend(self.news.to_be_bytes());
         bytes.extend(self.part.generation.to_be_bytes());
         bytes.extend(self.part.index.to_be_bytes());
         bytes.extend(self.part.count.to_be_bytes());
+        bytes.extend(self.mac.0);
         bytes.extend(self.ipv4.unwrap_or(Ipv4Addr::UNSPECIFIED).octets());
         bytes.extend(self.ipv6.unwrap_or(Ipv6Addr::UNSPECIFIED).octets());
         // The name of a node has at most 253 bytes (RFC 1123 in Kubernetes).
         bytes.push(u8::try_from(name.len()).unwrap_or(u8::MAX));
         bytes.extend(name.iter().take(usize::from(u8::MAX)));
+
         bytes.extend(u16::try_from(self.part.claims.len()).unwrap_or(u16::MAX).to_be_bytes());
         for (vip, claim) in &self.part.claims {
             let offered = if claim.is_offered { OFFERED } else { 0 };
@@ -138,6 +181,15 @@ impl Hello {
             bytes.extend(claim.epoch.0.to_be_bytes());
         }
         bytes.extend(u16::try_from(self.health.stale_for.as_secs()).unwrap_or(u16::MAX).to_be_bytes());
+
+        bytes.push(u8::try_from(self.remarks.len()).unwrap_or(u8::MAX));
+        for Remark { kind, member, mac, sequence } in &self.remarks {
+            bytes.push(*kind as u8);
+            bytes.extend(member.node.to_be_bytes());
+            bytes.extend(member.interface.to_be_bytes());
+            bytes.extend(mac.0);
+            bytes.extend(sequence.to_be_bytes());
+        }
         bytes
     }
 
@@ -157,13 +209,16 @@ impl Hello {
             flags if flags & CARRIER_RECOVERS != 0 => Carrier::Recovering,
             _ => Carrier::Up,
         };
+
         let interval = Duration::from_millis(u16::from_be_bytes(bytes.take()?).into());
         let interface = u32::from_be_bytes(bytes.take()?);
         let incarnation = u64::from_be_bytes(bytes.take()?);
         let sequence = u64::from_be_bytes(bytes.take()?);
+        let news = u64::from_be_bytes(bytes.take()?);
         let generation = u32::from_be_bytes(bytes.take()?);
         let index = u16::from_be_bytes(bytes.take()?);
         let count = u16::from_be_bytes(bytes.take()?);
+        let mac = bytes.take_mac()?;
         let ipv4 = Some(Ipv4Addr::from(bytes.take::<4>()?)).filter(|address| !address.is_unspecified());
         let ipv6 = Some(Ipv6Addr::from(bytes.take::<16>()?)).filter(|address| !address.is_unspecified());
         let [length] = bytes.take()?;
@@ -171,6 +226,8 @@ impl Hello {
         let claims = u16::from_be_bytes(bytes.take()?);
         let claims: Option<Vec<(IpAddr, Claim)>> = (0..claims).map(|_| bytes.take_claim()).collect();
         let stale_for = Duration::from_secs(u16::from_be_bytes(bytes.take()?).into());
+        let remarks = bytes.take_remarks()?;
+
         let is_complete = interval > Duration::ZERO && multiplier > 0 && index < count && !node.as_str().is_empty();
         let part = Part { generation, index, count, claims: claims? };
         is_complete.then_some(Self {
@@ -178,13 +235,17 @@ impl Hello {
             interface,
             incarnation,
             sequence,
+            news,
             state,
+            is_request: flags & REQUEST != 0,
             health: Health { carrier, stale_for },
             interval,
             multiplier,
+            mac,
             ipv4,
             ipv6,
             part,
+            remarks,
         })
     }
 }
@@ -202,6 +263,28 @@ impl<'b> Bytes<'b> {
         let (taken, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
         Some(taken)
+    }
+
+    /// `None` for a group address, which would turn the replies into broadcasts.
+    fn take_mac(&mut self) -> Option<MacAddr> {
+        Some(MacAddr(self.take()?)).filter(|mac| mac.is_unicast())
+    }
+
+    fn take_remarks(&mut self) -> Option<Vec<Remark>> {
+        let [count] = self.take()?;
+        let mut remarks = Vec::new();
+        for _ in 0..count {
+            let [code] = self.take()?;
+            let node = u64::from_be_bytes(self.take()?);
+            let interface = u32::from_be_bytes(self.take()?);
+            let mac = self.take_mac()?;
+            let sequence = u64::from_be_bytes(self.take()?);
+            // A later version can add kinds.
+            if let Some(kind) = RemarkKind::ALL.into_iter().find(|kind| *kind as u8 == code) {
+                remarks.push(Remark { kind, member: MemberId { node, interface }, mac, sequence });
+            }
+        }
+        Some(remarks)
     }
 
     fn take_claim(&mut self) -> Option<(IpAddr, Claim)> {
@@ -222,19 +305,37 @@ mod tests {
 
     use super::*;
 
+    impl Hello {
+        /// A hello of a healthy speaker without claims.
+        pub(crate) fn example() -> Self {
+            Self {
+                node: "n1".into(),
+                interface: 2,
+                incarnation: 7,
+                sequence: 9,
+                news: 8,
+                state: State::Ready,
+                is_request: false,
+                health: Health::default(),
+                interval: Duration::from_millis(100),
+                multiplier: 3,
+                mac: MacAddr([2; 6]),
+                ipv4: Some(Ipv4Addr::new(192, 0, 2, 1)),
+                ipv6: None,
+                part: Part { count: 1, ..Part::default() },
+                remarks: Vec::new(),
+            }
+        }
+    }
+
     fn hello(claims: Vec<(IpAddr, Claim)>) -> Hello {
+        let member = MemberId::new(&"abc".into(), 3);
         Hello {
-            node: "n1".into(),
-            interface: 2,
-            incarnation: 7,
-            sequence: 9,
-            state: State::Ready,
+            is_request: true,
             health: Health { carrier: Carrier::Lost, stale_for: Duration::from_secs(258) },
-            interval: Duration::from_millis(100),
-            multiplier: 3,
-            ipv4: Some(Ipv4Addr::new(192, 0, 2, 1)),
-            ipv6: None,
             part: Part { generation: 1, index: 0, count: 1, claims },
+            remarks: vec![Remark { kind: RemarkKind::Missing, member, mac: MacAddr([4; 6]), sequence: 6 }],
+            ..Hello::example()
         }
     }
 
@@ -245,19 +346,24 @@ mod tests {
     #[test]
     fn bytes_are_as_documented() {
         let claim = Claim { epoch: Epoch(5), is_offered: true };
-        let mut expected = b"ilb\x02".to_vec();
-        expected.extend([0b1101, 3, 0, 100]);
+        let mut expected = b"ilb\x03".to_vec();
+        expected.extend([0b10_1101, 3, 0, 100]);
         expected.extend([0, 0, 0, 2]);
         expected.extend([0, 0, 0, 0, 0, 0, 0, 7]);
         expected.extend([0, 0, 0, 0, 0, 0, 0, 9]);
+        expected.extend([0, 0, 0, 0, 0, 0, 0, 8]);
         expected.extend([0, 0, 0, 1, 0, 0, 0, 1]);
+        expected.extend([2; 6]);
         expected.extend([192, 0, 2, 1]);
         expected.extend([0; 16]);
         expected.extend(b"\x02n1");
         expected.extend([0, 1, 0x84, 192, 0, 2, 200, 0, 0, 0, 5]);
         expected.extend([1, 2]);
+        // The SHA-256 of "abc" is from FIPS 180-2 appendix B.1.
+        expected.extend([1, 3, 0xba, 0x78, 0x16, 0xbf, 0x8f, 0x01, 0xcf, 0xea, 0, 0, 0, 3]);
+        expected.extend([4, 4, 4, 4, 4, 4, 0, 0, 0, 0, 0, 0, 0, 6]);
         assert_eq!(hello(vec![([192, 0, 2, 200].into(), claim)]).encode(), expected);
-        assert_eq!(expected.len(), HEADER + 2 + length([192, 0, 2, 200].into()));
+        assert_eq!(expected.len(), HEADER + 2 + REMARK_LENGTH + length([192, 0, 2, 200].into()));
     }
 
     #[test]

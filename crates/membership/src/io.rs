@@ -30,6 +30,8 @@ pub struct Link {
     pub is_up: bool,
     /// The kernel's index of the interface.
     pub index: u32,
+    /// The MAC address.
+    pub mac: Option<MacAddr>,
     /// The IPv4 address.
     pub ipv4: Option<Ipv4Addr>,
     /// The link-local IPv6 address.
@@ -72,13 +74,16 @@ pub struct Election {
     pub lans: usize,
 }
 
+/// Addresses to probe, each with the destination of its frame: one host, or [`MacAddr::BROADCAST`].
+pub type Probes = BTreeMap<IpAddr, MacAddr>;
+
 /// What to do on the interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// Send this hello to all speakers.
-    Hello(Hello),
+    /// Send this hello to each of these MAC addresses. One of them can be [`MacAddr::BROADCAST`].
+    Hello(Hello, Vec<MacAddr>),
     /// Probe these addresses (ARP, Neighbour Discovery). Pass each answer to [`Lan::hear_host`](crate::Lan::hear_host).
-    Probe(BTreeSet<IpAddr>),
+    Probe(Probes),
     /// Send gratuitous ARP or an unsolicited Neighbour Advertisement for these vips, although this node answered for them before.
     Announce(BTreeSet<IpAddr>),
     /// A host outside the cluster uses this new vip, so this node does not claim it.

@@ -1,24 +1,26 @@
 //! The protocol between the speakers on one LAN: passes each input to the parts, and collects what they do.
 
+mod hellos;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
-use std::ops::Bound;
 use std::time::Duration;
 
 use ironlb_model::{Candidacy, MacAddr, NodeName, Timestamp, compare_preference};
 
 use crate::claimer::Claimer;
 use crate::claims::{Claim, Epoch};
-use crate::hello::{Hello, State};
+use crate::hello::State;
 use crate::io::{Config, Election, Expected, Link, Output};
-use crate::member::Heard;
 use crate::members::Members;
 use crate::notice::Notice;
 use crate::owners::Owners;
 use crate::prober::{Prober, Purpose};
-use crate::self_test::SelfTest;
+use crate::remark::MemberId;
+use crate::requests::Requests;
+use crate::self_test::{SHORTEST_WAIT, SelfTest};
 use crate::sender::Sender;
-use crate::timing::{LEAVE_WITHIN, TICK};
+use crate::timing::{LEAVE_WITHIN, LONGEST_DELAY, TICK};
 
 /// One interface of a node, and the LAN behind it.
 ///
@@ -35,7 +37,10 @@ pub struct Lan {
     claimer: Claimer,
     self_test: SelfTest,
     sender: Sender,
+    requests: Requests,
     prober: Prober,
+    /// The time from `now` to the next planned call.
+    sleep: Duration,
     /// This node does not answer and does not claim before this time.
     listens_until: Timestamp,
     /// When hellos begin to arrive, one speaker is heard before the others. So this node claims nothing before this time.
@@ -50,19 +55,21 @@ pub struct Lan {
 
 /// Inputs.
 impl Lan {
-    /// An interface that is down. `expected`: the number of other speakers on the LAN, by their Speaker objects.
+    /// An interface that is down.
     #[must_use]
-    pub fn new(config: Config, expected: usize, now: Timestamp) -> Self {
-        let members = Members::new(config.timing, expected);
+    pub fn new(config: Config, now: Timestamp) -> Self {
+        let sender = Sender::new(config.clone(), now);
         Self {
             now,
             link: Link::default(),
-            prober: Prober::new(members.between_first_probes()),
-            members,
-            owners: Owners::new(config.node.clone()),
+            members: Members::new(config.timing, sender.sequence),
+            owners: Owners::new(config.node),
             claimer: Claimer::default(),
             self_test: SelfTest::default(),
-            sender: Sender::new(config, now),
+            sender,
+            requests: Requests::default(),
+            prober: Prober::default(),
+            sleep: Duration::ZERO,
             listens_until: now,
             hears_all_at: now,
             has_backlog: false,
@@ -76,8 +83,14 @@ impl Lan {
     pub fn set_link(&mut self, now: Timestamp, link: Link) {
         self.pass(now);
         let comes_up = link.is_up && !self.link.is_up;
+        let has_changed = link.is_up != self.link.is_up;
+        self.members.set_own_id(MemberId::new(&self.owners.node, link.index));
         self.link = link;
+        if has_changed {
+            self.choose_tested_vips();
+        }
         if comes_up {
+            self.request_claims();
             self.restart_silence();
             // The kernel could not answer either, so other nodes may have taken the vips.
             if let Some(silent) = self.sender.take_expired(self.now) {
@@ -121,7 +134,7 @@ impl Lan {
 
     /// Forgets the speakers for which `is_kept` is false.
     pub fn retain(&mut self, is_kept: impl Fn(&NodeName) -> bool) {
-        if self.members.retain(is_kept) {
+        if self.members.retain(|member| is_kept(&member.node)) {
             self.compare_claims();
         }
     }
@@ -138,29 +151,6 @@ impl Lan {
         let claims = claims.iter().map(|(vip, epoch)| (*vip, Some(Claim { epoch: *epoch, is_offered: false })));
         self.owners.change(claims.collect(), &mut self.outputs);
         self.compare_claims();
-        self.settle();
-    }
-
-    /// Takes a hello. The caller has checked its HMAC.
-    pub fn hear(&mut self, now: Timestamp, hello: &Hello) {
-        self.hear_any(now);
-        let (heard, notice) = self.members.hear(hello);
-        if self.members.has_missed_hellos() {
-            self.listen_again(Notice::MissedHellos);
-        }
-        for (vip, claim) in hello.part.claims.iter().filter(|_| heard != Heard::Nothing) {
-            self.owners.epochs.note(*vip, claim.epoch);
-        }
-        if matches!(notice, Some(Notice::Joined { .. })) {
-            // The other speaker may not know the claims of this node.
-            self.sender.hurry(&self.members);
-        }
-        self.outputs.extend(notice.map(Output::Notice));
-        match heard {
-            Heard::Change => self.compare_claims(),
-            Heard::Health => self.outputs.push_back(Output::Changed),
-            Heard::Alive | Heard::Nothing => {}
-        }
         self.settle();
     }
 
@@ -200,7 +190,6 @@ impl Lan {
     pub fn leave(&mut self, now: Timestamp) {
         self.pass(now);
         self.leaves_at = Some(now + LEAVE_WITHIN);
-        self.sender.hurry(&self.members);
         let offered = self.owners.own.claims().map(|(vip, claim)| (vip, Some(Claim { is_offered: true, ..claim })));
         self.owners.change(offered.collect(), &mut self.outputs);
         self.settle();
@@ -228,7 +217,7 @@ impl Lan {
             return Some(self.now);
         }
         let withdrawal = self.leaves_at.filter(|_| !self.owners.own.is_empty());
-        self.link.is_up.then(|| (self.now + TICK).min(self.hello_due()).max(self.now)).or(withdrawal)
+        self.link.is_up.then(|| (self.now + self.sleep).min(self.hello_due()).max(self.now)).or(withdrawal)
     }
 
     /// The other speakers.
@@ -291,7 +280,8 @@ impl Lan {
 /// The steps around each input: `pass` before it, and `settle` after it.
 impl Lan {
     fn pass(&mut self, now: Timestamp) {
-        if self.members.pass(now.since(self.now)) {
+        let ran = now.since(self.now).min(self.sleep + LONGEST_DELAY);
+        if self.members.pass(ran) {
             self.outputs.push_back(Output::Changed);
         }
         self.now = self.now.max(now);
@@ -312,7 +302,8 @@ impl Lan {
 
         // The other nodes still wait. A speaker that listened now might pause again before it ever answers.
         self.has_backlog = true;
-        self.members.expect_gaps();
+        // The owner of the tested vip may have paused too, and its waiting hellos would hide that.
+        self.prober.retain(Purpose::Test, |_| false);
         self.outputs.push_back(Output::Notice(Notice::Late { silent }));
     }
 
@@ -320,40 +311,72 @@ impl Lan {
         if self.leaves_at.is_some_and(|at| at <= self.now) {
             self.owners.change(self.owners.own().map(|vip| (vip, None)).collect(), &mut self.outputs);
         }
-        if !self.link.is_up {
-            self.self_test = SelfTest::default();
-            self.prober.retain(Purpose::Test, |_| false);
-        } else if !self.has_backlog {
-            let gone = self.members.find_gone(&self.link.gateways, &mut self.prober);
-            if !gone.is_empty() {
-                self.outputs.extend(gone.into_iter().map(Output::Notice));
-                self.compare_claims();
-            }
+        if self.link.is_up && !self.has_backlog {
+            self.review_members();
             self.owners.yield_after_wait(&self.members, &mut self.outputs);
             self.claim();
             self.claimer.conflicts.probe(&mut self.prober, &mut self.outputs);
             self.test();
         }
+
         let probes = self.prober.take_probes();
-        self.outputs.extend((!probes.is_empty()).then_some(Output::Probe(probes)));
-        if self.link.is_up && self.now >= self.hello_due() {
-            self.send_hello();
+        if !probes.is_empty() {
+            self.outputs.push_back(Output::Probe(probes));
+        }
+        if self.link.is_up {
+            self.send_hellos();
+        }
+        self.sleep = self.time_to_next_step();
+    }
+
+    /// At rest, only the next hello needs a call.
+    fn time_to_next_step(&self) -> Duration {
+        let awake = self.members.awake();
+        let mut sleep = self.hello_due().since(self.now);
+        for deadline in self.members.deadline().into_iter().chain(self.prober.deadline()) {
+            sleep = sleep.min(deadline.saturating_sub(awake));
+        }
+
+        let is_listening = self.members.is_starting() || self.now < self.listens_until;
+        let is_waiting = !self.claimer.is_idle() || !self.requests.is_idle(awake) || self.owners.is_contested();
+        if is_listening || is_waiting || self.leaves_at.is_some() { sleep.min(TICK) } else { sleep }
+    }
+
+    fn review_members(&mut self) {
+        let review = self.members.review(&self.link.gateways, &mut self.prober);
+        self.sender.hurry(review.urgency);
+        let has_changed = review.has_changed || !review.gone.is_empty();
+        for (id, notice) in review.gone {
+            self.requests.stop_awaiting(id);
+            self.outputs.push_back(Output::Notice(notice));
+        }
+        if has_changed {
+            self.compare_claims();
+        }
+
+        // Without living speakers, no other probe shows whether this node hears any host.
+        if self.members.misses_all() {
+            let hosts = self.link.gateways.iter().copied().chain(self.members.expected_addresses());
+            self.prober.probe_hosts(hosts, self.members.is_searching() || !self.claimer.is_idle());
         }
     }
 
     fn hear_any(&mut self, now: Timestamp) {
         self.pass(now);
         if self.members.has_lost_all_hosts(&self.prober) {
-            // This node may have missed hellos. Each living speaker sends a hello in this time.
+            // Other nodes may have taken the vips.
             self.listens_until = self.now + self.members.timing().silence();
+        }
+        if self.is_deaf() {
+            self.request_claims();
         }
         self.prober.hear_any();
     }
 
-    /// Stops the answers after a pause. Another node may have taken the vips, and its next hello says so.
+    /// Stops the answers after a pause. Another node may have taken the vips, and its reply says so.
     fn listen_again(&mut self, notice: Notice) {
         self.listens_until = self.now + self.members.timing().listen();
-        self.sender.hurry(&self.members);
+        self.request_claims();
         self.restart_silence();
         self.outputs.push_back(Output::Notice(notice));
     }
@@ -369,6 +392,7 @@ impl Lan {
         let claimed = self.claimer.conflicts.remove_if(&mut self.prober, |vip| self.owners.others.contains_key(vip));
         self.outputs.extend(claimed.into_iter().map(Output::NoLongerUsed));
         self.claimer.find_free(&self.owners, &mut self.prober);
+        self.choose_tested_vips();
         self.outputs.push_back(Output::Changed);
     }
 
@@ -382,51 +406,35 @@ impl Lan {
         }
         let has_listened = self.now >= self.listens_until && (lacks_hellos || self.now >= self.hears_all_at);
         let is_ready = self.leaves_at.is_none() && has_listened && !self.members.is_starting() && !self.is_deaf();
-        if is_ready && !self.claimer.is_idle() && self.members.incomplete().is_empty() {
-            let Self { now, members, owners, prober, outputs, .. } = self;
-            let is_hello_near = self.sender.due(true, members) <= *now + TICK;
-            self.claimer.claim(*now, is_hello_near, members, owners, prober, outputs);
-        }
-    }
-
-    /// Tests each vip that a living node owns and that prefers this node among the others.
-    fn test(&mut self) {
-        if self.members.is_starting() || self.is_deaf() {
+        if !is_ready || self.claimer.is_idle() {
             return;
         }
-        let Self { members, owners, self_test, .. } = self;
-        let series_time = self.prober.periodic_series_time();
-        let is_tested = |vip: &IpAddr| {
-            let Some((_, owner)) = owners.others.get(vip) else { return false };
-            let is_first = |other: &NodeName| compare_preference(*vip, &owners.node, other).is_gt();
-            members.is_heard_for(owner, series_time) && members.ready().all(|(node, _)| node == owner || is_first(node))
-        };
-        let before = self_test.faults.clone();
-        self_test.run(&mut self.prober, |vip| {
-            let from = vip.map_or(Bound::Unbounded, Bound::Excluded);
-            owners.others.range((from, Bound::Unbounded)).map(|(vip, _)| *vip).find(is_tested)
-        });
-        // An owner that has paused during its test answers later.
-        self_test.faults.retain(|vip, _| is_tested(vip));
-        if self_test.faults != before {
-            self.outputs.push_back(Output::Changed);
+
+        if !self.members.is_any_incomplete() && !self.requests.delays_claims(self.members.awake()) {
+            self.claimer.claim(self.now, &self.members, &mut self.owners, &mut self.prober, &mut self.outputs);
         }
     }
 
-    fn send_hello(&mut self) {
-        let state = match () {
-            () if self.is_leaving() => State::Leaving,
-            // A `Starting` hello shows no claims. A speaker that has adopted claims must show which of them it still has.
-            () if !self.claimer.has_election() && self.owners.own.is_new() => State::Starting,
-            () if self.is_deaf() => State::Deaf,
-            () => State::Ready,
-        };
-        let hello = self.sender.send(self.now, state, self.owners.own.next_part(), &self.link, &self.members);
-        self.outputs.push_back(Output::Hello(hello));
+    fn choose_tested_vips(&mut self) {
+        let mut vips = BTreeSet::new();
+        if self.link.is_up
+            && let Some(tested) = self.members.tested()
+        {
+            let owned = self.owners.others.iter().filter(|(_, (_, owner))| *owner == tested.node);
+            vips.extend(owned.map(|(vip, _)| *vip));
+        }
+        self.self_test.set_vips(vips, &mut self.prober);
     }
 
-    fn hello_due(&self) -> Timestamp {
-        self.sender.due(self.owners.own.is_urgent(), &self.members)
+    fn test(&mut self) {
+        let is_owner_running =
+            self.members.tested().is_some_and(|owner| owner.is_heard_for(SHORTEST_WAIT, self.members.awake()));
+        if !is_owner_running {
+            // An owner that pauses during its test answers later. So the test begins again.
+            self.prober.retain(Purpose::Test, |_| false);
+        } else if self.self_test.run(&mut self.prober) {
+            self.outputs.push_back(Output::Changed);
+        }
     }
 
     fn is_leaving(&self) -> bool {

@@ -12,8 +12,12 @@
 //! | `watched.rs` | on a LAN without hellos, whether the owner of a vip still answers |
 //! | `self_test.rs` | whether exactly one host answers for each vip of another node |
 //! | `owners.rs` | which node owns each vip, and when this node yields |
-//! | `sender.rs` | when a hello is due, and until when this node may answer |
-//! | `members.rs`, `member.rs` | which other speakers are alive |
+//! | `requests.rs` | when a single speaker gets a request or a reply |
+//! | `members.rs` | which other speakers are alive |
+//! | `sender.rs` | when a hello is due, whether it is a broadcast, and until when this node may answer |
+//! | `circle.rs` | which speakers get fast hellos |
+//! | `member.rs` | which hellos of a speaker are new |
+//! | `liveness.rs` | when a speaker is reported, and when it is dead |
 //! | `prober.rs` | when an ARP or NDP probe is sent, and which answers count |
 //!
 //! Invariants:
@@ -22,6 +26,7 @@
 //! - a hello counts only with a valid HMAC, and no hello has an effect for longer than 30 s;
 //! - a process that did not run finds no other node dead;
 //! - the kernel of a silent node is probed before another node takes its vips;
+//! - the report of one node moves no vip while another node hears the owner;
 //! - a new vip is probed before its first answer, and not claimed if another host uses it;
 //! - a node that comes back takes no vip back.
 //!
@@ -30,6 +35,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs, clippy::missing_errors_doc)]
 
+mod circle;
 mod claimer;
 mod claims;
 mod conflicts;
@@ -37,11 +43,14 @@ mod hello;
 mod io;
 mod keys;
 mod lan;
+mod liveness;
 mod member;
 mod members;
 mod notice;
 mod owners;
 mod prober;
+mod remark;
+mod requests;
 mod self_test;
 mod sender;
 mod table;
@@ -50,10 +59,11 @@ mod watched;
 
 pub use claims::{Claim, Epoch, wins};
 pub use hello::{Hello, Part, State};
-pub use io::{Config, Election, Expected, Link, Output};
+pub use io::{Config, Election, Expected, Link, Output, Probes};
 pub use keys::Keys;
 pub use lan::Lan;
 pub use members::Members;
 pub use notice::{ClaimCause, Notice};
 pub use owners::Owners;
+pub use remark::{MemberId, Remark, RemarkKind};
 pub use timing::Timing;

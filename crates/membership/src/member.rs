@@ -1,48 +1,71 @@
-//! Another speaker on the LAN: whether it is alive.
+//! Another speaker on the LAN: which of its hellos are new, and what they say.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::Health;
+use ironlb_model::{Health, MacAddr, NodeName};
 
-use crate::hello::{Hello, State};
-use crate::prober::{KernelProbes, Prober};
+use crate::hello::{Hello, State, health_level};
+use crate::liveness::Liveness;
+use crate::prober::{KernelTarget, Prober};
+use crate::remark::{MemberId, Remark, RemarkKind};
 use crate::table::ReceivedTable;
 use crate::timing::{FIRST_PARTS_WITHIN, PARTS_WITHIN, Timing};
 
+/// The limits of the pause after a request because of an old hello. It doubles while no reply comes. Chosen: a replay
+/// causes few frames, and a false sequence number has no effect after 30 s.
+const SHORTEST_CHALLENGE_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_CHALLENGE_PAUSE: Duration = Duration::from_secs(16);
+
+/// This speaker at the moment when a hello arrives.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Receiver {
+    pub(crate) id: MemberId,
+    /// The sequence number of its last hello.
+    pub(crate) sequence: u64,
+    pub(crate) timing: Timing,
+    pub(crate) awake: Duration,
+    /// True if it can store further claims.
+    pub(crate) has_room: bool,
+}
+
 /// Another speaker on the LAN. Times are the time that this process ran since its start.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(crate) struct Member {
-    incarnation: u64,
-    sequence: u64,
-    /// Hellos with a lower sequence number are ignored until this time.
-    sequence_until: Duration,
-    timing: Timing,
+    pub(crate) id: MemberId,
+    pub(crate) node: NodeName,
+    pub(crate) mac: MacAddr,
     pub(crate) addresses: Vec<IpAddr>,
-    pub(crate) health: Health,
+    incarnation: u64,
+    /// The sequence number of its last hello, or 0.
+    pub(crate) sequence: u64,
+    /// The sequence number of its last news.
+    pub(crate) news: u64,
+    /// Hellos up to this sequence number are old. A report can show a later hello than this node has received.
+    pub(crate) old_up_to: u64,
+    /// The sequence number of this node when the last hello arrived. A hello that quotes a higher one is newer.
+    own_sequence: u64,
+    next_challenge_at: Duration,
+    challenge_pause: Duration,
+    health: Health,
     hears: bool,
     pub(crate) table: ReceivedTable,
-    /// The last hello of a ready speaker.
-    heard_at: Duration,
-    /// The last hello that ended a silence.
-    resumed_at: Duration,
     /// Since when parts of a changed table are missing.
     incomplete_since: Option<Duration>,
-    /// True if hellos may have been missed, so that the claims may be old.
-    is_stale: bool,
-    is_gone: bool,
-    has_left: bool,
-    /// True if its kernel has answered since its last hello.
-    pub(crate) has_kernel: bool,
-    probes: KernelProbes,
+    pub(crate) liveness: Liveness,
+    pub(crate) is_gone: bool,
+    /// True if the speaker has said that it exits.
+    pub(crate) has_left: bool,
 }
 
 /// What a hello changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Heard {
-    /// The hello is older than the last one.
+    /// The hello is ignored.
     Nothing,
+    /// The hello seems old. A request shows whether it is a replay, or whether a clock is wrong.
+    Old,
     /// The speaker is alive. Its claims are the same.
     Alive,
     /// Its claims are the same, and its [`Health`] is not.
@@ -52,113 +75,142 @@ pub(crate) enum Heard {
 }
 
 impl Member {
-    /// A speaker that was never heard. It has no claims.
-    pub(crate) fn new(incarnation: u64) -> Self {
-        Self { incarnation, hears: true, is_gone: true, ..Self::default() }
+    /// The sender of a hello, before that hello counts. `started` is the first sequence number of this node.
+    pub(crate) fn new(hello: &Hello, started: u64) -> Self {
+        Self {
+            id: hello.sender(),
+            node: hello.node.clone(),
+            mac: hello.mac,
+            addresses: Vec::new(),
+            incarnation: hello.incarnation,
+            sequence: 0,
+            news: 0,
+            old_up_to: started,
+            own_sequence: started,
+            next_challenge_at: Duration::ZERO,
+            challenge_pause: SHORTEST_CHALLENGE_PAUSE,
+            health: Health::default(),
+            hears: true,
+            table: ReceivedTable::default(),
+            incomplete_since: None,
+            liveness: Liveness::default(),
+            is_gone: true,
+            has_left: false,
+        }
     }
 
-    /// Takes a hello. `own`: the timing of this speaker. `has_room`: new claims are stored.
-    pub(crate) fn hear(&mut self, hello: &Hello, own: Timing, awake: Duration, has_room: bool) -> Heard {
-        if hello.sequence == self.sequence || hello.sequence < self.sequence && awake < self.sequence_until {
+    pub(crate) fn hear(&mut self, hello: &Hello, receiver: Receiver) -> Heard {
+        // A watcher gets each broadcast twice.
+        if hello.sequence == self.sequence {
             return Heard::Nothing;
         }
-        let is_new = std::mem::replace(&mut self.incarnation, hello.incarnation) != hello.incarnation;
-        (self.sequence, self.sequence_until) = (hello.sequence, awake + own.sequence_lifetime());
-        self.timing = Timing { interval: hello.interval, multiplier: hello.multiplier }.within_limits(own);
+        if !self.is_new(hello, receiver) {
+            return self.challenge(receiver.awake);
+        }
+
+        self.sequence = hello.sequence;
+        self.old_up_to = hello.sequence;
+        self.own_sequence = receiver.sequence;
+        self.challenge_pause = SHORTEST_CHALLENGE_PAUSE;
+        self.news = hello.news;
+        self.mac = hello.mac;
         self.addresses = hello.ipv4.map(IpAddr::from).into_iter().chain(hello.ipv6.map(IpAddr::from)).collect();
-        let before = (self.is_gone, self.hears);
+
         match hello.state {
             State::Starting => {
-                // The node is alive, and the speaker before this one may have had claims. They count for `SPEAKER_RESTARTS`.
-                self.has_kernel = true;
-                return Heard::Alive;
+                // The node is alive, so the claims of its last speaker count for `SPEAKER_RESTARTS`.
+                self.liveness.has_kernel = true;
+                self.incarnation = hello.incarnation;
+                Heard::Alive
             }
             State::Leaving => {
-                (self.is_gone, self.has_left, self.table) = (true, true, ReceivedTable::default());
-                return Heard::Change;
+                self.is_gone = true;
+                self.has_left = true;
+                self.table = ReceivedTable::default();
+                Heard::Change
             }
-            State::Ready | State::Deaf => {}
+            State::Ready | State::Deaf => self.hear_running(hello, receiver),
         }
-        if self.is_silent(awake) {
-            self.resumed_at = awake;
+    }
+
+    fn is_new(&self, hello: &Hello, receiver: Receiver) -> bool {
+        let mut quoted = hello.remarks_about(receiver.id).map(|remark| remark.sequence);
+        hello.sequence > self.old_up_to || quoted.any(|own| self.own_sequence < own && own <= receiver.sequence)
+    }
+
+    fn challenge(&mut self, awake: Duration) -> Heard {
+        if awake < self.next_challenge_at {
+            return Heard::Nothing;
         }
-        if is_new {
+        self.next_challenge_at = awake + self.challenge_pause;
+        self.challenge_pause = LONGEST_CHALLENGE_PAUSE.min(self.challenge_pause * 2);
+        Heard::Old
+    }
+
+    fn hear_running(&mut self, hello: &Hello, receiver: Receiver) -> Heard {
+        let hears = hello.state == State::Ready;
+        let has_restarted = self.incarnation != hello.incarnation;
+        let has_other_state = has_restarted || self.is_gone || self.hears != hears;
+        let has_other_health = health_level(self.health) != health_level(hello.health);
+
+        self.incarnation = hello.incarnation;
+        self.is_gone = false;
+        self.has_left = false;
+        self.hears = hears;
+        self.health = hello.health;
+        let timing = Timing { interval: hello.interval, multiplier: hello.multiplier }.within_limits();
+        self.liveness.hear_hello(receiver.awake, timing, receiver.timing);
+
+        if has_restarted {
             self.table = ReceivedTable::default();
         }
-        (self.is_gone, self.has_left, self.hears) = (false, false, hello.state == State::Ready);
-        self.restart_silence(awake);
-        self.is_stale = false;
-        let is_received = has_room && self.table.receive(&hello.part);
-        let is_changed = is_received || is_new || before != (self.is_gone, self.hears);
-        self.incomplete_since = (!self.table.is_complete()).then(|| self.incomplete_since.unwrap_or(awake));
-        let steps = |health: Health| (health.carrier, health.is_stale(), health.is_cut_off());
-        let has_other_health = steps(std::mem::replace(&mut self.health, hello.health)) != steps(hello.health);
-        match (is_changed, has_other_health) {
-            (true, _) => Heard::Change,
-            (false, true) => Heard::Health,
-            (false, false) => Heard::Alive,
+        let has_other_claims = receiver.has_room && self.table.receive(&hello.part);
+        if self.table.is_complete() {
+            self.incomplete_since = None;
+        } else {
+            self.incomplete_since.get_or_insert(receiver.awake);
+        }
+
+        if has_other_claims || has_other_state {
+            Heard::Change
+        } else if has_other_health {
+            Heard::Health
+        } else {
+            Heard::Alive
         }
     }
 
-    /// True if so many hellos are missing before this one that other nodes may have found this node dead meanwhile.
-    pub(crate) fn is_after_gap(&self, hello: &Hello) -> bool {
-        let is_next = !self.is_gone && !self.is_stale && self.incarnation == hello.incarnation;
-        is_next && hello.sequence.saturating_sub(self.sequence) >= u64::from(self.timing.multiplier)
+    /// See [`Liveness::probe`].
+    pub(crate) fn probe(&mut self, awake: Duration, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
+        self.liveness.probe(awake, KernelTarget { mac: self.mac, addresses: &self.addresses, gateways }, prober)
     }
 
-    /// The silence begins now. The next hello shows whether the claims are the same.
-    pub(crate) fn restart_silence(&mut self, awake: Duration) {
-        (self.heard_at, self.is_stale) = (awake, true);
-        (self.has_kernel, self.probes) = (false, KernelProbes::default());
+    pub(crate) fn remark(&self, kind: RemarkKind) -> Remark {
+        let sequence = if kind == RemarkKind::Changed { self.news } else { self.sequence };
+        Remark { kind, member: self.id, mac: self.mac, sequence }
     }
 
-    /// After this time without a hello, it is silent.
-    pub(crate) fn silence(&self) -> Duration {
-        self.timing.silence()
-    }
-
-    /// When the probes to its kernel begin, if no hello comes.
-    pub(crate) fn probes_begin(&self) -> Duration {
-        self.heard_at + self.timing.suspicion()
+    /// The health now. The last hello can be seconds old.
+    pub(crate) fn health(&self, awake: Duration) -> Health {
+        if !self.health.is_stale() {
+            return self.health;
+        }
+        Health { stale_for: self.health.stale_for + self.silent(awake), ..self.health }
     }
 
     /// The time since its last hello.
     pub(crate) fn silent(&self, awake: Duration) -> Duration {
-        awake.saturating_sub(self.heard_at)
+        awake.saturating_sub(self.liveness.hello_at)
     }
 
-    /// A host has answered for this address.
-    pub(crate) fn hear_host(&mut self, address: IpAddr) {
-        self.has_kernel |= self.addresses.contains(&address);
-    }
-
-    /// Probes the kernel of a silent node. Returns true if the node is dead from now on: it sends no hellos, its kernel does not answer,
-    /// and another host does.
-    pub(crate) fn find_gone(&mut self, awake: Duration, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
-        let limit = if self.has_kernel { self.timing.tolerated_silence() } else { self.silence() };
-        let addresses = self.addresses.iter().chain(gateways);
-        let is_probed = awake >= self.probes_begin() && prober.probe_kernel(&mut self.probes, addresses);
-        self.is_gone |= is_probed && self.silent(awake) >= limit;
-        self.is_gone
-    }
-
-    pub(crate) fn is_gone(&self) -> bool {
-        self.is_gone
-    }
-
-    /// True if no hello has come for some time.
+    /// True if an expected hello is missing.
     pub(crate) fn is_silent(&self, awake: Duration) -> bool {
-        self.is_gone || self.silent(awake) >= self.timing.suspicion()
+        self.is_gone || self.liveness.is_late(awake)
     }
 
-    /// True if its hellos have arrived without a pause since this time.
-    pub(crate) fn is_heard_since(&self, since: Duration, awake: Duration) -> bool {
-        !self.is_silent(awake) && self.resumed_at <= since
-    }
-
-    /// True if its speaker has said that it ends.
-    pub(crate) fn has_left(&self) -> bool {
-        self.has_left
+    /// True if its hellos have arrived without a pause for this long.
+    pub(crate) fn is_heard_for(&self, time: Duration, awake: Duration) -> bool {
+        !self.is_silent(awake) && awake >= self.liveness.resumed_at + time
     }
 
     /// True if the node can own vips.
@@ -166,12 +218,12 @@ impl Member {
         !self.is_gone && self.hears
     }
 
-    /// True if its last claims are not known completely. If a table changes all the time, its parts are never complete. Then the known claims
-    /// count after some time, the old and the new ones.
+    /// True if this node waits for parts of its table.
+    ///
+    /// A table that changes all the time is never complete. Then the old and the new claims count after some time.
     pub(crate) fn is_incomplete(&self, awake: Duration) -> bool {
         let limit = if self.table.was_complete() { PARTS_WITHIN } else { FIRST_PARTS_WITHIN };
-        let is_late = |since: Duration| awake.saturating_sub(since) >= limit;
-        self.is_ready() && (self.is_stale || self.incomplete_since.is_some_and(|since| !is_late(since)))
+        self.is_ready() && self.incomplete_since.is_some_and(|since| awake < since + limit)
     }
 }
 
@@ -180,101 +232,41 @@ mod tests {
     use super::*;
     use crate::hello::Part;
 
-    const ADDRESS: [u8; 4] = [192, 0, 2, 1];
-
-    fn hello(incarnation: u64, sequence: u64, state: State) -> Hello {
-        Hello {
-            node: "n1".into(),
-            interface: 2,
-            incarnation,
-            sequence,
-            state,
-            health: Health::default(),
-            interval: Duration::from_millis(100),
-            multiplier: 3,
-            ipv4: Some(ADDRESS.into()),
-            ipv6: None,
-            part: Part { count: 1, ..Part::default() },
-        }
-    }
-
-    fn at(millis: u64) -> Duration {
-        Duration::from_millis(millis)
+    /// The sequence numbers of the receiver are its milliseconds.
+    fn at(millis: u64) -> Receiver {
+        let awake = Duration::from_millis(millis);
+        Receiver { id: MemberId::default(), sequence: millis, timing: Timing::default(), awake, has_room: true }
     }
 
     #[test]
-    fn an_old_hello_counts_only_after_a_second_without_a_newer_one() {
-        let mut member = Member::new(1);
-        for (millis, incarnation, sequence, state, want) in [
-            (0, 1, 5, State::Ready, Heard::Change),
-            (0, 1, 6, State::Ready, Heard::Alive),
-            (0, 1, 5, State::Leaving, Heard::Nothing),
-            (0, 1, 7, State::Deaf, Heard::Change),
-            // The next speaker of the node. Its first hello says nothing about its claims.
-            (0, 2, 101, State::Starting, Heard::Alive),
-            (900, 1, 8, State::Ready, Heard::Nothing),
-            (900, 2, 102, State::Ready, Heard::Change),
-            (1800, 2, 103, State::Leaving, Heard::Change),
-            (1800, 1, 9, State::Ready, Heard::Nothing),
-            // The clock of the node was set back.
-            (2799, 3, 1, State::Ready, Heard::Nothing),
-            (2800, 3, 2, State::Ready, Heard::Change),
+    fn a_hello_with_a_low_sequence_number_must_quote_the_receiver() {
+        let mut member = Member::new(&Hello::example(), 100);
+        for (name, millis, sequence, quoted, expected) in [
+            ("from before the start of the receiver", 110, 90, 0, Heard::Old),
+            ("the same within a second", 120, 91, 0, Heard::Nothing),
+            ("from after the start", 200, 150, 0, Heard::Change),
+            ("a copy", 2000, 150, 0, Heard::Nothing),
+            ("a replay after a long silence", 90_000, 149, 200, Heard::Old),
+            ("a quote that the receiver has not sent", 92_000, 149, 99_000, Heard::Old),
+            ("the sender's clock was set back", 92_010, 5, 92_000, Heard::Alive),
+            ("its next hello", 92_100, 6, 0, Heard::Alive),
         ] {
-            let heard = member.hear(&hello(incarnation, sequence, state), Timing::default(), at(millis), true);
-            assert_eq!(heard, want, "{incarnation} {sequence}");
+            let quote =
+                Remark { kind: RemarkKind::Addressed, member: MemberId::default(), mac: member.mac, sequence: quoted };
+            let hello = Hello { sequence, remarks: vec![quote], ..Hello::example() };
+            assert_eq!(member.hear(&hello, at(millis)), expected, "{name}");
         }
     }
 
     #[test]
     fn parts_that_never_come_prevent_failovers_for_a_limited_time() {
-        let mut member = Member::new(1);
-        let incomplete = |sequence| Hello {
-            part: Part { count: 2, generation: sequence, ..Part::default() },
-            ..hello(1, sequence.into(), State::Ready)
-        };
+        let mut member = Member::new(&Hello::example(), 0);
         let ends = (1..100).find(|second| {
-            member.hear(&incomplete(*second), Timing::default(), at(u64::from(*second) * 1000), true);
-            !member.is_incomplete(at(u64::from(*second) * 1000))
+            let part = Part { count: 2, generation: *second, ..Part::default() };
+            let receiver = at(u64::from(*second) * 1000);
+            member.hear(&Hello { sequence: receiver.sequence, part, ..Hello::example() }, receiver);
+            !member.is_incomplete(receiver.awake)
         });
         assert_eq!(ends, Some(61), "a minute after the first hello");
-    }
-
-    /// When a silent node is found dead. `host` is when another host is heard, `kernel` when the node's kernel answers.
-    fn gone_at(host: Option<u64>, kernel: Option<u64>) -> Option<u64> {
-        let mut member = Member::new(1);
-        member.hear(&hello(1, 1, State::Ready), Timing::default(), at(0), true);
-        let mut prober = Prober::new(at(0));
-        (0..5000).find(|now| {
-            prober.set_time(at(*now));
-            if host.is_some_and(|host| *now >= host) || Some(*now) == kernel {
-                prober.hear_any();
-            }
-            if Some(*now) == kernel {
-                member.hear_host(ADDRESS.into());
-            }
-            member.find_gone(at(*now), &BTreeSet::new(), &mut prober)
-        })
-    }
-
-    #[test]
-    fn a_node_is_dead_only_if_another_host_is_heard_and_its_kernel_is_not() {
-        assert_eq!(gone_at(Some(0), None), Some(300));
-        assert_eq!(gone_at(None, None), None, "the fault is at this node");
-        assert_eq!(gone_at(Some(900), None), Some(960), "after three more probes");
-        assert_eq!(gone_at(Some(0), Some(230)), Some(2100));
-    }
-
-    #[test]
-    fn a_lan_without_other_hosts_gets_few_probes() {
-        let mut member = Member::new(1);
-        member.hear(&hello(1, 1, State::Ready), Timing::default(), at(0), true);
-        let mut prober = Prober::new(at(0));
-        let is_probed = |now: &u64| {
-            prober.set_time(at(*now));
-            member.find_gone(at(*now), &BTreeSet::new(), &mut prober);
-            !prober.take_probes().is_empty()
-        };
-        let probes = (0..10_000).filter(is_probed).count();
-        assert!((30..=42).contains(&probes), "{probes} in ten seconds");
     }
 }

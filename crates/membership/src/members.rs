@@ -1,19 +1,23 @@
 //! The other speakers on one LAN: which of them is alive.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::{Health, NodeName};
+use ironlb_model::{Health, MacAddr, NodeName};
 
+use crate::circle::{AllMembers, Circle};
 use crate::claims::{Claim, Epoch};
-use crate::hello::{Hello, State};
+use crate::hello::Hello;
 use crate::io::Expected;
-use crate::member::{Heard, Member};
+use crate::liveness::Confidence;
+use crate::member::{Heard, Member, Receiver};
 use crate::notice::{ClaimCause, Notice};
 use crate::prober::Prober;
+use crate::remark::{MemberId, Remark, RemarkKind};
+use crate::sender::Urgency;
 use crate::table::{MAX_CLAIMS, ReceivedTable};
-use crate::timing::{DEAF, LONGEST_TICK, START, Timing, pause};
+use crate::timing::{BROADCAST_PERIOD, DEAF, SEARCH_PERIOD, SEARCH_TIME, START, Timing};
 
 /// More speakers than this on a LAN are ignored. Chosen: twice the number of nodes that ironlb is built for.
 const MAX_MEMBERS: usize = 2_000;
@@ -21,80 +25,348 @@ const MAX_MEMBERS: usize = 2_000;
 /// More interfaces of a node on one LAN are ignored, so that a host with the key cannot fill the memory.
 const MAX_INTERFACES: usize = 4;
 
-/// Gaps in the hellos of this number of nodes in a row show a fault of this node. Chosen: lost frames do not cause so many gaps, and a large
-/// LAN has ten hellos in 10 ms.
-const GAPS: usize = 10;
+/// A node that hears no speaker probes this many other nodes. Chosen: they are seldom all dead.
+const PROBED_NODES: usize = 3;
 
-/// A node that hears no speaker probes this many other nodes. Chosen: they are seldom all dead, and the LAN gets few frames.
-const NEIGHBOURS: usize = 3;
+/// The longest time between two choices of the watched speakers. A choice reads all members, so no hello causes one.
+const BETWEEN_CHOICES: Duration = Duration::from_millis(250);
+
+/// After a request to all speakers, this node watches those that stay silent for this long. Chosen: nine requests.
+const OVERDUE_AFTER_REQUEST: Duration = Duration::from_millis(500);
+
+/// This node distrusts its own link for this long after a loss. Chosen: a bad link seldom loses 50 hellos in a row.
+const LOSS_COUNTS_FOR: Duration = Duration::from_secs(5);
+
+/// The result of [`Members::review`].
+#[derive(Debug, Default)]
+pub(crate) struct Review {
+    /// The speakers that are dead from now on.
+    pub(crate) gone: Vec<(MemberId, Notice)>,
+    /// True if [`Members::heard`] has changed for another reason.
+    pub(crate) has_changed: bool,
+    pub(crate) urgency: Urgency,
+}
 
 /// The other speakers on a LAN, by their hellos and by their Speaker objects.
 #[derive(Debug, Clone, Default)]
 pub struct Members {
     /// The setting of this speaker.
     timing: Timing,
-    /// By node and interface.
-    all: BTreeMap<(NodeName, u32), Member>,
-    /// The number of stored claims.
-    claims: usize,
-    /// The number of other speakers that may send hellos. A dead node counts until its Node object is deleted: all nodes behind a partition
-    /// come back in the same moment.
-    count: usize,
-    /// The number of other speakers whose Speaker objects show this LAN. This node may never have heard those behind a partition.
-    reported: usize,
-    /// The number of other speakers with an address on the LAN. It counts during the start.
-    at_start: usize,
-    /// The length of the start.
-    start: Duration,
-    /// No living speaker is silent before this time. So a hello does not cause a search through all speakers.
-    next_search: Duration,
+    /// The first sequence number of this speaker.
+    started: u64,
     /// The time that this process ran since the start. A process that was suspended does not find other nodes dead.
     awake: Duration,
-    /// The senders of the last hellos, if each of these hellos came after a gap.
-    after_gap: BTreeSet<NodeName>,
-    /// Until this time, a short pause of this process explains the gaps.
-    gaps_expected_until: Duration,
-    /// The other nodes whose speakers should be on this LAN.
-    expected: BTreeSet<NodeName>,
-    /// The addresses of some of these nodes.
-    neighbours: Vec<IpAddr>,
+    all: AllMembers,
+    /// The number of stored claims.
+    claims: usize,
+
+    circle: Circle,
+    next_choice_at: Duration,
+    has_new_watcher: bool,
+    /// The living speakers that some node reports.
+    suspects: BTreeSet<MemberId>,
+    /// The living speakers whose hellos reach only other nodes.
+    unreachable: BTreeSet<MemberId>,
+    last_death_at: Duration,
+
+    loses_frames_until: Duration,
+    /// The highest own sequence number in a remark that this node is heard, and in a report about it.
+    own_last_heard: u64,
+    own_last_reported: u64,
+
+    /// The other nodes on this LAN, by their Speaker objects.
+    expected: Vec<Expected>,
     /// True if a speaker on this LAN has no key in common with this one.
     lack_key: bool,
 }
 
+/// Inputs.
 impl Members {
-    /// No speakers. `at_start`: the number of other speakers on the LAN, by their Speaker objects.
-    pub(crate) fn new(timing: Timing, at_start: usize) -> Self {
-        Self { timing, at_start, start: START.max(timing.for_speakers(at_start + 1).listen()), ..Self::default() }
+    /// No speakers. `started` is the first sequence number of this speaker.
+    pub(crate) fn new(timing: Timing, started: u64) -> Self {
+        Self { timing, started, ..Self::default() }
+    }
+
+    pub(crate) fn set_own_id(&mut self, id: MemberId) {
+        self.circle.own = id;
     }
 
     /// Notes which other speakers should be on this LAN.
     pub(crate) fn expect(&mut self, others: Vec<Expected>) {
-        self.reported = others.iter().filter(|other| other.sends_hellos).count();
-        let alive = || others.iter().filter(|other| other.is_alive);
-        self.neighbours = alive().filter_map(|other| other.address).take(NEIGHBOURS).collect();
-        self.lack_key = alive().any(|other| !other.has_key && !self.is_alive(&other.node));
-        self.expected = others.into_iter().filter(|other| other.is_alive).map(|other| other.node).collect();
+        self.lack_key = others.iter().any(|other| other.is_alive && !other.has_key && !self.is_alive(&other.node));
+        self.expected = others;
     }
 
-    /// The number of speakers on the LAN, this one included.
-    fn speakers(&self) -> usize {
-        self.count.max(self.reported).max(if self.is_starting() { self.at_start } else { 0 }) + 1
+    /// This process has run for some time. Returns true if the start ends now.
+    pub(crate) fn pass(&mut self, time: Duration) -> bool {
+        let was_starting = self.is_starting();
+        self.awake += time;
+        was_starting && !self.is_starting()
     }
 
-    /// The timing of this speaker on a LAN of this size.
+    /// Takes a hello without its remarks. Returns what changed, and a notice if the speaker came or left.
+    pub(crate) fn hear(&mut self, id: MemberId, hello: &Hello, own_sequence: u64) -> (Heard, Option<Notice>) {
+        if !self.make_room(id, &hello.node) {
+            return (Heard::Nothing, None);
+        }
+        let Self { timing, awake, .. } = *self;
+        // In both cases this node has been away, and not the sender.
+        let was_asked = self.is_starting() || hello.is_reply();
+        let member = self.all.entry(id).or_insert_with(|| Member::new(hello, self.started));
+        let was_gone = member.is_gone;
+        let has_news = hello.news != member.news;
+        let has_missed_report = member.liveness.is_reported() && !has_news;
+        let has_lost_frames = member.liveness.has_lost_frames();
+
+        let other_claims = self.claims.saturating_sub(member.table.len());
+        let has_room = other_claims < MAX_CLAIMS;
+        let heard =
+            member.hear(hello, Receiver { id: self.circle.own, sequence: own_sequence, timing, awake, has_room });
+        if matches!(heard, Heard::Nothing | Heard::Old) {
+            return (heard, None);
+        }
+        self.claims = other_claims + member.table.len();
+        if heard == Heard::Change {
+            self.next_choice_at = awake;
+        }
+        if has_lost_frames {
+            self.loses_frames_until = awake + LOSS_COUNTS_FOR;
+        }
+
+        if member.is_gone {
+            if was_gone {
+                return (heard, None);
+            }
+            self.circle.remove_watcher(id);
+            self.circle.add_change(member.remark(RemarkKind::Dead), awake);
+            return (heard, Some(Notice::Left { node: hello.node.clone() }));
+        }
+        self.has_new_watcher |= self.circle.update_watcher(id, hello, awake + timing.tolerated_silence());
+        if has_news {
+            self.circle.add_change(member.remark(RemarkKind::Changed), awake);
+        }
+        if has_missed_report || was_gone && !was_asked {
+            self.circle.add_change(member.remark(RemarkKind::Returned), awake);
+        }
+        (heard, was_gone.then(|| Notice::Joined { node: hello.node.clone() }))
+    }
+
+    /// Forgets dead speakers if a limit is reached. Returns true if this speaker can be stored.
+    fn make_room(&mut self, id: MemberId, node: &NodeName) -> bool {
+        if self.claims >= MAX_CLAIMS {
+            for dead in self.all.values_mut().filter(|member| member.is_gone) {
+                dead.table = ReceivedTable::default();
+            }
+            self.count_claims();
+        }
+        if self.all.contains_key(&id) {
+            return true;
+        }
+
+        if self.all.len() >= MAX_MEMBERS {
+            self.retain(|member| !member.is_gone);
+        }
+        // An interface that is created again has another index.
+        if self.of(node).count() >= MAX_INTERFACES {
+            self.retain(|member| !member.is_gone || member.node != *node);
+        }
+        self.all.len() < MAX_MEMBERS && self.of(node).count() < MAX_INTERFACES
+    }
+
+    /// Forgets the speakers for which `is_kept` is false. Returns true if there were any.
+    pub(crate) fn retain(&mut self, is_kept: impl Fn(&Member) -> bool) -> bool {
+        let before = self.all.len();
+        self.all.retain(|_, member| is_kept(member));
+        self.circle.watched.retain(|id| self.all.contains_key(id));
+        self.count_claims();
+        self.all.len() != before
+    }
+
+    fn count_claims(&mut self) {
+        self.claims = self.all.values().map(|member| member.table.len()).sum();
+    }
+
+    /// Takes a remark about a third speaker.
+    pub(crate) fn hear_remark(&mut self, witness: MemberId, remark: Remark) {
+        let Some(member) = self.all.get_mut(&remark.member).filter(|member| !member.is_gone) else { return };
+        if remark.kind == RemarkKind::Heard {
+            member.liveness.hear_sign_of_life(self.awake);
+            member.liveness.withdraw_report(witness);
+        }
+        if remark.kind.is_report() && remark.sequence >= member.news {
+            member.liveness.hear_report(self.awake, witness);
+            member.old_up_to = member.old_up_to.max(remark.sequence);
+            if self.suspects.insert(member.id) {
+                self.next_choice_at = self.awake;
+            }
+        }
+    }
+
+    /// Takes a remark about this speaker.
+    pub(crate) fn hear_own_remark(&mut self, remark: Remark) {
+        if remark.kind == RemarkKind::Heard {
+            self.own_last_heard = self.own_last_heard.max(remark.sequence);
+        } else if remark.kind.is_report() {
+            self.own_last_reported = self.own_last_reported.max(remark.sequence);
+        }
+    }
+
+    /// A host has answered for this address.
+    pub(crate) fn hear_host(&mut self, address: IpAddr) {
+        for member in self.all.values_mut().filter(|member| member.addresses.contains(&address)) {
+            member.liveness.has_kernel = true;
+        }
+    }
+
+    /// Counts the silence of the watched speakers from now on.
+    pub(crate) fn restart_silence(&mut self) {
+        for member in self.all.values_mut().filter(|member| self.circle.watched.contains(&member.id)) {
+            member.liveness.start_watching(self.awake);
+        }
+    }
+
+    /// Expects a hello of each living speaker soon, because this node may have missed its death. Returns them.
+    pub(crate) fn expect_replies(&mut self) -> Vec<Remark> {
+        let mut living = Vec::new();
+        for member in self.all.values_mut().filter(|member| !member.is_gone) {
+            member.liveness.overdue_at = self.awake + OVERDUE_AFTER_REQUEST;
+            living.push(member.remark(RemarkKind::Addressed));
+        }
+        living
+    }
+
+    /// Probes late speakers, finds dead ones, and chooses the speakers to watch.
+    pub(crate) fn review(&mut self, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> Review {
+        let has_new_report = self.probe_watched(gateways, prober);
+        let gone = self.find_gone();
+
+        let mut has_new_peer = std::mem::take(&mut self.has_new_watcher);
+        if has_new_report || !gone.is_empty() || self.awake >= self.next_choice_at {
+            self.next_choice_at = self.awake + BETWEEN_CHOICES;
+            self.circle.forget_expired(self.awake);
+            has_new_peer |= self.circle.choose(&mut self.all, self.awake);
+        }
+
+        let unreachable = self.watched().filter(|member| member.liveness.is_missed_only_here(self.awake));
+        let unreachable = unreachable.map(|member| member.id).collect();
+        let has_changed = self.unreachable != unreachable;
+        self.unreachable = unreachable;
+
+        let urgency = match (has_new_report, has_new_peer) {
+            (true, _) => Urgency::Report,
+            (false, true) => Urgency::NewPeer,
+            (false, false) => Urgency::None,
+        };
+        Review { gone, has_changed, urgency }
+    }
+
+    /// Returns true if this node reports a further speaker.
+    fn probe_watched(&mut self, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> bool {
+        let mut has_new_report = false;
+        for id in &self.circle.watched {
+            if let Some(member) = self.all.get_mut(id)
+                && member.probe(self.awake, gateways, prober)
+            {
+                self.suspects.insert(*id);
+                has_new_report = true;
+            }
+        }
+        has_new_report
+    }
+
+    fn find_gone(&mut self) -> Vec<(MemberId, Notice)> {
+        let mut gone = Vec::new();
+        for id in std::mem::take(&mut self.suspects) {
+            let confidence = self.confidence_about(id);
+            let Some(member) = self.all.get_mut(&id).filter(|member| !member.is_gone) else { continue };
+            member.liveness.count_witnesses(self.awake);
+
+            if member.liveness.is_dead(self.awake, confidence) {
+                member.is_gone = true;
+                self.last_death_at = self.awake;
+                self.circle.remove_watcher(id);
+                self.circle.add_change(member.remark(RemarkKind::Dead), self.awake);
+                gone.push((id, Notice::Gone { node: member.node.clone(), silent: member.silent(self.awake) }));
+            } else if member.liveness.witnesses() > 0 {
+                self.suspects.insert(id);
+            }
+        }
+        gone
+    }
+
+    fn confidence_about(&self, suspect: MemberId) -> Confidence {
+        Confidence {
+            expects_witness: self.all.values().any(|member| member.is_ready() && member.id.node != suspect.node),
+            loses_frames: self.awake < self.loses_frames_until,
+            is_heard: self.own_last_heard > self.own_last_reported,
+        }
+    }
+}
+
+/// What this speaker sends.
+impl Members {
+    pub(crate) fn own_id(&self) -> MemberId {
+        self.circle.own
+    }
+
+    /// The receivers of fast hellos.
+    pub(crate) fn peers(&self) -> BTreeSet<MacAddr> {
+        self.circle.peers(&self.all)
+    }
+
+    /// The remarks for a hello, the most important first.
+    pub(crate) fn remarks(&self) -> impl Iterator<Item = Remark> {
+        self.circle.remarks(&self.all, self.awake)
+    }
+
+    /// The time between two broadcasts without news.
+    pub(crate) fn broadcast_period(&self) -> Duration {
+        if self.is_starting() && self.misses_all() {
+            // A switch port can drop the first frames after the carrier has come.
+            return START / 5;
+        }
+        if self.circle.is_first(&self.all) && self.is_searching() { SEARCH_PERIOD } else { BROADCAST_PERIOD }
+    }
+
+    /// True if a speaker has been missing for less than ten minutes. It may be behind a partition.
+    pub(crate) fn is_searching(&self) -> bool {
+        if self.awake >= self.last_death_at + SEARCH_TIME {
+            return false;
+        }
+        let expected = self.expected.iter().filter(|other| other.sends_hellos).count();
+        let is_missing = |member: &Member| member.is_gone && !member.has_left && !self.is_alive(&member.node);
+        expected > self.all.len() || self.all.values().any(is_missing)
+    }
+
+    /// The addresses of some nodes that should answer a probe.
+    pub(crate) fn expected_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.expected_alive().filter_map(|other| other.address).take(PROBED_NODES)
+    }
+
+    /// True if the remark shows a hello that this node has missed, and that may have unknown claims.
+    pub(crate) fn has_missed(&self, remark: Remark) -> bool {
+        if !matches!(remark.kind, RemarkKind::Heard | RemarkKind::Late | RemarkKind::Changed) {
+            return false;
+        }
+        match self.all.get(&remark.member).filter(|member| member.sequence > 0) {
+            Some(member) if member.is_gone => remark.sequence > member.old_up_to,
+            Some(member) => remark.kind == RemarkKind::Changed && remark.sequence > member.sequence,
+            None => true,
+        }
+    }
+
+    /// When [`Members::review`] has something to do.
+    pub(crate) fn deadline(&self) -> Option<Duration> {
+        let suspects = self.suspects.iter().filter_map(|id| self.all.get(id));
+        self.watched().chain(suspects).filter_map(|member| member.liveness.deadline(self.awake)).min()
+    }
+}
+
+/// The state of the LAN.
+impl Members {
+    /// The setting of this speaker.
     pub(crate) fn timing(&self) -> Timing {
-        self.timing.for_speakers(self.speakers())
-    }
-
-    /// The shortest time between two hellos of this speaker.
-    pub(crate) fn pause(&self) -> Duration {
-        pause(self.speakers())
-    }
-
-    /// During the start, the time between two probes for any host. So a node that hears no host knows it when the start ends.
-    pub(crate) fn between_first_probes(&self) -> Duration {
-        self.start / 5
+        self.timing
     }
 
     /// The time that this process ran since the start.
@@ -102,87 +374,15 @@ impl Members {
         self.awake
     }
 
-    /// Time has passed since the last call. Returns true if the start ends now.
-    pub(crate) fn pass(&mut self, time: Duration) -> bool {
-        let was_starting = self.is_starting();
-        self.awake += time.min(LONGEST_TICK);
-        was_starting && !self.is_starting()
-    }
-
-    /// True in the first second, or longer on a large LAN. Until then, some speakers may not have been heard.
+    /// True in the first second. Until then, some speakers may not have been heard.
     #[must_use]
     pub fn is_starting(&self) -> bool {
-        self.awake < self.start
-    }
-
-    /// Takes a hello. Returns what changed, and a notice if the speaker came or left.
-    pub(crate) fn hear(&mut self, hello: &Hello) -> (Heard, Option<Notice>) {
-        let own = self.timing();
-        let key = (hello.node.clone(), hello.interface);
-        let is_new = !self.all.contains_key(&key);
-        let is_full =
-            |members: &Self| members.all.len() >= MAX_MEMBERS || members.of(&hello.node).count() >= MAX_INTERFACES;
-        // Dead speakers make room for living ones. An interface that is created again has another index.
-        if is_new && is_full(self) {
-            let is_lan_full = self.all.len() >= MAX_MEMBERS;
-            self.all.retain(|(node, _), member| !member.is_gone() || !is_lan_full && *node != hello.node);
-            self.count_again();
-            if is_full(self) {
-                return (Heard::Nothing, None);
-            }
-        }
-        if self.claims >= MAX_CLAIMS {
-            self.all.values_mut().filter(|dead| dead.is_gone()).for_each(|dead| dead.table = ReceivedTable::default());
-            self.count_again();
-        }
-        let member = self.all.entry(key).or_insert_with(|| Member::new(hello.incarnation));
-        if member.is_after_gap(hello) && self.awake >= self.gaps_expected_until {
-            self.after_gap.insert(hello.node.clone());
-        } else {
-            self.after_gap.clear();
-        }
-        let was_gone = member.is_gone();
-        let others = self.claims.saturating_sub(member.table.len());
-        let heard = member.hear(hello, own, self.awake, others < MAX_CLAIMS);
-        self.claims = others + member.table.len();
-        self.next_search = self.next_search.min(member.probes_begin());
-        let node = || hello.node.clone();
-        let notice = match (was_gone, member.is_gone()) {
-            (true, false) => Some(Notice::Joined { node: node() }),
-            (false, true) => Some(Notice::Left { node: node() }),
-            _ => None,
-        };
-        if is_new || notice.is_some() || hello.state == State::Leaving {
-            self.count_again();
-        }
-        (heard, notice.filter(|_| heard == Heard::Change))
+        self.awake < START
     }
 
     /// True if other speakers should be on this LAN, and none is alive.
-    fn misses_all(&self) -> bool {
-        !self.expected.is_empty() && self.heard().next().is_none()
-    }
-
-    /// A host has answered for this address.
-    pub(crate) fn hear_host(&mut self, address: IpAddr) {
-        self.all.values_mut().for_each(|member| member.hear_host(address));
-    }
-
-    /// Counts the silence of all living speakers from now on.
-    pub(crate) fn restart_silence(&mut self) {
-        let awake = self.awake;
-        self.all.values_mut().filter(|member| !member.is_gone()).for_each(|member| member.restart_silence(awake));
-        self.after_gap.clear();
-    }
-
-    /// Ignores the next gap of each speaker. On a large LAN, the socket overflows even in a short pause.
-    pub(crate) fn expect_gaps(&mut self) {
-        self.gaps_expected_until = self.awake + self.timing().silence();
-    }
-
-    /// True if this node has missed hellos of many nodes. A virtual machine that was paused together with its clocks sees no other sign.
-    pub(crate) fn has_missed_hellos(&self) -> bool {
-        self.after_gap.len() >= GAPS
+    pub(crate) fn misses_all(&self) -> bool {
+        self.all.values().all(|member| member.is_gone) && self.expected_alive().next().is_some()
     }
 
     /// True if this node hears no host, although other speakers should be there.
@@ -193,52 +393,46 @@ impl Members {
     /// True if no host was heard for [`DEAF`], and at least one other speaker still counts as alive.
     pub(crate) fn has_lost_all_hosts(&self, prober: &Prober) -> bool {
         let silent = self.awake.saturating_sub(prober.host_heard_at());
-        let longest = || self.all.values().filter(|member| !member.is_gone()).map(Member::silence).max();
-        silent > DEAF && longest().is_some_and(|silence| silent > silence)
+        let timeouts = self.watched().map(|member| member.liveness.silence());
+        silent > DEAF && timeouts.max().is_some_and(|longest| silent > longest)
     }
 
-    /// True if no other speaker has sent a hello for some time.
-    fn are_silent(&self) -> bool {
-        self.all.values().all(|member| member.is_silent(self.awake))
-    }
-
-    /// True if a speaker on this LAN cannot be heard, because [the LAN drops hellos](Members::are_hellos_dropped) or a key is missing.
+    /// True if a speaker on this LAN cannot be heard, because hellos are dropped or a key is missing.
     ///
     /// Then the answers to probes show which vips have an owner.
     #[must_use]
     pub fn lack_hellos(&self) -> bool {
-        // Of each node only the interface that was heard last counts. Another one may not exist any more.
-        let members = || self.expected.iter().filter_map(|node| self.of(node).min_by_key(|one| one.silent(self.awake)));
-        let has_kernel = || members().next().is_none() || members().any(|member| member.has_kernel);
-        !self.is_starting() && (self.lack_key || !self.expected.is_empty() && self.are_silent() && has_kernel())
+        !self.is_starting() && self.lack_key || self.are_hellos_dropped()
     }
 
     /// True if the LAN seems to drop hellos.
     ///
-    /// Speaker objects show other speakers on it, and no hello arrives. The kernel of a silent node answers, or this node has heard no
-    /// speaker yet.
+    /// Speaker objects show other speakers on it, and no hello arrives. The kernel of a silent node answers, or this
+    /// node has heard no speaker yet.
     #[must_use]
     pub fn are_hellos_dropped(&self) -> bool {
-        self.lack_hellos() && !self.lack_key
+        let is_any_heard = self.watched().any(|member| member.liveness.has_recent_hello(self.awake));
+        if is_any_heard || self.is_starting() || self.lack_key || self.expected_alive().next().is_none() {
+            return false;
+        }
+        let mut known = self.expected_alive().filter_map(|other| self.last_interface_of(&other.node)).peekable();
+        known.peek().is_none() || known.any(|member| member.liveness.has_kernel)
     }
 
-    /// Counts the claims and the speakers. Each living interface of a node counts. A node without a living interface counts once, unless its
-    /// speaker has left.
-    fn count_again(&mut self) {
-        self.claims = self.all.values().map(|member| member.table.len()).sum();
-        let members: Vec<_> = self.all.iter().filter(|(_, member)| !member.has_left()).collect();
-        let nodes = members.chunk_by(|((one, _), _), ((other, _), _)| one == other);
-        self.count = nodes.map(|node| node.iter().filter(|(_, member)| !member.is_gone()).count().max(1)).sum();
+    /// The interface of `node` that was heard last. Another one may not exist any more.
+    fn last_interface_of(&self, node: &NodeName) -> Option<&Member> {
+        self.of(node).filter(|member| member.sequence > 0).min_by_key(|member| member.silent(self.awake))
     }
 
-    /// The nodes whose speakers are alive.
+    /// The nodes whose speakers are alive, except those that only other nodes hear.
     pub fn heard(&self) -> impl Iterator<Item = &NodeName> {
-        self.all.iter().filter(|(_, member)| !member.is_gone()).map(|((node, _), _)| node)
+        let heard = self.all.values().filter(|member| !member.is_gone && !self.unreachable.contains(&member.id));
+        heard.map(|member| &member.node)
     }
 
     /// The nodes that can own vips.
     pub fn ready(&self) -> impl Iterator<Item = (&NodeName, Health)> {
-        self.all.iter().filter(|(_, member)| member.is_ready()).map(|((node, _), member)| (node, member.health))
+        self.all.values().filter(|member| member.is_ready()).map(|member| (&member.node, member.health(self.awake)))
     }
 
     /// The addresses of all nodes that were heard, also of dead ones.
@@ -246,74 +440,56 @@ impl Members {
         self.all.values().flat_map(|member| member.addresses.iter().copied())
     }
 
-    /// True if the speaker of `node` was heard, and is not dead.
-    fn is_alive(&self, node: &NodeName) -> bool {
-        self.of(node).any(|member| !member.is_gone())
+    /// The speaker whose vips this node tests.
+    pub(crate) fn tested(&self) -> Option<&Member> {
+        self.circle.previous(&self.all)
     }
 
-    /// True if hellos of `node` arrive now.
+    pub(crate) fn get(&self, id: MemberId) -> Option<&Member> {
+        self.all.get(&id)
+    }
+
+    /// True if the speaker of `node` was heard, and is not dead.
+    fn is_alive(&self, node: &NodeName) -> bool {
+        self.of(node).any(|member| !member.is_gone)
+    }
+
+    /// True if no expected hello of `node` is missing.
     pub(crate) fn is_heard(&self, node: &NodeName) -> bool {
         self.of(node).any(|member| !member.is_silent(self.awake))
     }
 
-    /// True if hellos of `node` have arrived without a pause for this long.
-    pub(crate) fn is_heard_for(&self, node: &NodeName, time: Duration) -> bool {
-        self.of(node).any(|member| member.is_heard_since(self.awake.saturating_sub(time), self.awake))
+    /// True if a hello of `node` has arrived since this time, and all its claims are known.
+    pub(crate) fn has_confirmed_claims(&self, node: &NodeName, since: Duration) -> bool {
+        self.of(node).any(|member| member.liveness.hello_at >= since && !member.is_incomplete(self.awake))
     }
 
-    /// The nodes of which some claims are not known.
-    pub(crate) fn incomplete(&self) -> BTreeSet<&NodeName> {
-        self.all.iter().filter(|(_, member)| member.is_incomplete(self.awake)).map(|((node, _), _)| node).collect()
-    }
-
-    /// Forgets the speakers for which `is_kept` is false. Returns true if there were any.
-    pub(crate) fn retain(&mut self, is_kept: impl Fn(&NodeName) -> bool) -> bool {
-        let before = self.all.len();
-        self.all.retain(|(node, _), _| is_kept(node));
-        self.count_again();
-        self.all.len() != before
-    }
-
-    /// Probes silent nodes. Returns a notice for each node that is dead from now on.
-    pub(crate) fn find_gone(&mut self, gateways: &BTreeSet<IpAddr>, prober: &mut Prober) -> Vec<Notice> {
-        let mut gone = Vec::new();
-        if self.awake >= self.next_search {
-            self.next_search = Duration::MAX;
-            for ((node, _), member) in self.all.iter_mut().filter(|(_, member)| !member.is_gone()) {
-                self.next_search = self.next_search.min(member.probes_begin());
-                if member.find_gone(self.awake, gateways, prober) {
-                    gone.push(Notice::Gone { node: node.clone(), silent: member.silent(self.awake) });
-                }
-            }
-        }
-        if !gone.is_empty() {
-            self.count_again();
-        }
-        // Without living speakers, no other probe shows whether this node hears any host.
-        if self.misses_all() {
-            let pause = self.is_starting().then(|| self.between_first_probes());
-            prober.probe_hosts(gateways.iter().chain(&self.neighbours), pause);
-        }
-        gone
+    /// True if this node waits for parts of some table.
+    pub(crate) fn is_any_incomplete(&self) -> bool {
+        self.all.values().any(|member| member.is_incomplete(self.awake))
     }
 
     /// The claims by which nodes own vips.
     pub(crate) fn valid_claims(&self) -> impl Iterator<Item = (&NodeName, IpAddr, Claim)> {
-        let ready = self.all.iter().filter(|(_, member)| member.is_ready());
-        let claims = ready.flat_map(|((node, _), member)| member.table.claims.iter().map(move |claim| (node, claim)));
-        claims.filter(|(_, (_, claim))| !claim.is_offered).map(|(node, (vip, claim))| (node, *vip, *claim))
+        self.all.values().filter(|member| member.is_ready()).flat_map(|member| {
+            let valid = member.table.claims.iter().filter(|(_, claim)| !claim.is_offered);
+            valid.map(|(vip, claim)| (&member.node, *vip, *claim))
+        })
     }
 
     /// True if `node` offers this vip and still answers for it. No node may own the vip.
     pub(crate) fn offers(&self, node: &NodeName, vip: IpAddr) -> bool {
-        let answers = |member: &Member| member.is_ready() && !member.is_silent(self.awake);
-        self.of(node).any(|member| answers(member) && member.table.claims.contains_key(&vip))
+        self.of(node).any(|member| self.answers(member) && member.table.claims.contains_key(&vip))
     }
 
     /// The offered claims on this vip of all nodes whose hellos arrive. Call it only for vips without an owner.
     pub(crate) fn offers_of(&self, vip: IpAddr) -> impl Iterator<Item = (Epoch, &NodeName)> {
-        let heard = self.all.iter().filter(|(_, member)| member.is_ready() && !member.is_silent(self.awake));
-        heard.filter_map(move |((node, _), member)| Some((member.table.claims.get(&vip)?.epoch, node)))
+        let answering = self.all.values().filter(|member| self.answers(member));
+        answering.filter_map(move |member| Some((member.table.claims.get(&vip)?.epoch, &member.node)))
+    }
+
+    fn answers(&self, member: &Member) -> bool {
+        member.is_ready() && !member.is_silent(self.awake)
     }
 
     /// True if the hellos of `node` say that it hears no host.
@@ -330,17 +506,24 @@ impl Members {
             } else {
                 ClaimCause::Withdrawn(node)
             }
-        } else if self.of(&node).any(Member::has_left) {
+        } else if self.of(&node).any(|member| member.has_left) {
             ClaimCause::Ended(node)
         } else {
             ClaimCause::Dead(node)
         }
     }
 
-    fn of<'m>(&'m self, node: &NodeName) -> impl Iterator<Item = &'m Member> {
-        let first = (node.clone(), 0);
-        let last = (node.clone(), u32::MAX);
-        self.all.range(first..=last).map(|(_, member)| member)
+    fn watched(&self) -> impl Iterator<Item = &Member> {
+        self.circle.watched.iter().filter_map(|id| self.all.get(id))
+    }
+
+    fn expected_alive(&self) -> impl Iterator<Item = &Expected> {
+        self.expected.iter().filter(|other| other.is_alive)
+    }
+
+    fn of<'m>(&'m self, node: &NodeName) -> impl Iterator<Item = &'m Member> + use<'m> {
+        let first = MemberId::new(node, 0);
+        self.all.range(first..=MemberId { interface: u32::MAX, ..first }).map(|(_, member)| member)
     }
 }
 
@@ -349,54 +532,46 @@ mod tests {
     use super::*;
     use crate::hello::Part;
 
-    fn hello(node: &str, interface: u32, part: Part) -> Hello {
-        Hello {
-            node: node.into(),
-            interface,
-            incarnation: 1,
-            sequence: 1 + u64::from(part.index),
-            state: State::Ready,
-            health: Health::default(),
-            interval: Duration::from_millis(100),
-            multiplier: 3,
-            ipv4: None,
-            ipv6: None,
-            part,
-        }
+    fn hear(members: &mut Members, node: &str, interface: u32, part: Part) {
+        let sequence = u64::from(part.generation) + u64::from(part.index);
+        let hello = Hello { node: node.into(), interface, sequence, part, ..Hello::example() };
+        members.hear(hello.sender(), &hello, 0);
+    }
+
+    /// A part with 100 claims.
+    fn part(index: u16, count: u16) -> Part {
+        let vips = (0..100).map(|n| IpAddr::from((u32::from(index) * 100 + n).to_be_bytes()));
+        let claim = Claim { epoch: Epoch(1), is_offered: false };
+        Part { generation: 1, index, count, claims: vips.map(|vip| (vip, claim)).collect() }
     }
 
     #[test]
     fn a_host_with_the_key_cannot_fill_the_memory() {
         let mut members = Members::default();
-        let hear = |members: &mut Members, hello| _ = members.hear(&hello);
         for interface in 0..10 {
-            hear(&mut members, hello("n0", interface, Part { count: 1, ..Part::default() }));
+            hear(&mut members, "n0", interface, Part { claims: Vec::new(), ..part(0, 1) });
         }
-        assert_eq!(members.count, MAX_INTERFACES);
-        let part = |index: u16, count: u16| {
-            let vips = (0..100).map(|n| IpAddr::from((u32::from(index) * 100 + n).to_be_bytes()));
-            let claim = Claim { epoch: Epoch(1), is_offered: false };
-            Part { generation: 1, index, count, claims: vips.map(|vip| (vip, claim)).collect() }
-        };
-        hear(&mut members, hello("n5", 1, part(0, 301)));
+        assert_eq!(members.all.len(), MAX_INTERFACES);
+        hear(&mut members, "n5", 1, part(0, u16::MAX));
         assert_eq!(members.claims, 0, "a table with too many parts");
         for node in ["n1", "n2", "n3", "n4"] {
-            (0..300).for_each(|index| hear(&mut members, hello(node, 1, part(index, 300))));
+            (0..300).for_each(|index| hear(&mut members, node, 1, part(index, 300)));
         }
         assert_eq!(members.claims, 60_000, "the tables of two nodes");
+
         // The limit must not last longer than these speakers.
-        let mut prober = Prober::new(Duration::ZERO);
-        for _ in 0..20 {
-            members.pass(LONGEST_TICK);
+        let mut prober = Prober::default();
+        while members.awake() < Duration::from_secs(15) {
+            members.pass(Duration::from_millis(20));
             prober.set_time(members.awake());
             prober.hear_any();
-            members.find_gone(&BTreeSet::new(), &mut prober);
+            members.review(&BTreeSet::new(), &mut prober);
         }
-        hear(&mut members, hello("n6", 1, part(0, 1)));
+        hear(&mut members, "n6", 1, part(0, 1));
         assert_eq!(members.valid_claims().count(), 100);
+
         for generation in 2..1000 {
-            let part = Part { generation, index: 0, count: 2, ..part(u16::try_from(generation).unwrap(), 0) };
-            hear(&mut members, Hello { sequence: generation.into(), ..hello("n6", 1, part) });
+            hear(&mut members, "n6", 1, Part { generation: generation.into(), index: 0, ..part(generation, 2) });
         }
         assert_eq!(members.claims, MAX_CLAIMS, "a table that is never complete");
     }

@@ -83,8 +83,6 @@ pub enum Notice {
         /// The time since its last hello.
         silent: Duration,
     },
-    /// This node missed hellos of many nodes. It answers again after it has heard the others.
-    MissedHellos,
 }
 
 impl Notice {
@@ -98,7 +96,6 @@ impl Notice {
             Self::Gained { .. } => "Gained",
             Self::Yielded { .. } => "Yielded",
             Self::Late { .. } => "Late",
-            Self::MissedHellos => "MissedHellos",
         }
     }
 }

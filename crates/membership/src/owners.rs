@@ -54,6 +54,15 @@ impl Owners {
         self.own.get(vip).is_some()
     }
 
+    /// True if another node has a worse claim on some vip of this node.
+    pub(crate) fn is_contested(&self) -> bool {
+        !self.contested.is_empty()
+    }
+
+    pub(crate) fn is_contested_by(&self, node: &NodeName) -> bool {
+        self.contested.keys().any(|vip| self.others.get(vip).is_some_and(|(_, other)| other == node))
+    }
+
     /// Changes claims of this node. `None` removes one.
     pub(crate) fn change(&mut self, changes: Vec<(IpAddr, Option<Claim>)>, outputs: &mut VecDeque<Output>) {
         if !changes.is_empty() {
@@ -102,16 +111,17 @@ impl Owners {
     /// Gives up a vip if another node keeps a worse claim for too long. That node does not hear this one, and one of the two must yield.
     /// While parts of the other node's table are missing or its hellos have ended, its old claims count. Then this node does not yield.
     pub(crate) fn yield_after_wait(&mut self, members: &Members, outputs: &mut VecDeque<Output>) {
-        if self.contested.is_empty() {
-            return;
+        let timing = members.timing();
+        let mut lost = Vec::new();
+        for (vip, since) in &self.contested {
+            let rival = self.others.get(vip).map(|(_, node)| node);
+            if members.awake() >= *since + timing.silence()
+                && rival.is_none_or(|node| members.has_confirmed_claims(node, *since + timing.suspicion()))
+            {
+                lost.push(*vip);
+            }
         }
-        let (limit, incomplete) = (members.timing().silence(), members.incomplete());
-        let is_late = |(vip, since): &(&IpAddr, &Duration)| {
-            let is_known =
-                self.others.get(*vip).is_none_or(|(_, node)| members.is_heard(node) && !incomplete.contains(node));
-            is_known && members.awake().saturating_sub(**since) >= limit
-        };
-        self.give_up(self.contested.iter().filter(is_late).map(|(vip, _)| *vip).collect(), members, outputs);
+        self.give_up(lost, members, outputs);
     }
 
     /// Yields a vip to a node whose hellos do not arrive.

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use ironlb_model::MacAddr;
 
-use crate::timing::{DEAF, LONGEST_TICK};
+use crate::io::Probes;
+use crate::timing::{DEAF, START};
 
 /// The most probes in a series. If a LAN loses one frame in a hundred, all three are lost once in a million cases.
 const PROBES: u8 = 3;
@@ -26,10 +27,14 @@ const BETWEEN_PERIODIC_PROBES: Duration = Duration::from_millis(200);
 /// The same for a vip that another host uses. Chosen: a host that misses requests for less than 3 s keeps its address.
 const BETWEEN_CONFLICT_PROBES: Duration = Duration::from_secs(1);
 
-/// If no host answers, the series for a silent node is repeated: at once for these rounds, later after this pause. Chosen: a LAN without
-/// other hosts gets few frames, and ARP policers close no port.
-const FAST_ROUNDS: u8 = 3;
+/// A frame of any host in this time after a series still shows that this node could hear an answer.
+const LATE_ANSWERS: Duration = Duration::from_millis(50);
+
+/// If no host answers, a probe is repeated after this pause. Chosen: ARP inspection allows 15 frames a second.
 pub(crate) const BETWEEN_ROUNDS: Duration = Duration::from_secs(1);
+
+/// The time between two probes for any host while their result is not urgent.
+const BETWEEN_ROUNDS_AT_REST: Duration = Duration::from_secs(10);
 
 /// The time for all probes of a new vip.
 pub(crate) const NEW_VIP_PROBED_AFTER: Duration = BETWEEN_NEW_VIP_PROBES.saturating_mul(PROBES as u32);
@@ -40,6 +45,12 @@ const AT_ONCE: usize = 100;
 /// No host has these addresses (RFC 7600 section 4.8, RFC 6666). A host that answers for one answers for any address: it does proxy ARP.
 pub(crate) const NO_HOST: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 0, 0, 8)), IpAddr::V6(Ipv6Addr::new(0x100, 0, 0, 0, 0, 0, 0, 1))];
+
+/// The address of [`NO_HOST`] in the family of this vip.
+fn no_host(vip: IpAddr) -> IpAddr {
+    let [ipv4, ipv6] = NO_HOST;
+    if vip.is_ipv4() { ipv4 } else { ipv6 }
+}
 
 /// Why a vip is probed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,33 +92,54 @@ impl Series {
 pub(crate) struct KernelProbes {
     series: Series,
     began: Duration,
-    /// The number of series before this one.
-    rounds: u8,
+    /// The next single probe, if no host is heard during or after this series.
+    retry_at: Duration,
+    /// True if a probe got no answer in time.
+    was_repeated: bool,
     /// True if another host was heard during this series, so this node is not cut off.
     is_host_heard: bool,
+}
+
+impl KernelProbes {
+    pub(crate) fn next_at(self) -> Duration {
+        self.series.next_at
+    }
+
+    pub(crate) fn was_repeated(self) -> bool {
+        self.was_repeated
+    }
+}
+
+/// A silent node, and the hosts whose answers show that this node is not cut off.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct KernelTarget<'a> {
+    pub(crate) mac: MacAddr,
+    pub(crate) addresses: &'a [IpAddr],
+    pub(crate) gateways: &'a BTreeSet<IpAddr>,
+}
+
+impl KernelTarget<'_> {
+    fn probes(self) -> impl Iterator<Item = (IpAddr, MacAddr)> {
+        self.addresses.iter().map(move |address| (*address, self.mac))
+    }
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Prober {
     now: Duration,
-    between_periodic: Duration,
+    /// The number of LANs of this node.
+    lans: u32,
     vips: BTreeMap<Purpose, BTreeMap<IpAddr, (Series, Answers)>>,
     /// The hosts that do proxy ARP.
     proxies: BTreeSet<MacAddr>,
     host_heard_at: Duration,
-    /// The probes for any host since one was heard.
-    any_host: Series,
-    /// The addresses to probe now.
-    outgoing: BTreeSet<IpAddr>,
+    /// The number of probes for any host since one was heard, and the time of the last one.
+    host_probes: u8,
+    hosts_probed_at: Duration,
+    outgoing: Probes,
 }
 
 impl Prober {
-    /// `first_at`: the earliest time for [`Prober::probe_hosts`].
-    pub(crate) fn new(first_at: Duration) -> Self {
-        let any_host = Series { sent: 0, next_at: first_at };
-        Self { between_periodic: BETWEEN_PERIODIC_PROBES, any_host, ..Self::default() }
-    }
-
     pub(crate) fn now(&self) -> Duration {
         self.now
     }
@@ -118,22 +150,39 @@ impl Prober {
 
     /// Divides the periodic probes of the node among this number of LANs.
     pub(crate) fn share(&mut self, lans: usize) {
-        self.between_periodic = BETWEEN_PERIODIC_PROBES * u32::try_from(lans.max(1)).unwrap_or(u32::MAX);
+        self.lans = u32::try_from(lans).unwrap_or(u32::MAX);
     }
 
-    /// The time for a whole periodic series.
-    pub(crate) fn periodic_series_time(&self) -> Duration {
-        (self.between_periodic + LONGEST_TICK) * u32::from(PROBES)
+    fn between_periodic(&self) -> Duration {
+        BETWEEN_PERIODIC_PROBES * self.lans.max(1)
+    }
+
+    /// The next step of a series for a vip.
+    pub(crate) fn deadline(&self) -> Option<Duration> {
+        let steps = self.vips.values().flat_map(BTreeMap::values).map(|(series, _)| series.next_at);
+        steps.filter(|at| *at > self.now).min()
+    }
+
+    fn broadcast(&mut self, addresses: impl IntoIterator<Item = IpAddr>) {
+        self.outgoing.extend(addresses.into_iter().map(|address| (address, MacAddr::BROADCAST)));
     }
 
     /// Notes that a host has sent any frame.
     pub(crate) fn hear_any(&mut self) {
-        (self.host_heard_at, self.any_host) = (self.now, Series { sent: 0, next_at: self.now + BETWEEN_ROUNDS });
+        self.host_heard_at = self.now;
+        self.host_probes = 0;
     }
 
     /// Notes that a host has answered for this address.
     pub(crate) fn hear(&mut self, address: IpAddr, host: MacAddr, is_node: bool) {
         self.proxies.extend(NO_HOST.contains(&address).then_some(host));
+
+        let test = self.vips.get(&Purpose::Test).and_then(|vips| vips.get(&address));
+        let is_first_foreign_answer = !is_node && test.is_some_and(|(_, answers)| answers.hosts == answers.nodes);
+        if is_first_foreign_answer && !self.proxies.contains(&host) {
+            self.broadcast([no_host(address)]);
+        }
+
         for (_, answers) in self.vips.values_mut().filter_map(|vips| vips.get_mut(&address)) {
             answers.hosts.insert(host);
             answers.nodes.extend(is_node.then_some(host));
@@ -149,61 +198,95 @@ impl Prober {
         self.host_heard_at
     }
 
-    /// Probes whether this node hears any host. The pause after a probe is [`BETWEEN_ROUNDS`] by default.
-    pub(crate) fn probe_hosts<'a>(&mut self, addresses: impl Iterator<Item = &'a IpAddr>, pause: Option<Duration>) {
-        if self.now >= self.any_host.next_at {
-            self.any_host.count(self.now + pause.unwrap_or(BETWEEN_ROUNDS));
-            // Any probe also opens the socket on which the ARP request of a client is heard.
-            self.outgoing.extend(addresses.chain(NO_HOST.first()));
+    /// Probes whether this node hears any host.
+    pub(crate) fn probe_hosts(&mut self, addresses: impl Iterator<Item = IpAddr>, is_urgent: bool) {
+        let pause = if self.now < START && self.host_heard_at < START / 5 {
+            // A node that hears no host knows it when its start ends.
+            START / 5
+        } else if is_urgent || self.host_probes > 0 {
+            BETWEEN_ROUNDS
+        } else {
+            BETWEEN_ROUNDS_AT_REST
+        };
+        if self.now < self.hosts_probed_at.max(self.host_heard_at) + pause {
+            return;
+        }
+
+        self.hosts_probed_at = self.now;
+        self.host_probes = self.host_probes.saturating_add(1);
+        self.broadcast(addresses);
+        if self.outgoing.is_empty() {
+            // Any probe opens the socket on which the ARP request of a client is heard.
+            self.broadcast(NO_HOST.first().copied());
         }
     }
 
     /// True if a whole series of [`Prober::probe_hosts`] got no answer.
     pub(crate) fn finds_no_host(&self) -> bool {
-        self.any_host.sent > PROBES
+        self.host_probes > PROBES
     }
 
-    /// Continues the probes of a silent node. Returns true after a whole series during which any host was heard.
-    pub(crate) fn probe_kernel<'a>(
+    /// Continues the probes of a silent node.
+    ///
+    /// Returns true if its kernel has answered, or after a whole series during which any host was heard.
+    pub(crate) fn probe_kernel(
         &mut self,
         probes: &mut KernelProbes,
-        addresses: impl Iterator<Item = &'a IpAddr>,
+        target: KernelTarget<'_>,
+        has_answered: bool,
     ) -> bool {
         let Series { sent, next_at } = probes.series;
         let has_heard = sent > 0 && self.host_heard_at >= probes.began;
-        probes.is_host_heard |= has_heard && self.now <= next_at + LONGEST_TICK;
+        probes.is_host_heard |= has_heard && self.now <= next_at + LATE_ANSWERS;
         if self.now < next_at {
             return false;
         }
-        if sent >= PROBES {
-            let is_resting = probes.rounds >= FAST_ROUNDS && self.now < next_at + BETWEEN_ROUNDS;
+
+        if probes.is_host_heard && (has_answered || sent >= PROBES) {
             // That kernel may be the only other host. Without its answers, this node would soon count as deaf.
-            let is_lan_quiet = self.now >= self.host_heard_at + DEAF / 2;
-            if probes.is_host_heard && is_lan_quiet {
-                probes.rounds = 0;
-            } else if probes.is_host_heard || is_resting && !has_heard {
-                return probes.is_host_heard;
+            if self.now < self.host_heard_at + DEAF / 2 {
+                return true;
             }
-            // No host was heard, so the fault may be at this node. The series begins again, at once if a host is heard now.
-            (probes.series.sent, probes.rounds) = (0, probes.rounds.saturating_add(1));
+            probes.series.sent = 0;
+        } else if sent >= PROBES {
+            // The fault may be at this node. The series begins again when a host is heard.
+            if !has_heard {
+                self.retry_kernel_probe(probes, target);
+                return false;
+            }
+            probes.series.sent = 0;
         }
+        self.send_kernel_probe(probes, target);
+        false
+    }
+
+    fn retry_kernel_probe(&mut self, probes: &mut KernelProbes, target: KernelTarget<'_>) {
+        if self.now >= probes.retry_at {
+            probes.retry_at = self.now + BETWEEN_ROUNDS;
+            self.broadcast(target.gateways.iter().copied());
+            self.outgoing.extend(target.probes());
+        }
+    }
+
+    fn send_kernel_probe(&mut self, probes: &mut KernelProbes, target: KernelTarget<'_>) {
         if probes.series.sent == 0 {
-            (probes.began, probes.is_host_heard) = (self.now, self.host_heard_at >= self.now);
+            probes.began = self.now;
+            probes.retry_at = self.now + DEAF / 2;
+            probes.is_host_heard = self.host_heard_at >= self.now;
+        } else {
+            probes.was_repeated = true;
+            if !probes.is_host_heard {
+                self.broadcast(target.gateways.iter().copied());
+            }
         }
         probes.series.count(self.now + BETWEEN_KERNEL_PROBES);
-        self.outgoing.extend(addresses);
-        false
+        self.outgoing.extend(target.probes());
     }
 
     /// Begins or continues the series before a claim. Returns the answers at its end. `is_new`: no node has answered for the vip yet.
     pub(crate) fn probe_before_claim(&mut self, vip: IpAddr, is_new: bool) -> Option<Answers> {
         let pause = if is_new { BETWEEN_NEW_VIP_PROBES } else { BETWEEN_OWNER_PROBES };
         self.advance(Purpose::Claim, vip, pause, |_| false)
-    }
-
-    /// True if the series before the claim has sent its last probe.
-    pub(crate) fn has_probed(&self, vip: IpAddr) -> bool {
-        self.vips.get(&Purpose::Claim).and_then(|vips| vips.get(&vip)).is_some_and(|(series, _)| series.sent >= PROBES)
     }
 
     /// Begins or continues the series for a vip that `host` uses. At its end, returns true if the host has answered.
@@ -215,7 +298,7 @@ impl Prober {
 
     /// The number of series of [`Prober::probe_conflict`] that together have the rate of periodic probes.
     pub(crate) fn conflicts_at_once(&self) -> usize {
-        usize::try_from(BETWEEN_CONFLICT_PROBES.as_millis() / self.between_periodic.as_millis()).unwrap_or(1).max(1)
+        usize::try_from(BETWEEN_CONFLICT_PROBES.as_millis() / self.between_periodic().as_millis()).unwrap_or(1).max(1)
     }
 
     /// Begins or continues a periodic series. Returns the answers at its end, which comes early if `is_enough` is true for them.
@@ -225,7 +308,7 @@ impl Prober {
         vip: IpAddr,
         is_enough: impl Fn(&Answers) -> bool,
     ) -> Option<Answers> {
-        self.advance(purpose, vip, self.between_periodic, is_enough)
+        self.advance(purpose, vip, self.between_periodic(), is_enough)
     }
 
     fn advance(
@@ -247,12 +330,13 @@ impl Prober {
         if series.sent >= PROBES || series.sent > 0 && is_enough(answers) {
             return vips.remove(&vip).map(|(_, answers)| answers);
         }
+        series.count(self.now + pause);
         match purpose {
-            Purpose::Claim => self.outgoing.extend(NO_HOST.iter().filter(|other| other.is_ipv4() == vip.is_ipv4())),
+            // A claim has no time for a second step, because some proxies answer late on purpose.
+            Purpose::Claim => self.broadcast([no_host(vip)]),
             Purpose::Conflict | Purpose::Watch | Purpose::Test => *answers = Answers::default(),
         }
-        series.count(self.now + pause);
-        self.outgoing.insert(vip);
+        self.broadcast([vip]);
         None
     }
 
@@ -262,7 +346,7 @@ impl Prober {
     }
 
     /// The addresses to probe now.
-    pub(crate) fn take_probes(&mut self) -> BTreeSet<IpAddr> {
+    pub(crate) fn take_probes(&mut self) -> Probes {
         // A host can stop doing proxy ARP. The next claim or self-test finds the proxies again.
         if self
             .vips
@@ -287,7 +371,7 @@ mod tests {
         let began = prober.now();
         loop {
             let answers = prober.probe_before_claim(VIP, true);
-            for address in prober.take_probes() {
+            for address in prober.take_probes().into_keys() {
                 let answering = hosts.iter().filter(|(_, addresses)| addresses.contains(&address));
                 answering.for_each(|(host, _)| prober.hear(address, *host, false));
             }
@@ -300,12 +384,12 @@ mod tests {
 
     #[test]
     fn a_thousand_new_vips_are_probed_one_after_another() {
-        let (mut prober, mut frames) = (Prober::new(Duration::ZERO), 0);
+        let (mut prober, mut frames) = (Prober::default(), 0);
         let mut left: BTreeSet<IpAddr> = (0..1000_u32).map(|n| IpAddr::from(n.to_be_bytes())).collect();
         for millis in (0..12_000_u16).step_by(25) {
             prober.set_time(Duration::from_millis(millis.into()));
             left.retain(|vip| prober.probe_before_claim(*vip, true).is_none());
-            frames += prober.take_probes().iter().filter(|address| !NO_HOST.contains(address)).count();
+            frames += prober.take_probes().keys().filter(|address| !NO_HOST.contains(address)).count();
             assert!(frames <= usize::from(100 * (1 + millis / 300)), "{frames} frames after {millis} ms");
         }
         assert!(left.is_empty(), "{} vips are left", left.len());
@@ -314,7 +398,7 @@ mod tests {
     #[test]
     fn a_host_that_answers_for_the_vip_uses_it() {
         let (host, proxy) = (MacAddr([2; 6]), MacAddr([4; 6]));
-        let (prober, every) = (&mut Prober::new(Duration::ZERO), [VIP, NO_HOST[0]]);
+        let (prober, every) = (&mut Prober::default(), [VIP, NO_HOST[0]]);
         assert_eq!(probe(prober, &[]), (NEW_VIP_PROBED_AFTER, vec![]));
         assert_eq!(probe(prober, &[(host, &[VIP])]), (NEW_VIP_PROBED_AFTER, vec![host]));
         assert_eq!(probe(prober, &[(proxy, &every)]), (NEW_VIP_PROBED_AFTER, vec![]), "proxy ARP");

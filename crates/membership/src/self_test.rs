@@ -1,53 +1,78 @@
-//! The self-test: a node probes the vips of other nodes and checks that exactly one host answers.
+//! The self-test: a node probes the vips of one other node, and checks that exactly one host answers.
 //!
-//! Only one node probes each vip, so a large LAN gets few probes.
+//! Times are the time that this process ran since its start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_model::MacAddr;
+use ironlb_model::{MacAddr, SplitMix64, fnv};
 
-use crate::prober::{Answers, NO_HOST, Prober, Purpose};
+use crate::prober::{Answers, Prober, Purpose};
 
-/// The shortest time between two probes for the same vip. Chosen: a fault is found within 30 s, also with 100 vips.
-const CYCLE: Duration = Duration::from_secs(10);
+/// The time between two tests of a vip. Chosen: each test is a broadcast, and the faults are rare and lasting.
+const PERIOD: Duration = Duration::from_mins(1);
+
+/// The same for a vip that is new or has a fault. Chosen: a user waits for the result.
+const SHORT_PERIOD: Duration = Duration::from_secs(8);
+
+/// The shortest wait for a test. Chosen: the other probes of a failover or a pause have ended by then.
+pub(crate) const SHORTEST_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SelfTest {
-    /// The address that is probed now. Each cycle begins with [`NO_HOST`], to find the hosts that do proxy ARP.
-    current: Option<IpAddr>,
-    next_cycle: Duration,
-    /// True if the last vip had a fault. Then one probe is enough to show a fault of the next vip.
+    /// Each vip with the time of its next test. A vip stays at the front until its test ends.
+    queue: BTreeSet<(Duration, IpAddr)>,
+    /// True if the last vip had a fault, and the next one was waiting. Then one probe is enough to show a fault.
     is_failing: bool,
     /// The vips for which not exactly one host answers, and the hosts that answer.
     pub(crate) faults: BTreeMap<IpAddr, BTreeSet<MacAddr>>,
 }
 
 impl SelfTest {
-    /// Continues the test. `vip_after` returns the next vip to test, or the first for `None`.
-    pub(crate) fn run(&mut self, prober: &mut Prober, vip_after: impl Fn(Option<IpAddr>) -> Option<IpAddr>) {
-        let [ipv4, ipv6] = NO_HOST;
-        if self.current.is_none() && prober.now() >= self.next_cycle {
-            (self.current, self.next_cycle) = (vip_after(None).map(|_| ipv4), prober.now() + CYCLE);
-        }
-        while let Some(address) = self.current {
-            let is_vip = !NO_HOST.contains(&address);
-            let is_enough = |answers: &Answers| !is_vip || self.is_failing || answers.hosts.len() == 1;
-            let Some(Answers { hosts, .. }) = prober.probe(Purpose::Test, address, is_enough) else { return };
-            if is_vip {
-                self.is_failing = hosts.len() != 1;
-                self.faults.remove(&address);
-                self.faults.extend(self.is_failing.then_some((address, hosts)));
-            }
-            self.current = if address == ipv4 { Some(ipv6) } else { vip_after(is_vip.then_some(address)) };
-        }
+    /// Tests exactly these vips from now on.
+    pub(crate) fn set_vips(&mut self, mut vips: BTreeSet<IpAddr>, prober: &mut Prober) {
+        self.faults.retain(|vip, _| vips.contains(vip));
+        prober.retain(Purpose::Test, |vip| vips.contains(vip));
+        self.queue.retain(|(_, vip)| vips.remove(vip));
+        self.queue.extend(vips.into_iter().map(|new| (next_turn(new, SHORT_PERIOD, prober.now()), new)));
     }
+
+    /// Continues the test. Returns true if the faults have changed.
+    pub(crate) fn run(&mut self, prober: &mut Prober) -> bool {
+        let now = prober.now();
+        let mut has_changed = false;
+        while let Some(&(due_at, vip)) = self.queue.first()
+            && due_at <= now
+        {
+            let is_enough = |answers: &Answers| self.is_failing || answers.hosts.len() == 1;
+            let Some(Answers { hosts, .. }) = prober.probe(Purpose::Test, vip, is_enough) else { return has_changed };
+
+            self.is_failing = hosts.len() != 1;
+            let before = if self.is_failing { self.faults.insert(vip, hosts) } else { self.faults.remove(&vip) };
+            has_changed |= before.as_ref() != self.faults.get(&vip);
+
+            let period = if self.is_failing { SHORT_PERIOD } else { PERIOD };
+            self.queue.pop_first();
+            self.queue.insert((next_turn(vip, period, now), vip));
+        }
+        self.is_failing = false;
+        has_changed
+    }
+}
+
+/// Each vip has a fixed place in the period, so that the probes of all nodes do not come together.
+fn next_turn(vip: IpAddr, period: Duration, now: Duration) -> Duration {
+    let earliest = now + SHORTEST_WAIT;
+    let offset = SplitMix64::new(fnv(vip.to_string().bytes())).next_u64();
+    let since_last_turn = (earliest.as_millis() + u128::from(offset)) % period.as_millis();
+    earliest + period.saturating_sub(Duration::from_millis(u64::try_from(since_last_turn).unwrap_or_default()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::prober::NO_HOST;
 
     fn vip(n: u8) -> IpAddr {
         IpAddr::from([192, 0, 2, n])
@@ -56,18 +81,20 @@ mod tests {
     const OWNER: MacAddr = MacAddr([2; 6]);
     const OTHER: MacAddr = MacAddr([4; 6]);
 
-    /// Runs the test for a minute. Returns when each fault was found, and the number of probes. `answers` says who answers for an address.
+    /// Runs the test for three minutes. Returns when each fault was found, and the number of probes in the last minute.
     fn run(vips: u8, answers: impl Fn(IpAddr) -> Vec<MacAddr>) -> (BTreeMap<IpAddr, u64>, usize) {
-        let (mut test, mut prober) = (SelfTest::default(), Prober::new(Duration::ZERO));
-        let (mut found, mut probes) = (BTreeMap::new(), 0);
-        let all: BTreeSet<IpAddr> = (0..vips).map(vip).collect();
-        for millis in (0..60_000).step_by(25) {
-            let after = |vip: Option<IpAddr>| all.iter().find(|other| vip.is_none_or(|vip| **other > vip)).copied();
+        let mut test = SelfTest::default();
+        let mut prober = Prober::default();
+        test.set_vips((0..vips).map(vip).collect(), &mut prober);
+
+        let mut found = BTreeMap::new();
+        let mut probes = 0;
+        for millis in (0..180_000).step_by(25) {
             prober.set_time(Duration::from_millis(millis));
-            test.run(&mut prober, after);
-            for address in prober.take_probes() {
-                probes += 1;
-                answers(address).into_iter().for_each(|host| prober.hear(address, host, false));
+            test.run(&mut prober);
+            for address in prober.take_probes().into_keys() {
+                probes += usize::from(millis >= 120_000);
+                answers(address).into_iter().for_each(|host| prober.hear(address, host, host == OWNER));
             }
             test.faults.keys().for_each(|vip| _ = found.entry(*vip).or_insert(millis));
         }
@@ -75,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vip_without_an_answer_or_with_two_is_found_within_30_seconds() {
+    fn a_new_vip_without_an_answer_or_with_two_is_found_within_30_seconds() {
         let (found, probes) = run(100, |address| match address {
             _ if NO_HOST.contains(&address) || address == vip(99) => Vec::new(),
             _ if address == vip(98) => vec![OWNER, OTHER],
@@ -102,8 +129,8 @@ mod tests {
     }
 
     #[test]
-    fn few_vips_need_few_probes() {
-        let (_, probes) = run(1, |address| if address == vip(0) { vec![OWNER] } else { Vec::new() });
-        assert_eq!(probes, 6 * 3);
+    fn a_healthy_vip_needs_one_probe_a_minute() {
+        let (_, probes) = run(10, |_| vec![OWNER]);
+        assert_eq!(probes, 10);
     }
 }

@@ -1,47 +1,138 @@
-//! The hellos of this speaker: when the next one is due, and until when the last one allows this node to answer.
+//! The hellos of this speaker: when the next one is due, who gets it, and until when this node may answer.
 
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
-use ironlb_model::{Health, SplitMix64, Timestamp};
+use ironlb_model::{Health, MacAddr, SplitMix64, Timestamp};
 
-use crate::hello::{Hello, Part, State};
+use crate::hello::{HealthLevel, Hello, Part, State, health_level};
 use crate::io::{Config, Link};
-use crate::members::Members;
+use crate::remark::Remark;
+
+/// The shortest time between two urgent hellos. Chosen: below the rate that a receiver takes for a flood.
+const PAUSE: Duration = Duration::from_millis(3);
+
+/// News is broadcast again after this time. Chosen: an objection that was lost once still arrives in time.
+const REPEAT_AFTER: Duration = Duration::from_millis(25);
+
+/// The replies to a request also serve the hellos in this time after it, in nanoseconds. A speaker that starts is
+/// ready only in its second hello.
+const REQUEST_COVERS: u64 = 50_000_000;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sent {
-    pub(crate) at: Timestamp,
-    /// The end of the answers that this hello allows. It depends on the interval in the hello, and the interval can change afterwards.
+    at: Timestamp,
+    /// The end of the answers that this hello allows.
     pub(crate) valid_until: Timestamp,
     pub(crate) state: State,
+}
+
+/// Why a hello does not wait for its interval. Each value includes those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub(crate) enum Urgency {
+    #[default]
+    None,
+    /// A speaker has become a receiver of fast hellos.
+    NewPeer,
+    /// A single broadcast is enough for a report, because there are several witnesses.
+    Report,
+    News,
+    /// All speakers must reply.
+    Request,
+}
+
+/// The values whose change is news.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Published {
+    state: State,
+    generation: u32,
+    health: HealthLevel,
+    interface: u32,
+    mac: Option<MacAddr>,
+    ipv4: Option<Ipv4Addr>,
+    ipv6: Option<Ipv6Addr>,
+}
+
+/// How to send the hello that is due.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Delivery {
+    pub(crate) to_all: bool,
+    pub(crate) to_peers: bool,
+    pub(crate) is_request: bool,
+}
+
+/// What the caller adds to a hello.
+#[derive(Debug)]
+pub(crate) struct Content {
+    pub(crate) state: State,
+    pub(crate) is_request: bool,
+    pub(crate) part: Part,
+    pub(crate) remarks: Vec<Remark>,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct Sender {
     config: Config,
-    sequence: u64,
-    /// The last hello, and the one before it.
+    /// The sequence number of the last hello.
+    pub(crate) sequence: u64,
+    /// The sequence number of the last news.
+    pub(crate) news: u64,
+    /// The sequence number of the last request to all speakers.
+    request: u64,
+    published: Option<Published>,
+    urgency: Urgency,
+    /// The last fast hello, and the one before it.
     pub(crate) last: Option<Sent>,
     before: Option<Sent>,
-    next_at: Timestamp,
+    next_fast_at: Timestamp,
+    repeat_at: Option<Timestamp>,
+    paused_until: Timestamp,
+    broadcast_at: Timestamp,
 }
 
 impl Sender {
     pub(crate) fn new(config: Config, now: Timestamp) -> Self {
-        // An earlier `Sender` may have sent hellos from this interface, and these must have lower numbers. None sends a hello each
-        // nanosecond, so the current time is high enough.
-        let sequence = (now + config.boot_time).as_nanos();
-        Self { config, sequence, last: None, before: None, next_at: now }
+        Self {
+            sequence: (now + config.boot_time).as_nanos(),
+            config,
+            news: 0,
+            request: 0,
+            published: None,
+            urgency: Urgency::None,
+            last: None,
+            before: None,
+            next_fast_at: now,
+            repeat_at: None,
+            paused_until: now,
+            broadcast_at: now,
+        }
     }
 
-    /// When the next hello is due. An urgent hello waits only for the minimum interval between hellos.
-    pub(crate) fn due(&self, is_urgent: bool, members: &Members) -> Timestamp {
-        self.last.filter(|_| is_urgent).map_or(self.next_at, |last| self.next_at.min(last.at + members.pause()))
+    pub(crate) fn hurry(&mut self, urgency: Urgency) {
+        self.urgency = self.urgency.max(urgency);
     }
 
-    /// Makes the next hello urgent.
-    pub(crate) fn hurry(&mut self, members: &Members) {
-        self.next_at = self.due(true, members);
+    /// Makes the next hello news if these values have changed. `generation` is that of the own table.
+    pub(crate) fn find_news(&mut self, now: Timestamp, state: State, generation: u32, link: &Link) {
+        let Link { index, mac, ipv4, ipv6, .. } = *link;
+        let health = health_level(health(now, link));
+        let current = Published { state, generation, health, interface: index, mac, ipv4, ipv6 };
+        if self.published.replace(current) != Some(current) {
+            self.hurry(Urgency::News);
+        }
+    }
+
+    /// True if this speaker has asked all others for their claims since its hello with this number.
+    pub(crate) fn has_requested_since(&self, sequence: u64) -> bool {
+        sequence <= self.request.saturating_add(REQUEST_COVERS)
+    }
+
+    /// When the next hello is due. `has_new_part`: a part of the own table has not been broadcast yet.
+    pub(crate) fn due(&self, has_new_part: bool) -> Timestamp {
+        if has_new_part || self.urgency != Urgency::None {
+            return self.paused_until;
+        }
+        self.repeat_at.map_or(self.next_fast_at, |at| at.min(self.next_fast_at))
     }
 
     /// Forgets the last hello if it no longer allows answers, and returns its age.
@@ -54,28 +145,79 @@ impl Sender {
         self.last = self.before;
     }
 
-    /// The hello to send now.
-    pub(crate) fn send(&mut self, now: Timestamp, state: State, part: Part, link: &Link, members: &Members) -> Hello {
-        let timing = members.timing();
-        self.sequence = self.sequence.wrapping_add(1);
-        self.before = self.last.replace(Sent { at: now, valid_until: now + timing.fence(), state });
-        // Between 3/4 of the interval and all of it, so that the hellos of the speakers do not come together.
-        let random = SplitMix64::new(self.config.incarnation ^ self.sequence).next_u64();
-        let spread = u32::try_from(random % 250).unwrap_or_default();
-        self.next_at = now + members.pause().max(timing.interval * (750 + spread) / 1000);
-        let stale_for = link.stale_since.map_or(Duration::ZERO, |since| now.since(since));
+    /// Chooses the receivers of the hello that is due, and plans the next one. Call [`Sender::hello`] afterward.
+    ///
+    /// `period` is the time between two broadcasts without news.
+    pub(crate) fn take_due(&mut self, now: Timestamp, state: State, has_new_part: bool, period: Duration) -> Delivery {
+        let urgency = std::mem::take(&mut self.urgency);
+        let is_repeat = self.repeat_at.take_if(|at| *at <= now).is_some();
+        let is_periodic = self.period_number(now, period) != self.period_number(self.broadcast_at, period);
+        let delivery = Delivery {
+            to_all: urgency >= Urgency::Report || has_new_part || is_repeat || is_periodic,
+            to_peers: urgency != Urgency::None || now >= self.next_fast_at,
+            is_request: urgency == Urgency::Request,
+        };
+
+        self.paused_until = now + PAUSE;
+        if urgency >= Urgency::News {
+            self.news = self.next_sequence(now);
+            self.repeat_at = Some(now + REPEAT_AFTER);
+        }
+        if delivery.is_request {
+            self.request = self.news;
+        }
+        if delivery.to_all {
+            self.broadcast_at = now;
+        }
+        if delivery.to_peers {
+            self.before = self.last.replace(Sent { at: now, valid_until: now + self.config.timing.fence(), state });
+            self.next_fast_at = now + self.random_interval();
+        }
+        delivery
+    }
+
+    /// Makes a hello with the next sequence number.
+    pub(crate) fn hello(&mut self, now: Timestamp, link: &Link, content: Content) -> Hello {
+        self.sequence = self.next_sequence(now);
         Hello {
             node: self.config.node.clone(),
             interface: link.index,
             incarnation: self.config.incarnation,
             sequence: self.sequence,
-            state,
-            health: Health { carrier: link.cluster_carrier, stale_for },
-            interval: timing.interval,
-            multiplier: timing.multiplier,
+            news: self.news,
+            state: content.state,
+            is_request: content.is_request,
+            health: health(now, link),
+            interval: self.config.timing.interval,
+            multiplier: self.config.timing.multiplier,
+            mac: link.mac.unwrap_or(MacAddr::ZERO),
             ipv4: link.ipv4,
             ipv6: link.ipv6,
-            part,
+            part: content.part,
+            remarks: content.remarks,
         }
     }
+
+    fn next_sequence(&self, now: Timestamp) -> u64 {
+        (now + self.config.boot_time).as_nanos().max(self.sequence.saturating_add(1))
+    }
+
+    /// The periods of each speaker begin at another time, so that a common start causes no regular bursts.
+    fn period_number(&self, at: Timestamp, period: Duration) -> u128 {
+        let offset = SplitMix64::new(self.config.incarnation).next_u64();
+        (u128::from(at.as_nanos()) + u128::from(offset)) / period.as_nanos()
+    }
+
+    /// Between 3/4 of the interval and all of it, so that the hellos of the speakers do not come together.
+    fn random_interval(&self) -> Duration {
+        let random = SplitMix64::new(self.config.incarnation ^ self.sequence).next_u64();
+        let spread = u32::try_from(random % 250).unwrap_or_default();
+        self.config.timing.interval * (750 + spread) / 1000
+    }
+}
+
+/// The health as receivers read it, in whole seconds.
+fn health(now: Timestamp, link: &Link) -> Health {
+    let stale_seconds = link.stale_since.map_or(0, |since| now.since(since).as_secs());
+    Health { carrier: link.cluster_carrier, stale_for: Duration::from_secs(stale_seconds) }
 }

@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use crate::claims::{Claim, Epoch};
 use crate::hello::{Part, length};
 
-/// More parts than this are ignored. Chosen: 17,000 IPv6 vips of one node.
-const MAX_PARTS: u16 = 300;
+/// More parts than this are ignored. Chosen: 16,000 IPv6 vips of one node.
+const MAX_PARTS: u16 = 500;
 
 /// No further claims of other nodes are stored. Chosen: five times the number of vips that ironlb is built for.
 pub(crate) const MAX_CLAIMS: usize = 50_000;
@@ -75,11 +75,25 @@ impl OwnTable {
         !self.urgent.is_empty()
     }
 
-    /// The part for the next hello.
+    pub(crate) fn generation(&self) -> u32 {
+        self.generation
+    }
+
+    pub(crate) fn part_count(&self) -> usize {
+        self.parts.len().max(1)
+    }
+
+    /// The part for the next regular hello.
     pub(crate) fn next_part(&mut self) -> Part {
-        let count = self.parts.len().max(1);
-        let index = self.urgent.pop_front().unwrap_or(self.next) % count;
-        self.next = (index + 1) % count;
+        let index = self.urgent.pop_front().unwrap_or(self.next);
+        self.next = (index + 1) % self.part_count();
+        self.part(index)
+    }
+
+    /// The part with this index. The first part follows the last one.
+    pub(crate) fn part(&self, index: usize) -> Part {
+        let count = self.part_count();
+        let index = index % count;
         Part {
             generation: self.generation,
             index: u16::try_from(index).unwrap_or(u16::MAX),

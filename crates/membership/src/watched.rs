@@ -81,14 +81,14 @@ mod tests {
     fn run(vips: u16, is_silent: impl Fn(u16) -> bool, hears_hosts: bool) -> Vec<u64> {
         let all = (0..vips).map(|n| (vip(n), (Duration::ZERO, Some(owner(n)))));
         let mut watched = Watched { vips: all.collect(), ..Watched::default() };
-        let (mut prober, mut times, mut probes) = (Prober::new(Duration::ZERO), Vec::new(), 0);
+        let (mut prober, mut times, mut probes) = (Prober::default(), Vec::new(), 0);
         for millis in (0..120_000).step_by(25) {
             prober.set_time(Duration::from_millis(millis));
             for free in watched.find_free(&mut prober) {
                 assert!((0..vips).any(|n| vip(n) == free && is_silent(n)), "a node answers for {free}");
                 times.push(millis);
             }
-            for probed in prober.take_probes() {
+            for probed in prober.take_probes().into_keys() {
                 probes += 1;
                 (0..vips)
                     .filter(|n| vip(*n) == probed && !is_silent(*n))

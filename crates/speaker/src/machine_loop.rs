@@ -133,8 +133,8 @@ impl Loop {
             Output::Answer(vips) => self.answer(vips).await,
             Output::Announce(interface, vips) => self.context.layer2.announce(&interface, &vips),
             Output::Defend(interface, vip) => self.context.layer2.defend(&interface, vip),
-            Output::Hello(interface, payload) => {
-                if let Err(error) = self.lans.send(&interface, &payload) {
+            Output::Hello(interface, payload, receivers) => {
+                if let Err(error) = self.lans.send(&interface, &payload, &receivers) {
                     debug!({ fields::IFACE } = %interface, { fields::ERROR } = %error, "cannot send a hello");
                     self.input(Input::Unsent(&interface));
                 }
@@ -289,9 +289,6 @@ fn log_notice(interface: &InterfaceName, notice: &Notice) {
         }
         Notice::Late { silent } => {
             warn!({ fields::IFACE } = %interface, ?silent, "this speaker sent no hello for too long; the node is short of CPU time, or its link was down");
-        }
-        Notice::MissedHellos => {
-            warn!({ fields::IFACE } = %interface, "this speaker missed hellos of many nodes: it listens before it answers again");
         }
     }
 }

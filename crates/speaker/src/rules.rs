@@ -198,19 +198,20 @@ async fn run(
             }
             () = clock::sleep_until(Some(probe_at)), if !probed.is_empty() => {
                 probe_at = clock::now() + NodeProbes::INTERVAL;
-                for (interface, address) in &probed {
-                    if let Err(error) = lans.resolve(interface, *address) {
+                let has_died = probes.next_round(&probed);
+                for (interface, address, to) in probes.due() {
+                    if let Err(error) = lans.resolve(interface, address, to) {
                         debug!({ fields::IFACE } = %interface, { fields::ERROR } = %error, "cannot probe a node");
                     }
                 }
-                probes.next_round(&probed)
+                has_died
             }
             () = clock::sleep_until(paths.checks.poll_timeout()) => {
                 paths.run_round();
                 paths.checks.blocked() != status.blocked_paths
             }
             heard = lans.heard() => match heard {
-                Heard::Host { interface, address, .. } => probes.hear(interface, address),
+                Heard::Host { interface, address, source } => probes.hear(interface, address, source),
                 Heard::Hello { .. } => false,
             },
         };

@@ -230,7 +230,7 @@ fn lack_of_hellos(missing: &BTreeMap<InterfaceName, WallTime>) -> Option<Conditi
     let interfaces: Vec<&str> = missing.keys().map(InterfaceName::as_str).collect();
     let message = format!(
         "no hello of another speaker arrives on {}, although other nodes are on this LAN; until hellos arrive, a failover takes up \
-         to 3 s, plus 0.5 s for each node on the LAN; let the switch pass broadcasts to UDP port 1021",
+         to 3 s, plus 0.5 s for each node on the LAN; let the switch pass unicast and broadcast to UDP port 1021",
         interfaces.join(", ")
     );
     Some(problem(Reason::MissingHellos, message, since))

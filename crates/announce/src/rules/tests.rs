@@ -140,7 +140,7 @@ fn a_dead_node_is_skipped_until_it_answers() {
         rounds += 1;
     }
     assert_eq!((rounds, node.hop(), node.plan().probed.len()), (5, Some((2, 2, true)), 2));
-    assert!(node.probes.hear("eth0".into(), node_address(1)));
+    assert!(node.probes.hear("eth0".into(), node_address(1), ironlb_model::MacAddr([2; 6])));
     assert_eq!((node.hop(), node.plan().probed.len()), (Some((1, 3, true)), 1));
 }
 

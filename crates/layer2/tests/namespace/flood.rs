@@ -17,7 +17,7 @@ const FLOODER: MacAddr = MacAddr([2, 0, 0, 0, 0, 0xf1]);
 const BURST: u64 = 50;
 
 fn hello(sender: MacAddr, payload: &[u8]) -> Vec<u8> {
-    datagram::frame(sender, Ipv4Addr::UNSPECIFIED, payload).expect("a short payload")
+    datagram::frame(sender, MacAddr::BROADCAST, Ipv4Addr::UNSPECIFIED, payload).expect("a short payload")
 }
 
 #[test]
@@ -50,7 +50,8 @@ fn kernel_drops_a_flood_of_hellos_and_no_other_hello() {
         let (layer2, _observations) = site.start();
         let station = site.station();
         let mut lans = Lans::new(layer2.interfaces());
-        site.runtime.block_on(async { lans.send(&NIC.into(), b"own").expect("the interface is up") });
+        site.runtime
+            .block_on(async { lans.send(&NIC.into(), b"own", &[MacAddr::BROADCAST]).expect("the interface is up") });
         eventually("the kernel drops the flood", || {
             (0..BURST).for_each(|_| station.send_bytes(&hello(FLOODER, b"flood")));
             station.send_bytes(&hello(STATION, b"other"));
@@ -71,10 +72,10 @@ fn flood_of_forwarded_datagrams_does_not_hide_the_hellos_of_a_node() {
         let station = site.station();
         let mut lans = Lans::new(layer2.interfaces());
         let mut forwarded = [hello(STATION, b"of a pod"), hello(STATION, b"of a pod")];
-        forwarded[0][..6].copy_from_slice(&NIC_MAC.0);
+        forwarded[0][30..34].copy_from_slice(&[192, 0, 2, 1]);
         forwarded[1][22] -= 1;
         site.runtime.block_on(async {
-            lans.send(&NIC.into(), b"own").expect("the interface is up");
+            lans.send(&NIC.into(), b"own", &[MacAddr::BROADCAST]).expect("the interface is up");
             for _ in 0..50 {
                 (0..BURST).for_each(|_| forwarded.iter().for_each(|frame| station.send_bytes(frame)));
                 station.send_bytes(&hello(STATION, b"of the node"));
@@ -127,7 +128,8 @@ fn flood_of_hellos_uses_only_a_part_of_a_core() {
         let flooder = site.station();
         let frames: Vec<Vec<u8>> = (0..100).map(|n| hello(MacAddr([2, 0, 0, 0, 1, n]), &[7; 1000])).collect();
         let mut lans = Lans::new(layer2.interfaces());
-        site.runtime.block_on(async { lans.send(&NIC.into(), b"own").expect("the interface is up") });
+        site.runtime
+            .block_on(async { lans.send(&NIC.into(), b"own", &[MacAddr::BROADCAST]).expect("the interface is up") });
         site::during(
             || frames.iter().for_each(|frame| flooder.send_bytes(frame)),
             || {

@@ -542,19 +542,22 @@ fn speakers_and_answers_of_other_hosts_are_heard() {
         site::run_with_input("nft", &["-f", "-"], closed);
         let (layer2, _observations) = site.start();
         let station = site.station();
-        let say = |payload: &[u8]| {
-            let frame = datagram::frame(STATION, Ipv4Addr::UNSPECIFIED, payload).expect("a short payload");
+        let say = |to: MacAddr, payload: &[u8]| {
+            let frame = datagram::frame(STATION, to, Ipv4Addr::UNSPECIFIED, payload).expect("a short payload");
             station.send_bytes(&frame);
         };
         let hello = |payload: &[u8]| Heard::Hello { interface: nic(), payload: payload.to_vec() };
         let mut lans = Lans::new(layer2.interfaces());
         site.runtime.block_on(async {
             // The first message opens the socket. This host does not hear itself.
-            lans.send(&nic(), b"own").expect("the interface is up");
-            say(b"one");
-            assert_eq!(lans.heard().await, hello(b"one"));
+            lans.send(&nic(), b"own", &[MacAddr::BROADCAST]).expect("the interface is up");
+            say(NEW_MAC, b"flooded by the switch");
+            for to in [MacAddr::BROADCAST, NIC_MAC] {
+                say(to, b"one");
+                assert_eq!(lans.heard().await, hello(b"one"));
+            }
 
-            lans.probe(&nic(), &VIPS.into());
+            lans.probe(&nic(), &VIPS.map(|vip| (vip, MacAddr::BROADCAST)).into());
             for vip in VIPS {
                 station.send(&Packet::probe(NIC_MAC, vip).answer(STATION));
                 assert_eq!(lans.heard().await, Heard::Host { interface: nic(), address: vip, source: STATION });
@@ -599,7 +602,7 @@ fn hosts_of_other_vlans_are_not_heard() {
         let mut lans = Lans::new(layer2.interfaces());
         site.runtime.block_on(async {
             for (vip, other) in VIPS.into_iter().zip(OTHERS) {
-                lans.probe(&nic(), &[vip].into());
+                lans.probe(&nic(), &[(vip, MacAddr::BROADCAST)].into());
                 let answer = Packet::probe(NIC_MAC, other).answer(STATION);
                 // A VLAN that the node has, and VLAN 300, which it does not have.
                 station.send_bytes(&unicast(&answer, NEW_MAC, &[]));

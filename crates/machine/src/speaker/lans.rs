@@ -98,8 +98,7 @@ impl Speaker {
 
     fn add_lan(&mut self, interface: &InterfaceName) {
         if !self.lans.contains_key(interface) && !matches!(self.life, Life::Leaving { .. }) {
-            let others = self.snapshot.as_ref().map_or(0, |snapshot| self.others_on(interface, snapshot).count());
-            let mut lan = Lan::new(self.config.clone(), others, self.now);
+            let mut lan = Lan::new(self.config.clone(), self.now);
             lan.set_link(self.now, self.link(interface));
             self.lans.insert(interface.clone(), lan);
         }
@@ -115,6 +114,7 @@ impl Speaker {
         Link {
             is_up: interface.up,
             index: interface.index,
+            mac: interface.mac,
             ipv4: interface.ipv4(),
             ipv6: interface.link_local(),
             gateways: self.gateways_on(interface),
@@ -188,10 +188,10 @@ impl Speaker {
         let mut outputs = VecDeque::new();
         for (interface, output) in found {
             match output {
-                LanOutput::Hello(hello) => {
+                LanOutput::Hello(hello, receivers) => {
                     // The first answer may need a new thread and a new socket. The next candidate must hear the claim meanwhile.
                     let queue = if is_failover { &mut self.outputs } else { &mut outputs };
-                    queue.push_back(Output::Hello(interface, self.keys.sign(&hello.encode())));
+                    queue.push_back(Output::Hello(interface, self.keys.sign(&hello.encode()), receivers));
                 }
                 LanOutput::Probe(addresses) => outputs.push_back(Output::Probe(interface, addresses)),
                 LanOutput::Announce(vips) => outputs.push_back(Output::Announce(interface, vips)),

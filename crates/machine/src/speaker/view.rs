@@ -113,7 +113,7 @@ impl Speaker {
     }
 
     /// The Speaker objects of the other nodes on a subnet of this interface.
-    pub(super) fn others_on<'a>(
+    fn others_on<'a>(
         &'a self,
         interface: &InterfaceName,
         snapshot: &'a Snapshot,
@@ -137,6 +137,10 @@ impl Speaker {
         };
         if self.keys.choose(is_needed) {
             self.must_decide();
+        }
+        if self.keys.newest_id() != before.newest_id() {
+            // The new key may be the first one that this speaker has in common with some others.
+            self.lans.values_mut().for_each(Lan::request_claims);
         }
     }
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use ironlb_announce::{Boot, ConnectionDraining, ExcludeLabel, PathChecks};
 use ironlb_machine::{Decision, HandOver, Input, LocalFacts, Output, Pace, Speaker};
-use ironlb_membership::{Config, Hello, Keys, Timing};
+use ironlb_membership::{Config, Hello, Keys, RemarkKind, Timing};
 use ironlb_model::{HelloKey, Interfaces, IpFamily, MacAddr, NodeName, Snapshot, SpeakerReport, SplitMix64, Timestamp};
 
 pub(crate) use self::faults::Fault;
@@ -23,6 +23,7 @@ use self::router::Routes;
 use crate::network::Network;
 use crate::random::Random;
 use crate::site;
+use crate::traffic::Traffic;
 use crate::watcher::Watcher;
 
 /// What is wrong with every speaker, to show that the scenarios find it.
@@ -45,6 +46,7 @@ pub(crate) enum Bug {
     LeavesAtOnce,
     /// Ignores all hellos.
     IgnoresHellos,
+    IgnoresRemark(RemarkKind),
     /// Answers for new vips at once.
     NeverProbes,
     /// Uses only the newest key.
@@ -109,6 +111,8 @@ pub(crate) struct Process {
     /// True if the kubelet will not start it again.
     pub(crate) is_terminated: bool,
     inbox: VecDeque<Message>,
+    /// When it reads the last frame that was sent to it. A socket keeps the order.
+    last_frame_at: Timestamp,
     timer: Option<Timestamp>,
     answers: BTreeSet<(Lan, IpAddr)>,
     valid_until: [Option<Timestamp>; 2],
@@ -143,6 +147,8 @@ impl Process {
 pub(crate) struct Node {
     pub(crate) is_off: bool,
     pub(crate) has_front: bool,
+    /// True if its bond has taken the MAC address of its other interface.
+    pub(crate) has_second_mac: bool,
     pub(crate) is_unplugged: [bool; 2],
     /// True if a firewall drops its connections to the API server.
     is_blocked: bool,
@@ -204,8 +210,9 @@ pub(crate) struct Cluster {
     pub(crate) watch_every: Duration,
     watched_until: Timestamp,
     pub(crate) watcher: Watcher,
-    /// When each hello was sent.
-    pub(crate) hellos: Vec<Timestamp>,
+    pub(crate) traffic: Traffic,
+    /// True if each speaker starts with a random time of day.
+    pub(crate) has_wrong_clocks: bool,
     /// When each node probed a vip in `used`.
     pub(crate) conflict_probes: Vec<(u64, u32)>,
     /// While this is set, each hello is added.
@@ -231,10 +238,14 @@ pub(crate) fn with_first_key(mut site: Snapshot) -> Snapshot {
     site
 }
 
-/// The same hello with all claims offered.
-fn offering(payload: &[u8]) -> Vec<u8> {
-    let mut hello = Hello::parse(payload).unwrap();
-    hello.part.claims.iter_mut().for_each(|(_, claim)| claim.is_offered = true);
+/// The hello as a speaker with this bug reads it.
+fn as_read(payload: Vec<u8>, bug: Bug) -> Vec<u8> {
+    if !matches!(bug, Bug::TakesWhatItLikes | Bug::IgnoresRemark(_)) {
+        return payload;
+    }
+    let mut hello = Hello::parse(&payload).unwrap();
+    hello.part.claims.iter_mut().for_each(|(_, claim)| claim.is_offered |= bug == Bug::TakesWhatItLikes);
+    hello.remarks.retain(|remark| bug != Bug::IgnoresRemark(remark.kind));
     signed(&hello)
 }
 
@@ -277,7 +288,8 @@ impl Cluster {
             watch_every: Duration::ZERO,
             watched_until: start,
             watcher: Watcher::default(),
-            hellos: Vec::new(),
+            traffic: Traffic::default(),
+            has_wrong_clocks: false,
             conflict_probes: Vec::new(),
             recorded: None,
             left: BTreeSet::new(),
@@ -372,12 +384,6 @@ impl Cluster {
         let until = if self.bug == Bug::NoFence { Some(Timestamp::from_nanos(u64::MAX)) } else { until };
         let is_frozen = process.is_stopped || self.is_paused(process.node) || self.node(process.node).waits_for_cpu;
         if process.is_running && !is_frozen { until } else { None }
-    }
-
-    /// The highest number of hellos in any second so far.
-    pub(crate) fn most_hellos(&self) -> usize {
-        let before = |end: Timestamp| self.hellos.partition_point(|at| *at < end);
-        self.hellos.iter().map(|from| before(*from + Duration::from_secs(1)) - before(*from)).max().unwrap_or(0)
     }
 
     /// The speakers of this node that run, the oldest first.
@@ -499,7 +505,7 @@ impl Cluster {
             Message::Timer => {}
             Message::Hello(..) if self.bug == Bug::IgnoresHellos => {}
             Message::Hello(lan, payload) => {
-                let payload = if self.bug == Bug::TakesWhatItLikes { offering(&payload) } else { payload };
+                let payload = as_read(payload, self.bug);
                 self.input(pid, Input::Hello { interface: &interface_name(lan), payload: &payload });
             }
             Message::Host(lan, address, source) => {
@@ -558,8 +564,12 @@ impl Cluster {
         }
         match output {
             Output::Answer(vips) => self.answer(pid, &vips),
-            Output::Hello(interface, payload) => self.broadcast(node, frames::lan_at(&interface), &payload),
-            Output::Probe(interface, addresses) => self.probe(pid, frames::lan_at(&interface), &addresses),
+            Output::Hello(interface, payload, receivers) => {
+                self.send_hello(node, frames::lan_at(&interface), &payload, &receivers);
+            }
+            Output::Probe(interface, probes) => {
+                probes.into_iter().for_each(|(address, to)| self.probe(pid, frames::lan_at(&interface), address, to));
+            }
             Output::Announce(interface, vips) => {
                 vips.into_iter()
                     .for_each(|vip| self.tell(pid, 0, Message::Announcement(frames::lan_at(&interface), vip)));
@@ -617,7 +627,7 @@ impl Cluster {
         let config = Config {
             node: site::node_name(node),
             incarnation: 1000 + pid as u64,
-            boot_time: Duration::ZERO,
+            boot_time: Duration::from_secs(if self.has_wrong_clocks { self.random.between(0, 100_000) } else { 0 }),
             timing: Timing::default(),
         };
         let kept_snapshot = self.node(node).kept_snapshot.clone();
@@ -632,6 +642,7 @@ impl Cluster {
             is_stalled: false,
             is_terminated: false,
             inbox: VecDeque::new(),
+            last_frame_at: self.now,
             timer: None,
             answers: BTreeSet::new(),
             valid_until: [None; 2],

@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_membership::{Claim, Epoch, Hello, State};
-use ironlb_model::Carrier;
+use ironlb_membership::{Claim, Epoch, Hello, RemarkKind, State};
+use ironlb_model::{Carrier, MacAddr};
 
 use crate::cluster::{Bug, Cluster, Fault, signed};
 use crate::random::Random;
@@ -47,18 +47,21 @@ pub(crate) fn replay_beside_running_speakers(seed: u64, bug: Bug) -> Verdict {
     hear_each_other(&cluster)
 }
 
-/// The host repeats one hello of a speaker that has ended, while its node runs. The old claims move nothing.
+/// The host repeats the hellos of a speaker that has exited, also to speakers that never heard it. Nothing moves.
 pub(crate) fn replay_of_a_speaker_that_has_ended(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
     let node = owner(&mut cluster);
     let is_of_node = |payload: &Vec<u8>| Hello::parse(payload).unwrap().node == site::node_name(node);
-    let hello = record(&mut cluster, 200).into_iter().find(is_of_node).unwrap();
+    let hellos: Vec<_> = record(&mut cluster, 2000).into_iter().filter(is_of_node).collect();
     cluster.fault_after(0, Fault::Terminate(node));
+    for other in cluster.all().filter(|other| *other != node && other % 2 == 0) {
+        cluster.fault_after(1000, Fault::Start(other));
+    }
     cluster.run(3000);
     measure(&mut cluster);
     let before = cluster.owners();
-    for _ in 0..100 {
-        cluster.host_sends(&hello, |_| true);
+    for hello in hellos.iter().cycle().take(100) {
+        cluster.host_sends(hello, |_| true);
         cluster.run(50);
     }
     cluster.run(3000);
@@ -72,7 +75,7 @@ pub(crate) fn replay_of_a_speaker_that_has_ended(seed: u64, bug: Bug) -> Verdict
 pub(crate) fn false_hellos(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
     for _ in 0..cluster.random.between(1, 20) {
-        let recorded = record(&mut cluster, 110);
+        let recorded = std::iter::repeat_with(|| record(&mut cluster, 110)).find(|all| !all.is_empty()).unwrap();
         let mut hello = Hello::parse(&cluster.random.one_of(&recorded)).unwrap();
         for _ in 0..cluster.random.between(1, 3) {
             falsify(&mut hello, &cluster.vips, &mut cluster.random);
@@ -92,8 +95,8 @@ pub(crate) fn false_hellos(seed: u64, bug: Bug) -> Verdict {
 
 /// Gives some fields a false value. A value near the true one can do more harm than an extreme one.
 fn falsify(hello: &mut Hello, vips: &[IpAddr], random: &mut Random) {
-    hello.sequence = hello.sequence.saturating_add(random.one_of(&[1, 1, 1_000, u64::MAX]));
-    for field in 0..10 {
+    hello.sequence = hello.sequence.saturating_add(random.one_of(&[1, 200_000_000, 1 << 40, u64::MAX]));
+    for field in 0..13 {
         let part = &mut hello.part;
         match field {
             _ if random.one_in(2) => {}
@@ -111,6 +114,18 @@ fn falsify(hello: &mut Hello, vips: &[IpAddr], random: &mut Random) {
             8 => {
                 hello.health.carrier = random.one_of(&[Carrier::Lost, Carrier::Recovering]);
                 hello.health.stale_for = Duration::from_secs(random.one_of(&[0, 1, 65_535]));
+            }
+            9 => hello.mac = MacAddr([6; 6]),
+            10 => {
+                hello.news = random.one_of(&[0, u64::MAX]);
+                hello.is_request = true;
+            }
+            11 => {
+                for remark in &mut hello.remarks {
+                    remark.kind = random.one_of(&RemarkKind::ALL);
+                    remark.member.interface ^= random.one_of(&[0, 0, 1]);
+                    remark.sequence = random.one_of(&[0, remark.sequence, u64::MAX]);
+                }
             }
             _ => {
                 let epoch = Epoch(random.one_of(&[0, 2, 1 << 31, (1 << 31) + 1, 3 << 30, u32::MAX - 1, u32::MAX]));

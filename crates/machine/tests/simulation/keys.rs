@@ -2,7 +2,10 @@
 
 use crate::cluster::{Bug, Cluster, Fault, key};
 use crate::hostile::hear_each_other;
-use crate::{FIRST_HELLO, UNEVEN_FAILOVER, Verdict, fail, judge, measure, nothing_moved, owner, power_cut_in, started};
+use crate::{
+    FIRST_HELLO, UNEVEN_FAILOVER, Verdict, fail, judge, measure, nothing_moved, owner, power_cut_in, started,
+    started_with,
+};
 
 /// The time in which each speaker has read the Secret, and has seen the reports of the others.
 const READ: u64 = 16_000;
@@ -63,7 +66,7 @@ pub(crate) fn deleted(seed: u64, bug: Bug) -> Verdict {
 
 /// A node boots while the Secret is missing. It takes no vip of another node, and it serves when it is the last one.
 pub(crate) fn one_speaker_without(seed: u64, bug: Bug) -> Verdict {
-    let mut cluster = started(seed, bug);
+    let mut cluster = started_with(u32::try_from(2 + seed % 4).unwrap(), 6, seed, bug);
     let keyless = owner(&mut cluster);
     cluster.fault_after(0, Fault::Secret(Vec::new()));
     cluster.fault_after(0, Fault::Power(keyless, false));
@@ -74,7 +77,7 @@ pub(crate) fn one_speaker_without(seed: u64, bug: Bug) -> Verdict {
     cluster.run(6000);
     judge(&mut cluster, 0.0, 0.0)?;
     nothing_moved(&cluster, &before)?;
-    for node in (0..5).filter(|node| *node != keyless) {
+    for node in cluster.all().filter(|node| *node != keyless) {
         if cluster.is_running(node) {
             cluster.fault_after(0, Fault::Power(node, false));
             cluster.run(12_000);

@@ -1,105 +1,179 @@
-//! A LAN with many speakers. All speakers together send at most 1,000 hellos a second.
+//! What the other hosts of a LAN pay, and the failover among many nodes. `--nocapture` shows the figures.
+#![expect(clippy::disallowed_macros, reason = "the docs quote the printed figures")]
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ironlb_model::NodeName;
-
 use crate::cluster::{Bug, Cluster, Fault};
-use crate::{USUAL, WIRE, config, has_one_owner_each, only_its_vips_moved, owner, site};
+use crate::hostile::hear_each_other;
+use crate::traffic::Kind;
+use crate::{
+    AFTER_PARTITION, FAILOVER, FIRST_HELLO, USUAL, WIRE, config, judge, measure, nothing_moved, only_its_vips_moved,
+    owner,
+};
 
-/// Hellos are rare on a large LAN. Two nodes still answer for the same vip for at most 50 ms. The test covers the start, a failover, a pause
-/// of a virtual machine and a drain.
+/// The usual limit of ARP inspection on a port, in frames a second.
+const ARP_LIMIT: usize = 15;
+
+fn at_rest(nodes: u32, vips: u32, seed: u64) -> Cluster {
+    let mut cluster = Cluster::new(nodes, vips, seed, Bug::None);
+    cluster.watch_every = Duration::from_millis(5);
+    cluster.run(15_000);
+    println!("{nodes} nodes start: {} frames in a second", cluster.traffic.peak_at_bystander());
+    hear_each_other(&cluster).unwrap();
+    measure(&mut cluster);
+    cluster
+}
+
+fn print_costs(cluster: &Cluster, event: &str) {
+    println!(
+        "{} nodes, {event}: {:.0} ms without an owner, {:.0} ms with two; in a second {} frames to all, {} ARP of a node",
+        cluster.nodes.len(),
+        cluster.watcher.longest_gap(0),
+        cluster.watcher.longest_double(),
+        cluster.traffic.peak_at_bystander(),
+        cluster.traffic.peak_of_a_node(Kind::Arp),
+    );
+}
+
+fn frames_in_a_minute(cluster: &mut Cluster) -> usize {
+    measure(cluster);
+    cluster.run(60_000);
+    judge(cluster, 0.0, 0.0).unwrap();
+    println!("{} nodes: {} frames in a minute", cluster.nodes.len(), cluster.traffic.at_bystander());
+    cluster.traffic.at_bystander()
+}
+
 #[test]
-fn a_large_lan_has_few_hellos_and_fails_over() {
-    let sizes: &[u32] = if config().cases > USUAL { &[200, 1000] } else { &[90] };
-    for nodes in sizes {
-        let mut cluster = Cluster::new(*nodes, 100, 1, Bug::None);
-        cluster.watch_every = Duration::from_millis(5);
-        // Hellos are rarer on a larger LAN.
-        let pause = 1500 + 5 * u64::from(*nodes);
-        cluster.run(1500 + pause);
-        assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());
-        let before = cluster.owners();
-        let node = owner(&mut cluster);
-        cluster.fault_after(0, Fault::Power(node, false));
-        cluster.run(pause);
-        assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());
-        only_its_vips_moved(&cluster, &before, node).unwrap();
-        let paused: BTreeSet<u32> = (0..5).map(|_| owner(&mut cluster)).collect();
-        for node in paused {
-            cluster.fault_after(0, Fault::Pause(node, true));
-            cluster.fault_after(pause, Fault::Pause(node, false));
-        }
-        cluster.run(pause + pause / 2);
-        let drained: BTreeSet<u32> = (0..5).map(|_| owner(&mut cluster)).collect();
-        for node in &drained {
-            cluster.fault_after(0, Fault::Drain(*node, true));
-            cluster.run(300);
-        }
-        // The drains wait for the path probes of the dead node.
-        cluster.run(4000 + pause);
-        let owners: BTreeSet<NodeName> = cluster.owners().into_values().flatten().collect();
-        assert!(drained.iter().all(|node| !owners.contains(&site::node_name(*node))), "{nodes} nodes: {owners:?}");
-        assert!(has_one_owner_each(&cluster), "{nodes} nodes: {:?}", cluster.owners());
-        // A claim waits for its hello for up to 25 ms.
-        assert!(cluster.watcher.longest_double() <= 25.0 + WIRE, "{nodes} nodes: {:?}", cluster.watcher.doubles);
-        assert!(cluster.most_hellos() <= 1000, "{nodes} nodes sent {} hellos in a second", cluster.most_hellos());
+fn three_nodes_at_rest_send_less_than_two_frames_a_second() {
+    let mut cluster = at_rest(3, 10, 1);
+    assert!(frames_in_a_minute(&mut cluster) <= 120);
+
+    // Without the API server, the dead nodes still count as ready.
+    cluster.fault(Fault::ControlPlane(false));
+    for node in [0, 1] {
+        cluster.fault(Fault::Power(node, false));
+        cluster.run(601_000);
+        assert!(frames_in_a_minute(&mut cluster) <= 60, "after the death of n{node}");
     }
 }
 
-/// Starts the speakers of a large LAN within one second. Returns the cluster, the number of nodes, and how long to wait after a fault, in
-/// milliseconds.
-fn large_lan() -> (Cluster, u32, u64) {
-    let nodes = if config().cases > USUAL { 400 } else { 120 };
-    let pause = 1500 + 5 * u64::from(nodes);
-    let mut cluster = Cluster::new(nodes, 10, 1, Bug::None);
-    cluster.watch_every = Duration::from_millis(100);
-    keeps_the_limit(&mut cluster, pause, "the start");
-    (cluster, nodes, pause)
-}
+#[test]
+fn a_hundred_nodes_are_quiet_and_survive_the_death_of_a_rack() {
+    let mut cluster = at_rest(100, 200, 1);
+    assert!(frames_in_a_minute(&mut cluster) <= 30 * 60);
+    assert!(cluster.traffic.peak_of_a_node(Kind::Hello) <= 60);
 
-fn keeps_the_limit(cluster: &mut Cluster, millis: u64, event: &str) {
-    cluster.run(millis);
-    assert!(cluster.most_hellos() <= 1000, "{} hellos in a second after {event}", cluster.most_hellos());
+    cluster.fault(Fault::ControlPlane(false));
+    (40..60).for_each(|node| cluster.fault(Fault::Power(node, false)));
+    cluster.run(6000);
+    print_costs(&cluster, "a rack dies");
+    judge(&mut cluster, 5000.0, FIRST_HELLO).unwrap();
+
+    // The worst rack has 20 nodes that follow each other in the circle.
+    measure(&mut cluster);
+    let mut circle: Vec<u32> = cluster.all().filter(|node| cluster.is_running(*node)).collect();
+    circle.sort_by_key(|node| ironlb_membership::MemberId::new(&crate::site::node_name(*node), 0));
+    circle[..20].iter().for_each(|node| cluster.fault(Fault::Power(*node, false)));
+    cluster.run(6000);
+    print_costs(&cluster, "20 die with their watchers");
+    judge(&mut cluster, 5000.0, FIRST_HELLO).unwrap();
 }
 
 #[test]
-fn no_second_has_more_than_1000_hellos() {
-    let (mut cluster, nodes, pause) = large_lan();
+fn a_few_survivors_take_all_vips() {
+    for survivors in [1, 3] {
+        let mut cluster = at_rest(20, 40, 1);
+        (survivors..20).for_each(|node| cluster.fault(Fault::Power(node, false)));
+        cluster.run(6000);
+        print_costs(&cluster, &format!("{survivors} survive"));
+        judge(&mut cluster, 5000.0, FIRST_HELLO).unwrap();
+    }
+}
+
+#[test]
+fn one_faulty_node_has_the_same_limits_on_a_lan_of_any_size() {
+    let largest = if config().cases > USUAL { 500 } else { 83 };
+    for nodes in [2, 14, largest] {
+        let mut cluster = at_rest(nodes, 100, 1);
+        let stop: fn(u32, bool) -> Fault = Fault::Stop;
+        for (event, fault, length, gap, double) in [
+            ("a stall", stop, 400, 420.0, 0.0),
+            ("a paused virtual machine", Fault::Pause, 3000, FAILOVER, FIRST_HELLO),
+            ("a drain", Fault::Drain, 5000, 0.0, WIRE),
+            ("a power cut and a boot", |node, is_off| Fault::Power(node, !is_off), 3000, FAILOVER, WIRE),
+        ] {
+            measure(&mut cluster);
+            let before = cluster.owners();
+            let node = owner(&mut cluster);
+            cluster.fault(fault(node, true));
+            cluster.fault_after(length, fault(node, false));
+            cluster.run(length + 5000);
+
+            print_costs(&cluster, event);
+            judge(&mut cluster, gap, double).unwrap();
+            only_its_vips_moved(&cluster, &before, node).unwrap();
+            assert!(cluster.traffic.peak_of_a_node(Kind::Arp) <= ARP_LIMIT, "{nodes} nodes, {event}");
+        }
+    }
+}
+
+#[test]
+fn two_owners_end_after_a_long_partition() {
+    let mut cluster = at_rest(8, 8, 1);
+    // Otherwise the pods behind the partition would become unready.
+    cluster.fault(Fault::ControlPlane(false));
+    let part = (0..4).collect();
+    for (length, limit) in [(590_000, AFTER_PARTITION), (620_000, 15_000.0)] {
+        cluster.network.part(&part, 8, true);
+        cluster.run(length);
+        cluster.network.part(&part, 8, false);
+        measure(&mut cluster);
+        cluster.run(16_000);
+        print_costs(&cluster, "a long partition ends");
+        judge(&mut cluster, 0.0, limit).unwrap();
+    }
+}
+
+#[test]
+fn faults_of_all_nodes_cause_a_few_broadcasts_for_each() {
+    let nodes = if config().cases > USUAL { 400 } else { 100 };
+    let mut cluster = at_rest(nodes, 50, 1);
+    let run = |cluster: &mut Cluster, event: &str| {
+        measure(cluster);
+        cluster.run(5000);
+        print_costs(cluster, event);
+        assert!(cluster.traffic.peak_at_bystander() <= 10 * cluster.nodes.len(), "{event}");
+    };
+
+    let before = cluster.owners();
     for node in 0..nodes {
-        cluster.fault_after(0, Fault::Stall(node, true));
-        cluster.fault_after(pause / 2, Fault::Stall(node, false));
+        cluster.fault(Fault::Stall(node, true));
+        cluster.fault_after(3000, Fault::Stall(node, false));
     }
-    keeps_the_limit(&mut cluster, pause, "a stall of all speakers");
-
-    let part = (0..nodes / 2).collect();
-    cluster.network.part(&part, nodes, true);
-    for node in &part {
-        cluster.fault_after(0, Fault::Kill(*node));
-        cluster.fault_after(pause / 2, Fault::Start(*node));
-    }
-    keeps_the_limit(&mut cluster, pause + pause / 2, "a restart of the speakers behind a partition");
-    cluster.network.part(&part, nodes, false);
-    keeps_the_limit(&mut cluster, pause, "the end of the partition");
-    assert!(has_one_owner_each(&cluster), "{:?}", cluster.owners());
-
+    run(&mut cluster, "all stall");
     (0..5).for_each(|node| cluster.fault_after(200 * u64::from(node), Fault::Start(node)));
-    keeps_the_limit(&mut cluster, pause, "an upgrade");
+    run(&mut cluster, "an upgrade");
+    nothing_moved(&cluster, &before).unwrap();
 
-    cluster.fault_after(0, Fault::DeleteAll);
-    keeps_the_limit(&mut cluster, pause, "the deletion of the last Eip");
-    assert_eq!(cluster.left, (0..nodes).collect());
-    let sent = cluster.hellos.len();
-    cluster.run(pause);
-    assert_eq!(cluster.hellos.len(), sent, "hellos on a LAN without an Eip");
-}
+    let part: BTreeSet<u32> = (0..nodes / 2).collect();
+    cluster.network.part(&part, nodes, true);
+    run(&mut cluster, "a partition");
+    for node in &part {
+        cluster.fault(Fault::Kill(*node));
+        cluster.fault_after(500, Fault::Start(*node));
+    }
+    run(&mut cluster, "a restart behind it");
+    cluster.network.part(&part, nodes, false);
+    run(&mut cluster, "its end");
+    judge(&mut cluster, 0.0, AFTER_PARTITION).unwrap();
 
-#[test]
-fn speakers_that_end_together_keep_the_limit_of_hellos() {
-    let (mut cluster, nodes, pause) = large_lan();
-    (0..nodes).for_each(|node| cluster.fault_after(100, Fault::Terminate(node)));
-    keeps_the_limit(&mut cluster, 2000 + pause, "the end of all speakers");
+    part.iter().for_each(|node| cluster.fault_after(100, Fault::Terminate(*node)));
+    run(&mut cluster, "half of the speakers exit");
+    assert!(part.iter().all(|node| !cluster.is_running(*node)));
+    cluster.fault(Fault::DeleteAll);
+    run(&mut cluster, "the last Eip is deleted");
     assert_eq!(cluster.left, (0..nodes).collect());
-    assert!((0..nodes).all(|node| !cluster.is_running(node)));
+    run(&mut cluster, "no Eip");
+    assert_eq!(cluster.traffic.0.len(), 0);
 }

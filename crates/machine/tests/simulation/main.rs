@@ -4,6 +4,7 @@
 //! fault that is put into the speakers on purpose must break a scenario. `random_faults.rs` combines faults at random.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed step is a failed test")]
 
+mod bad_links;
 mod boot;
 mod cluster;
 mod conflicts;
@@ -19,11 +20,13 @@ mod random_faults;
 #[path = "../../../announce/tests/site/mod.rs"]
 mod site;
 mod speakers;
+mod traffic;
 mod watcher;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use ironlb_membership::RemarkKind;
 use ironlb_model::{NodeName, TrafficPolicy};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -44,8 +47,11 @@ const SPEAKER_SILENT: f64 = 2650.0;
 /// Between the lengths of these silences, in milliseconds, other nodes take over.
 const SPEAKER_FOUND_SILENT: (u64, u64) = (2000, 2500);
 
-/// Two nodes answer until the first hello after a partition or a pause.
+/// Two nodes answer until the first hello after a pause.
 const FIRST_HELLO: f64 = 130.0;
+
+/// Two nodes answer until the next broadcast that searches for missing nodes.
+const AFTER_PARTITION: f64 = 1500.0;
 
 /// The time from a claim to its arrival.
 const WIRE: f64 = 25.0;
@@ -59,10 +65,13 @@ fn fail(cluster: &Cluster, what: &str) -> Verdict {
     ))
 }
 
-/// A cluster whose vips all have an owner.
+/// A cluster whose vips all have an owner. Up to five nodes all watch each other.
 fn started(seed: u64, bug: Bug) -> Cluster {
-    let nodes = u32::try_from(2 + seed % 4).unwrap();
-    let mut cluster = Cluster::new(nodes, 6, seed, bug);
+    started_with([2, 3, 4, 5, 2, 3, 7, 10][usize::try_from(seed % 8).unwrap()], 6, seed, bug)
+}
+
+fn started_with(nodes: u32, vips: u32, seed: u64, bug: Bug) -> Cluster {
+    let mut cluster = Cluster::new(nodes, vips, seed, bug);
     cluster.run(4000);
     measure(&mut cluster);
     cluster
@@ -70,9 +79,8 @@ fn started(seed: u64, bug: Bug) -> Cluster {
 
 /// Forgets what was measured so far.
 fn measure(cluster: &mut Cluster) {
-    let now = cluster.now;
-    cluster.watcher.finish(now);
-    (cluster.watcher.gaps, cluster.watcher.doubles, cluster.watcher.moves) = (Vec::new(), Vec::new(), Vec::new());
+    cluster.watcher = Default::default();
+    cluster.traffic = Default::default();
 }
 
 fn has_one_owner_each(cluster: &Cluster) -> bool {
@@ -395,7 +403,7 @@ fn killed(seed: u64, bug: Bug) -> Verdict {
 fn upgrade(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
     let before = cluster.owners();
-    for node in 0..6 {
+    for node in cluster.all() {
         cluster.fault_after(0, Fault::Start(node));
         let pause = cluster.random.between(10, 2000);
         cluster.run(pause);
@@ -456,13 +464,13 @@ fn one_way(seed: u64, bug: Bug) -> Verdict {
 /// The LAN is parted and healed. In each part, at most one node answers for a vip. In the part with the gateway, one node does.
 fn partition(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
-    let nodes = u32::try_from(2 + seed % 4).unwrap();
+    let nodes = cluster.all().end;
     let mut part = BTreeSet::from([owner(&mut cluster)]);
     part.extend((0..nodes).filter(|_| cluster.random.one_in(2)));
     if part.len() == usize::try_from(nodes).unwrap() {
         part.pop_first();
     }
-    cluster.network.part(&part, 6, true);
+    cluster.network.part(&part, nodes, true);
     cluster.run(4000);
     let part_names: BTreeSet<NodeName> = part.iter().map(|node| site::node_name(*node)).collect();
     let is_right = |owners: &BTreeSet<NodeName>| {
@@ -471,10 +479,10 @@ fn partition(seed: u64, bug: Bug) -> Verdict {
     if !cluster.owners().values().all(is_right) {
         return fail(&cluster, &format!("{part_names:?} are parted from the others: {:?}", cluster.owners()));
     }
-    cluster.network.part(&part, 6, false);
+    cluster.network.part(&part, nodes, false);
     measure(&mut cluster);
     cluster.run(4000);
-    judge(&mut cluster, 0.0, FIRST_HELLO)
+    judge(&mut cluster, 0.0, AFTER_PARTITION)
 }
 
 /// Processes are late again and again, and frames are lost. Nothing moves.
@@ -485,7 +493,7 @@ fn noise(seed: u64, bug: Bug) -> Verdict {
     for _ in 0..30 {
         let (at, length) = (cluster.random.between(0, 60_000), cluster.random.between(50, 900));
         let nodes: Vec<u32> = if cluster.random.one_in(3) {
-            (0..6).collect()
+            cluster.all().collect()
         } else {
             vec![u32::try_from(cluster.random.between(0, 5)).unwrap()]
         };
@@ -500,14 +508,14 @@ fn noise(seed: u64, bug: Bug) -> Verdict {
     nothing_moved(&cluster, &before)
 }
 
-/// A switch drops the answers of a node. Another node finds each of its vips within 30 s, and nothing moves.
+/// A switch drops the answers of a node. Another node finds each of its vips in about a minute, and nothing moves.
 fn answers_dropped(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
     let (node, before) = (owner(&mut cluster), cluster.owners());
     let is_own = |owners: &BTreeSet<NodeName>| owners.contains(&site::node_name(node));
     let own = before.iter().filter(|(_, owners)| is_own(owners)).map(|(vip, _)| *vip).collect();
     for (dropped, time, wanted) in
-        [(None, 12_000, BTreeSet::new()), (Some(node), 30_000, own), (None, 30_000, BTreeSet::new())]
+        [(None, 12_000, BTreeSet::new()), (Some(node), 65_000, own), (None, 12_000, BTreeSet::new())]
     {
         cluster.network.drops_answers_of = dropped;
         cluster.run(time);
@@ -539,7 +547,13 @@ fn config() -> ProptestConfig {
 
 type Scenario = fn(u64, Bug) -> Verdict;
 
-const SCENARIOS: [(&str, Scenario); 31] = [
+const SCENARIOS: [(&str, Scenario); 37] = [
+    ("bad link of another node", bad_links::of_another_node),
+    ("start without replies", bad_links::start_without_replies),
+    ("storm control", bad_links::storm_control),
+    ("without unicast", bad_links::without_unicast),
+    ("new MAC address", bad_links::new_mac_address),
+    ("wrong clocks", bad_links::wrong_clocks),
     ("starved", starved),
     ("power cut among starved speakers", power_cut_among_starved),
     ("key replaced", keys::replaced),
@@ -588,7 +602,9 @@ proptest! {
 
 #[test]
 fn every_fault_in_the_speakers_is_found() {
-    let faults: [(Bug, Scenario); 10] = [
+    let faults: [(Bug, Scenario); 12] = [
+        (Bug::IgnoresRemark(RemarkKind::Changed), bad_links::storm_control),
+        (Bug::IgnoresRemark(RemarkKind::Returned), paused),
         (Bug::ForgetsEarlierKeys, keys::replaced),
         (Bug::NeverProbes, new_vips),
         (Bug::NoFence, stopped),

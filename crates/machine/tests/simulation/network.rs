@@ -20,11 +20,33 @@ pub(crate) struct Network {
     pub(crate) drops_answers_of: Option<u32>,
     /// One of a thousand frames is lost.
     pub(crate) loss: u64,
+    /// The same for the link of one node.
+    pub(crate) bad_link: Option<(u32, u64)>,
+    /// Unicast hellos and probes do not pass.
+    pub(crate) drops_unicast: bool,
+    /// Even and odd nodes have their own switch. Each switch passes this many broadcasts a second to the other.
+    pub(crate) broadcast_limit: Option<usize>,
+    /// For each switch: the current second, and its broadcasts so far.
+    broadcasts: [(u64, usize); 2],
 }
 
 impl Network {
     pub(crate) fn passes(&self, from: u32, to: u32) -> bool {
         from != to && !self.cut.contains(&(from, to)) && !self.mute.contains(&from) && !self.deaf.contains(&to)
+    }
+
+    /// Counts a broadcast for storm control. Returns which hosts it can reach.
+    pub(crate) fn broadcast(&mut self, from: u32, millis: u64) -> impl Fn(u32) -> bool + use<> {
+        let (second, count) = &mut self.broadcasts[from as usize % 2];
+        *count = if *second == millis / 1000 { *count + 1 } else { 1 };
+        *second = millis / 1000;
+        let crosses = self.broadcast_limit.is_none_or(|limit| *count <= limit);
+        move |to| crosses || to % 2 == from % 2
+    }
+
+    /// How many of a thousand frames between these hosts the bad link loses.
+    pub(crate) fn link_loss(&self, from: u32, to: u32) -> u64 {
+        self.bad_link.filter(|(node, _)| *node == from || *node == to).map_or(0, |(_, loss)| loss)
     }
 
     /// True if frames between this node and one other host do not pass.
@@ -43,6 +65,10 @@ impl Network {
 
     pub(crate) fn deafen(&mut self, node: u32, is_deaf: bool) {
         set(&mut self.deaf, node, is_deaf);
+    }
+
+    pub(crate) fn only_receives(&self, node: u32) -> bool {
+        self.mute.contains(&node) && !self.deaf.contains(&node)
     }
 
     /// True if the node cannot answer a client: it does not receive the probe, or does not send the answer.

@@ -29,6 +29,8 @@ pub(crate) struct Past {
     pub(crate) had_old_objects: bool,
     /// The API server was down.
     pub(crate) had_api_outage: bool,
+    /// Only for 12 s: a node could not send. As a single witness, it waits for the broadcasts of the others.
+    pub(crate) had_mute_node: bool,
 }
 
 pub(crate) fn breaches(cluster: &Cluster, past: Past) -> Vec<Breach> {
@@ -129,7 +131,7 @@ fn answered(cluster: &Cluster, vip: IpAddr, past: Past) -> Option<Breach> {
         let has_old_objects = cluster.all().any(is_behind);
         let limit = if has_old_objects {
             CUT_OFF
-        } else if past.had_old_objects {
+        } else if past.had_old_objects || past.had_mute_node {
             NOTICED
         } else {
             AT_ONCE

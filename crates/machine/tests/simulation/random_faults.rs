@@ -135,6 +135,8 @@ struct Run {
     /// The last times at which a speaker had old objects, and at which the API server was down.
     old_objects_at: Option<u64>,
     outage_at: Option<u64>,
+    /// The last repair of a port that could only receive, or of a one-way cut.
+    unmuted_at: Option<u64>,
 }
 
 impl Run {
@@ -150,8 +152,11 @@ impl Run {
             self.old_objects_at = (is_stuck || cluster.all().any(is_behind)).then_some(now).or(self.old_objects_at);
             self.outage_at = (!cluster.has_api_server).then_some(now).or(self.outage_at);
             let is_recent = |at: Option<u64>| at.is_some_and(|at| now - at < 60_000);
-            let past =
-                Past { had_old_objects: is_recent(self.old_objects_at), had_api_outage: is_recent(self.outage_at) };
+            let past = Past {
+                had_old_objects: is_recent(self.old_objects_at),
+                had_api_outage: is_recent(self.outage_at),
+                had_mute_node: self.unmuted_at.is_some_and(|at| now - at < 12_000),
+            };
             let before = std::mem::take(&mut self.open);
             for (what, limit) in breaches(cluster, past) {
                 let since = before.get(&what).copied().unwrap_or(now);
@@ -168,6 +173,14 @@ impl Run {
         // Speakers learn of a change at different times.
         if matches!(fault, Fault::Allocate(..) | Fault::MovePods(..)) {
             self.old_objects_at = Some(self.cluster.millis());
+        }
+        let unmutes = match fault {
+            Fault::Port { node, lan, sends, .. } => sends && self.cluster.lan(lan).only_receives(node),
+            Fault::Path(.., passes) => passes,
+            _ => false,
+        };
+        if unmutes {
+            self.unmuted_at = Some(self.cluster.millis());
         }
         self.cluster.fault(fault);
         self.open.clear();
@@ -228,6 +241,7 @@ pub(crate) fn random_faults(seed: u64, bug: Bug) -> Verdict {
         open: BTreeMap::new(),
         old_objects_at: None,
         outage_at: None,
+        unmuted_at: None,
     };
     run.run().map_err(|breach| {
         let fronts: Vec<bool> = run.cluster.nodes.iter().map(|node| node.has_front).collect();

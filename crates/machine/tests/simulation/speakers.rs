@@ -116,7 +116,7 @@ impl Lan {
                         Output::Hello(..) if !self.can_send => {
                             self.speakers[n].handle_input(self.now, Input::Unsent(&eth0()));
                         }
-                        Output::Hello(_, payload) => {
+                        Output::Hello(_, payload, _) => {
                             for (_, other) in self.speakers.iter_mut().enumerate().filter(|(other, _)| *other != n) {
                                 let hello = Input::Hello { interface: &eth0(), payload: &payload };
                                 other.handle_input(self.now, hello);
@@ -207,7 +207,7 @@ fn a_node_sends_its_claim_before_it_answers_for_a_dead_node() {
         survivor.handle_input(now, Input::Host { interface: &eth0(), address: vip(99), source: OTHER_HOST });
         survivor.handle_timeout(now);
         order.extend(std::iter::from_fn(|| survivor.poll_output()).filter_map(|output| match output {
-            Output::Hello(_, payload) if !Hello::parse(&payload).unwrap().part.claims.is_empty() => Some("claim"),
+            Output::Hello(_, payload, _) if !Hello::parse(&payload).unwrap().part.claims.is_empty() => Some("claim"),
             Output::Answer(_) => Some("answer"),
             _ => None,
         }));
@@ -308,7 +308,7 @@ fn only_a_hello_of_a_node_with_the_key_counts() {
             lan.run(Duration::from_millis(50), |_| {});
             other.handle_timeout(lan.now);
             while let Some(output) = other.poll_output() {
-                if let Output::Hello(_, payload) = output {
+                if let Output::Hello(_, payload, _) = output {
                     let hello = Input::Hello { interface: &eth0(), payload: &payload };
                     lan.speakers[0].handle_input(lan.now, hello);
                 }

@@ -49,22 +49,21 @@ impl Watcher {
         if from == to {
             return;
         }
+        let mut by_vip: BTreeMap<IpAddr, Vec<(Timestamp, &NodeName)>> = BTreeMap::new();
+        for (vip, node, until) in answering.iter().filter(|(_, _, until)| *until > from) {
+            by_vip.entry(*vip).or_default().push(((*until).min(to), node));
+        }
         for vip in vips {
-            let mut spans: Vec<(Timestamp, &NodeName)> = answering
-                .iter()
-                .filter(|(v, _, until)| v == vip && *until > from)
-                .map(|(_, node, until)| ((*until).min(to), node))
-                .collect();
+            let mut spans = by_vip.remove(vip).unwrap_or_default();
             spans.sort_unstable();
             // The last two to stop on different nodes: until the earlier of them stops, it is double.
             let last = spans.last().copied();
             let rival = last.and_then(|(_, node)| spans.iter().rev().find(|(_, other)| *other != node).copied());
             let single_from = rival.map_or(from, |(until, _)| until);
             let none_from = last.map_or(from, |(until, _)| until);
-            let nodes: BTreeSet<NodeName> = spans.iter().map(|(_, node)| (*node).clone()).collect();
             let seen = self.seen.entry(*vip).or_default();
             if single_from > from {
-                seen.doubled_since.get_or_insert((from, nodes));
+                seen.doubled_since.get_or_insert((from, spans.iter().map(|(_, node)| (*node).clone()).collect()));
             }
             let ended = seen.doubled_since.take_if(|_| single_from < to);
             self.doubles.extend(ended.map(|(since, nodes)| Stretch {

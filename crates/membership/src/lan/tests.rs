@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use super::*;
+use crate::hello::Hello;
 use crate::timing::Timing;
 
 fn at(millis: u64) -> Timestamp {
@@ -10,7 +11,6 @@ fn at(millis: u64) -> Timestamp {
 fn lan(now: Timestamp) -> Lan {
     let mut lan = Lan::new(
         Config { node: "n1".into(), incarnation: 1, boot_time: Duration::ZERO, timing: Timing::default() },
-        0,
         now,
     );
     lan.set_link(now, Link { is_up: true, ..Link::default() });
@@ -23,14 +23,15 @@ fn elect(lan: &mut Lan, candidacies: BTreeMap<IpAddr, Candidacy>, new: BTreeSet<
 
 fn sent(lan: &mut Lan) -> Vec<u64> {
     let outputs = std::iter::from_fn(|| lan.poll_output());
-    outputs.filter_map(|output| if let Output::Hello(hello) = output { Some(hello.sequence) } else { None }).collect()
+    outputs
+        .filter_map(|output| if let Output::Hello(hello, _) = output { Some(hello.sequence) } else { None })
+        .collect()
 }
 
 /// Another speaker that owns these vips.
 fn owner_of(vips: impl IntoIterator<Item = IpAddr>) -> Lan {
     let mut other = Lan::new(
         Config { node: "n2".into(), incarnation: 2, boot_time: Duration::ZERO, timing: Timing::default() },
-        0,
         at(1000),
     );
     other.set_link(at(1000), Link { is_up: true, ..Link::default() });
@@ -38,11 +39,12 @@ fn owner_of(vips: impl IntoIterator<Item = IpAddr>) -> Lan {
     other
 }
 
-/// Passes the hellos that `from` sends now.
+/// Passes the hellos that `from` sends now. It first hears a speaker, because a single node sends no fast hellos.
 fn pass_hellos(now: Timestamp, from: &mut Lan, to: &mut Lan) {
+    from.hear(now, &Hello { sequence: now.as_nanos() + 1, ..Hello::example() });
     from.handle_timeout(now);
     while let Some(output) = from.poll_output() {
-        if let Output::Hello(hello) = output {
+        if let Output::Hello(hello, _) = output {
             to.hear(now, &hello);
         }
     }
@@ -60,19 +62,15 @@ fn a_hello_that_was_not_sent_does_not_allow_to_answer() {
 }
 
 #[test]
-fn only_gaps_in_the_hellos_of_ten_nodes_stop_the_answers() {
-    // The number of nodes with gaps, the missing hellos in each gap, and whether this node still answers.
-    for (nodes, missing, answers) in [(10, 2, false), (10, 1, true), (9, 2, true), (1, 2, true)] {
-        let mut lan = lan(at(1000));
-        let Some(Output::Hello(mut hello)) = lan.poll_output() else { panic!("no first hello") };
-        hello.state = State::Ready;
-        for node in (0..nodes).cycle().take(40) {
-            hello.node = format!("other-{node}").into();
-            hello.sequence += if node == 0 { 1 + missing } else { 0 };
-            lan.hear(at(1000), &hello);
-        }
-        assert_eq!(lan.valid_until().is_some(), answers, "{nodes} nodes, {missing} missing hellos");
+fn a_single_node_answers_without_fast_hellos() {
+    let mut lan = lan(at(1000));
+    let mut hellos = 0;
+    while let Some(now) = lan.poll_timeout().filter(|now| *now < at(61_000)) {
+        assert!(lan.valid_until() > Some(now));
+        lan.handle_timeout(now);
+        hellos += sent(&mut lan).len();
     }
+    assert_eq!(hellos, 2 + 12, "the news of the start, and one broadcast in 5 s");
 }
 
 #[test]
@@ -86,7 +84,7 @@ fn a_speaker_that_gives_up_adopted_claims_says_so() {
     }
     assert_eq!(lan.claims(), BTreeMap::new());
     let hellos = std::iter::from_fn(|| lan.poll_output());
-    let last = hellos.filter_map(|output| if let Output::Hello(hello) = output { Some(hello) } else { None }).last();
+    let last = hellos.filter_map(|output| if let Output::Hello(hello, _) = output { Some(hello) } else { None }).last();
     let last = last.unwrap();
     assert_eq!((last.state, last.part.claims), (State::Ready, Vec::new()));
 }
@@ -117,7 +115,7 @@ fn each_change_of_the_self_test_is_an_output() {
             assert!(outputs.contains(&Output::Changed), "{before:?}");
         }
         // First no host answers, then two.
-        if now > at(30_000) && outputs.contains(&Output::Probe([vip].into())) {
+        if now > at(30_000) && outputs.contains(&Output::Probe([(vip, MacAddr::BROADCAST)].into())) {
             [3, 4].into_iter().for_each(|host| lan.hear_host(now, vip, MacAddr([host; 6]), false));
         }
     }
@@ -155,7 +153,7 @@ fn only_an_answer_of_a_host_outside_the_cluster_stops_a_probe() {
             }
             lan.handle_timeout(now);
             while let Some(output) = lan.poll_output() {
-                if matches!(output, Output::Probe(addresses) if addresses.contains(&vip)) {
+                if matches!(output, Output::Probe(addresses) if addresses.contains_key(&vip)) {
                     probes += 1;
                     lan.hear_host(now, vip, MacAddr([4; 6]), is_node);
                 }
@@ -175,12 +173,12 @@ fn further_candidates_wait_longer_only_while_the_owner_answers() {
         let mut claimed_at = None;
         for millis in (1000..4000).step_by(25) {
             let now = at(millis);
-            owner.handle_timeout(now);
+            owner.hear(now, &Hello { sequence: now.as_nanos() + 1, ..Hello::example() });
             if millis == 2500 {
                 owner.leave(now);
             }
             while let Some(output) = owner.poll_output() {
-                if let Output::Hello(mut hello) = output {
+                if let Output::Hello(mut hello, _) = output {
                     hello.state = if millis >= 2500 { state } else { State::Ready };
                     lan.hear(now, &hello);
                 }

@@ -132,9 +132,9 @@ reasons! {
         NftablesRulesMissing: Warning, "The node announces its addresses, but lacks connection draining, SYN retry or ping.",
             "Do what the message says. This is normal without kube-proxy.", "connections.md";
         MissingHellos: Error, "The hellos (heartbeats) of other speakers do not arrive, so a failover is slow.",
-            "Let the switch pass broadcasts to UDP port 1021 between the nodes.", "high-availability.md";
+            "Let the switch pass unicast and broadcast to UDP port 1021 between the nodes.", "high-availability.md";
         SpeakerNotHeard: Warning, "A speaker does not hear all speakers that have its subnet.",
-            "If these nodes are on one LAN, check their links, and let the switch pass broadcasts to UDP port 1021.";
+            "If these nodes are on one LAN, check their links, and let the switch pass unicast and broadcast to UDP port 1021.";
         UnstableHellos: Error, "Speakers keep losing each other, so a link probably drops frames.",
             "Suspect the node that all reports have in common. Annotate it with `ironlb.io/drain=true`, and check its cable, interface and switch port.";
         MissingHelloKey: Error, "The speaker has no key for its hellos, so a failover in Layer 2 is slow.",

@@ -82,7 +82,11 @@ fn hellos(node: &str, mac: MacAddr, keys: &Keys) -> Result<Vec<Vec<u8>>> {
             incarnation: u64::from(number),
             // Higher than the number of any process so far, so the hellos are not old.
             sequence: (now() + boot_time()).as_nanos() + u64::from(number),
+            news: 0,
             state: State::Ready,
+            is_request: false,
+            mac,
+            remarks: Vec::new(),
             health: ironlb_model::Health::default(),
             interval: Duration::from_millis(100),
             multiplier: 3,
@@ -90,7 +94,8 @@ fn hellos(node: &str, mac: MacAddr, keys: &Keys) -> Result<Vec<Vec<u8>>> {
             ipv6: None,
             part: Part { generation: number, index: 0, count: 1, claims },
         };
-        datagram::frame(mac, Ipv4Addr::UNSPECIFIED, &keys.sign(&hello.encode())).context("a short payload")
+        datagram::frame(mac, MacAddr::BROADCAST, Ipv4Addr::UNSPECIFIED, &keys.sign(&hello.encode()))
+            .context("a short payload")
     };
     (0..50_000).map(hello).collect()
 }

@@ -9,6 +9,7 @@ use ironlb_model::{Interface, InterfaceName, Interfaces, MacAddr};
 use super::{Bug, Cluster, Event, Message, Pid};
 use crate::network::{GATEWAY, Network};
 use crate::site;
+use crate::traffic::{Frame, Kind};
 
 pub(crate) type Lan = usize;
 
@@ -42,12 +43,12 @@ pub(super) fn address(node: u32, lan: Lan) -> IpAddr {
     if lan == CLUSTER { site::node_address(node) } else { (0xc0a8_0001 + node).to_be_bytes().into() }
 }
 
-fn mac(node: u32, lan: Lan) -> MacAddr {
-    let [_, _, high, low] = (0x100 + node).to_be_bytes();
-    MacAddr([2, 0, 0, u8::from(lan == FRONT), high, low])
-}
-
 impl Cluster {
+    fn mac(&self, node: u32, lan: Lan) -> MacAddr {
+        let [_, _, high, low] = (0x100 + node).to_be_bytes();
+        MacAddr([2, 0, u8::from(self.node(node).has_second_mac), u8::from(lan == FRONT), high, low])
+    }
+
     pub(crate) fn lan(&self, lan: Lan) -> &Network {
         if lan == CLUSTER { &self.network } else { &self.front }
     }
@@ -74,11 +75,12 @@ impl Cluster {
     pub(super) fn interfaces(&self, node: u32) -> Interfaces {
         let mut all = site::interfaces(node);
         let is_unplugged = self.node(node).is_unplugged;
-        all.by_name.get_mut(&interface_name(CLUSTER)).unwrap().up =
-            !is_unplugged[CLUSTER] || self.bug == Bug::IgnoresCarrier;
+        let eth0 = all.by_name.get_mut(&interface_name(CLUSTER)).unwrap();
+        eth0.mac = Some(self.mac(node, CLUSTER));
+        eth0.up = !is_unplugged[CLUSTER] || self.bug == Bug::IgnoresCarrier;
         if self.node(node).has_front {
             let eth1 = site::interface("eth1", &[&format!("{}/16", address(node, FRONT))]);
-            let eth1 = Interface { index: 3, mac: Some(mac(node, FRONT)), up: !is_unplugged[FRONT], ..eth1 };
+            let eth1 = Interface { index: 3, mac: Some(self.mac(node, FRONT)), up: !is_unplugged[FRONT], ..eth1 };
             // On every second node, the address goes with the carrier.
             let eth1 = Interface {
                 prefixes: if eth1.up || node.is_multiple_of(2) { eth1.prefixes.clone() } else { Vec::new() },
@@ -102,58 +104,98 @@ impl Cluster {
         }
     }
 
-    pub(super) fn broadcast(&mut self, from: u32, lan: Lan, payload: &[u8]) {
-        self.hellos.push(self.now);
+    /// Counts a frame. Returns the hosts whose interfaces get it.
+    fn transmit(&mut self, from: u32, lan: Lan, to: MacAddr, kind: Kind) -> Vec<u32> {
+        let millis = self.millis();
+        let receiver = self.all().find(|node| self.mac(*node, lan) == to);
+        // A switch forgets a MAC address as soon as its port is down.
+        let reaches_all = receiver.is_none_or(|node| self.node(node).is_off || self.node(node).is_unplugged[lan]);
+        self.traffic.0.push(Frame { millis, from, kind, reaches_all });
+
+        let mut hosts = Vec::new();
+        if to == MacAddr::BROADCAST {
+            let reaches = self.lan_mut(lan).broadcast(from, millis);
+            hosts.extend(self.all().chain([GATEWAY]).filter(|host| reaches(*host)));
+        } else if !self.lan(lan).drops_unicast {
+            hosts.extend(receiver);
+        }
+        hosts.retain(|host| self.passes(lan, from, *host) && !self.is_lost(self.lan(lan).link_loss(from, *host)));
+        hosts
+    }
+
+    fn is_lost(&mut self, of_thousand: u64) -> bool {
+        of_thousand > 0 && self.random.between(1, 1000) <= of_thousand
+    }
+
+    pub(super) fn send_hello(&mut self, from: u32, lan: Lan, payload: &[u8], receivers: &[MacAddr]) {
         self.recorded.iter_mut().for_each(|recorded| recorded.push(payload.to_vec()));
         self.left.extend((Hello::parse(payload).unwrap().state == State::Leaving).then_some(from));
-        for pid in 0..self.processes.len() {
-            let to = &self.processes[pid];
-            if to.is_running && self.passes(lan, from, to.node) && !self.lan(lan).lacks_hellos {
-                self.receive(pid, lan, Message::Hello(lan, payload.to_vec()));
+        for to in receivers {
+            let hosts = self.transmit(from, lan, *to, Kind::Hello);
+            for pid in 0..self.processes.len() {
+                let process = &self.processes[pid];
+                if hosts.binary_search(&process.node).is_ok() && process.is_running && !self.lan(lan).lacks_hellos {
+                    self.receive(pid, lan, Message::Hello(lan, payload.to_vec()));
+                }
             }
         }
     }
 
     /// The other owners of a vip hear its announcement.
     pub(super) fn announce(&mut self, pid: Pid, lan: Lan, vip: IpAddr) {
+        let is_owner = |process: &super::Process| process.is_running && process.answers.contains(&(lan, vip));
+        if !is_owner(&self.processes[pid]) {
+            return;
+        }
         let from = self.processes[pid].node;
-        let is_owner = |pid: Pid| self.processes[pid].is_running && self.processes[pid].answers.contains(&(lan, vip));
-        let hears =
-            |other: &Pid| is_owner(pid) && is_owner(*other) && self.passes(lan, from, self.processes[*other].node);
-        for other in (0..self.processes.len()).filter(hears).collect::<Vec<_>>() {
-            self.tell(other, 1, Message::Claimed(lan, vip, mac(from, lan)));
+        let hosts = self.transmit(from, lan, MacAddr::BROADCAST, Kind::Announcement);
+        for other in 0..self.processes.len() {
+            if is_owner(&self.processes[other]) && hosts.contains(&self.processes[other].node) {
+                self.tell(other, 1, Message::Claimed(lan, vip, self.mac(from, lan)));
+            }
         }
     }
 
     /// The kernels of the probed hosts answer, whatever their processes do.
-    pub(super) fn probe(&mut self, pid: Pid, lan: Lan, addresses: &BTreeSet<IpAddr>) {
+    pub(super) fn probe(&mut self, pid: Pid, lan: Lan, probed: IpAddr, to: MacAddr) {
         let from = self.processes[pid].node;
-        for probed in addresses {
-            let node = self.all().find(|node| address(*node, lan) == *probed);
-            if node.is_some() && self.bug == Bug::IgnoresKernels {
-                continue;
+        let node = self.all().find(|node| address(*node, lan) == probed);
+        if node.is_some() && self.bug == Bug::IgnoresKernels {
+            return;
+        }
+        if self.used.contains(&probed) {
+            self.conflict_probes.push((self.millis(), from));
+        }
+        let reached = self.transmit(from, lan, to, Kind::Arp);
+
+        let mut hosts: Vec<u32> = self.answering(lan, probed).collect();
+        hosts.retain(|owner| self.lan(lan).drops_answers_of != Some(*owner));
+        hosts.extend(node);
+        if probed == gateway(lan) || self.used.contains(&probed) {
+            hosts.push(GATEWAY);
+        }
+        hosts.retain(|host| reached.contains(host) && self.connects(lan, from, *host));
+
+        for host in hosts {
+            let source = if host == GATEWAY { OUTSIDER } else { self.mac(host, lan) };
+            if host != GATEWAY {
+                self.traffic.0.push(Frame { millis: self.millis(), from: host, kind: Kind::Arp, reaches_all: false });
             }
-            if self.used.contains(probed) {
-                self.conflict_probes.push((self.millis(), from));
+            if !self.is_lost(self.lan(lan).link_loss(host, from)) {
+                self.receive(pid, lan, Message::Host(lan, probed, source));
             }
-            let is_outside = *probed == gateway(lan) || self.used.contains(probed);
-            let host = node.or(is_outside.then_some(GATEWAY)).filter(|host| self.connects(lan, from, *host));
-            let is_proxied = self.lan(lan).has_proxy && self.passes(lan, GATEWAY, from);
-            let is_heard =
-                |owner: &u32| self.connects(lan, from, *owner) && self.lan(lan).drops_answers_of != Some(*owner);
-            let owners = self.answering(lan, *probed).filter(is_heard).map(|owner| mac(owner, lan));
-            let kernel = host.map(|_| node.map_or(OUTSIDER, |node| mac(node, lan)));
-            for source in owners.chain(kernel).chain(is_proxied.then_some(PROXY)).collect::<Vec<_>>() {
-                self.receive(pid, lan, Message::Host(lan, *probed, source));
-            }
+        }
+        if self.lan(lan).has_proxy && self.passes(lan, GATEWAY, from) {
+            self.receive(pid, lan, Message::Host(lan, probed, PROXY));
         }
     }
 
     fn receive(&mut self, pid: Pid, lan: Lan, frame: Message) {
-        let loss = self.lan(lan).loss;
-        if loss == 0 || self.random.between(1, 1000) > loss {
+        if !self.is_lost(self.lan(lan).loss) {
             let late = self.up_to(1) + self.up_to(self.schedule);
-            self.at(self.now + late, Event::For(pid, frame));
+            let at = (self.now + late).max(self.processes[pid].last_frame_at);
+            self.processes[pid].last_frame_at = at;
+            self.at(at, Event::For(pid, frame));
         }
     }
 

@@ -1,0 +1,125 @@
+//! Which speakers this node watches, which speakers watch it, and what its hellos say about them.
+//!
+//! This is rule 1 of `docs/design/membership.md`. Times are the time that this process ran since its start.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use ironlb_model::MacAddr;
+
+use crate::hello::Hello;
+use crate::member::Member;
+use crate::remark::{MAX_REMARKS, MemberId, Remark};
+
+/// The healthy speakers that a node watches in each direction. Chosen: two witnesses remain if two watchers fail.
+const NEIGHBORS: usize = 2;
+
+/// The limit in each direction, with reported speakers. Chosen: all watched speakers fit into [`MAX_REMARKS`].
+const MAX_NEIGHBORS: usize = 5;
+
+/// The same for overdue speakers.
+const MAX_OVERDUE: usize = 2;
+
+/// Hellos repeat a change for this long. Chosen: 20 hellos, so that a very bad link passes one of them.
+const CHANGE_LASTS: Duration = Duration::from_secs(2);
+
+pub(crate) type AllMembers = BTreeMap<MemberId, Member>;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Circle {
+    pub(crate) own: MemberId,
+    pub(crate) watched: BTreeSet<MemberId>,
+    /// The speakers that say that they watch this node, and until when they get its fast hellos.
+    watchers: BTreeMap<MemberId, Duration>,
+    /// The last changes with their times, the newest first.
+    changes: VecDeque<(Remark, Duration)>,
+}
+
+impl Circle {
+    /// The living speakers, beginning after this one.
+    fn living<'m>(&self, all: &'m AllMembers) -> impl DoubleEndedIterator<Item = &'m Member> + use<'m> {
+        all.range(self.own..).chain(all.range(..self.own)).map(|(_, member)| member).filter(|member| !member.is_gone)
+    }
+
+    /// The ready speaker before this one.
+    pub(crate) fn previous<'m>(&self, all: &'m AllMembers) -> Option<&'m Member> {
+        self.living(all).rfind(|member| member.is_ready())
+    }
+
+    /// True if no ready speaker has a lower ID than this one.
+    pub(crate) fn is_first(&self, all: &AllMembers) -> bool {
+        self.previous(all).is_none_or(|previous| previous.id > self.own)
+    }
+
+    /// Chooses the watched speakers. Returns true if one of them is new.
+    pub(crate) fn choose(&mut self, all: &mut AllMembers, now: Duration) -> bool {
+        let mut chosen = nearest(self.living(all), now);
+        chosen.extend(nearest(self.living(all).rev(), now));
+        let overdue = self.living(all).filter(|member| now >= member.liveness.overdue_at);
+        chosen.extend(overdue.take(MAX_OVERDUE).map(|member| member.id));
+
+        for id in chosen.symmetric_difference(&self.watched) {
+            let Some(member) = all.get_mut(id) else { continue };
+            if chosen.contains(id) {
+                member.liveness.start_watching(now);
+            } else {
+                member.liveness.stop_watching();
+            }
+        }
+        let has_new = !chosen.is_subset(&self.watched);
+        self.watched = chosen;
+        has_new
+    }
+
+    /// Notes whether the sender of a hello watches this node. Returns true if it has just begun to.
+    pub(crate) fn update_watcher(&mut self, sender: MemberId, hello: &Hello, until: Duration) -> bool {
+        if hello.remarks_about(self.own).any(|remark| remark.kind.is_from_watcher()) {
+            return self.watchers.insert(sender, until).is_none();
+        }
+        self.remove_watcher(sender);
+        false
+    }
+
+    pub(crate) fn remove_watcher(&mut self, id: MemberId) {
+        self.watchers.remove(&id);
+    }
+
+    pub(crate) fn add_change(&mut self, change: Remark, now: Duration) {
+        self.changes.retain(|(older, _)| older.member != change.member || older.kind != change.kind);
+        self.changes.push_front((change, now));
+        self.changes.truncate(MAX_REMARKS);
+    }
+
+    pub(crate) fn forget_expired(&mut self, now: Duration) {
+        self.watchers.retain(|_, until| now < *until);
+        self.changes.retain(|(_, at)| now < *at + CHANGE_LASTS);
+    }
+
+    /// The receivers of fast hellos.
+    pub(crate) fn peers(&self, all: &AllMembers) -> BTreeSet<MacAddr> {
+        self.watched.iter().chain(self.watchers.keys()).filter_map(|id| Some(all.get(id)?.mac)).collect()
+    }
+
+    /// The remarks for a hello, the most important first.
+    pub(crate) fn remarks(&self, all: &AllMembers, now: Duration) -> impl Iterator<Item = Remark> {
+        let watched = self.watched.iter().filter_map(|id| all.get(id));
+        let of_watched = watched.map(move |member| member.remark(member.liveness.remark_kind(now)));
+        of_watched.chain(self.changes.iter().map(|(change, _)| *change))
+    }
+}
+
+/// The speakers to watch in one direction.
+fn nearest<'m>(living: impl Iterator<Item = &'m Member>, now: Duration) -> BTreeSet<MemberId> {
+    let mut chosen = BTreeSet::new();
+    let mut healthy = 0;
+    for member in living.take(MAX_NEIGHBORS) {
+        chosen.insert(member.id);
+        if member.is_ready() && !member.liveness.is_suspected(now) {
+            healthy += 1;
+        }
+        if healthy == NEIGHBORS {
+            break;
+        }
+    }
+    chosen
+}

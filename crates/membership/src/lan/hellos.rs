@@ -1,0 +1,166 @@
+//! How a [`Lan`] reads and sends hellos.
+
+use ironlb_model::{MacAddr, Timestamp};
+
+use super::Lan;
+use crate::hello::{Hello, State};
+use crate::io::Output;
+use crate::member::Heard;
+use crate::remark::{MAX_REMARKS, MemberId, Remark, RemarkKind};
+use crate::requests::{Need, Unicast};
+use crate::sender::{Content, Urgency};
+
+impl Lan {
+    /// Takes a hello. The caller has checked its HMAC.
+    pub fn hear(&mut self, now: Timestamp, hello: &Hello) {
+        self.hear_any(now);
+        let id = hello.sender();
+        let sender = Remark { kind: RemarkKind::Addressed, member: id, mac: hello.mac, sequence: hello.sequence };
+        let (heard, notice) = self.members.hear(id, hello, self.sender.sequence);
+        self.outputs.extend(notice.map(Output::Notice));
+
+        match heard {
+            Heard::Nothing => {}
+            Heard::Old => self.requests.request(sender),
+            Heard::Alive | Heard::Health | Heard::Change => {
+                self.read_claims(hello, heard);
+                self.read_remarks(id, hello);
+                self.follow_up(sender, hello);
+            }
+        }
+        self.settle();
+    }
+
+    /// Asks all speakers for their claims, because this node may have missed news.
+    pub fn request_claims(&mut self) {
+        self.sender.hurry(Urgency::Request);
+        self.hears_all_at = self.now + self.members.timing().listen();
+        for speaker in self.members.expect_replies() {
+            self.requests.await_hello(speaker, Need::UnknownClaims, self.members.awake());
+        }
+    }
+
+    fn read_claims(&mut self, hello: &Hello, heard: Heard) {
+        for (vip, claim) in &hello.part.claims {
+            self.owners.epochs.note(*vip, claim.epoch);
+        }
+        if heard == Heard::Change {
+            self.compare_claims();
+        } else if heard == Heard::Health {
+            self.outputs.push_back(Output::Changed);
+        }
+    }
+
+    fn read_remarks(&mut self, sender: MemberId, hello: &Hello) {
+        // The remarks of a deaf speaker are out of date.
+        if hello.state == State::Deaf {
+            return;
+        }
+        let own = self.members.own_id();
+        for remark in &hello.remarks {
+            if remark.member == own {
+                self.read_own_remark(*remark);
+            } else if remark.member.node != own.node {
+                self.read_third_party_remark(sender, *remark);
+            }
+        }
+    }
+
+    fn read_own_remark(&mut self, remark: Remark) {
+        // The remark quotes a forged hello.
+        if remark.sequence > self.sender.sequence {
+            return;
+        }
+        self.members.hear_own_remark(remark);
+
+        let must_object = remark.kind.is_report() && remark.sequence >= self.sender.news;
+        if must_object && self.state() != State::Starting {
+            self.sender.hurry(Urgency::News);
+        }
+        if remark.kind == RemarkKind::Returned && !self.sender.has_requested_since(remark.sequence) {
+            self.request_claims();
+        }
+    }
+
+    fn read_third_party_remark(&mut self, sender: MemberId, remark: Remark) {
+        self.members.hear_remark(sender, remark);
+        if self.members.has_missed(remark) {
+            self.requests.await_hello(remark, Need::UnknownClaims, self.members.awake());
+        }
+
+        // No review finds a speaker dead that this node has never heard.
+        if remark.kind == RemarkKind::Dead && self.members.get(remark.member).is_none() {
+            self.requests.stop_awaiting(remark.member);
+        }
+    }
+
+    /// Plans the next hellos to the sender of a new hello.
+    fn follow_up(&mut self, sender: Remark, hello: &Hello) {
+        if hello.is_request {
+            self.requests.reply(sender, self.owners.own.part_count());
+        }
+
+        self.requests.stop_awaiting(sender.member);
+        let awake = self.members.awake();
+        let is_incomplete = self.members.get(sender.member).is_some_and(|member| member.is_incomplete(awake));
+        if is_incomplete || self.owners.is_contested_by(&hello.node) {
+            self.requests.await_hello(sender, Need::NextHello, awake);
+        }
+    }
+
+    /// Sends the hellos that are due.
+    pub(super) fn send_hellos(&mut self) {
+        let state = self.state();
+        self.sender.find_news(self.now, state, self.owners.own.generation(), &self.link);
+        if self.now >= self.hello_due() {
+            self.send_regular_hello(state);
+        }
+
+        let awake = self.members.awake();
+        self.requests.repeat(awake);
+        while let Some(Unicast { to, is_request, part, .. }) = self.requests.take_unicast(awake) {
+            let remarks = std::iter::once(to).chain(self.members.remarks()).take(MAX_REMARKS).collect();
+            let content = Content { state, is_request, part: self.owners.own.part(part), remarks };
+            let hello = self.sender.hello(self.now, &self.link, content);
+            self.outputs.push_back(Output::Hello(hello, vec![to.mac]));
+        }
+    }
+
+    fn send_regular_hello(&mut self, state: State) {
+        let period = self.members.broadcast_period();
+        let delivery = self.sender.take_due(self.now, state, self.owners.own.is_urgent(), period);
+        let mut receivers = Vec::new();
+        if delivery.to_all {
+            receivers.push(MacAddr::BROADCAST);
+        }
+        if delivery.to_peers {
+            receivers.extend(self.members.peers());
+        }
+        // A single node has no peers. It may answer all the same.
+        if receivers.is_empty() {
+            return;
+        }
+
+        let remarks = self.members.remarks().take(MAX_REMARKS).collect();
+        let content = Content { state, is_request: delivery.is_request, part: self.owners.own.next_part(), remarks };
+        let hello = self.sender.hello(self.now, &self.link, content);
+        self.outputs.push_back(Output::Hello(hello, receivers));
+    }
+
+    pub(super) fn hello_due(&self) -> Timestamp {
+        self.sender.due(self.owners.own.is_urgent())
+    }
+
+    fn state(&self) -> State {
+        if self.is_leaving() {
+            State::Leaving
+        } else if !self.claimer.has_election() && self.owners.own.is_new() {
+            // This state shows no claims. A speaker that has adopted claims must show which of them it still has.
+            State::Starting
+        } else if self.is_deaf() {
+            State::Deaf
+        } else {
+            State::Ready
+        }
+    }
+}

@@ -1,0 +1,306 @@
+//! When another speaker is late, when this node reports it, and when it is dead.
+//!
+//! This is rule 3 of `docs/design/membership.md`. Times are the time that this process ran since its start.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::prober::{KernelProbes, KernelTarget, Prober};
+use crate::remark::{MemberId, RemarkKind};
+use crate::timing::{OVERDUE, Timing};
+
+/// The time in which a reported speaker can object. Chosen: the rest of the third interval after the probes.
+const OBJECTION_TIME: Duration = Duration::from_millis(40);
+
+/// The wait for a second witness. Chosen: time for three further watchers to report, one after another.
+const SECOND_WITNESS_WITHIN: Duration = Duration::from_secs(1);
+
+/// The wait of a single witness after another node has heard the speaker. Chosen: that node may pause for 2 s.
+const CONTRADICTION_LASTS: Duration = Duration::from_millis(2500);
+
+/// Chosen: longer than a starved witness needs to repeat its report.
+const REPORT_LASTS: Duration = Duration::from_secs(3);
+
+/// What this node knows about its own reliability as a single witness.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Confidence {
+    /// True if a third speaker is alive, and could confirm a report.
+    pub(crate) expects_witness: bool,
+    /// True if this node has recently lost frames of a living node.
+    pub(crate) loses_frames: bool,
+    /// True if the last remarks about this node say that its hellos arrive.
+    pub(crate) is_heard: bool,
+}
+
+/// This node expects fast hellos of the speaker.
+#[derive(Debug, Clone, Copy, Default)]
+struct Watch {
+    since: Duration,
+    probes: KernelProbes,
+    reported_at: Option<Duration>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Liveness {
+    /// The setting in the speaker's hellos.
+    timing: Timing,
+    own_timing: Timing,
+    pub(crate) hello_at: Duration,
+    /// The last hello that came late.
+    pub(crate) resumed_at: Duration,
+    /// The last hello, or the last remark that another node hears the speaker.
+    sign_of_life_at: Duration,
+    /// From this time on, this node watches the speaker wherever it is in the circle.
+    pub(crate) overdue_at: Duration,
+    /// True if the kernel of the node has answered since the last hello.
+    pub(crate) has_kernel: bool,
+    watch: Option<Watch>,
+    /// The last report of each other node, by the hash of its name.
+    reports: BTreeMap<u64, Duration>,
+    /// Since when there are two witnesses.
+    confirmed_at: Option<Duration>,
+}
+
+/// Inputs.
+impl Liveness {
+    pub(crate) fn hear_hello(&mut self, now: Duration, timing: Timing, own_timing: Timing) {
+        let watch = self.watch.map(|watch| Watch { since: watch.since, ..Watch::default() });
+        let resumed_at = if self.is_late(now) { now } else { self.resumed_at };
+        *self = Self { timing, own_timing, hello_at: now, resumed_at, watch, ..Self::default() };
+        self.hear_sign_of_life(now);
+    }
+
+    pub(crate) fn hear_sign_of_life(&mut self, now: Duration) {
+        self.sign_of_life_at = now;
+        self.overdue_at = now + OVERDUE;
+    }
+
+    pub(crate) fn hear_report(&mut self, now: Duration, witness: MemberId) {
+        self.reports.insert(witness.node, now);
+    }
+
+    pub(crate) fn withdraw_report(&mut self, witness: MemberId) {
+        self.reports.remove(&witness.node);
+    }
+
+    /// Counts the silence from now on.
+    pub(crate) fn start_watching(&mut self, now: Duration) {
+        self.watch = Some(Watch { since: now, ..Watch::default() });
+        self.has_kernel = false;
+    }
+
+    pub(crate) fn stop_watching(&mut self) {
+        self.watch = None;
+    }
+
+    /// Probes the kernel of a late node. Returns true if this node reports the speaker from now on.
+    pub(crate) fn probe(&mut self, now: Duration, target: KernelTarget<'_>, prober: &mut Prober) -> bool {
+        if !self.is_late(now) {
+            return false;
+        }
+        let report_at = self.report_at();
+        let Some(watch) = &mut self.watch else { return false };
+        let is_probed = prober.probe_kernel(&mut watch.probes, target, self.has_kernel);
+        if !is_probed || now < report_at || watch.reported_at.is_some() {
+            return false;
+        }
+        watch.reported_at = Some(now);
+        true
+    }
+
+    /// Forgets old reports, and counts the witnesses that remain.
+    pub(crate) fn count_witnesses(&mut self, now: Duration) {
+        self.reports.retain(|_, at| now < *at + REPORT_LASTS);
+        if self.witnesses() >= 2 {
+            self.confirmed_at.get_or_insert(now);
+        } else {
+            self.confirmed_at = None;
+        }
+    }
+}
+
+/// State.
+impl Liveness {
+    pub(crate) fn is_dead(&self, now: Duration, confidence: Confidence) -> bool {
+        if self.has_recent_hello(now) {
+            return false;
+        }
+        let is_confirmed = self.confirmed_at.is_some_and(|at| now >= at + OBJECTION_TIME);
+        is_confirmed || self.is_dead_for_single_witness(now, confidence)
+    }
+
+    fn is_dead_for_single_witness(&self, now: Duration, confidence: Confidence) -> bool {
+        let Some(reported_at) = self.reported_at() else { return false };
+        let is_contradicted = self.sign_of_life_at > reported_at && now < self.sign_of_life_at + CONTRADICTION_LASTS;
+        // Other nodes send no fast hellos to a node that they do not hear. Only their broadcasts show that they live.
+        let waits_for_broadcast = !confidence.is_heard && now < self.sign_of_life_at + OVERDUE;
+        if is_contradicted || waits_for_broadcast || confidence.loses_frames {
+            return false;
+        }
+        let wait = if confidence.expects_witness { SECOND_WITNESS_WITHIN } else { OBJECTION_TIME };
+        now >= reported_at + wait
+    }
+
+    /// The next step of a failover. Longer waits need no deadline, because each own hello causes a call.
+    pub(crate) fn deadline(&self, now: Duration) -> Option<Duration> {
+        let of_watch =
+            self.watch.into_iter().flat_map(|watch| [self.late_at(), watch.probes.next_at(), self.report_at()]);
+        let objections = self.reported_at().into_iter().chain(self.confirmed_at).map(|at| at + OBJECTION_TIME);
+        of_watch.chain(objections).filter(|at| *at > now).min()
+    }
+
+    /// What this node says about the speaker while it watches it.
+    pub(crate) fn remark_kind(&self, now: Duration) -> RemarkKind {
+        if self.is_reported() {
+            RemarkKind::Missing
+        } else if now < self.hello_at + self.timing.suspicion().min(self.own_timing.suspicion()) {
+            // The own setting is a limit, so that a false timeout does not become a long series of signs of life.
+            RemarkKind::Heard
+        } else {
+            RemarkKind::Late
+        }
+    }
+
+    /// True if this node watches the speaker, and misses its hellos.
+    pub(crate) fn is_late(&self, now: Duration) -> bool {
+        self.watch.is_some() && now >= self.late_at()
+    }
+
+    /// True if this node reports the speaker.
+    pub(crate) fn is_reported(&self) -> bool {
+        self.reported_at().is_some()
+    }
+
+    /// True if some node reports the speaker, and this node does not know better.
+    pub(crate) fn is_suspected(&self, now: Duration) -> bool {
+        self.witnesses() > 0 && !self.has_recent_hello(now)
+    }
+
+    /// True if the report of this node has found no second witness in time.
+    pub(crate) fn is_missed_only_here(&self, now: Duration) -> bool {
+        self.reported_at().is_some_and(|at| now >= at + SECOND_WITNESS_WITHIN)
+    }
+
+    /// True if hellos and a probe got lost, provided that the node is alive.
+    pub(crate) fn has_lost_frames(&self) -> bool {
+        self.watch.is_some_and(|watch| watch.probes.was_repeated())
+    }
+
+    pub(crate) fn witnesses(&self) -> usize {
+        self.reports.len() + usize::from(self.is_reported())
+    }
+
+    /// After this time without a hello, the speaker is silent.
+    pub(crate) fn silence(&self) -> Duration {
+        self.timing.silence()
+    }
+
+    pub(crate) fn has_recent_hello(&self, now: Duration) -> bool {
+        now < self.hello_at + self.timing.suspicion()
+    }
+
+    fn reported_at(&self) -> Option<Duration> {
+        self.watch?.reported_at
+    }
+
+    fn late_at(&self) -> Duration {
+        self.end_of(Timing::suspicion)
+    }
+
+    fn report_at(&self) -> Duration {
+        if self.has_kernel {
+            self.end_of(Timing::tolerated_silence)
+        } else {
+            self.end_of(Timing::silence).saturating_sub(OBJECTION_TIME)
+        }
+    }
+
+    /// When a wait ends that began with the last hello, or with the watch.
+    fn end_of(&self, wait: fn(Timing) -> Duration) -> Duration {
+        let watched_since = self.watch.map_or(Duration::ZERO, |watch| watch.since);
+        // The own setting applies to a new watch, so that a false timeout in a hello cannot count twice.
+        (self.hello_at + wait(self.timing)).max(watched_since + wait(self.own_timing))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use ironlb_model::MacAddr;
+
+    use super::*;
+
+    /// What follows the last hello of a watched node. Times are in milliseconds.
+    #[derive(Clone, Copy)]
+    struct Case {
+        host_heard_from: Option<u64>,
+        kernel_answers_at: Option<u64>,
+        second_report_at: Option<u64>,
+        heard_by_other_at: Option<u64>,
+        confidence: Confidence,
+    }
+
+    const SURE: Confidence = Confidence { expects_witness: false, loses_frames: false, is_heard: true };
+    const TWO_NODES: Case = Case {
+        host_heard_from: Some(0),
+        kernel_answers_at: None,
+        second_report_at: None,
+        heard_by_other_at: None,
+        confidence: SURE,
+    };
+    const THREE_NODES: Case = Case { confidence: Confidence { expects_witness: true, ..SURE }, ..TWO_NODES };
+
+    /// Returns when the node is found dead within 20 s, and the number of its probes.
+    fn run(case: Case) -> (Option<u64>, usize) {
+        let target =
+            KernelTarget { mac: MacAddr([2; 6]), addresses: &[[192, 0, 2, 1].into()], gateways: &BTreeSet::new() };
+        let mut prober = Prober::default();
+        let mut liveness = Liveness::default();
+        liveness.start_watching(Duration::ZERO);
+
+        let mut probes = 0;
+        for millis in 0..20_000 {
+            let now = Duration::from_millis(millis);
+            prober.set_time(now);
+            if case.host_heard_from.is_some_and(|from| millis >= from) {
+                prober.hear_any();
+            }
+            liveness.has_kernel |= case.kernel_answers_at == Some(millis);
+            if case.second_report_at == Some(millis) {
+                liveness.hear_report(now, MemberId::default());
+            }
+            if case.heard_by_other_at == Some(millis) {
+                liveness.hear_sign_of_life(now);
+            }
+
+            liveness.probe(now, target, &mut prober);
+            probes += prober.take_probes().len();
+            liveness.count_witnesses(now);
+            if liveness.is_dead(now, case.confidence) {
+                return (Some(millis), probes);
+            }
+        }
+        (None, probes)
+    }
+
+    #[test]
+    fn a_silent_node_is_dead_after_the_documented_time() {
+        let lossy = Case { confidence: Confidence { loses_frames: true, ..SURE }, ..TWO_NODES };
+        let unheard = Case { confidence: Confidence { is_heard: false, ..SURE }, ..TWO_NODES };
+        for (name, case, dead_at, probes) in [
+            ("two nodes", TWO_NODES, Some(300), 3),
+            ("no host is heard", Case { host_heard_from: None, ..TWO_NODES }, None, 23),
+            ("a host is heard later", Case { host_heard_from: Some(500), ..TWO_NODES }, Some(600), 6),
+            ("the kernel answers", Case { kernel_answers_at: Some(201), ..TWO_NODES }, Some(2140), 1),
+            ("two witnesses", Case { second_report_at: Some(262), ..THREE_NODES }, Some(302), 3),
+            ("the third node says nothing", THREE_NODES, Some(1260), 3),
+            ("the third node hears it", Case { heard_by_other_at: Some(1000), ..THREE_NODES }, Some(3500), 3),
+            ("this node loses frames", lossy, None, 3),
+            ("the same with two witnesses", Case { second_report_at: Some(260), ..lossy }, Some(300), 3),
+            ("no node hears this one", unheard, Some(11_000), 3),
+        ] {
+            assert_eq!(run(case), (dead_at, probes), "{name}");
+        }
+    }
+}
