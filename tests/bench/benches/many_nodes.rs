@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use clap::Parser;
-use ironlb_bench::{Costs, Incident, ManyNodes};
+use ironlb_bench::{Costs, Incident, ManyNodes, failover};
 use ironlb_lab::{Lifetime, Sandbox, sandbox};
 
 #[derive(Debug, Parser)]
@@ -23,6 +23,9 @@ struct Arguments {
     /// Keeps the cluster at rest until Ctrl-C, for experiments by hand.
     #[arg(long)]
     keep: bool,
+    /// Measures only the frames, the CPU time and the failover.
+    #[arg(long)]
+    lan_only: bool,
     /// Cargo passes this flag.
     #[arg(long, hide = true)]
     bench: bool,
@@ -35,7 +38,10 @@ fn main() -> Result<()> {
     tokio::runtime::Runtime::new()?.block_on(measure(&sandbox, arguments))
 }
 
-async fn measure(sandbox: &Sandbox, Arguments { nodes, protocol, objects, keep, .. }: Arguments) -> Result<()> {
+async fn measure(
+    sandbox: &Sandbox,
+    Arguments { nodes, protocol, objects, keep, lan_only, .. }: Arguments,
+) -> Result<()> {
     println!("{nodes} speakers with {protocol}, and {objects} nodes without a process");
     let mut cluster = ManyNodes::prepare(sandbox, nodes, vec![protocol.clone()]).await?;
     let start = cluster.measure(Incident::CommonStart).await?;
@@ -48,6 +54,15 @@ async fn measure(sandbox: &Sandbox, Arguments { nodes, protocol, objects, keep, 
     }
 
     let rest = cluster.measure(Incident::Rest).await?;
+    let (frames, cpu_time) = cluster.measure_idle_minute().await?;
+    println!("  a minute at rest: {frames} frames at another host, {cpu_time:.0?} of CPU time for each speaker");
+    if protocol == "layer2" && nodes > 1 {
+        measure_failovers(&mut cluster).await?;
+    }
+    if lan_only {
+        return Ok(());
+    }
+
     println!(
         "  incident        seconds      MB  above rest  frames/s  writes of statuses; watch events at one speaker"
     );
@@ -69,6 +84,17 @@ async fn measure(sandbox: &Sandbox, Arguments { nodes, protocol, objects, keep, 
         println!("  {name}: {:.0} MiB, {:.1?} of CPU time", process.memory()?.0, process.processor_time()?);
     }
     Ok(())
+}
+
+async fn measure_failovers(cluster: &mut ManyNodes) -> Result<()> {
+    let vips = failover::vips(&cluster.site).await?;
+    let mut outages = Vec::new();
+    for has_api_server in [true, true, true, false, false] {
+        outages.push(failover::power_cut(&mut cluster.site, &vips, has_api_server).await?);
+    }
+    println!("  outages after five power cuts, the last two without the API server: {outages:.0?}");
+    // The writes after the last boot must not count for the next incident.
+    cluster.measure(Incident::Rest).await.map(drop)
 }
 
 fn print(incident: Incident, costs: &Costs, rest: &Costs) {

@@ -8,6 +8,7 @@
 
 mod cluster;
 mod costs;
+pub mod failover;
 mod many_nodes;
 mod process;
 mod services;

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use crate::costs::Meter;
 use crate::site::node;
 use crate::stand_ins::{add_copy_of_first_node, answer_as_kube_proxy};
-use crate::{Costs, Site, service};
+use crate::{Costs, Process, Site, service};
 
 /// The number of Services of each protocol.
 const SERVICES: usize = 10;
@@ -87,6 +87,16 @@ impl ManyNodes {
             add_copy_of_first_node(&self.client, number).await?;
         }
         self.wait_until_quiet().await.map(drop)
+    }
+
+    /// Waits for a minute. Returns the frames at a host outside the cluster, and the mean CPU time of a speaker.
+    pub async fn measure_idle_minute(&self) -> Result<(u64, Duration)> {
+        let cpu_time = || self.site.speakers().map(Process::processor_time).sum::<Result<Duration>>();
+        let before = self.meter.read(&self.site).await?;
+        let cpu_before = cpu_time()?;
+        tokio::time::sleep(Duration::from_mins(1)).await;
+        let used = cpu_time()? - cpu_before;
+        Ok((self.meter.read(&self.site).await?.frames - before.frames, used / u32::from(self.nodes)))
     }
 
     /// Causes the incident, and waits for its last write. The result includes what the cluster costs at rest.

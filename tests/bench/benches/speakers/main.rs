@@ -11,10 +11,11 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use ironlb_bench::failover::{SETTLED, answered, power_cut, vips};
 use ironlb_bench::{Site, row, service};
 use ironlb_lab::arp::{self, ArpQuery};
 use ironlb_lab::netns::NIC;
-use ironlb_lab::probe::{Failure, Probe};
+use ironlb_lab::probe::Failure;
 use ironlb_lab::{Lifetime, PATIENCE, Sandbox, sandbox, wait_for};
 use serde_json::json;
 
@@ -34,10 +35,6 @@ const MEMORY: [(usize, f64); 2] = [(1_000, 30.0), (10_000, 81.0)];
 
 /// A speaker announces at most this number of vips in a second (`--announce-rate`).
 const PACE: u32 = 500;
-
-/// The time between two faults. A speaker takes no vips in its first second, and the kernel of a client keeps a new MAC address of a vip
-/// for a second (`locktime` in arp(7)).
-const SETTLED: Duration = Duration::from_secs(1);
 
 /// When a kubelet starts a killed speaker again. Chosen: a kubelet looks at its containers once a second.
 const RESTART: Duration = Duration::from_secs(1);
@@ -124,59 +121,6 @@ fn worst(what: &str, mut results: Vec<Duration>, limit: Duration) -> bool {
     println!("  {what}: {results:.0?}");
     let (median, worst) = (results[results.len() / 2], results[results.len() - 1]);
     row(what, &format!("{worst:.0?} (median {median:.0?})"), &format!("{limit:?}"), worst <= limit)
-}
-
-/// The addresses of the ten Services, when nodes answer for all of them.
-async fn vips(site: &Site) -> Result<Vec<IpAddr>> {
-    wait_for(PATIENCE, "ten answered addresses", || async {
-        let found =
-            site.server.kubectl(&["get", "services", "-o=jsonpath={.items[*].status.loadBalancer.ingress[*].ip}"])?;
-        let found = found.split_whitespace().map(|vip| Ok(vip.parse()?)).collect::<Result<Vec<IpAddr>>>()?;
-        let answered = site.sum("ironlb_speaker_addresses_answered", &[]).await?;
-        Ok((found.len() == 10 && answered >= 10).then_some(found))
-    })
-    .await
-}
-
-/// The node whose web server answered last.
-fn owner(probe: &Probe) -> Option<u8> {
-    let report = probe.so_far();
-    let last = report.successes().max_by_key(|(attempt, _)| attempt.ended)?;
-    last.1.node.strip_prefix('n')?.parse().ok()
-}
-
-/// Waits until each client has an answer from another node than `except`.
-async fn answered(probes: &[Probe], except: u8) -> Result<BTreeMap<usize, u8>> {
-    wait_for(PATIENCE, "an answer for each vip", || async {
-        let owners: BTreeMap<usize, u8> =
-            probes.iter().enumerate().filter_map(|(n, probe)| Some((n, owner(probe)?))).collect();
-        Ok((owners.len() == probes.len() && owners.values().all(|owner| *owner != except)).then_some(owners))
-    })
-    .await
-}
-
-/// Cuts the power of the node with the most vips. Returns the longest outage of a client.
-async fn power_cut(site: &mut Site, vips: &[IpAddr], has_api_server: bool) -> Result<Duration> {
-    let mut probes = vips.iter().map(|vip| site.probe(*vip)).collect::<Result<Vec<_>>>()?;
-    let owners = answered(&probes, 0).await?;
-    let owned = |node: u8| owners.values().filter(|owner| **owner == node).count();
-    let victim = owners.values().copied().max_by_key(|node| owned(*node)).context("an owner")?;
-    let mut number = 0..;
-    probes.retain(|_| number.next().and_then(|n| owners.get(&n)) == Some(&victim));
-    tokio::time::sleep(SETTLED).await;
-    if !has_api_server {
-        site.server.signal("STOP")?;
-    }
-    site.cut_power(victim)?;
-    answered(&probes, victim).await?;
-    let outages =
-        probes.into_iter().map(|probe| Ok(probe.stop()?.longest_gap().length())).collect::<Result<Vec<_>>>()?;
-    if !has_api_server {
-        site.server.signal("CONT")?;
-        site.server.wait_until_ready().await?;
-    }
-    site.power_on(victim).await?;
-    outages.into_iter().max().context("a vip of the node")
 }
 
 /// Asks the LAN for a vip until a node answers.
