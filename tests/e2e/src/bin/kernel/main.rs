@@ -69,7 +69,8 @@ async fn run(sandbox: &Sandbox) -> Result<()> {
         start_proxy(&guest, "iptables", true).await?;
         tables(&ns, &guest, &["forward", "retry", "ping", "reject"]).await?;
         guest.run("ip link delete kube-ipvs0").await?;
-        return_path(&ns, &guest, "iptables").await
+        return_path(&ns, &guest, "iptables").await?;
+        hellos_in_vlan(&ns, &guest).await
     };
     let outcome = tokio::select! {
         outcome = cluster.site.watch(steps) => outcome,
@@ -172,6 +173,7 @@ async fn bond(ns: &TestNamespace<'_>, guest: &Guest, fail_over_mac: &str) -> Res
         let mac = if fail_over_mac == "active" { NICS[active] } else { NICS[0] };
         // The client sends nothing meanwhile. So only an announcement can change its neighbour entries.
         client_sends_to(ns, mac).await?;
+        gets_fast_hellos(guest, "bond0", mac).await?;
         clients_are_served(ns).await?;
         wait_for(PATIENCE, &format!("only {mac} to answer"), || async {
             let answers = owner::ask(ns.cluster(), VIP, ArpQuery::default()).await?;
@@ -186,6 +188,15 @@ async fn bond(ns: &TestNamespace<'_>, guest: &Guest, fail_over_mac: &str) -> Res
     ns.print(&format!(
         "bond with fail_over_mac={fail_over_mac}: the vips stay and work after two changes of its interface"
     ));
+    Ok(())
+}
+
+/// Waits until node 1 sends its hellos to this MAC address of the guest, and the guest sends its own by unicast too.
+async fn gets_fast_hellos(guest: &Guest, interface: &str, mac: &str) -> Result<()> {
+    for direction in ["dst", "src"] {
+        let filter = format!("udp port 1021 and ether {direction} {mac} and not ether broadcast");
+        guest.run(&format!("timeout 120 tcpdump -Z root -n -p -c 5 -i {interface} '{filter}'")).await?;
+    }
     Ok(())
 }
 
@@ -241,6 +252,34 @@ async fn vlans(ns: &TestNamespace<'_>, guest: &Guest, parent: &str) -> Result<()
     Ok(())
 }
 
+/// Moves the guest's own addresses to a VLAN. A bridge in the guest removes the tags, because node 1 may have no VLANs.
+async fn hellos_in_vlan(ns: &TestNamespace<'_>, guest: &Guest) -> Result<()> {
+    let trunk = format!(
+        "ip address flush eth0
+         ip link set eth0 down
+         ip netns add switch
+         ip link set eth1 netns switch
+         ip link add trunk address {} up type veth peer name port netns switch
+         ip link add link trunk name trunk.7 type vlan id 7
+         ip -n switch link add br0 up type bridge
+         ip -n switch link set port up
+         ip -n switch link add link port name port.7 master br0 up type vlan id 7
+         ip -n switch link set eth1 master br0 up",
+        NICS[0]
+    );
+    guest.run(&trunk).await?;
+    add_addresses(guest, "trunk.7").await?;
+
+    gets_fast_hellos(guest, "trunk.7", NICS[0]).await?;
+    move_to_guest(ns).await?;
+    clients_are_served(ns).await?;
+    guest.cable("eth1", false)?;
+    wait_until_owned(ns, "n1", VIPS).await?;
+    clients_are_served(ns).await?;
+    ns.print("hellos pass a VLAN by unicast, and the vips fail over when its trunk is cut");
+    Ok(())
+}
+
 /// The client of the VLANs is the router of VLAN 100 here. It connects from addresses that the node's default gateway does not reach.
 async fn return_path(ns: &TestNamespace<'_>, guest: &Guest, proxy: &str) -> Result<()> {
     serve(ns, "tagged", TAGGED).await?;
@@ -277,7 +316,7 @@ async fn is_answered(guest: &Guest, interface: &str, vip: IpAddr) -> Result<bool
         IpAddr::V4(_) => format!("arping -D -c 2 -w 2 -I {interface} {vip}"),
         IpAddr::V6(_) => format!("ndisc6 -1 -r 2 -w 1000 {vip} {interface}"),
     };
-    // Announcements and hellos are not unicast. The kernel has removed the tag before the filter runs.
+    // Announcements are not unicast. The kernel has removed the tag before the filter runs.
     let answers = format!("ether dst {} and (arp[6:2] = 2 or icmp6[icmp6type] = icmp6-neighboradvert)", NICS[2]);
     let script = format!(
         "coproc tcpdump -Z root -l -n -p --immediate-mode -i eth2 \"{answers}\" 2>&1; \
@@ -301,6 +340,10 @@ async fn connect(guest: &Guest, fail_over_mac: Option<&str>) -> Result<()> {
         );
         guest.run(&bond).await?;
     }
+    add_addresses(guest, link).await
+}
+
+async fn add_addresses(guest: &Guest, link: &str) -> Result<()> {
     let addresses = format!(
         "ip link set {link} up
          ip address add 192.168.0.2/24 dev {link}
