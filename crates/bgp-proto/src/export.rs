@@ -49,21 +49,33 @@ impl Withheld {
 ///
 /// # Errors
 /// The session cannot carry the next hop.
+#[deny(unused_variables, reason = "an attribute that is not sent must not compile")]
 pub(crate) fn encode_attributes(
     attributes: &RouteAttributes,
     family: IpFamily,
     export: Export<'_>,
 ) -> Result<EncodedAttributes, Withheld> {
+    let RouteAttributes {
+        next_hop: wanted_next_hop,
+        local_pref,
+        med,
+        as_path,
+        communities,
+        large_communities,
+        ext_communities,
+        link_bandwidth: bandwidth,
+    } = attributes;
     let session = export.session;
-    let next_hop = next_hop(attributes.next_hop, family, export)?;
-    let path = path(attributes, session);
+    let next_hop = next_hop(*wanted_next_hop, family, export)?;
+    let path = path(as_path, session);
+
     let mut writer = AttributeWriter::default();
     writer.origin();
     writer.as_path(&path, session.four_octet_as);
     if let (WireNextHop::V4(address), true) = (next_hop, next_hop.is_classic(family)) {
         writer.next_hop(address);
     }
-    if let Some(med) = attributes.med {
+    if let Some(med) = *med {
         writer.med(med);
     }
     //= https://www.rfc-editor.org/rfc/rfc4271#section-5.1.5
@@ -73,11 +85,11 @@ pub(crate) fn encode_attributes(
         //= https://www.rfc-editor.org/rfc/rfc4271#section-5.1.5
         //# LOCAL_PREF is a well-known attribute that SHALL be included in all UPDATE
         //# messages that a given BGP speaker sends to other internal peers.
-        writer.local_pref(attributes.local_pref.unwrap_or(DEFAULT_LOCAL_PREF));
+        writer.local_pref(local_pref.unwrap_or(DEFAULT_LOCAL_PREF));
     }
-    writer.communities(attributes.communities.iter().copied());
-    let mut extended = attributes.ext_communities.clone();
-    extended.extend(attributes.link_bandwidth.map(|bytes| link_bandwidth(bytes, export)));
+    writer.communities(communities.iter().copied());
+    let mut extended = ext_communities.clone();
+    extended.extend(bandwidth.map(|bytes| link_bandwidth(bytes, export)));
     writer.extended_communities(extended.into_iter());
     //= https://www.rfc-editor.org/rfc/rfc6793#section-4.2.2
     //# The NEW BGP speaker MUST also send the AS path information in the
@@ -90,17 +102,17 @@ pub(crate) fn encode_attributes(
     if !session.four_octet_as && path.iter().any(|asn| u16::try_from(asn.get()).is_err()) {
         writer.as4_path(&path);
     }
-    writer.large_communities(attributes.large_communities.iter().copied());
+    writer.large_communities(large_communities.iter().copied());
     Ok(EncodedAttributes { next_hop, attributes: writer.finish() })
 }
 
-fn path(attributes: &RouteAttributes, session: &Negotiated) -> Vec<Asn> {
+fn path(as_path: &[Asn], session: &Negotiated) -> Vec<Asn> {
     //= https://www.rfc-editor.org/rfc/rfc4271#section-5.1.2
     //# the originating speaker includes its own AS number in a path segment, of
     //# type AS_SEQUENCE, in the AS_PATH attribute of all UPDATE messages sent
     //# to an external peer.
     let own = (!session.is_internal()).then_some(session.local_as);
-    own.into_iter().chain(attributes.as_path.iter().copied()).collect()
+    own.into_iter().chain(as_path.iter().copied()).collect()
 }
 
 fn next_hop(wanted: NextHop, family: IpFamily, export: Export<'_>) -> Result<WireNextHop, Withheld> {

@@ -1,12 +1,12 @@
 //! The routes of this node for one session.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use ironlb_model::{
     Eip, GRACEFUL_SHUTDOWN, IpFamily, Neighbor, NextHop, Node, NodeName, Policy, Prefix, RouteAttributes, RouteKey,
-    Routes, Snapshot,
+    RouteSettings, Routes, Snapshot,
 };
 
 use super::advertised::VipRoute;
@@ -171,21 +171,35 @@ fn attributes(
     weight: Option<u32>,
     next_hop: NextHop,
 ) -> RouteAttributes {
-    let settings = &eip.routes;
-    let mut communities = settings.communities.clone();
+    let RouteSettings {
+        local_pref,
+        med,
+        communities,
+        large_communities,
+        prepend,
+        // These have already chosen the prefix, the session and `weight`.
+        aggregation_v4: _,
+        aggregation_v6: _,
+        peers: _,
+        weighted: _,
+    } = &eip.routes;
+
+    let mut communities = communities.clone();
     let is_lowered = standing != Standing::Usual;
     communities.extend(is_lowered.then_some(GRACEFUL_SHUTDOWN));
     let more = if standing == Standing::LastResort { LAST_RESORT_PREPEND } else { 0 };
-    let prepend = if session.is_internal() { 0 } else { settings.prepend.saturating_add(more) };
+    let prepend = if session.is_internal() { 0 } else { prepend.saturating_add(more) };
     RouteAttributes {
         // RFC 8326 section 3: a low local preference; "The RECOMMENDED value is 0."
-        local_pref: if is_lowered { Some(0) } else { settings.local_pref },
-        med: settings.med,
+        local_pref: if is_lowered { Some(0) } else { *local_pref },
+        med: *med,
         as_path: vec![session.local_asn; usize::from(prepend)],
         communities,
-        large_communities: settings.large_communities.clone(),
+        large_communities: large_communities.clone(),
         link_bandwidth: weight.map(|endpoints| u64::from(endpoints) * BANDWIDTH_OF_AN_ENDPOINT),
-        ..RouteAttributes::new(next_hop)
+        // Only a policy adds them.
+        ext_communities: BTreeSet::new(),
+        next_hop,
     }
 }
 
