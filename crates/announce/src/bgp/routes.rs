@@ -164,6 +164,7 @@ fn local_address(session: &SessionSpec, node: Option<&Node>) -> IpAddr {
     session.peering.source_address.or_else(|| address(node, family)).unwrap_or(unspecified)
 }
 
+#[deny(unused_variables, reason = "a setting that reaches no route must not compile")]
 fn attributes(
     eip: &Eip,
     session: &SessionSpec,
