@@ -98,12 +98,14 @@ impl Packet {
         let packet = payload.first_chunk::<{ LENGTH as usize }>().ok_or(DropReason::Truncated)?;
         let [first, flags, detect_mult, length, m0, m1, m2, m3, y0, y1, y2, y3, intervals @ ..] = *packet;
         let [t0, t1, t2, t3, r0, r1, r2, r3, e0, e1, e2, e3] = intervals;
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.6
         //# If the version number is not correct (1), the packet MUST be
         //# discarded.
         if first >> 5 != VERSION {
             return Err(DropReason::Version);
         }
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.6
         //# If the Length field is less than the minimum correct value (24 if
         //# the A bit is clear, or 26 if the A bit is set), the packet MUST be
@@ -113,32 +115,38 @@ impl Packet {
         if length < LENGTH {
             return Err(DropReason::LengthTooShort);
         }
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.6
         //# If the Length field is greater than the payload of the
         //# encapsulating protocol, the packet MUST be discarded.
         if usize::from(length) > payload.len() {
             return Err(DropReason::LengthBeyondPayload);
         }
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.6
         //# If the Detect Mult field is zero, the packet MUST be discarded.
         let detect_mult = NonZeroU8::new(detect_mult).ok_or(DropReason::DetectMultZero)?;
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.6
         //# If the Multipoint (M) bit is nonzero, the packet MUST be
         //# discarded.
         if flags & MULTIPOINT != 0 {
             return Err(DropReason::Multipoint);
         }
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.6
         //# If the My Discriminator field is zero, the packet MUST be
         //# discarded.
         let my_discriminator =
             Discriminator::new(u32::from_be_bytes([m0, m1, m2, m3])).ok_or(DropReason::MyDiscriminatorZero)?;
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.6
         //# If the A bit is set and no authentication is in use (bfd.AuthType
         //# is zero), the packet MUST be discarded.
         if flags & AUTHENTICATED != 0 {
             return Err(DropReason::UnexpectedAuthentication);
         }
+
         Ok(Self {
             diagnostic: Diagnostic::from_bits(first),
             state: State::from_bits(flags >> 6),
@@ -164,6 +172,7 @@ impl Packet {
             | bit(self.is_final, FINAL)
             | bit(self.control_plane_independent, CONTROL_PLANE_INDEPENDENT)
             | bit(self.demand, DEMAND);
+
         let your_discriminator = self.your_discriminator.map_or(0, Discriminator::get);
         let words = [
             [VERSION << 5 | self.diagnostic.bits(), flags, self.detect_mult.get(), LENGTH],
@@ -173,6 +182,7 @@ impl Packet {
             self.required_min_rx.to_be_bytes(),
             self.required_min_echo_rx.to_be_bytes(),
         ];
+
         let mut bytes = [0; LENGTH as usize];
         for (to, from) in bytes.iter_mut().zip(words.as_flattened()) {
             *to = *from;

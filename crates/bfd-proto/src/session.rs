@@ -190,6 +190,7 @@ impl Session {
             random: Random::new(seed),
             outputs: VecDeque::new(),
         };
+
         session.reschedule();
         session.send_due();
         session
@@ -319,6 +320,7 @@ impl Session {
 
     fn lose_peer(&mut self) {
         self.detection_end = None;
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.1
         //# If a period of a Detection Time passes without the
         //# receipt of a valid, authenticated BFD packet from the remote
@@ -328,6 +330,7 @@ impl Session {
         self.remote = Remote::UNHEARD;
         // The peer cannot answer a Poll Sequence any more.
         self.poll = Poll::default();
+
         if matches!(self.state, State::Init | State::Up) {
             //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.4
             //# If Demand mode is not active, and a period of time equal to the
@@ -344,12 +347,14 @@ impl Session {
         if from == to && self.diagnostic == diagnostic {
             return;
         }
+
         self.state = to;
         self.diagnostic = diagnostic;
         if from != to {
             self.outputs.push_back(Output::Changed { from, to, cause });
         }
         self.set_intervals();
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.7
         //# A BFD Control packet SHOULD be transmitted during the interval
         //# between periodic Control packet transmissions when the contents of
@@ -369,6 +374,7 @@ impl Session {
         //# (1,000,000 microseconds).
         let tx = if is_up { configured } else { configured.max(SLOW.as_micros()) };
         let wanted = Intervals { tx, rx: self.config.required_min_rx.as_micros() };
+
         if wanted != self.announced {
             self.announced = wanted;
             //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.3
@@ -377,6 +383,7 @@ impl Session {
             //# initiated (see section 6.5).
             self.poll.request();
         }
+
         self.in_use = if is_up {
             Intervals {
                 //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.3

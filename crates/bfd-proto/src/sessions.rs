@@ -104,27 +104,32 @@ impl Sessions {
         if of_peer.iter().filter_map(|id| self.entries.get(id)).any(|entry| entry.path == path) {
             return Err(AddError::Exists(path));
         }
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.1
         //# It MUST be unique across all BFD sessions on this
         //# system, and nonzero.  It SHOULD be set to a random (but still
         //# unique) value to improve security.
         let id = loop {
-            match Discriminator::new(self.random.next_u32()) {
-                Some(id) if !self.entries.contains_key(&id) => break id,
-                _ => {}
+            let number = self.random.next_u32();
+            if let Some(id) = Discriminator::new(number)
+                && !self.entries.contains_key(&id)
+            {
+                break id;
             }
         };
         of_peer.push(id);
+
         let session = Session::new(now, id, config, self.random.next_u64());
         let source_port = self.ports.allocate(&mut self.random);
         self.entries.insert(id, Entry { session, path, source_port, due: None });
-        self.drain(id);
+        self.poll_session(id);
         Ok(id)
     }
 
     /// Removes a session. The peer gets no message; use [`Input::Disable`] before to send one.
     pub fn remove(&mut self, id: Discriminator) {
         let Some(entry) = self.entries.remove(&id) else { return };
+
         let key = (entry.session.config().hops.port(), entry.path.remote);
         if let Some(of_peer) = self.by_peer.get_mut(&key) {
             of_peer.retain(|other| *other != id);
@@ -150,12 +155,12 @@ impl Sessions {
             input => input,
         };
         entry.session.handle_input(now, input);
-        self.drain(id);
+        self.poll_session(id);
     }
 
     /// Finds the session of a datagram and passes the datagram to the session.
     pub fn handle_datagram(&mut self, now: Timestamp, datagram: &Datagram<'_>) {
-        match self.select(datagram) {
+        match self.select_session(datagram) {
             Ok(id) => self.handle_input(now, id, Input::Datagram { payload: datagram.payload, ttl: datagram.ttl }),
             Err(reason) => self.notices.push_back(Notice::Dropped(reason)),
         }
@@ -168,7 +173,7 @@ impl Sessions {
             if let Some(entry) = self.entries.get_mut(&id) {
                 entry.session.handle_timeout(now);
             }
-            self.drain(id);
+            self.poll_session(id);
         }
     }
 
@@ -218,7 +223,7 @@ impl Sessions {
         Some(entry.source_port)
     }
 
-    fn select(&self, datagram: &Datagram<'_>) -> Result<Discriminator, DropReason> {
+    fn select_session(&self, datagram: &Datagram<'_>) -> Result<Discriminator, DropReason> {
         let packet = Packet::decode(datagram.payload)?;
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.6
         //# If the Your Discriminator field is nonzero, it MUST be used to
@@ -230,24 +235,32 @@ impl Sessions {
             let is_its_port = entry.session.config().hops.port() == datagram.port;
             return if is_its_port { Ok(id) } else { Err(DropReason::WrongPort) };
         }
+
         Session::check_state(&packet)?;
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.6
         //# If the Your Discriminator field is zero, the session MUST be
         //# selected based on some combination of other fields, possibly
         //# including source addressing information, the My Discriminator
         //# field, and the interface over which the packet was received.
         let of_peer = self.by_peer.get(&(datagram.port, datagram.source)).ok_or(DropReason::NoSession)?;
-        let matches = |id: &&Discriminator| self.entries.get(id).is_some_and(|entry| entry.path.matches(datagram));
         // The most specific path wins: a session with this interface comes before a session with any interface.
-        let specificity = |id: &&Discriminator| self.entries.get(id).map(|entry| entry.path.specificity());
-        of_peer.iter().filter(matches).max_by_key(specificity).copied().ok_or(DropReason::NoSession)
+        of_peer
+            .iter()
+            .filter_map(|id| Some((*id, self.path(*id)?)))
+            .filter(|(_, path)| path.matches(datagram))
+            .max_by_key(|(_, path)| path.specificity())
+            .map(|(id, _)| id)
+            .ok_or(DropReason::NoSession)
     }
 
-    fn drain(&mut self, id: Discriminator) {
+    /// Queues the outputs of a session and records its next deadline.
+    fn poll_session(&mut self, id: Discriminator) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         while let Some(output) = entry.session.poll_output() {
             self.notices.push_back(Notice::Of(id, output));
         }
+
         let due = entry.session.poll_timeout();
         if due != entry.due {
             if let Some(at) = entry.due {

@@ -42,10 +42,13 @@ impl Session {
         self.remote.required_min_rx = packet.required_min_rx;
         self.remote.desired_min_tx = packet.desired_min_tx;
         self.remote.detect_mult = Some(packet.detect_mult);
-        if self.poll.received(packet.is_final) {
+
+        let has_poll_ended = self.poll.received(packet.is_final);
+        if has_poll_ended {
             self.in_use = self.announced;
             self.outputs.push_back(Output::PollEnded);
         }
+
         self.heard_at = self.now;
         // The Detection Time uses the values of this packet. The transmit interval changes when the next packet is scheduled.
         self.update_detection_end();
@@ -57,6 +60,7 @@ impl Session {
         if self.state == State::AdminDown {
             return Err(DropReason::AdminDown);
         }
+
         self.advance(packet.state);
         if packet.poll {
             //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.7
@@ -107,6 +111,7 @@ impl Session {
             | (State::Init, State::Down)
             | (State::Up, State::Init | State::Up) => return,
         };
+
         let diagnostic = match to {
             // Until the session is Up, packets continue to carry the reason of the last failure.
             State::Init | State::AdminDown => self.diagnostic,

@@ -43,6 +43,7 @@ impl Session {
         //# A system MUST NOT periodically transmit BFD Control packets if
         //# bfd.RemoteMinRxInterval is zero.
         let is_wanted = self.remote.required_min_rx != 0;
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.7
         //# A system MUST NOT periodically transmit BFD Control packets if Demand
         //# mode is active on the remote system (bfd.RemoteDemandMode is 1,
@@ -76,6 +77,7 @@ impl Session {
         if !is_due && !is_requested {
             return;
         }
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.5
         //# If periodic BFD Control packets are already being sent (the remote
         //# system is not in Demand mode), the Poll Sequence MUST be performed by
@@ -84,6 +86,7 @@ impl Session {
         let poll = self.poll.is_active();
         self.send(poll, false);
         self.poll.sent();
+
         self.periodic.last = Some(self.now);
         self.periodic.next = None;
         self.reschedule();
@@ -126,15 +129,18 @@ impl Session {
         //# reduced by a random value of 0 to 25%, in order to avoid self-
         //# synchronization with other systems on the same subnetwork.
         let nanos = interval.saturating_mul(1000);
-        let least = nanos / 4 * 3;
+        let shortest = nanos / 4 * 3;
+
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.7
         //# If bfd.DetectMult is equal to 1, the interval between transmitted BFD
         //# Control packets MUST be no more than 90% of the negotiated
         //# transmission interval, and MUST be no less than 75% of the negotiated
         //# transmission interval.
-        let most = if self.config.detect_mult.get() == 1 { nanos / 10 * 9 } else { nanos };
+        let longest = if self.config.detect_mult.get() == 1 { nanos / 10 * 9 } else { nanos };
+
         let step = (nanos / STEPS).max(1);
-        let (earliest, latest) = (last.as_nanos().saturating_add(least), last.as_nanos().saturating_add(most));
-        Timestamp::from_nanos(self.random.between(earliest.div_ceil(step), latest / step).saturating_mul(step))
+        let first_step = last.as_nanos().saturating_add(shortest).div_ceil(step);
+        let last_step = last.as_nanos().saturating_add(longest) / step;
+        Timestamp::from_nanos(self.random.between(first_step, last_step).saturating_mul(step))
     }
 }

@@ -15,19 +15,25 @@ impl SourcePorts {
     ///
     /// A fixed start would choose the ports of the process before a restart, which may still be in use.
     pub(super) fn allocate(&mut self, random: &mut Random) -> u16 {
-        let (first, last) = (*SOURCE_PORTS.start(), *SOURCE_PORTS.end());
+        let first = *SOURCE_PORTS.start();
+        let last = *SOURCE_PORTS.end();
         let start = u16::try_from(random.between(first.into(), last.into())).unwrap_or(first);
-        let uses = |port: &u16| self.used.get(port).copied().unwrap_or(0);
+
         //= https://www.rfc-editor.org/rfc/rfc5881#section-4
         //# If more than 16384 BFD sessions are simultaneously
         //# active, UDP source port numbers MAY be reused on multiple sessions,
         //# but the number of distinct uses of the same UDP source port number
         //# SHOULD be minimized.
-        let mut from_start = (start..=last).chain(first..start);
-        let free = from_start.clone().find(|port| uses(port) == 0);
-        let port = free.or_else(|| from_start.by_ref().min_by_key(uses)).unwrap_or(start);
+        let candidates = (start..=last).chain(first..start);
+        let free = candidates.clone().find(|port| self.sessions_using(*port) == 0);
+        let port = free.or_else(|| candidates.min_by_key(|port| self.sessions_using(*port))).unwrap_or(start);
+
         *self.used.entry(port).or_default() += 1;
         port
+    }
+
+    fn sessions_using(&self, port: u16) -> u32 {
+        self.used.get(&port).copied().unwrap_or(0)
     }
 
     pub(super) fn release(&mut self, port: u16) {
