@@ -42,6 +42,10 @@ pub(crate) const PROBES: &str = "probes";
 pub(crate) const PROBE_PORT: u16 = 9;
 
 const UDP: u8 = 17;
+const SCTP: u8 = 132;
+
+/// The key of the map `hops`, which leads to the chain of a vip's ring.
+const HOP_KEY: [Field; 2] = [InInterface, Destination];
 
 // Conntrack has the priority -200, and the DNAT of kube-proxy has -100. Firewalls use -150 (mangle) to 50 (security). No chain has a
 // priority in that range, because of two chains with one priority, the younger one runs first.
@@ -105,44 +109,50 @@ impl Feature {
     #[must_use]
     pub fn table(self, family: IpFamily, rules: &Rules) -> Option<Table> {
         let mut table = Table::new(family);
-        let interfaces = rules.interfaces.iter().map(|index| Element::of(&[&index.to_ne_bytes()]));
         if self != Self::Gateway {
+            let interfaces = rules.interfaces.iter().map(|index| Element::of(&[&index.to_ne_bytes()]));
             table.set("external", &[InInterface], SetKind::Plain, interfaces);
         }
         match self {
-            Self::Gateway => gateway(&mut table, rules.replies.as_ref()?),
-            Self::Forward => forward(&mut table, rules, rules.hops.as_ref()?),
-            Self::Retry => retry(&mut table, rules.retried.as_ref()?),
-            Self::Ping => ping(&mut table, rules, rules.echo_address?),
-            Self::Reject => reject(&mut table, rules, rules.rejected.as_ref()?),
+            Self::Gateway => add_gateway_rules(&mut table, rules.replies.as_ref()?),
+            Self::Forward => add_forward_rules(&mut table, rules, rules.hops.as_ref()?),
+            Self::Retry => add_retry_rules(&mut table, rules.retried.as_ref()?),
+            Self::Ping => add_ping_rules(&mut table, rules, rules.echo_address?),
+            Self::Reject => add_reject_rules(&mut table, rules, rules.rejected.as_ref()?),
         }
         Some(table)
     }
 }
 
 /// Each packet of a client marks its connection, so that connections from before this table get the mark too.
-fn gateway(table: &mut Table, Replies { paths, nodes, numbers }: &Replies) {
+fn add_gateway_rules(table: &mut Table, Replies { paths, nodes, numbers }: &Replies) {
     let rule = Rule::new(table.family);
     let mask = numbers.mark_mask;
-    addresses(table, "vips", paths.iter().flat_map(|path| &path.vips));
-    addresses(table, "nodes", nodes);
+    add_address_set(table, "vips", paths.iter().flat_map(|path| &path.vips));
+    add_address_set(table, "nodes", nodes);
+
     let mut requests = vec![rule.clone().in_set(&[Source], "nodes").accept()];
     let mut replies = Vec::new();
     for path in paths {
-        let (vips, mark) = (format!("vips-{}", path.number), numbers.mark(path));
-        addresses(table, &vips, &path.vips);
+        let vips = format!("vips-{}", path.number);
+        let mark = numbers.mark(path);
+        add_address_set(table, &vips, &path.vips);
+
         let arrival = rule.clone().arrives_on(path.interface).in_set(&[Destination], &vips);
         for subnet in &path.subnets {
             requests.push(arrival.clone().in_subnet(Source, *subnet).in_subnet(Destination, *subnet).accept());
         }
         requests.push(arrival.mark_connection(mask, mark).accept());
+
         // The vip chooses the route, because the mark of an idle connection may be that of an earlier gateway.
         replies.push(rule.clone().in_set(&[CtDestination], &vips).mark_packet(mask, mark).accept());
     }
+
     // An ICMP error is `related`. Its source is a router, so it does not show where the client is.
     let request = rule.clone().in_set(&[Destination], "vips").has(CtState, NEW | ESTABLISHED).goto("request");
     table.chain("from-clients", Some(AFTER_CONNTRACK), [request]);
     table.chain("request", None, requests);
+
     // After the firewalls, because their reverse path filters use the mark.
     let reply = rule.has(CtMark, mask).is(CtDirection, 1).goto("reply");
     table.chain("from-pods", Some(AFTER_NAT), [reply.clone()]);
@@ -151,144 +161,204 @@ fn gateway(table: &mut Table, Replies { paths, nodes, numbers }: &Replies) {
 }
 
 /// The TTL counts the nodes that a packet has yet to visit. No rule raises it, so no packet can loop.
-fn forward(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
+fn add_forward_rules(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     let family = table.family;
-    let rule = || Rule::new(family);
     table.objects = vec![Object::Counter(SENT), Object::Counter(RECEIVED), Object::Counter(PROBES)];
-    addresses(table, "vips", &rules.vips);
-    let known = || rule().has(CtState, ESTABLISHED);
-    // Most packets leave here, without a lookup in a set.
-    let not_forwarded = known().compare(Ttl, GreaterThan, LAST_TTL + Hop::MAX_NODES - 1).accept();
-    let first_syn = tcp(family).flags(SYN, SYN).accept();
-    table.chain("prerouting", Some(BEFORE_NAT), [not_forwarded, first_syn, for_vip(rule()).goto("vip")]);
+    add_address_set(table, "vips", &rules.vips);
 
-    let received = known().is(Protocol, TCP).apply(Object::Counter(RECEIVED));
+    // Most packets leave here, without a lookup in a set.
+    let not_forwarded = in_state(family, ESTABLISHED).compare(Ttl, GreaterThan, LAST_TTL + Hop::MAX_NODES - 1).accept();
+    let first_syn = tcp(family).flags(SYN, SYN).accept();
+    table.chain("prerouting", Some(BEFORE_NAT), [not_forwarded, first_syn, for_vip(Rule::new(family)).goto("vip")]);
+
+    // A probe between nodes leaves like a forwarded packet. The other speaker reads it from a packet socket, and nothing may answer it.
+    let path_probe = Rule::new(family).is(Ttl, 1).is(Protocol, TCP).source_port_is(PROBE_PORT);
+    let count_received = in_state(family, ESTABLISHED).is(Protocol, TCP).apply(Object::Counter(RECEIVED));
+    let mut vip_rules = vec![path_probe.clone().drop(), count_received];
+    for unknown in of_unknown_connections(family) {
+        vip_rules.push(unknown.dispatch(&HOP_KEY, "hops"));
+    }
+    // A vip without a ring needs this rule too.
+    vip_rules.push(reset_stale_connection(family));
+    table.chain("vip", None, vip_rules);
+
+    // A probe takes the path of a forwarded packet through the firewall, and ends before the interface.
+    let probe = Rule::new(family).is(Ttl, 1).is(Protocol, UDP).port_is(PROBE_PORT).in_set(&[Destination], "vips");
+    table.chain("output", Some(BEFORE_CONNTRACK), [probe.clone().notrack(), path_probe.notrack()]);
+    table.chain("postrouting", Some(OUTGOING), [probe.apply(Object::Counter(PROBES)).drop()]);
+
+    add_hops(table, hops);
+    answer_allowed_sources(table, rules, [tcp(family).reset()]);
+}
+
+/// The conditions for the packets of connections that this node does not have.
+fn of_unknown_connections(family: IpFamily) -> Vec<Rule> {
     // Other invalid packets may be outside the window of a connection of this node. Another node would reset that connection.
-    let unknown = [
+    let mut conditions = vec![
         // This includes an entry from a time without kube-proxy's rules. It never gets NAT, and retransmissions keep it alive.
         tcp(family).has(CtState, NEW).lacks(CtStatus, DNAT),
         tcp(family).flags(FIN, FIN).has(CtState, INVALID),
         tcp(family).flags(RST, RST).has(CtState, INVALID),
     ];
+
     // The types of ICMP errors (RFC 792, RFC 4443).
-    let errors =
-        by_family(family, &[3, 11, 12][..], &[1, 2, 3, 4]).iter().map(|kind| icmp(family, *kind).has(CtState, INVALID));
-    let key = [InInterface, Destination];
-    let unknown = unknown.into_iter().chain(errors).map(|rule| rule.dispatch(&key, "hops"));
-    // kube-proxy's NAT applies only to an entry that is not confirmed yet. A vip without a ring needs this rule too.
-    let reset_stale = || tcp(family).has(CtState, NEW).has(CtStatus, CONFIRMED).lacks(CtStatus, DNAT).goto("sources");
-    // A probe between nodes leaves like a forwarded packet. The other speaker reads it from a packet socket, and nothing may answer it.
-    let path_probe = rule().is(Ttl, 1).is(Protocol, TCP).source_port_is(PROBE_PORT);
-    table.chain("vip", None, [path_probe.clone().drop(), received].into_iter().chain(unknown).chain([reset_stale()]));
-
-    // A probe takes the path of a forwarded packet through the firewall, and ends before the interface.
-    let probe = || rule().is(Ttl, 1).is(Protocol, UDP).port_is(PROBE_PORT).in_set(&[Destination], "vips");
-    table.chain("output", Some(BEFORE_CONNTRACK), [probe().notrack(), path_probe.notrack()]);
-    table.chain("postrouting", Some(OUTGOING), [probe().apply(Object::Counter(PROBES)).drop()]);
-
-    let mut chains: BTreeMap<Hop, Arc<str>> = BTreeMap::new();
-    let elements = hops.iter().map(|(vip, hop)| Element {
-        chain: Some(Arc::clone(chains.entry(*hop).or_insert_with(|| chain_name(hop).into()))),
-        ..Element::of(&[&hop.interface.to_ne_bytes(), &octets(*vip)])
-    });
-    table.set("hops", &key, SetKind::Verdicts, elements);
-    for (hop, name) in chains {
-        let first_ttl = LAST_TTL + hop.nodes;
-        let send = |rule: Rule, to| rule.apply(Object::Counter(SENT)).send_to(to, hop.interface);
-        let chain = [
-            hop.next.or(hop.last).map(|_| rule().compare(Ttl, GreaterThan, first_ttl).set_ttl(first_ttl)),
-            hop.last.map(|last| send(rule().is(Ttl, LAST_TTL + 1), last)),
-            hop.next.map(|next| send(rule().compare(Ttl, GreaterThan, LAST_TTL), next)),
-            Some(if hop.resets { rule().has(CtState, NEW).goto("sources") } else { reset_stale() }),
-        ];
-        table.chain(&name, None, chain.into_iter().flatten());
+    for kind in by_family(family, &[3, 11, 12][..], &[1, 2, 3, 4]) {
+        conditions.push(icmp(family, *kind).has(CtState, INVALID));
     }
-    answer_allowed_sources(table, rules, [tcp(family).reset()]);
+    conditions
+}
+
+/// A confirmed entry without NAT can never work, because kube-proxy's NAT applies only to an entry that is not confirmed yet.
+fn reset_stale_connection(family: IpFamily) -> Rule {
+    tcp(family).has(CtState, NEW).has(CtStatus, CONFIRMED).lacks(CtStatus, DNAT).goto("sources")
+}
+
+/// Adds the map `hops`, and one chain for all vips with the same hop.
+fn add_hops(table: &mut Table, hops: &[(IpAddr, Hop)]) {
+    let mut chains: BTreeMap<Hop, Arc<str>> = BTreeMap::new();
+    let mut elements = Vec::with_capacity(hops.len());
+    for (vip, hop) in hops {
+        let chain = chains.entry(*hop).or_insert_with(|| chain_name(hop).into());
+        let mut element = Element::of(&[&hop.interface.to_ne_bytes(), &octets(*vip)]);
+        element.chain = Some(Arc::clone(chain));
+        elements.push(element);
+    }
+    table.set("hops", &HOP_KEY, SetKind::Verdicts, elements);
+
+    for (hop, name) in chains {
+        table.chain(&name, None, hop_rules(table.family, &hop));
+    }
+}
+
+fn hop_rules(family: IpFamily, hop: &Hop) -> Vec<Rule> {
+    let mut rules = Vec::new();
+    if hop.next.is_some() || hop.last.is_some() {
+        // A packet that enters the ring still has the TTL of its client.
+        let first_ttl = LAST_TTL + hop.nodes;
+        rules.push(Rule::new(family).compare(Ttl, GreaterThan, first_ttl).set_ttl(first_ttl));
+    }
+
+    if let Some(last) = hop.last {
+        let one_node_left = Rule::new(family).is(Ttl, LAST_TTL + 1);
+        rules.push(one_node_left.apply(Object::Counter(SENT)).send_to(last, hop.interface));
+    }
+    if let Some(next) = hop.next {
+        let nodes_left = Rule::new(family).compare(Ttl, GreaterThan, LAST_TTL);
+        rules.push(nodes_left.apply(Object::Counter(SENT)).send_to(next, hop.interface));
+    }
+
+    // The packet has no further node to visit.
+    if hop.resets {
+        rules.push(in_state(family, NEW).goto("sources"));
+    } else {
+        rules.push(reset_stale_connection(family));
+    }
+    rules
 }
 
 /// Different hops have different names, which `nft` accepts without quotes.
 fn chain_name(Hop { interface, next, last, nodes, resets }: &Hop) -> String {
-    let [next, last] = [("next", next), ("last", last)]
-        .map(|(role, node)| node.map(|node| format!("-{role}-{node}")).unwrap_or_default());
-    format!("ring-of-{nodes}-on-{interface}{next}{last}{}", if *resets { "-reset" } else { "" }).replace(':', "_")
+    let next = next.map(|node| format!("-next-{node}")).unwrap_or_default();
+    let last = last.map(|node| format!("-last-{node}")).unwrap_or_default();
+    let reset = if *resets { "-reset" } else { "" };
+    format!("ring-of-{nodes}-on-{interface}{next}{last}{reset}").replace(':', "_")
 }
 
 /// The conntrack entry of an unanswered SYN expires before the client repeats the SYN, so kube-proxy chooses a pod again.
-fn retry(table: &mut Table, vips: &[IpAddr]) {
+fn add_retry_rules(table: &mut Table, vips: &[IpAddr]) {
     let family = table.family;
     table.objects = vec![SHORT_SYN];
-    addresses(table, "vips", vips);
+    add_address_set(table, "vips", vips);
     // Only pods in `tried` can become slow, so forged packets cannot fill that set.
     table.set("tried", &[Destination], SetKind::Dynamic(SLOW_FOR), []);
     table.set("slow-ports", &[Protocol, Field::Port], SetKind::Dynamic(SLOW_PORT_FOR), []);
     table.set("slow", &[Destination], SetKind::Dynamic(SLOW_FOR), []);
-    let syn =
-        Rule::new(family).has(CtState, NEW).is(Protocol, TCP).flags(SYN | ACK, SYN).in_set(&[InInterface], "external");
-    let syn = syn
+
+    let syn = in_state(family, NEW)
+        .is(Protocol, TCP)
+        .flags(SYN | ACK, SYN)
+        .in_set(&[InInterface], "external")
         .in_set(&[CtDestination], "vips")
         .not_in_set(&[Protocol, Field::Port], "slow-ports")
         .not_in_set(&[Destination], "slow");
     table.chain("routed", Some(FORWARDED), [syn.remember(&[Destination], "tried").apply(SHORT_SYN)]);
-    let late = Rule::new(family).has(CtState, INVALID).is(Protocol, TCP).flags(SYN | ACK, SYN | ACK);
-    table.chain(
-        "prerouting",
-        Some(BEFORE_NAT),
-        [late
-            .in_set(&[Source], "tried")
-            .remember(&[Protocol, Field::SourcePort], "slow-ports")
-            .remember(&[Source], "slow")],
-    );
+
+    // A SYN-ACK is invalid if the entry of its SYN has expired.
+    let late_answer =
+        in_state(family, INVALID).is(Protocol, TCP).flags(SYN | ACK, SYN | ACK).in_set(&[Source], "tried");
+    let mark_slow = late_answer.remember(&[Protocol, Field::SourcePort], "slow-ports").remember(&[Source], "slow");
+    table.chain("prerouting", Some(BEFORE_NAT), [mark_slow]);
+
     // A client gives up if it hears that the network or the host of the pod is unreachable.
-    let (unreachable, codes) = by_family(family, (3, [0, 1]), (1, [0, 3]));
-    let error =
-        |code| icmp(family, unreachable).is(IcmpCode, code).in_set(&[OutInterface], "external").is(CtProtocol, TCP);
-    table.chain("postrouting", Some(OUTGOING), codes.map(|code| error(code).in_set(&[CtDestination], "vips").drop()));
+    let unreachable = by_family(family, 3, 1);
+    let codes = by_family(family, [0, 1], [0, 3]);
+    let drop_errors = codes.map(|code| {
+        icmp(family, unreachable)
+            .is(IcmpCode, code)
+            .in_set(&[OutInterface], "external")
+            .is(CtProtocol, TCP)
+            .in_set(&[CtDestination], "vips")
+            .drop()
+    });
+    table.chain("postrouting", Some(OUTGOING), drop_errors);
 }
 
-fn ping(table: &mut Table, rules: &Rules, own: IpAddr) {
+fn add_ping_rules(table: &mut Table, rules: &Rules, own: IpAddr) {
     let family = table.family;
-    addresses(table, "vips", &rules.vips);
+    add_address_set(table, "vips", &rules.vips);
     let echo_request = icmp(family, by_family(family, 8, 128));
     table.chain("prerouting", Some(LAST_NAT), [for_vip(echo_request).goto("sources")]);
     answer_allowed_sources(table, rules, [Rule::new(family).dnat(own)]);
 }
 
-fn reject(table: &mut Table, rules: &Rules, Rejected { aggregates, open_ports, open_addresses }: &Rejected) {
+fn add_reject_rules(table: &mut Table, rules: &Rules, Rejected { aggregates, open_ports, open_addresses }: &Rejected) {
     let family = table.family;
-    let rule = || Rule::new(family);
-    addresses(table, "vips", &rules.vips);
-    addresses(table, "open-addresses", open_addresses);
-    let ends = aggregates.ranges().iter().flat_map(|range| [Some(range.first()), successor(range.last())]).flatten();
-    let ends = ends.filter(|end| IpFamily::of(*end) == family).map(|end| Element::of(&[&octets(end)]));
-    table.set("aggregates", &[Destination], SetKind::Ranges, ends);
-    let element = |(address, port): &(IpAddr, Port)| {
-        let protocol = match port.transport {
-            Transport::Tcp => TCP,
-            Transport::Udp => UDP,
-            Transport::Sctp => 132,
-        };
-        Element::of(&[&octets(*address), &[protocol], &port.number.to_be_bytes()])
-    };
+    add_address_set(table, "vips", &rules.vips);
+    add_address_set(table, "open-addresses", open_addresses);
     let key = [Destination, Protocol, Field::Port];
-    table.set("open-ports", &key, SetKind::Plain, open_ports.iter().map(element));
+    table.set("open-ports", &key, SetKind::Plain, open_ports.iter().map(port_element));
+
+    // A range that ends with the last address of its family has no upper bound.
+    let bounds = aggregates
+        .ranges()
+        .iter()
+        .flat_map(|range| [Some(range.first()), successor(range.last())])
+        .flatten()
+        .filter(|bound| IpFamily::of(*bound) == family)
+        .map(|bound| Element::of(&[&octets(bound)]));
+    table.set("aggregates", &[Destination], SetKind::Ranges, bounds);
 
     // Before routing, because the kernel sends an ICMP redirect there, and that suppresses the next ICMP error.
-    table.chain("prerouting", Some(AFTER_NAT), [for_vip(rule().has(CtState, NEW).lacks(CtStatus, DNAT)).goto("ports")]);
+    let untranslated = for_vip(in_state(family, NEW).lacks(CtStatus, DNAT));
+    table.chain("prerouting", Some(AFTER_NAT), [untranslated.goto("ports")]);
+
+    // The node would route these packets back to the network.
     let returned =
-        rule().has(CtState, NEW | INVALID).in_set(&[OutInterface], "external").in_set(&[InInterface], "external");
+        in_state(family, NEW | INVALID).in_set(&[OutInterface], "external").in_set(&[InInterface], "external");
     table.chain("routed", Some(FORWARDED), [returned.goto("returned")]);
-    table.chain("returned", None, ["vips", "aggregates"].map(|set| rule().in_set(&[Destination], set).goto("ports")));
+    let check_ports = ["vips", "aggregates"].map(|set| Rule::new(family).in_set(&[Destination], set).goto("ports"));
+    table.chain("returned", None, check_ports);
+
     let ports = [
         // No node translates an invalid packet, so it would loop.
-        rule().has(CtState, INVALID).drop(),
-        rule()
+        in_state(family, INVALID).drop(),
+        Rule::new(family)
             .lacks(CtStatus, DNAT)
             .not_in_set(&[Destination], "open-addresses")
             .not_in_set(&key, "open-ports")
             .goto("sources"),
     ];
     table.chain("ports", None, ports);
-    answer_allowed_sources(table, rules, [tcp(family).reset(), rule().port_unreachable()]);
+    answer_allowed_sources(table, rules, [tcp(family).reset(), Rule::new(family).port_unreachable()]);
+}
+
+fn port_element((address, port): &(IpAddr, Port)) -> Element {
+    let protocol = match port.transport {
+        Transport::Tcp => TCP,
+        Transport::Udp => UDP,
+        Transport::Sctp => SCTP,
+    };
+    Element::of(&[&octets(*address), &[protocol], &port.number.to_be_bytes()])
 }
 
 /// Adds the chain `sources`, which applies `answer` or drops the packet, as `loadBalancerSourceRanges` says. It has a set for each prefix
@@ -302,24 +372,33 @@ fn answer_allowed_sources(table: &mut Table, rules: &Rules, answer: impl IntoIte
             by_length.entry((range.prefix_len(), range.netmask())).or_default().push(element);
         }
     }
-    addresses(table, "restricted", rules.sources.keys());
-    let mut allowed = vec![Rule::new(family).not_in_set(&[Destination], "restricted")];
+
+    add_address_set(table, "restricted", rules.sources.keys());
+    let mut source_rules = vec![Rule::new(family).not_in_set(&[Destination], "restricted").goto("answer")];
     for ((length, netmask), elements) in by_length {
-        let (name, key) = (format!("allowed-{length}"), [Destination, SourceNetwork(netmask)]);
+        let name = format!("allowed-{length}");
+        let key = [Destination, SourceNetwork(netmask)];
         table.set(&name, &key, SetKind::Plain, elements);
-        allowed.push(Rule::new(family).in_set(&key, &name));
+        source_rules.push(Rule::new(family).in_set(&key, &name).goto("answer"));
     }
-    table.chain("sources", None, allowed.into_iter().map(|rule| rule.goto("answer")).chain([Rule::new(family).drop()]));
+    source_rules.push(Rule::new(family).drop());
+
+    table.chain("sources", None, source_rules);
     table.chain("answer", None, answer);
 }
 
-fn addresses<'a>(table: &mut Table, name: &str, addresses: impl IntoIterator<Item = &'a IpAddr>) {
+fn add_address_set<'a>(table: &mut Table, name: &str, addresses: impl IntoIterator<Item = &'a IpAddr>) {
     let elements = addresses.into_iter().map(|address| Element::of(&[&octets(*address)]));
     table.set(name, &[Destination], SetKind::Plain, elements);
 }
 
 fn for_vip(rule: Rule) -> Rule {
     rule.in_set(&[Destination], "vips").in_set(&[InInterface], "external")
+}
+
+/// Matches packets with one of these bits in `ct state`.
+fn in_state(family: IpFamily, states: u32) -> Rule {
+    Rule::new(family).has(CtState, states)
 }
 
 fn tcp(family: IpFamily) -> Rule {

@@ -62,8 +62,9 @@ impl LoadedTable {
         let counter = self.content.objects.iter().find(|object| **object == Object::Counter(counter))?;
         let mut request = Vec::new();
         self.encode(Message::GetObject(object_name(&self.name, *counter)).into(), &mut request);
-        let NetfilterMessageInner::NfTables(Message::NewObject(attributes)) = self.exchange(&request).ok()??.inner
-        else {
+        let reply = self.exchange(&request).ok().flatten()?;
+
+        let NetfilterMessageInner::NfTables(Message::NewObject(attributes)) = reply.inner else {
             return None;
         };
         let data = attributes.iter().find(|attribute| attribute.kind() & NLA_TYPE_MASK == OBJECT_DATA)?;
@@ -78,24 +79,20 @@ impl LoadedTable {
     #[must_use]
     pub fn is_blocked(&self, vip: IpAddr) -> bool {
         let Some(before) = self.packets(PROBES) else { return false };
-        let target = SocketAddr::new(vip, PROBE_PORT);
-        let probe = || {
-            let socket = socket2::Socket::new(socket2::Domain::for_address(target), socket2::Type::DGRAM, None)?;
-            if vip.is_ipv4() { socket.set_ttl_v4(1) } else { socket.set_unicast_hops_v6(1) }?;
-            socket.send_to(&[], &target.into())
-        };
+        let Err(error) = send_firewall_probe(vip) else { return false };
         // Each rule that drops causes EPERM, also the last rule of this table. Other errors, such as a missing route, show nothing.
-        probe().is_err_and(|error| error.raw_os_error() == Some(nix::libc::EPERM))
-            && self.packets(PROBES) == Some(before)
+        error.raw_os_error() == Some(nix::libc::EPERM) && self.packets(PROBES) == Some(before)
     }
 
-    fn commit(self, first: Option<Message>, content: Table) -> io::Result<Self> {
+    fn commit(self, new_table: Option<Message>, content: Table) -> io::Result<Self> {
         let mut batch = Vec::new();
         self.encode(ControlMessage::BatchBegin.into(), &mut batch);
-        let mut add = |message: Message| self.encode(message.into(), &mut batch);
-        first.into_iter().for_each(&mut add);
-        content.changes(&self.content, &self.name, &mut add);
+        if let Some(message) = new_table {
+            self.encode(message.into(), &mut batch);
+        }
+        content.changes(&self.content, &self.name, &mut |message| self.encode(message.into(), &mut batch));
         self.encode(ControlMessage::BatchEnd.into(), &mut batch);
+
         // A transaction is one datagram. This fails in a user namespace, where small transactions still fit.
         let _ = setsockopt(&self.socket, sockopt::SndBufForce, &batch.len());
         self.exchange(&batch)?;
@@ -110,6 +107,7 @@ impl LoadedTable {
         let mut message = NetlinkMessage::from(NetfilterMessage::new(header, message));
         message.header.flags = NLM_F_REQUEST | if creates { NLM_F_CREATE | NLM_F_APPEND } else { 0 };
         message.finalize();
+
         let start = bytes.len();
         bytes.resize(start + message.buffer_len(), 0);
         message.serialize(&mut bytes[start..]);
@@ -118,6 +116,7 @@ impl LoadedTable {
     /// Returns the first reply. The kernel handles the request during `send`, and does not reply to a successful transaction.
     fn exchange(&self, request: &[u8]) -> io::Result<Option<NetfilterMessage>> {
         send(self.socket.as_raw_fd(), request, MsgFlags::empty())?;
+
         let mut reply = vec![0; LONGEST_REPLY];
         let length = match recv(self.socket.as_raw_fd(), &mut reply, MsgFlags::empty()) {
             Err(Errno::EAGAIN) => return Ok(None),
@@ -125,10 +124,23 @@ impl LoadedTable {
             Err(Errno::ENOBUFS) => recv(self.socket.as_raw_fd(), &mut reply, MsgFlags::empty())?,
             received => received?,
         };
+
         match NetlinkMessage::deserialize(&reply[..length]).map_err(io::Error::other)?.payload {
             NetlinkPayload::InnerMessage(message) => Ok(Some(message)),
             NetlinkPayload::Error(error) => Err(error.to_io()),
             _ => Err(io::ErrorKind::InvalidData.into()),
         }
     }
+}
+
+/// Sends a datagram that the table counts in [`PROBES`] and drops, unless a firewall drops it first.
+fn send_firewall_probe(vip: IpAddr) -> io::Result<()> {
+    let target = SocketAddr::new(vip, PROBE_PORT);
+    let socket = socket2::Socket::new(socket2::Domain::for_address(target), socket2::Type::DGRAM, None)?;
+    match vip {
+        IpAddr::V4(_) => socket.set_ttl_v4(1)?,
+        IpAddr::V6(_) => socket.set_unicast_hops_v6(1)?,
+    }
+    socket.send_to(&[], &target.into())?;
+    Ok(())
 }

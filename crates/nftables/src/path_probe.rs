@@ -50,13 +50,15 @@ pub fn send_probe(probe: &PathProbe) -> io::Result<()> {
     let socket = Socket::new(Domain::for_address(neighbor), Type::RAW.nonblocking(), Some(libc::IPPROTO_RAW.into()))?;
     // Linux has one option for both families.
     socket.bind_device_by_index_v4(NonZeroU32::new(probe.interface))?;
+
     let imitation = tcp_packet(probe, foreign_source(IpFamily::of(probe.to)));
     for packet in [imitation, tcp_packet(probe, probe.from), udp_packet(probe)] {
-        // If the firewall of this node drops one packet, the others must show that.
-        if let Err(error) = socket.send_to(&packet.ok_or(io::ErrorKind::InvalidInput)?, &neighbor.into())
-            && error.raw_os_error() != Some(libc::EPERM)
-        {
-            return Err(error);
+        let packet = packet.ok_or(io::ErrorKind::InvalidInput)?;
+        match socket.send_to(&packet, &neighbor.into()) {
+            Ok(_) => {}
+            // If the firewall of this node drops one packet, the others must show that.
+            Err(error) if error.raw_os_error() == Some(libc::EPERM) => {}
+            Err(error) => return Err(error),
         }
     }
     Ok(())
@@ -147,7 +149,7 @@ impl ProbeListener {
         // `ETH_P_ALL`, because a bridge runs the firewall before it passes a packet to a socket for one protocol.
         let all_protocols = Protocol::from(i32::from(3_u16.to_be()));
         let socket = Socket::new(Domain::PACKET, Type::DGRAM.nonblocking(), Some(all_protocols))?;
-        socket.attach_filter(&filter())?;
+        socket.attach_filter(&probe_filter())?;
         // This fails in a user namespace. The default buffer is enough for a small cluster.
         let _ = setsockopt(&socket, sockopt::RcvBufForce, &RECEIVE_BUFFER);
         Ok(Self(socket))
@@ -158,15 +160,16 @@ impl ProbeListener {
         let packets = (0..MAX_PACKETS).map_while(|_| {
             let mut packet = [0; IPV6_HEADER + TCP_HEADER + TAG];
             let length = (&self.0).read(&mut packet).ok()?;
-            Some(parse(&packet[..length]))
+            Some(parse_packet(&packet[..length]))
         });
         packets.flatten()
     }
 }
 
 /// Accepts packets that have TTL 1 and the source port of probes, at the offsets of IPv4 or of IPv6.
-fn filter() -> [SockFilter; 10] {
+fn probe_filter() -> [SockFilter; 10] {
     [
+        // IPv4
         instruction(BPF_LD | BPF_B | BPF_ABS, 0, 0, 8),
         instruction(BPF_JMP | BPF_JEQ, 0, 2, 1),
         instruction(BPF_LD | BPF_H | BPF_ABS, 0, 0, 20),
@@ -186,7 +189,7 @@ fn instruction(code: u32, skip_if_true: u8, skip_if_false: u8, value: u32) -> So
     SockFilter::new(u16::try_from(code).unwrap_or_default(), skip_if_true, skip_if_false, value)
 }
 
-fn parse(packet: &[u8]) -> Option<ProbeTag> {
+fn parse_packet(packet: &[u8]) -> Option<ProbeTag> {
     match packet.first()? >> 4 {
         4 => {
             let ip = Ipv4Packet::new(packet)?;

@@ -12,8 +12,37 @@ use nix::libc;
 
 const NETWORK_HEADER: u32 = 1;
 const TRANSPORT_HEADER: u32 = 2;
-/// `NFT_CT_MARK`.
-const CT_MARK: u32 = 3;
+
+// The attributes of the expressions that `netlink-packet-netfilter` has no types for.
+const NFTA_CT_DREG: u16 = 1;
+const NFTA_CT_KEY: u16 = 2;
+const NFTA_CT_DIRECTION: u16 = 3;
+const NFTA_CT_SREG: u16 = 4;
+const NFTA_DUP_SREG_ADDR: u16 = 1;
+const NFTA_DUP_SREG_DEV: u16 = 2;
+const NFTA_DYNSET_SET_NAME: u16 = 1;
+const NFTA_DYNSET_OP: u16 = 3;
+const NFTA_DYNSET_SREG_KEY: u16 = 4;
+const NFTA_NAT_TYPE: u16 = 1;
+const NFTA_NAT_FAMILY: u16 = 2;
+const NFTA_NAT_REG_ADDR_MIN: u16 = 3;
+const NFTA_OBJREF_IMM_TYPE: u16 = 1;
+const NFTA_OBJREF_IMM_NAME: u16 = 2;
+const NFTA_REJECT_TYPE: u16 = 1;
+const NFTA_REJECT_ICMP_CODE: u16 = 2;
+
+// Values of these attributes.
+const NFT_CT_STATE: u32 = 0;
+const NFT_CT_DIRECTION: u32 = 1;
+const NFT_CT_STATUS: u32 = 2;
+const NFT_CT_MARK: u32 = 3;
+const NFT_CT_PROTOCOL: u32 = 10;
+const NFT_CT_DST_IP: u32 = 20;
+const NFT_CT_DST_IP6: u32 = 22;
+const NFT_DYNSET_OP_UPDATE: u32 = 1;
+const NFT_NAT_DNAT: u32 = 1;
+const NFT_REJECT_ICMP_UNREACH: u32 = 0;
+const NFT_REJECT_TCP_RST: u32 = 1;
 
 /// A value of the packet or of its conntrack entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,6 +88,40 @@ impl Field {
             | Self::CtDirection => 1,
         }
     }
+
+    fn location(self, family: IpFamily) -> Location {
+        match self {
+            Self::InInterface => Location::Meta(MetaKey::Iif),
+            Self::OutInterface => Location::Meta(MetaKey::Oif),
+            Self::Protocol => Location::Meta(MetaKey::L4Proto),
+            Self::Mark => Location::Meta(MetaKey::Mark),
+
+            Self::Source | Self::SourceNetwork(_) => Location::Header(NETWORK_HEADER, by_family(family, 12, 8)),
+            Self::Destination => Location::Header(NETWORK_HEADER, by_family(family, 16, 24)),
+            Self::Ttl => Location::Header(NETWORK_HEADER, by_family(family, 8, 7)),
+
+            Self::SourcePort | Self::IcmpType => Location::Header(TRANSPORT_HEADER, 0),
+            Self::IcmpCode => Location::Header(TRANSPORT_HEADER, 1),
+            Self::Port => Location::Header(TRANSPORT_HEADER, 2),
+            Self::TcpFlags => Location::Header(TRANSPORT_HEADER, 13),
+
+            Self::CtMark => Location::Conntrack(NFT_CT_MARK),
+            Self::CtDirection => Location::Conntrack(NFT_CT_DIRECTION),
+            Self::CtState => Location::Conntrack(NFT_CT_STATE),
+            Self::CtStatus => Location::Conntrack(NFT_CT_STATUS),
+            Self::CtProtocol => Location::Conntrack(NFT_CT_PROTOCOL),
+            Self::CtDestination => Location::Conntrack(by_family(family, NFT_CT_DST_IP, NFT_CT_DST_IP6)),
+        }
+    }
+}
+
+/// Where the kernel finds a [`Field`].
+enum Location {
+    Meta(MetaKey),
+    /// A header of the packet, and the offset in bytes.
+    Header(u32, u32),
+    /// A key of the conntrack entry.
+    Conntrack(u32),
 }
 
 /// Conditions, followed by statements.
@@ -112,9 +175,8 @@ impl Rule {
 
     /// Changes only the bits of `mask`.
     pub(crate) fn mark_connection(self, mask: u32, value: u32) -> Self {
-        let (key, source) = (2, 4);
-        self.replace_bits(Field::CtMark, mask, value)
-            .other("ct", [number(key, CT_MARK), number(source, Register::Reg1.into())])
+        let attributes = [number(NFTA_CT_KEY, NFT_CT_MARK), number(NFTA_CT_SREG, Register::Reg1.into())];
+        self.replace_bits(Field::CtMark, mask, value).with_untyped("ct", attributes)
     }
 
     pub(crate) fn in_set(self, key: &[Field], set: &str) -> Self {
@@ -132,13 +194,16 @@ impl Rule {
 
     /// Adds the value to a set, or restarts its timeout. The rule ends if the set is full.
     pub(crate) fn remember(self, fields: &[Field], set: &str) -> Self {
-        let (name, operation, key, update) = (1, 3, 4, 1);
-        self.load(fields)
-            .other("dynset", [text(name, set), number(operation, update), number(key, Register::Reg1.into())])
+        let attributes = [
+            text(NFTA_DYNSET_SET_NAME, set),
+            number(NFTA_DYNSET_OP, NFT_DYNSET_OP_UPDATE),
+            number(NFTA_DYNSET_SREG_KEY, Register::Reg1.into()),
+        ];
+        self.load(fields).with_untyped("dynset", attributes)
     }
 
     pub(crate) fn notrack(self) -> Self {
-        self.other("notrack", [])
+        self.with_untyped("notrack", [])
     }
 
     pub(crate) fn port_is(self, port: u16) -> Self {
@@ -151,8 +216,8 @@ impl Rule {
 
     /// Applies a named counter or conntrack timeout.
     pub(crate) fn apply(self, object: Object) -> Self {
-        let (kind, name) = (1, 2);
-        self.other("objref", [number(kind, object.kind()), text(name, object.name())])
+        let attributes = [number(NFTA_OBJREF_IMM_TYPE, object.kind()), text(NFTA_OBJREF_IMM_NAME, object.name())];
+        self.with_untyped("objref", attributes)
     }
 
     /// Leaves the checksum wrong. [`Rule::send_to`] computes it again.
@@ -163,32 +228,30 @@ impl Rule {
 
     /// Sends the packet to a neighbor, with a TTL that is one lower. No node creates a conntrack entry for sending it.
     pub(crate) fn send_to(self, neighbor: IpAddr, interface: u32) -> Self {
-        let (address, device) = (1, 2);
+        let attributes =
+            [number(NFTA_DUP_SREG_ADDR, Register::Reg1.into()), number(NFTA_DUP_SREG_DEV, Register::Reg2.into())];
         self.immediate(Register::Reg1, DataAttribute::Value(octets(neighbor)))
             .immediate(Register::Reg2, DataAttribute::Value(interface.to_ne_bytes().into()))
-            .other("dup", [number(address, Register::Reg1.into()), number(device, Register::Reg2.into())])
+            .with_untyped("dup", attributes)
             .drop()
     }
 
     pub(crate) fn dnat(self, to: IpAddr) -> Self {
-        let (kind, family, address, dnat) = (1, 2, 3, 1);
         let attributes = [
-            number(kind, dnat),
-            number(family, family_number(self.family).into()),
-            number(address, Register::Reg1.into()),
+            number(NFTA_NAT_TYPE, NFT_NAT_DNAT),
+            number(NFTA_NAT_FAMILY, family_number(self.family).into()),
+            number(NFTA_NAT_REG_ADDR_MIN, Register::Reg1.into()),
         ];
-        self.immediate(Register::Reg1, DataAttribute::Value(octets(to))).other("nat", attributes)
+        self.immediate(Register::Reg1, DataAttribute::Value(octets(to))).with_untyped("nat", attributes)
     }
 
     pub(crate) fn reset(self) -> Self {
-        let (kind, tcp_reset) = (1, 1);
-        self.other("reject", [number(kind, tcp_reset)])
+        self.with_untyped("reject", [number(NFTA_REJECT_TYPE, NFT_REJECT_TCP_RST)])
     }
 
     pub(crate) fn port_unreachable(self) -> Self {
-        let (kind, code, icmp) = (1, 2, 0);
-        let code = DefaultNla::new(code, vec![by_family(self.family, 3, 4)]);
-        self.other("reject", [number(kind, icmp), code])
+        let code = DefaultNla::new(NFTA_REJECT_ICMP_CODE, vec![by_family(self.family, 3, 4)]);
+        self.with_untyped("reject", [number(NFTA_REJECT_TYPE, NFT_REJECT_ICMP_UNREACH), code])
     }
 
     /// Leaves the packet to the other tables.
@@ -211,40 +274,37 @@ impl Rule {
 
     /// Loads the fields one after another, from the first register on. Each begins at a multiple of four bytes.
     fn load(mut self, fields: &[Field]) -> Self {
-        let (family, mut next) = (self.family, u32::from(Register::Reg32_00));
+        let mut next_register = u32::from(Register::Reg32_00);
         for field in fields {
-            let (register, length) = (Register::from(next), field.length(family));
-            next += length.div_ceil(4);
-            let meta = |key| Expressions::Meta(vec![Meta::Key(key), Meta::DestinationRegister(register)]);
-            let header = |base, offset| payload(base, offset, length, Payload::DestinationRegister(register));
-            let (destination, key, direction) = (number(1, register.into()), 2, 3);
-            self = match *field {
-                Field::InInterface => self.with(meta(MetaKey::Iif)),
-                Field::OutInterface => self.with(meta(MetaKey::Oif)),
-                Field::Protocol => self.with(meta(MetaKey::L4Proto)),
-                Field::Source | Field::SourceNetwork(_) => self.with(header(NETWORK_HEADER, by_family(family, 12, 8))),
-                Field::Destination => self.with(header(NETWORK_HEADER, by_family(family, 16, 24))),
-                Field::Ttl => self.with(header(NETWORK_HEADER, by_family(family, 8, 7))),
-                Field::Port => self.with(header(TRANSPORT_HEADER, 2)),
-                Field::TcpFlags => self.with(header(TRANSPORT_HEADER, 13)),
-                Field::SourcePort | Field::IcmpType => self.with(header(TRANSPORT_HEADER, 0)),
-                Field::IcmpCode => self.with(header(TRANSPORT_HEADER, 1)),
-                Field::Mark => self.with(meta(MetaKey::Mark)),
-                Field::CtMark => self.other("ct", [destination, number(key, CT_MARK)]),
-                Field::CtDirection => self.other("ct", [destination, number(key, 1)]),
-                Field::CtState => self.other("ct", [destination, number(key, 0)]),
-                Field::CtStatus => self.other("ct", [destination, number(key, 2)]),
-                Field::CtProtocol => self.other("ct", [destination, number(key, 10)]),
-                Field::CtDestination => {
-                    let original = DefaultNla::new(direction, vec![0]);
-                    self.other("ct", [destination, number(key, by_family(family, 20, 22)), original])
-                }
-            };
+            let register = Register::from(next_register);
+            next_register += field.length(self.family).div_ceil(4);
+
+            self = self.load_into(register, *field);
             if let Field::SourceNetwork(netmask) = field {
                 self = self.mask(register, octets(*netmask));
             }
         }
         self
+    }
+
+    fn load_into(self, register: Register, field: Field) -> Self {
+        match field.location(self.family) {
+            Location::Meta(key) => {
+                self.with(Expressions::Meta(vec![Meta::Key(key), Meta::DestinationRegister(register)]))
+            }
+            Location::Header(base, offset) => {
+                let length = field.length(self.family);
+                self.with(payload(base, offset, length, Payload::DestinationRegister(register)))
+            }
+            Location::Conntrack(key) => {
+                let mut attributes = vec![number(NFTA_CT_DREG, register.into()), number(NFTA_CT_KEY, key)];
+                if field == Field::CtDestination {
+                    // Direction 0 is the original one, which has the addresses before NAT.
+                    attributes.push(DefaultNla::new(NFTA_CT_DIRECTION, vec![0]));
+                }
+                self.with_untyped("ct", attributes)
+            }
+        }
     }
 
     fn mask(self, register: Register, mask: Vec<u8>) -> Self {
@@ -284,7 +344,7 @@ impl Rule {
         self.with(Expressions::Immediate(vec![Immediate::DestinationRegister(register), Immediate::Data(data)]))
     }
 
-    fn other(self, name: &str, attributes: impl Into<Vec<DefaultNla>>) -> Self {
+    fn with_untyped(self, name: &str, attributes: impl Into<Vec<DefaultNla>>) -> Self {
         self.with(Expressions::Other { expression_type: name.into(), attributes: attributes.into() })
     }
 

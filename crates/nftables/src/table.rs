@@ -21,6 +21,14 @@ pub(crate) const TCP: u8 = 6;
 /// The attribute with the content of an object (`NFTA_OBJ_DATA`).
 pub(crate) const OBJECT_DATA: u16 = 4;
 
+const NFTA_OBJ_TABLE: u16 = 1;
+const NFTA_OBJ_NAME: u16 = 2;
+const NFTA_OBJ_TYPE: u16 = 3;
+const NFTA_CT_TIMEOUT_L3PROTO: u16 = 1;
+const NFTA_CT_TIMEOUT_L4PROTO: u16 = 2;
+const NFTA_CT_TIMEOUT_DATA: u16 = 3;
+const CTA_TIMEOUT_TCP_SYN_SENT: u16 = 1;
+
 /// A netlink attribute has at most 64 KiB, and an element has less than 256 bytes.
 const ELEMENTS_IN_MESSAGE: usize = 250;
 
@@ -112,32 +120,34 @@ impl Table {
         if has_new_rules {
             send(Message::DeleteRule(RuleMessage { attributes: vec![RuleAttribute::Table(table.into())] }));
         }
+
         for object in self.objects.iter().filter(|object| !old.objects.contains(object)) {
             send(Message::NewObject([object_name(table, *object), vec![object_data(*object, self.family)]].concat()));
         }
         for (name, chain) in self.chains.iter().filter(|(name, _)| !old.chains.contains_key(*name)) {
             send(Message::NewChain(chain_message(table, name, chain.base)));
         }
+
         for ((name, set), id) in self.sets.iter().zip(1..) {
-            let before = old.sets.get(name);
-            if before.is_none() {
-                send(Message::NewSet(set_message(table, name, set.definition(self.family, id))));
+            let old_set = old.sets.get(name);
+            if old_set == Some(set) {
+                continue;
             }
-            if before != Some(set) {
-                let deleted = before.into_iter().flat_map(|before| before.difference(Some(set), table, name, false));
-                deleted.map(Message::DeleteSetElement).for_each(&mut *send);
-                set.difference(before, table, name, true).map(Message::NewSetElement).for_each(&mut *send);
+            match old_set {
+                Some(old_set) => old_set.delete_elements(set, table, name, send),
+                None => send(Message::NewSet(set_message(table, name, set.definition(self.family, id)))),
+            }
+            set.add_elements(old_set, table, name, send);
+        }
+
+        if has_new_rules {
+            for (name, chain) in &self.chains {
+                for rule in &chain.rules {
+                    send(Message::NewRule(rule_message(table, name, rule)));
+                }
             }
         }
-        for (name, chain) in self.chains.iter().filter(|_| has_new_rules) {
-            for rule in &chain.rules {
-                let expressions =
-                    RuleAttribute::Expressions(rule.expressions.iter().cloned().map(Into::into).collect());
-                let attributes =
-                    vec![RuleAttribute::Table(table.into()), RuleAttribute::Chain(name.clone()), expressions];
-                send(Message::NewRule(RuleMessage { attributes }));
-            }
-        }
+
         for name in old.sets.keys().filter(|name| !self.sets.contains_key(*name)) {
             send(Message::DeleteSet(set_message(table, name, Vec::new())));
         }
@@ -149,22 +159,16 @@ impl Table {
 
 impl Set {
     fn definition(&self, family: IpFamily, id: u32) -> Vec<SetAttribute> {
-        // Only `nft list` reads the type. It has six bits for each field (`datatype.h` of nftables).
-        let data_type = |field: &Field| match field {
-            Field::InInterface | Field::OutInterface => 20,
-            Field::Protocol => 12,
-            Field::Port => 13,
-            _ => by_family(family, 7, 8),
-        };
         let mut attributes = vec![
             SetAttribute::Id(id),
-            SetAttribute::KeyType(self.key.iter().fold(0, |all, field| all << 6 | data_type(field))),
+            SetAttribute::KeyType(self.key_type(family)),
             SetAttribute::KeyLen(self.key.iter().map(|field| field.length(family).next_multiple_of(4)).sum()),
         ];
         if self.key == [Field::InInterface] {
             // Tells `nft list` that the key has the byte order of the host (`NFTNL_UDATA_SET_KEYBYTEORDER`).
             attributes.push(SetAttribute::UserData([&[0, 4][..], &1_u32.to_ne_bytes()].concat()));
         }
+
         match self.kind {
             SetKind::Plain => {}
             SetKind::Verdicts => {
@@ -180,39 +184,78 @@ impl Set {
         attributes
     }
 
-    /// The elements that `other` lacks. For ranges these are all elements, because each depends on its neighbors.
-    fn difference(
-        &self,
-        other: Option<&Self>,
-        table: &str,
-        name: &str,
-        with_data: bool,
-    ) -> impl Iterator<Item = SetElementMessage> {
-        let is_ranges = self.kind == SetKind::Ranges;
-        // Both lists are sorted, so one pass over both replaces a search for each element.
-        let mut others = other.map_or(&[][..], |other| &other.elements).iter().peekable();
-        let mut is_missing = move |element| {
-            while others.next_if(|other| *other < element).is_some() {}
-            is_ranges || others.next_if_eq(&element).is_none()
-        };
-        let mut missing = self.elements.iter().enumerate().filter(move |(_, element)| is_missing(*element)).map(
-            move |(n, element)| {
-                let mut attributes = vec![SetElementAttribute::Key(DataAttribute::Value(element.key.to_vec()))];
-                attributes
-                    .extend(element.chain.as_deref().filter(|_| with_data).map(goto).map(SetElementAttribute::Data));
-                attributes.extend(
-                    (is_ranges && n % 2 == 1).then_some(SetElementAttribute::Flags(SetElementFlags::IntervalEnd)),
-                );
-                ListAttribute::Element(attributes)
-            },
-        );
-        std::iter::from_fn(move || {
-            let elements: Vec<_> = missing.by_ref().take(ELEMENTS_IN_MESSAGE).collect();
-            let elements = (!elements.is_empty()).then_some(SetElementList::Elements(elements))?;
-            let attributes = vec![SetElementList::Table(table.into()), SetElementList::Set(name.into()), elements];
-            Some(SetElementMessage { attributes })
-        })
+    /// Only `nft list` reads the type. It has six bits for each field (`datatype.h` of nftables).
+    fn key_type(&self, family: IpFamily) -> u32 {
+        let mut key_type = 0;
+        for field in &self.key {
+            let field_type = match field {
+                Field::InInterface | Field::OutInterface => 20,
+                Field::Protocol => 12,
+                Field::Port => 13,
+                _ => by_family(family, 7, 8),
+            };
+            key_type = key_type << 6 | field_type;
+        }
+        key_type
     }
+
+    /// Deletes the elements that `new` lacks.
+    fn delete_elements(&self, new: &Self, table: &str, name: &str, send: &mut impl FnMut(Message)) {
+        for chunk in self.difference(&new.elements).chunks(ELEMENTS_IN_MESSAGE) {
+            let elements = chunk.iter().map(|(index, element)| self.encode_element(*index, &element.key, None));
+            send(Message::DeleteSetElement(elements_message(table, name, elements.collect())));
+        }
+    }
+
+    /// Adds the elements that `old` lacks.
+    fn add_elements(&self, old: Option<&Self>, table: &str, name: &str, send: &mut impl FnMut(Message)) {
+        let old_elements = old.map(|old| old.elements.as_slice()).unwrap_or_default();
+        for chunk in self.difference(old_elements).chunks(ELEMENTS_IN_MESSAGE) {
+            let elements =
+                chunk.iter().map(|(index, Element { key, chain })| self.encode_element(*index, key, chain.as_deref()));
+            send(Message::NewSetElement(elements_message(table, name, elements.collect())));
+        }
+    }
+
+    /// The elements that `others` lacks, each with its index. For ranges these are all elements, because each depends on its neighbors.
+    fn difference(&self, others: &[Element]) -> Vec<(usize, &Element)> {
+        // Both lists are sorted, so one pass over both replaces a search for each element.
+        let mut others = others.iter().peekable();
+        let mut missing = Vec::new();
+        for (index, element) in self.elements.iter().enumerate() {
+            while others.peek().is_some_and(|other| *other < element) {
+                others.next();
+            }
+            let equal = others.next_if_eq(&element);
+            if equal.is_none() || self.kind == SetKind::Ranges {
+                missing.push((index, element));
+            }
+        }
+        missing
+    }
+
+    fn encode_element(&self, index: usize, key: &[u8], chain: Option<&str>) -> ListAttribute<SetElementAttribute> {
+        let mut attributes = vec![SetElementAttribute::Key(DataAttribute::Value(key.to_vec()))];
+        if let Some(chain) = chain {
+            attributes.push(SetElementAttribute::Data(goto(chain)));
+        }
+        if self.kind == SetKind::Ranges && index % 2 == 1 {
+            attributes.push(SetElementAttribute::Flags(SetElementFlags::IntervalEnd));
+        }
+        ListAttribute::Element(attributes)
+    }
+}
+
+fn elements_message(table: &str, set: &str, elements: Vec<ListAttribute<SetElementAttribute>>) -> SetElementMessage {
+    let elements = SetElementList::Elements(elements);
+    let attributes = vec![SetElementList::Table(table.into()), SetElementList::Set(set.into()), elements];
+    SetElementMessage { attributes }
+}
+
+fn rule_message(table: &str, chain: &str, rule: &Rule) -> RuleMessage {
+    let expressions = RuleAttribute::Expressions(rule.expressions.iter().cloned().map(Into::into).collect());
+    let attributes = vec![RuleAttribute::Table(table.into()), RuleAttribute::Chain(chain.into()), expressions];
+    RuleMessage { attributes }
 }
 
 fn set_message(table: &str, name: &str, mut attributes: Vec<SetAttribute>) -> SetMessage {
@@ -230,18 +273,17 @@ fn chain_message(table: &str, name: &str, base: Option<Base>) -> ChainMessage {
 }
 
 pub(crate) fn object_name(table_name: &str, object: Object) -> Vec<DefaultNla> {
-    let (table, name, kind) = (1, 2, 3);
-    vec![text(table, table_name), text(name, object.name()), number(kind, object.kind())]
+    vec![text(NFTA_OBJ_TABLE, table_name), text(NFTA_OBJ_NAME, object.name()), number(NFTA_OBJ_TYPE, object.kind())]
 }
 
 fn object_data(object: Object, family: IpFamily) -> DefaultNla {
     let Object::SynTimeout(seconds) = object else { return nested(OBJECT_DATA, &[]) };
-    let (network, transport, timeouts, syn_sent) = (1, 2, 3, 1);
-    let network = DefaultNla::new(network, vec![0, family_number(family)]);
-    nested(
-        OBJECT_DATA,
-        &[network, DefaultNla::new(transport, vec![TCP]), nested(timeouts, &[number(syn_sent, seconds)])],
-    )
+    let attributes = [
+        DefaultNla::new(NFTA_CT_TIMEOUT_L3PROTO, vec![0, family_number(family)]),
+        DefaultNla::new(NFTA_CT_TIMEOUT_L4PROTO, vec![TCP]),
+        nested(NFTA_CT_TIMEOUT_DATA, &[number(CTA_TIMEOUT_TCP_SYN_SENT, seconds)]),
+    ];
+    nested(OBJECT_DATA, &attributes)
 }
 
 fn nested(kind: u16, attributes: &[DefaultNla]) -> DefaultNla {
