@@ -5,7 +5,8 @@ set -uo pipefail
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 
-cargo test --locked --no-fail-fast "$@" 2>&1 | tee "$log"
+runner="target.'cfg(all())'.runner = ['$(realpath "$(dirname "$0")")/time-limit.sh']"
+cargo test --locked --no-fail-fast --config "$runner" "$@" 2>&1 | tee "$log"
 status=${PIPESTATUS[0]}
 
 # "test result: ok. 12 passed; 0 failed; 0 ignored; ..."

@@ -15,7 +15,7 @@ This script always selects programs from the whole workspace, because cargo buil
 
 This script prints the output of a program when it ends. The last lines have the ten slowest scenarios, the messages of failed tests
 again, and the total numbers of tests.
-An ignored test is a failure. So is a program that is not built or prints no result, and a run without any test.
+An ignored test is a failure. So is a program that is not built, hangs (time-limit.sh) or prints no result, and a run without any test.
 """
 
 import argparse
@@ -52,32 +52,33 @@ API_SERVERS = ["lagging", "real"]
 TEST_ATTRIBUTE = re.compile(r"#!?\[[^\]]*test")
 MODULE = re.compile(r"\bmod \w+;")
 
+TIME_LIMIT = Path(__file__).resolve().with_name("time-limit.sh")
+# The exit status of timeout(1).
+TIMED_OUT = 124
 
-def cargo_test(*arguments, **options):
-    return subprocess.run(["cargo", "test", "--locked", *arguments], stdout=subprocess.PIPE, text=True, check=False, **options)
 
-
-def run(program, directory, name):
+def capture(command, **options):
+    """Returns the output, the exit status, and the duration in seconds."""
     begun = time.monotonic()
-    # Property tests use all processors. The sites come first, because they take longest.
-    command = [program] if name in SITES + API_SERVERS else ["nice", program]
-    # Four sites run more than 50 Go programs. With one running thread each, a site needs 7 % less CPU time (measured on 2 cores).
-    environment = {"GOMAXPROCS": "1", **os.environ, "CARGO_MANIFEST_DIR": directory, "CARGO": "cargo"}
-    # Tests connect only to this machine.
-    environment = {key: value for key, value in environment.items() if not key.lower().endswith("_proxy")}
     # A file, not a pipe: a process that a test leaves behind would keep a pipe open.
     with tempfile.TemporaryFile() as output:
-        done = subprocess.run(
-            command, cwd=directory, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output, check=False
-        )
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, check=False, **options)
         output.seek(0)
         return output.read().decode(errors="replace"), done.returncode, time.monotonic() - begun
 
 
+def run(program, directory, name):
+    # Property tests use all processors. The sites come first, because they take longest.
+    priority = [] if name in SITES + API_SERVERS else ["nice"]
+    # Four sites run more than 50 Go programs. With one running thread each, a site needs 7 % less CPU time (measured on 2 cores).
+    environment = {"GOMAXPROCS": "1", **os.environ, "CARGO_MANIFEST_DIR": directory, "CARGO": "cargo"}
+    # Tests connect only to this machine.
+    environment = {key: value for key, value in environment.items() if not key.lower().endswith("_proxy")}
+    return capture([*priority, TIME_LIMIT, program], cwd=directory, env=environment)
+
+
 def run_doc_tests():
-    begun = time.monotonic()
-    done = cargo_test("--workspace", "--no-fail-fast", "--doc", stderr=subprocess.STDOUT)
-    return done.stdout, done.returncode, time.monotonic() - begun
+    return capture([TIME_LIMIT, "cargo", "test", "--locked", "--workspace", "--no-fail-fast", "--doc"])
 
 
 class Program(NamedTuple):
@@ -125,7 +126,8 @@ def build(programs):
     """Returns the executables by their source. Exits if cargo leaves out a program."""
     # By name, because `--tests` leaves out a program with `test = false`. Cargo selects the libraries only together.
     selection = {"--lib" if program.kind == "lib" else f"--{program.kind}={program.name}" for program in programs}
-    built = cargo_test("--workspace", *sorted(selection), "--no-run", "--message-format=json-render-diagnostics")
+    command = ["cargo", "test", "--locked", "--workspace", *sorted(selection), "--no-run", "--message-format=json-render-diagnostics"]
+    built = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
     if built.returncode != 0:
         sys.exit(built.returncode)
     executables = {}
@@ -170,7 +172,10 @@ def main():
             text, code, seconds = future.result()
             print(f"\n     Running {runs[future]}\n{text.rstrip()}\n     {runs[future]}: {seconds:.1f} s", flush=True)
             output.append(text)
-            failed += [runs[future]] if code or not COUNTS.search(text) else []
+            if code == TIMED_OUT:
+                failed.append(f"{runs[future]} (timed out)")
+            elif code or not COUNTS.search(text):
+                failed.append(runs[future])
             scenarios += [(float(took), name, runs[future]) for name, took in SCENARIO.findall(text)]
     if scenarios:
         print("\nThe slowest scenarios:")
