@@ -11,9 +11,11 @@ if ! command -v cargo-deny >/dev/null; then
     cargo install --quiet --locked --root "$tools" "cargo-deny@$version"
 fi
 cargo deny --locked check bans licenses sources
-# The advisories are a git repository on GitHub. A machine without access to GitHub checks the rest.
+# The advisories are a git repository on GitHub. A machine without access to GitHub checks the rest, except in CI,
+# where nobody reads the output of a run that passes.
 if cargo deny --locked fetch db; then
     cargo deny --locked --offline check advisories
 else
     echo "  advisories: NOT checked, because the database cannot be fetched"
+    [[ -z ${CI:-} ]] || exit 1
 fi
