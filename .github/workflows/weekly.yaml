@@ -1,0 +1,78 @@
+# Checks that take too long for each pull request, or that can start to fail without a change in this repository.
+name: Weekly
+
+on:
+  schedule:
+    # Not on the hour, when GitHub delays or drops scheduled runs.
+    - cron: "23 3 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: weekly-${{ github.ref }}
+
+jobs:
+  deny:
+    name: Licenses and security advisories
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      # GitHub sets the variable CI, so this fails without the advisory database.
+      - run: make toolchain deny
+
+  fuzz:
+    name: Fuzzing
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: make toolchain fuzz FUZZ_SECONDS=600
+      - if: failure()
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: fuzz-inputs
+          path: fuzz/artifacts
+
+  chaos:
+    name: Random faults
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: make toolchain
+      # Each run has a new seed, and prints it. With the runner's HOME and PATH, root finds the runner's Rust.
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" make chaos MINUTES=30
+      - if: failure()
+        run: sudo tar --create --gzip --file chaos-logs.tar.gz /tmp/ironlb-chaos-*
+      - if: failure()
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: chaos-logs
+          path: chaos-logs.tar.gz
+
+  kubernetes:
+    name: Kubernetes ${{ matrix.kubernetes }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        # The oldest supported version, the oldest one with all features, and the version in tests/controlplane/go.mod.
+        kubernetes: ["1.23", "1.31", "1.36"]
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: make toolchain
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" make test-all "KUBERNETES=$KUBERNETES"
+        env:
+          KUBERNETES: ${{ matrix.kubernetes }}
