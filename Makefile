@@ -271,5 +271,5 @@ publish: ## sign and publish the files of `make release`; the workflow does this
 	@scripts/prerequisites.sh publish
 	@$(PART) 'publish' scripts/release.sh publish
 
-deny: prerequisites-build ## check licences, sources and security advisories of the dependencies
+deny: prerequisites-build ## check licenses, sources and security advisories of the dependencies
 	@$(PART) 'dependencies' scripts/deny.sh

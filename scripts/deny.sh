@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# deny.sh: checks licences, bans, sources and known security advisories of the dependencies by deny.toml. Builds cargo-deny if it is missing.
+# deny.sh: checks licenses, bans, sources and known security advisories of the dependencies by deny.toml. Builds cargo-deny if it is missing.
 # This takes minutes, so `make check` does not run this script.
 set -euo pipefail
 cd "$(dirname "$0")/.."

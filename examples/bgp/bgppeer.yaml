@@ -1,4 +1,4 @@
-# The router. Every node opens a session with it, so the router needs every node as a neighbour.
+# The router. Every node opens a session with it, so the router needs every node as a neighbor.
 apiVersion: network.kubesphere.io/v1alpha2
 kind: BgpPeer
 metadata:

@@ -1,5 +1,5 @@
 // Command kubectl is the kubectl of the lab. It is not a part of controlplane, because the tests start it thousands of
-// times, and each start of controlplane initialises all packages of Kubernetes.
+// times, and each start of controlplane initializes all packages of Kubernetes.
 package main
 
 import (
