@@ -197,9 +197,9 @@ reasons! {
         Shared: Info, "The Service shares its address with another Service.", "";
         OptInAnnotation: Info, "The condition `ironlb.io/OptedIn` records the annotation `lb.kubesphere.io/v1alpha1`, so that ironlb notices its change.", "";
         NotServed: Error, "The Service seems to be meant for ironlb, but its class or annotation does not select ironlb.",
-            "Correct the class or the annotation as the message says, or set the chart value `serviceSelection: all`.", "concepts.md#which-services-ironlb-serves-loadbalancerclass";
+            "Correct the class or the annotation as the message says, or set the chart value `serviceSelection: all`.", "concepts.md#which-services-ironlb-serves";
         ServiceIgnored: Warning, "ironlb does not serve the Service, and no other load balancer seems to.",
-            "If ironlb should serve it, do what the message says. Otherwise check its own load balancer.", "concepts.md#which-services-ironlb-serves-loadbalancerclass";
+            "If ironlb should serve it, do what the message says. Otherwise check its own load balancer.", "concepts.md#which-services-ironlb-serves";
         DeletionBlocked: Warning, "The Service is being deleted, and waits for a finalizer. ironlb sets none.",
             "Check the controller that has set the finalizer. If that controller is gone, run the command in the message.";
         NoLongerSelected: Warning, "The chart values no longer select the Service, or its opt-in annotation is misspelled. It keeps its address, but similar new Services get none.",
