@@ -76,3 +76,25 @@ jobs:
       - run: sudo env "HOME=$HOME" "PATH=$PATH" make test-all "KUBERNETES=$KUBERNETES"
         env:
           KUBERNETES: ${{ matrix.kubernetes }}
+
+  kind:
+    name: Try it on kind
+    # This image has Docker, kind, kubectl and Helm.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Run the commands of docs/kind.md
+        run: |
+          awk '/^```/ { inside = /^```sh$/; next } inside' docs/kind.md >"$RUNNER_TEMP/kind.sh"
+          test -s "$RUNNER_TEMP/kind.sh"
+          bash -euxo pipefail "$RUNNER_TEMP/kind.sh"
+      - if: failure()
+        run: kind export logs kind-logs --name ironlb
+      - if: failure()
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: kind-logs
+          path: kind-logs

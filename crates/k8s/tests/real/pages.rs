@@ -14,7 +14,7 @@ use crate::{alone, with_crds};
 
 const PLACES: [&str; 4] = ["README.md", "charts", "docs", "examples"];
 
-/// The only YAML that is neither a manifest nor chart values.
+/// The only YAML without a `kind` that is not chart values.
 const K3S_CONFIGURATION: &str = "disable:\n  - servicelb";
 
 /// Collects the Markdown files at or below a path.
@@ -67,6 +67,8 @@ fn check_document(server: &ApiServer, yaml: &str) -> Result<()> {
         Some("Application") => check_values(server, &document["spec"]["source"]["helm"]["valuesObject"]),
         Some("HelmRelease") => check_values(server, &document["spec"]["values"]),
         Some("GitRepository" | "Gateway") => Ok(()),
+        // The configuration file of kind. The weekly workflow uses it.
+        Some("Cluster") => Ok(()),
         Some(_) => check_manifest(server, yaml),
     }
 }
