@@ -93,8 +93,10 @@ impl AddressRange {
     #[must_use]
     pub fn new(first: IpAddr, last: IpAddr) -> Option<Self> {
         let family = IpFamily::of(first);
-        let (a, b) = (to_number(first), to_number(last));
-        (family == IpFamily::of(last) && a <= b).then_some(Self { family, first: a, last: b })
+        if family != IpFamily::of(last) || last < first {
+            return None;
+        }
+        Some(Self { family, first: to_number(first), last: to_number(last) })
     }
 
     /// The range with only this address.
@@ -107,10 +109,8 @@ impl AddressRange {
     /// Every address of a prefix, with the network and the broadcast address. Host bits are ignored.
     #[must_use]
     pub fn prefix(prefix: Prefix) -> Self {
-        let (first, last) = match prefix {
-            Prefix::V4(p) => (IpAddr::V4(p.network()), IpAddr::V4(p.broadcast())),
-            Prefix::V6(p) => (IpAddr::V6(p.network()), IpAddr::V6(p.broadcast())),
-        };
+        let first = prefix.network();
+        let last = prefix.broadcast();
         Self { family: IpFamily::of(first), first: to_number(first), last: to_number(last) }
     }
 
@@ -175,15 +175,12 @@ impl Pool {
         let cuts = merged(exclude);
         let mut ranges = Vec::new();
         for range in merged(include) {
-            // Both lists are sorted and disjoint, so the exclusions that overlap this range follow each other.
-            let first = cuts.partition_point(|cut| (cut.family, cut.last) < (range.family, range.first));
             let mut rest = Some(range);
-            for cut in cuts.iter().skip(first).take_while(|cut| cut.overlaps(&range)) {
-                rest = rest.and_then(|rest| {
-                    let (before, after) = without(rest, *cut);
-                    ranges.extend(before);
-                    after
-                });
+            for cut in overlapping(&cuts, range) {
+                let Some(uncut) = rest else { break };
+                let (before, after) = split_around(uncut, *cut);
+                ranges.extend(before);
+                rest = after;
             }
             ranges.extend(rest);
         }
@@ -195,9 +192,9 @@ impl Pool {
     pub fn intersection(&self, other: &Self) -> Self {
         let mut ranges = Vec::new();
         for range in &self.ranges {
-            let first = other.ranges.partition_point(|o| (o.family, o.last) < (range.family, range.first));
-            for shared in other.ranges.iter().skip(first).take_while(|o| o.overlaps(range)) {
-                let (first, last) = (range.first.max(shared.first), range.last.min(shared.last));
+            for shared in overlapping(&other.ranges, *range) {
+                let first = range.first.max(shared.first);
+                let last = range.last.min(shared.last);
                 ranges.push(AddressRange { family: range.family, first, last });
             }
         }
@@ -219,10 +216,13 @@ impl Pool {
     /// True if the pool has this address.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
-        let number = to_number(address);
-        let family = IpFamily::of(address);
-        let after = self.ranges.partition_point(|r| (r.family, r.first) <= (family, number));
-        after.checked_sub(1).and_then(|i| self.ranges.get(i)).is_some_and(|r| r.contains(address))
+        self.range_containing(IpFamily::of(address), to_number(address)).is_some()
+    }
+
+    fn range_containing(&self, family: IpFamily, number: u128) -> Option<&AddressRange> {
+        let after = self.ranges.partition_point(|range| (range.family, range.first) <= (family, number));
+        let range = self.ranges.get(after.checked_sub(1)?)?;
+        (range.family == family && number <= range.last).then_some(range)
     }
 
     /// True if the pool has every address of this prefix. The first and the last address may be missing: no host uses them in an
@@ -230,11 +230,10 @@ impl Pool {
     pub(crate) fn covers(&self, prefix: Prefix) -> bool {
         let wanted = AddressRange::prefix(prefix);
         // A prefix of two addresses is a link without a network and a broadcast address (RFC 3021).
-        let ends = u128::from(wanted.size() > 2);
-        let (first, last) = (wanted.first + ends, wanted.last - ends);
-        let after = self.ranges.partition_point(|r| (r.family, r.first) <= (wanted.family, first));
-        let range = after.checked_sub(1).and_then(|i| self.ranges.get(i));
-        range.is_some_and(|range| range.family == wanted.family && last <= range.last)
+        let margin = u128::from(wanted.size() > 2);
+        let first = wanted.first + margin;
+        let last = wanted.last - margin;
+        self.range_containing(wanted.family, first).is_some_and(|range| last <= range.last)
     }
 
     /// Number of addresses in the pool.
@@ -268,25 +267,30 @@ impl Pool {
     pub fn lowest_free<'a>(&self, family: IpFamily, taken: impl IntoIterator<Item = &'a IpAddr>) -> Option<IpAddr> {
         let mut taken = taken.into_iter().filter(|a| IpFamily::of(**a) == family).map(|a| to_number(*a)).peekable();
         for range in self.ranges.iter().filter(|r| r.family == family) {
-            let mut candidate = Some(range.first);
-            while let Some(number) = candidate.filter(|n| *n <= range.last) {
+            for number in range.first..=range.last {
                 while taken.peek().is_some_and(|t| *t < number) {
                     taken.next();
                 }
                 if taken.peek() != Some(&number) {
                     return Some(from_number(family, number));
                 }
-                candidate = number.checked_add(1);
             }
         }
         None
     }
 }
 
+/// The ranges in `sorted` that overlap `range`. `sorted` must be disjoint, so that these ranges follow each other.
+fn overlapping(sorted: &[AddressRange], range: AddressRange) -> impl Iterator<Item = &AddressRange> {
+    let first = sorted.partition_point(|other| (other.family, other.last) < (range.family, range.first));
+    sorted.iter().skip(first).take_while(move |other| other.overlaps(&range))
+}
+
 /// Sorts the ranges and merges those that touch or overlap.
 fn merged(ranges: &[AddressRange]) -> Vec<AddressRange> {
     let mut sorted = ranges.to_vec();
     sorted.sort_unstable();
+
     let mut out: Vec<AddressRange> = Vec::with_capacity(sorted.len());
     for range in sorted {
         match out.last_mut() {
@@ -300,7 +304,7 @@ fn merged(ranges: &[AddressRange]) -> Vec<AddressRange> {
 }
 
 /// The parts of `range` before and after `cut`. `cut` must overlap `range`.
-fn without(range: AddressRange, cut: AddressRange) -> (Option<AddressRange>, Option<AddressRange>) {
+fn split_around(range: AddressRange, cut: AddressRange) -> (Option<AddressRange>, Option<AddressRange>) {
     let before = (range.first < cut.first).then(|| AddressRange { last: cut.first - 1, ..range });
     let after = (cut.last < range.last).then(|| AddressRange { first: cut.last + 1, ..range });
     (before, after)

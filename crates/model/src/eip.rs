@@ -271,10 +271,10 @@ impl Eip {
     /// True if a Service that requests this protocol may get an address.
     #[must_use]
     pub fn has_protocol(&self, protocol: Announcement) -> bool {
-        self.announcement == protocol || protocol == Announcement::Bgp && self.in_bgp()
+        self.announcement == protocol || (protocol == Announcement::Bgp && self.in_bgp())
     }
 
-    /// The protocols for people: `layer2`, or `layer2+bgp` with `bgp.enabled`.
+    /// The protocols as users see them: `layer2`, or `layer2+bgp` with `bgp.enabled`.
     #[must_use]
     pub fn protocols(&self) -> String {
         if self.is_external() {
@@ -302,8 +302,8 @@ impl Eip {
     pub fn aggregate_beyond(&self, family: IpFamily) -> Option<Prefix> {
         let ranges = self.span.ranges().iter().filter(|range| range.family() == family);
         // Only the aggregates at the two ends of a range can cover other addresses.
-        let mut at_the_ends = ranges.flat_map(|range| [range.first(), range.last()]);
-        at_the_ends.find_map(|end| self.configured_aggregate(end).filter(|_| self.aggregate(end).is_none()))
+        let ends = ranges.flat_map(|range| [range.first(), range.last()]);
+        ends.filter_map(|end| self.configured_aggregate(end)).find(|aggregate| !self.span.covers(*aggregate))
     }
 
     fn configured_aggregate(&self, vip: IpAddr) -> Option<Prefix> {

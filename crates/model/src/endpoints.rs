@@ -45,7 +45,7 @@ pub struct Endpoint {
 
 /// Every endpoint of one Service, from all its EndpointSlices.
 ///
-/// A tenant decides the number of endpoints, and a speaker decides in the thread that sends hellos. So no question of a decision reads all
+/// A tenant decides the number of endpoints, and a speaker decides in the thread that sends hellos. So no query of a decision reads all
 /// endpoints.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Endpoints {
@@ -64,14 +64,24 @@ impl Endpoints {
         // The stable sort is fast on sorted slices that follow each other.
         endpoints.sort();
         endpoints.dedup();
-        let has_ready = |family: &IpFamily| endpoints.iter().any(|e| e.ready && e.family == *family);
-        let ready = IpFamily::ALL.into_iter().filter(has_ready).collect();
+
+        let ready = IpFamily::ALL
+            .into_iter()
+            .filter(|family| endpoints.iter().any(|endpoint| endpoint.ready && endpoint.family == *family))
+            .collect();
         let mut all = Self { endpoints, ready, usable: ShortVec::new() };
-        let mut usable: Vec<usize> = (0..all.endpoints.len()).filter(|n| all.is_usable(&all.endpoints[*n])).collect();
-        usable.sort_by_key(|n| all.endpoints[*n].family);
-        usable.dedup_by_key(|n| (all.endpoints[*n].family, &all.endpoints[*n].node));
-        all.usable = ShortVec::from_slice(&usable);
+        all.usable = all.index_usable();
         all
+    }
+
+    /// Computes `usable` from the other two fields.
+    fn index_usable(&self) -> ShortVec<usize> {
+        let endpoints = &self.endpoints;
+        let mut usable: Vec<usize> = (0..endpoints.len()).filter(|n| self.is_usable(&endpoints[*n])).collect();
+        // The sort is stable, so each family stays sorted by node.
+        usable.sort_by_key(|n| endpoints[*n].family);
+        usable.dedup_by_key(|n| (endpoints[*n].family, &endpoints[*n].node));
+        ShortVec::from_slice(&usable)
     }
 
     /// Every endpoint, sorted by node.
@@ -86,20 +96,21 @@ impl Endpoints {
     }
 
     /// The part of `usable` for this family.
-    fn of_family(&self, family: IpFamily) -> &[usize] {
+    fn usable_indexes(&self, family: IpFamily) -> &[usize] {
         let begin = self.usable.partition_point(|n| self.endpoints[*n].family < family);
-        &self.usable[begin..self.usable.partition_point(|n| self.endpoints[*n].family <= family)]
+        let end = self.usable.partition_point(|n| self.endpoints[*n].family <= family);
+        &self.usable[begin..end]
     }
 
     /// True if an endpoint can accept a connection to a vip of this family.
     #[must_use]
     pub fn any_usable(&self, family: IpFamily) -> bool {
-        !self.of_family(family).is_empty()
+        !self.usable_indexes(family).is_empty()
     }
 
-    /// True if an endpoint can accept a connection that is not on one of the nodes for which `is_on` is true.
-    pub fn any_usable_besides(&self, family: IpFamily, is_on: impl Fn(&NodeName) -> bool) -> bool {
-        self.of_family(family).iter().any(|n| !self.endpoints[*n].node.as_ref().is_some_and(&is_on))
+    /// Like [`Endpoints::any_usable`], but ignores the endpoints on the nodes for which `is_ignored` is true.
+    pub fn any_usable_besides(&self, family: IpFamily, is_ignored: impl Fn(&NodeName) -> bool) -> bool {
+        self.usable_indexes(family).iter().any(|n| !self.endpoints[*n].node.as_ref().is_some_and(&is_ignored))
     }
 
     /// True if an endpoint of this family is ready. Then only ready endpoints are usable.
@@ -110,13 +121,13 @@ impl Endpoints {
 
     /// The nodes that can accept a connection to a vip of this family if `externalTrafficPolicy` is `Local`. Each appears once.
     pub fn usable_nodes(&self, family: IpFamily) -> impl Iterator<Item = &NodeName> {
-        self.of_family(family).iter().filter_map(|n| self.endpoints[*n].node.as_ref())
+        self.usable_indexes(family).iter().filter_map(|n| self.endpoints[*n].node.as_ref())
     }
 
     /// True if this node can accept a connection to a vip of this family if `externalTrafficPolicy` is `Local`.
     #[must_use]
     pub fn usable_on(&self, node: &NodeName, family: IpFamily) -> bool {
-        self.of_family(family).binary_search_by(|n| self.endpoints[*n].node.as_ref().cmp(&Some(node))).is_ok()
+        self.usable_indexes(family).binary_search_by(|n| self.endpoints[*n].node.as_ref().cmp(&Some(node))).is_ok()
     }
 
     /// True if this node has an endpoint in any state. A pod that accepts no new connection may still have open ones.
@@ -135,10 +146,9 @@ impl Endpoints {
     /// Number of pods, and number of ready pods.
     #[must_use]
     pub fn count_pods(&self) -> (usize, usize) {
-        let pods = |counts: fn(&&Endpoint) -> bool| {
-            self.endpoints.iter().filter(counts).map(|endpoint| endpoint.pod).collect::<BTreeSet<_>>().len()
-        };
-        (pods(|_| true), pods(|endpoint| endpoint.ready))
+        let all: BTreeSet<PodKey> = self.endpoints.iter().map(|e| e.pod).collect();
+        let ready: BTreeSet<PodKey> = self.endpoints.iter().filter(|e| e.ready).map(|e| e.pod).collect();
+        (all.len(), ready.len())
     }
 }
 

@@ -114,8 +114,8 @@ impl Missing {
 
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let begins = if self.is_forbidden { "you lack the permission to" } else { "cannot" };
-        write!(f, "{begins} {} ({})", self.part.permission(), self.error)
+        let problem = if self.is_forbidden { "you lack the permission to" } else { "cannot" };
+        write!(f, "{problem} {} ({})", self.part.permission(), self.error)
     }
 }
 
@@ -153,7 +153,8 @@ impl Part {
             Self::SpeakerSummaries => "list speakersummaries.ironlb.io",
             Self::Endpoints => "list endpointslices.discovery.k8s.io in the Service's namespace",
             Self::OpenElb => {
-                "list deployments.apps, daemonsets.apps, validatingwebhookconfigurations.admissionregistration.k8s.io and \
+                "list deployments.apps, daemonsets.apps, \
+                 validatingwebhookconfigurations.admissionregistration.k8s.io and \
                  mutatingwebhookconfigurations.admissionregistration.k8s.io in all namespaces, and get configmaps \
                  ironlb-take-over in the namespace ironlb runs in"
             }

@@ -32,20 +32,15 @@ impl Labels {
     }
 }
 
-/// If a key occurs twice, the last value counts, as in a map.
+/// If a key occurs twice, the last value wins, as in a map.
 impl<K: Into<Box<str>>, V: Into<Box<str>>> FromIterator<(K, V)> for Labels {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(pairs: I) -> Self {
         let mut all: Vec<(Box<str>, Box<str>)> = pairs.into_iter().map(|(k, v)| (k.into(), v.into())).collect();
-        // The sort is stable, so the last value of a key comes last. `dedup_by` keeps the first pair of a key and gives it the
-        // last value.
+
+        // The sort is stable, and `dedup_by` keeps the first pair of each key. After `reverse`, that is the last value.
+        all.reverse();
         all.sort_by(|(a, _), (b, _)| a.cmp(b));
-        all.dedup_by(|later, kept| {
-            let is_same = later.0 == kept.0;
-            if is_same {
-                std::mem::swap(&mut kept.1, &mut later.1);
-            }
-            is_same
-        });
+        all.dedup_by(|(a, _), (b, _)| a == b);
         Self(all.into_boxed_slice())
     }
 }

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// An Ethernet (EUI-48) address. The text has six lower-case hex pairs with colons.
+/// A MAC address (EUI-48). The text has six lower-case hex pairs with colons.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MacAddr(pub [u8; 6]);
 
@@ -58,7 +58,11 @@ impl FromStr for MacAddr {
             let part = parts.next().filter(|p| p.len() == 2).ok_or(NotAMacAddr)?;
             *octet = u8::from_str_radix(part, 16).map_err(|_| NotAMacAddr)?;
         }
-        parts.next().is_none().then_some(Self(octets)).ok_or(NotAMacAddr)
+
+        if parts.next().is_some() {
+            return Err(NotAMacAddr);
+        }
+        Ok(Self(octets))
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::well_known::LOAD_BALANCER_CLASS;
 use crate::{Node, NodeName};
 
-/// A load balancer that ironlb recognises.
+/// A load balancer that ironlb recognizes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Product {
     /// MetalLB.
@@ -52,13 +52,15 @@ impl Product {
     /// How a user lets ironlb serve the Services that have no class now. `class` is ironlb's.
     #[must_use]
     pub fn fix(self, class: &str) -> String {
-        let (name, limit) = (self.name(), self.limit());
+        let name = self.name();
+        let limit = self.limit();
         if self == Self::ServiceLb {
             // ServiceLB ignores the class when it updates a status (`updateStatus` in k3s, pkg/cloudprovider/servicelb.go).
             return format!("{limit}, because ServiceLB overwrites the address of every Service");
         }
         format!(
-            "create ironlb's Services again with spec.loadBalancerClass: {class}, or remove {name}, or limit {name} to a class: {limit}"
+            "create ironlb's Services again with spec.loadBalancerClass: {class}, or remove {name}, \
+             or limit {name} to a class: {limit}"
         )
     }
 }

@@ -15,19 +15,19 @@ pub enum Candidacy {
         /// As for [`Candidacy::Candidate`].
         rank: u32,
     },
-    /// Other nodes can own the vip better. This node claims it only if no node answers for it, because those may be unable to.
+    /// Other nodes are better candidates. This node claims it only if no node answers for it, because those may be unable to.
     LastResort {
         /// As for [`Candidacy::Candidate`].
         rank: u32,
     },
-    /// Another node can own the vip better. This node answers until another node claims the vip.
+    /// Another node is a better candidate. This node answers until another node claims the vip.
     HandsOver,
 }
 
 /// The carrier of the interface with a node's InternalIP. Without it, the node reaches no pod on another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Carrier {
-    /// The carrier is there. Also if clients cannot reach the node either.
+    /// The interface has a carrier, or the links to clients are down too.
     #[default]
     Up,
     /// The carrier came back a short time ago.

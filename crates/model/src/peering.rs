@@ -155,7 +155,7 @@ pub struct Peering {
 }
 
 impl Peering {
-    /// A peering with only neighbour and AS number. All other fields have the defaults of a BgpPeer.
+    /// A peering with only neighbor and AS number. All other fields have the defaults of a BgpPeer.
     #[must_use]
     pub fn new(neighbor: Neighbor, asn: impl Into<PeerAs>) -> Self {
         let families = neighbor.families().into_iter().map(|family| (family, FamilySettings::UNLISTED)).collect();
@@ -185,12 +185,17 @@ impl Peering {
         self.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
     }
 
-    /// True if the router is a program on this node. Then the address of the connection may be one that only this node can use.
+    /// True if the router is a process on this node. Then the address of the connection may be one that only this node can use.
     #[must_use]
     pub fn is_on(&self, node: Option<&Node>) -> bool {
         let Neighbor::Address(router) = self.neighbor else { return false };
-        let is_own = || node.is_some_and(|node| node.addresses.contains(&router));
-        router.is_loopback() || self.source_address.map_or_else(is_own, |source| source.is_loopback())
+        if router.is_loopback() {
+            return true;
+        }
+        match self.source_address {
+            Some(source) => source.is_loopback(),
+            None => node.is_some_and(|node| node.addresses.contains(&router)),
+        }
     }
 }
 

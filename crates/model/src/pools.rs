@@ -48,11 +48,13 @@ impl<'a> Pools<'a> {
     pub fn new(snapshot: &'a Snapshot) -> Self {
         let mut eips: Vec<&Arc<Eip>> = snapshot.eips.values().collect();
         eips.sort_by_cached_key(|eip| {
-            let is = |kind| eip.status.conditions.iter().any(|c| c.kind == kind && c.status == ConditionStatus::True);
-            (!is(ACCEPTED), is(Reason::EipOverlap.name()), eip.created, &eip.name)
+            let is_accepted = has_condition(eip, ACCEPTED);
+            let shows_overlap = has_condition(eip, Reason::EipOverlap.name());
+            (!is_accepted, shows_overlap, eip.created, &eip.name)
         });
+
         let by_name = eips.iter().enumerate().map(|(i, eip)| (eip.name.as_str(), EipIndex(i))).collect();
-        let (segments, overlaps) = divide(&eips);
+        let (segments, overlaps) = divide_addresses(&eips);
         Self { eips, by_name, segments, overlaps }
     }
 
@@ -87,66 +89,99 @@ impl<'a> Pools<'a> {
         range.contains(address).then_some(*eip)
     }
 
-    /// The Eip of an address that a Service holds. The first match counts:
+    /// The Eip of an address that a Service holds. The first match wins:
     ///
     /// 1. the Eip whose `spec.address` has the address;
     /// 2. an Eip whose `status.used` lists the address for this Service;
     /// 3. an Eip whose `status.used` lists the address.
     ///
-    /// The Service's label does not count, because users edit it.
+    /// The Service's label is ignored, because users edit it.
     ///
     /// If several Eips list the address in `spec.address`, the Eip that lists it in `status.used` for this Service comes first. So the
     /// announcement of an address in use does not change when a user adds the address to another Eip.
     #[must_use]
     pub fn eip_of(&self, address: IpAddr, holder: &ServiceId) -> Option<EipIndex> {
-        let lists = |i: &EipIndex| {
-            self.eip(*i).status.used.get(&address).is_some_and(|holders| holders.binary_search(holder).is_ok())
+        let Some(first) = self.spanning(address) else {
+            return self.eip_by_status(address, holder);
         };
-        if let Some(first) = self.spanning(address) {
-            if self.overlaps.is_empty() || lists(&first) {
-                return Some(first);
-            }
-            let others = self.overlaps.keys().copied();
-            return others.filter(|i| self.eip(*i).spans(address)).find(lists).or(Some(first));
+        if self.overlaps.is_empty() || lists_holder(self.eip(first), address, holder) {
+            return Some(first);
         }
-        let listing = || self.all().filter_map(|(i, eip)| Some((i, eip.status.used.get(&address)?)));
-        listing()
-            .find(|(_, holders)| holders.binary_search(holder).is_ok())
-            .or_else(|| listing().next())
-            .map(|(i, _)| i)
+
+        for &other in self.overlaps.keys() {
+            let eip = self.eip(other);
+            if eip.spans(address) && lists_holder(eip, address, holder) {
+                return Some(other);
+            }
+        }
+        Some(first)
+    }
+
+    /// Rules 2 and 3 of [`Pools::eip_of`].
+    fn eip_by_status(&self, address: IpAddr, holder: &ServiceId) -> Option<EipIndex> {
+        self.all()
+            .find(|(_, eip)| lists_holder(eip, address, holder))
+            .or_else(|| self.all().find(|(_, eip)| eip.status.used.contains_key(&address)))
+            .map(|(index, _)| index)
     }
 }
 
-type Division = (Vec<(AddressRange, EipIndex)>, BTreeMap<EipIndex, Vec<Overlap>>);
+/// True if the Eip has this condition with the status `True`.
+fn has_condition(eip: &Eip, kind: &str) -> bool {
+    eip.status.conditions.iter().any(|condition| condition.kind == kind && condition.status == ConditionStatus::True)
+}
 
-/// Splits the addresses at the ends of all ranges. Between two ends, the same Eips list every address, and the first of these Eips gets the
-/// addresses.
-fn divide(eips: &[&Arc<Eip>]) -> Division {
-    let mut ends: BTreeMap<IpAddr, (Vec<EipIndex>, Vec<EipIndex>)> = BTreeMap::new();
+/// True if `status.used` of the Eip lists the address for this Service.
+fn lists_holder(eip: &Eip, address: IpAddr, holder: &ServiceId) -> bool {
+    eip.status.used.get(&address).is_some_and(|holders| holders.binary_search(holder).is_ok())
+}
+
+/// An address at which ranges of Eips start or end.
+#[derive(Default)]
+struct Boundary {
+    /// The Eips with a range that starts at this address.
+    starting: Vec<EipIndex>,
+    /// The Eips with a range that ends just before this address.
+    ended: Vec<EipIndex>,
+}
+
+fn find_boundaries(eips: &[&Arc<Eip>]) -> BTreeMap<IpAddr, Boundary> {
+    let mut boundaries: BTreeMap<IpAddr, Boundary> = BTreeMap::new();
     for (i, eip) in eips.iter().enumerate() {
         for range in eip.span.ranges() {
-            ends.entry(range.first()).or_default().0.push(EipIndex(i));
+            boundaries.entry(range.first()).or_default().starting.push(EipIndex(i));
             if let Some(after) = successor(range.last()) {
-                ends.entry(after).or_default().1.push(EipIndex(i));
+                boundaries.entry(after).or_default().ended.push(EipIndex(i));
             }
         }
     }
+    boundaries
+}
+
+/// The fields `segments` and `overlaps` of [`Pools`].
+type Division = (Vec<(AddressRange, EipIndex)>, BTreeMap<EipIndex, Vec<Overlap>>);
+
+/// Splits the addresses at the boundaries of all ranges. Between two boundaries, the same Eips list every address, and the first of these Eips gets the
+/// addresses.
+fn divide_addresses(eips: &[&Arc<Eip>]) -> Division {
     let highest = IpAddr::V6(Ipv6Addr::from(u128::MAX));
     let mut segments = Vec::new();
     let mut overlaps: BTreeMap<EipIndex, Vec<Overlap>> = BTreeMap::new();
-    let mut listing: BTreeSet<EipIndex> = BTreeSet::new();
-    let mut walk = ends.into_iter().peekable();
-    while let Some((first, (begin, end))) = walk.next() {
+    let mut current_eips: BTreeSet<EipIndex> = BTreeSet::new();
+
+    let mut boundaries = find_boundaries(eips).into_iter().peekable();
+    while let Some((first, boundary)) = boundaries.next() {
         // An Eip can have one range that ends here and another that begins here: remove before adding.
-        for eip in &end {
-            listing.remove(eip);
+        for eip in &boundary.ended {
+            current_eips.remove(eip);
         }
-        listing.extend(begin);
-        let last = walk.peek().and_then(|(next, _)| predecessor(*next)).unwrap_or(highest);
-        let mut listing = listing.iter().copied();
-        let (Some(owner), Some(range)) = (listing.next(), AddressRange::new(first, last)) else { continue };
+        current_eips.extend(boundary.starting);
+        let Some(&owner) = current_eips.first() else { continue };
+
+        let last = boundaries.peek().and_then(|(next, _)| predecessor(*next)).unwrap_or(highest);
+        let Some(range) = AddressRange::new(first, last) else { continue };
         segments.push((range, owner));
-        for other in listing {
+        for &other in current_eips.iter().skip(1) {
             overlaps.entry(other).or_default().push(Overlap { range, owner });
         }
     }

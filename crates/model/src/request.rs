@@ -20,7 +20,7 @@ pub enum Request {
     SharingKey,
 }
 
-/// If a Service has several annotations for one kind of request, the first one in this table counts.
+/// If a Service has several annotations for one kind of request, the first one in this table takes precedence.
 const ANNOTATIONS: [(Request, &str); 16] = [
     (Request::Addresses, ADDRESSES),
     (Request::Eip, EIP),
@@ -46,7 +46,7 @@ const ANNOTATIONS: [(Request, &str); 16] = [
 /// The field of a Service that has a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum RequestSource {
-    /// An annotation, by its place in the table.
+    /// An annotation, by its index in the table.
     Annotation(u8),
     /// `spec.loadBalancerIP`.
     LoadBalancerIp,
@@ -59,10 +59,10 @@ impl Request {
         ANNOTATIONS.iter().any(|(_, known)| *known == name)
     }
 
-    /// The annotations for this request, each with its name. The one that counts comes first.
+    /// The annotations for this request, each with its name, in order of precedence.
     pub fn annotations(self) -> impl Iterator<Item = (RequestSource, &'static str)> {
         let all = (0..).zip(ANNOTATIONS).filter(move |(_, (request, _))| *request == self);
-        all.map(|(place, (_, name))| (RequestSource::Annotation(place), name))
+        all.map(|(index, (_, name))| (RequestSource::Annotation(index), name))
     }
 }
 
@@ -71,7 +71,7 @@ impl RequestSource {
     #[must_use]
     pub fn annotation(self) -> Option<&'static str> {
         match self {
-            Self::Annotation(place) => ANNOTATIONS.get(usize::from(place)).map(|(_, name)| *name),
+            Self::Annotation(index) => ANNOTATIONS.get(usize::from(index)).map(|(_, name)| *name),
             Self::LoadBalancerIp => None,
         }
     }
@@ -103,10 +103,10 @@ impl fmt::Display for RequestSource {
 pub struct RequestDetails {
     /// The sharing key. It is not empty.
     pub sharing_key: Option<(RequestSource, SmolStr)>,
-    /// Two fields that ask for different things. The first one counts.
+    /// Two fields that ask for different things. The first one takes precedence.
     pub disagreement: Option<(RequestSource, RequestSource)>,
     /// The next value of [`Record::overridden`](crate::Record::overridden).
     pub overridden: Vec<String>,
-    /// Requested addresses that do not count, because the Service had the annotation and another address before ironlb read both.
+    /// Requested addresses that ironlb ignores, because the Service had the annotation and another address before ironlb read both.
     pub ignored: Option<(RequestSource, ShortVec<IpAddr>)>,
 }

@@ -33,7 +33,7 @@ pub fn is_next_hop(address: IpAddr) -> bool {
 /// All routes for one peer. Routes with equal attributes share them.
 pub type Routes = BTreeMap<RouteKey, Arc<RouteAttributes>>;
 
-/// Identifies a route. The paths of one prefix are neighbours in [`Routes`].
+/// Identifies a route. The paths of one prefix are adjacent in [`Routes`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RouteKey {
     /// The destination.

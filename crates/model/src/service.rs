@@ -162,11 +162,11 @@ pub struct Service {
     pub opt_in: OptIn,
     /// The requested Eip, from [an annotation](crate::Request).
     pub wanted_eip: Option<EipName>,
-    /// The annotation that counts for the Eip.
+    /// The annotation that `wanted_eip` comes from.
     pub eip_source: Option<RequestSource>,
     /// Annotation `protocol.openelb.kubesphere.io/v1alpha1`: the requested protocol, as in OpenELB 0.5 and before.
     pub wanted_protocol: Option<crate::Announcement>,
-    /// The requested addresses, at most one of each family. [An annotation](crate::Request) counts, or else `spec.loadBalancerIP`.
+    /// The requested addresses, at most one of each family. [An annotation](crate::Request) takes precedence over `spec.loadBalancerIP`.
     pub requested: Vec<IpAddr>,
     /// The field with the request, even if the text cannot be read. `None` if the Service requests no address.
     pub request_source: Option<RequestSource>,
@@ -284,35 +284,55 @@ impl Service {
     /// The order of the Services that hold one address: the Service that got the address first, then the older Service, then the name.
     #[must_use]
     pub fn compare_allocation_time(&self, other: &Self) -> Ordering {
-        let key = |service: &Self| (service.assigned_at, service.created);
-        key(self).cmp(&key(other)).then_with(|| self.id.cmp(&other.id))
+        (self.assigned_at, self.created, &self.id).cmp(&(other.assigned_at, other.created, &other.id))
     }
 
-    /// What speakers read of a Service. `None` if it has no address and no external IP. Then changes of the other fields cause no decision
-    /// on the nodes.
+    /// Keeps only the fields that speakers read, so that changes of the others cause no decision on the nodes. `None` if the Service has no
+    /// address and no external IP.
     #[must_use]
     pub fn trimmed(mut self) -> Option<Self> {
-        self.addresses().next().or(self.external_ips.first().copied())?;
-        (self.uid, self.version, self.status_writer) = (String::new(), ResourceVersion(0), None);
-        (self.wanted_eip, self.requested_unreadable, self.details, self.request_source) = (None, None, None, None);
-        (self.requested, self.cluster_addresses, self.families) = (Vec::new(), Vec::new(), ShortVec::new());
-        self.eip_source = None;
-        (self.selector, self.labels) = (Labels::default(), Labels::default());
+        if self.addresses().next().is_none() && self.external_ips.is_empty() {
+            return None;
+        }
+
         if let Some(first_unread) = self.ports.iter().nth(SPEAKER_PORTS).copied() {
             self.ports.split_off(&first_unread);
         }
+        self.trim_conditions();
+        self.ingress.shrink_to_fit();
+
+        let mut record = Record::of(self.record.allocated());
+        record.unannounced = self.record.unannounced;
+
+        Some(Self {
+            record,
+            uid: String::new(),
+            version: ResourceVersion(0),
+            status_writer: None,
+            wanted_eip: None,
+            eip_source: None,
+            requested: Vec::new(),
+            requested_unreadable: None,
+            request_source: None,
+            details: None,
+            cluster_addresses: Vec::new(),
+            families: ShortVec::new(),
+            selector: Labels::default(),
+            labels: Labels::default(),
+            ..self
+        })
+    }
+
+    fn trim_conditions(&mut self) {
         // `Announced` changes often. It stays only if it is the proof that ironlb serves the Service, or that an address without an Eip has
         // both protocols, is on a node, or is external.
         let is_needed = !self.is_assigned() || self.shows_on_node() || self.shows_external();
         self.conditions.retain(|shown| shown.kind != ANNOUNCED || is_needed || shown.reason == Reason::Layer2AndBgp);
         self.conditions.shrink_to_fit();
-        self.record =
-            Record { unannounced: std::mem::take(&mut self.record.unannounced), ..Record::of(self.record.allocated()) };
-        self.ingress.shrink_to_fit();
+
         for condition in &mut self.conditions {
             condition.message = String::new();
         }
-        Some(self)
     }
 
     /// True if [`Service::trimmed`] may have removed ports.

@@ -13,7 +13,7 @@ pub enum ServiceSelection {
     All,
 }
 
-/// The rule that decides whether a Service is ours. The first rule that applies counts.
+/// The rule that decides whether a Service is ours. The first rule that applies wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SelectionRule {
     /// `spec.type` is not `LoadBalancer`.
@@ -50,7 +50,8 @@ impl Settings {
     /// True if ironlb serves this Service: the settings select it, or it has an address from ironlb and its owner has not opted out since.
     #[must_use]
     pub fn serves(&self, service: &Service) -> bool {
-        self.judge(service).1 || service.has_address_from_ironlb() && !service.has_opted_out()
+        let (_, is_selected) = self.judge(service);
+        is_selected || (service.has_address_from_ironlb() && !service.has_opted_out())
     }
 
     /// The rule that decides, and whether the settings select the Service.

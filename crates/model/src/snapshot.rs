@@ -52,17 +52,24 @@ impl Snapshot {
     /// `was_on_node` is [`Service::shows_on_node`]. So ironlb does not take the address from the node when the Eip changes or is deleted.
     #[must_use]
     pub fn node_with(&self, address: IpAddr, eip: Option<&Eip>, was_on_node: bool) -> Option<&Node> {
-        if !was_on_node {
-            eip?.node_addresses.get(&address)?;
+        let is_allowed = was_on_node || eip.is_some_and(|eip| eip.node_addresses.contains(&address));
+        if !is_allowed {
+            return None;
         }
-        let has_it = |node: &&Node| {
-            let reported = self.speakers.get(&node.name).into_iter().flat_map(|report| {
-                let prefixes = report.interfaces.iter().flat_map(|interface| &interface.prefixes);
-                prefixes.map(|prefix| prefix.addr()).chain(report.other_addresses.iter().copied())
-            });
-            node.all_addresses().chain(reported).any(|own| own == address)
-        };
-        self.nodes.values().map(Arc::as_ref).filter(has_it).min_by_key(|node| !self.is_alive(node))
+
+        let nodes = self.nodes.values().map(Arc::as_ref);
+        nodes.filter(|node| self.node_has_address(node, address)).min_by_key(|node| !self.is_alive(node))
+    }
+
+    /// True if the Node object or the report of its speaker lists the address.
+    fn node_has_address(&self, node: &Node, address: IpAddr) -> bool {
+        if node.all_addresses().any(|own| own == address) {
+            return true;
+        }
+
+        let Some(report) = self.speakers.get(&node.name) else { return false };
+        let mut prefixes = report.interfaces.iter().flat_map(|interface| &interface.prefixes);
+        prefixes.any(|prefix| prefix.addr() == address) || report.other_addresses.contains(&address)
     }
 
     /// The routers in `spec.gateways` of the Eips that use Layer 2.
@@ -73,10 +80,12 @@ impl Snapshot {
     /// The other load balancer that also serves this Service: it has no `spec.loadBalancerClass`, or a class that ironlb takes over.
     #[must_use]
     pub fn also_served_by(&self, service: &Service) -> Option<&OtherLoadBalancer> {
-        let serves = |other: &&OtherLoadBalancer| match service.load_balancer_class.as_deref() {
+        if !service.is_load_balancer {
+            return None;
+        }
+        self.other_load_balancers.iter().find(|other| match service.load_balancer_class.as_deref() {
             None => other.serves_classless,
             Some(class) => self.settings.serves(service) && other.has_class(class, self.settings.first_class()),
-        };
-        self.other_load_balancers.iter().filter(|_| service.is_load_balancer).find(serves)
+        })
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     EipName, InterfaceName, IpFamily, MacAddr, NodeName, NodeSession, Prefix, Reason, RouterIdentity, WallTime,
 };
 
-/// A conflict counts for this long after the other host was last heard. Chosen: common hosts send an ARP request, which names their own
+/// A conflict lasts for this long after the other host was last heard. Chosen: common hosts send an ARP request, which names their own
 /// address, about once a minute. So the conflict stays while the host uses the address, and ends soon after the host has stopped.
 pub const CONFLICT_COUNTS: Duration = Duration::from_mins(5);
 
@@ -61,8 +61,10 @@ impl Interface {
     /// The first link-local IPv6 address.
     #[must_use]
     pub fn link_local(&self) -> Option<Ipv6Addr> {
-        let ipv6 = |prefix: &Prefix| if let Prefix::V6(own) = prefix { Some(own.addr()) } else { None };
-        self.prefixes.iter().filter_map(ipv6).find(Ipv6Addr::is_unicast_link_local)
+        self.prefixes.iter().find_map(|prefix| match prefix.addr() {
+            IpAddr::V6(address) if address.is_unicast_link_local() => Some(address),
+            _ => None,
+        })
     }
 }
 
@@ -166,7 +168,9 @@ impl LanReport {
     }
 
     fn may_list(list: &BTreeSet<NodeName>, node: &NodeName) -> bool {
-        list.contains(node) || list.len() >= Self::MAX_NAMED && list.last() < Some(node)
+        // A full list has only the names that sort first.
+        let may_be_cut = list.len() >= Self::MAX_NAMED && list.last() < Some(node);
+        may_be_cut || list.contains(node)
     }
 }
 
@@ -197,7 +201,7 @@ pub struct BgpReport {
     pub looping: BTreeSet<Prefix>,
 }
 
-/// When and why a node took a vip, for people.
+/// When and why a node took a vip, as users see it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Taken {
     /// Since when the node answers.
@@ -222,7 +226,7 @@ pub struct BlockedPath {
 pub struct SpeakerReport {
     /// The node.
     pub node: NodeName,
-    /// True if this report counts: the speaker has started, and the report has not expired. The speaker of an expired report has exited, or
+    /// True if this report is valid: the speaker has started, and the report has not expired. The speaker of an expired report has exited, or
     /// has only lost the API server and still serves.
     pub ready: bool,
     /// The MAC addresses of the node's interfaces. They show that a frame comes from a node of the cluster.
@@ -291,7 +295,7 @@ impl SpeakerReport {
     /// Each change reaches all nodes. So no field may change on all nodes because of one Service or one other node.
     #[must_use]
     pub fn trimmed(self) -> Self {
-        let Self { node, ready, macs, interfaces, kube_proxy, key_id, mut withheld, .. } = self;
+        let mut withheld = self.withheld;
         withheld.retain(WithheldVip::is_failed_probe);
         let bgp = BgpReport {
             established: self.bgp.established,
@@ -300,14 +304,15 @@ impl SpeakerReport {
             ..BgpReport::default()
         };
         let lans = self.lans.into_keys().map(|interface| (interface, LanReport::default())).collect();
+
         Self {
-            node,
-            ready,
-            macs,
-            interfaces,
-            kube_proxy,
+            node: self.node,
+            ready: self.ready,
+            macs: self.macs,
+            interfaces: self.interfaces,
+            kube_proxy: self.kube_proxy,
+            key_id: self.key_id,
             lans,
-            key_id,
             withheld,
             bgp,
             recently_owned: self.recently_owned,
