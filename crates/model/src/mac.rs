@@ -42,7 +42,7 @@ pub struct NotAMacAddr;
 
 impl fmt::Display for NotAMacAddr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("not a MAC address: want six hex pairs joined by colons")
+        f.write_str("invalid MAC address: expected six pairs of hex digits separated by colons")
     }
 }
 

@@ -183,7 +183,7 @@ impl Pattern {
         let built = regex::RegexBuilder::new(text).size_limit(64 * 1024).build();
         built.map(Self).map_err(|error| match error {
             regex::Error::CompiledTooBig(_) => "it is too large".to_owned(),
-            _ => "it is no regular expression".to_owned(),
+            _ => "it is not a valid regular expression".to_owned(),
         })
     }
 
