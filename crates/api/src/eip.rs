@@ -6,6 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector};
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 /// How the addresses of an Eip are announced. The default is `bgp`. ironlb serves `vip` as `layer2`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -20,6 +21,7 @@ pub enum Protocol {
 }
 
 /// What the user wants of a pool of addresses.
+#[skip_serializing_none]
 #[derive(CustomResource, Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "network.kubesphere.io",
@@ -39,191 +41,153 @@ pub struct EipSpec {
     #[schemars(length(max = 4096))]
     pub address: String,
     /// How the addresses are announced: `bgp` (when absent), `layer2` or `vip`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "bgp"))]
     pub protocol: Option<Protocol>,
     /// The network interface that answers for the addresses. When absent: the one whose subnet contains the address.
     /// A name or alternative name, or `can_reach:<address>` for the interface of each node's route to that address. For
     /// `layer2` and `vip` only.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub interface: Option<String>,
     /// True: no Service gets a new address. Services keep the addresses that they have.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub disable: Option<bool>,
     /// Accepted and without effect, as in OpenELB.
-    #[serde(rename = "usingKnownIPs", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "usingKnownIPs")]
     pub using_known_ips: Option<bool>,
     /// If several Eips fit a Service, the smaller number comes first. Default: 0.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub priority: Option<i64>,
     /// Services of these namespaces get an address of this Eip if they name no Eip.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub namespaces: Option<Vec<String>>,
     /// As `namespaces`, for namespaces that have all these labels.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace_selector: Option<BTreeMap<String, String>>,
 
     /// Addresses that no Service gets, in the format of `address`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub exclude: Option<Vec<String>>,
     /// False: only for Services that name this Eip, request one of its addresses, or have a reservation. Default: true.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub auto_assign: Option<bool>,
     /// True: no Service gets an IPv4 address that ends in .0 or .255.
-    #[serde(rename = "avoidBuggyIPs", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "avoidBuggyIPs")]
     pub avoid_buggy_ips: Option<bool>,
     /// True: a Service can get an address that is on a node, if `address` lists it singly and not only in a range. ironlb does not announce
     /// such an address, so there is no failover. The Service can take a port of the node, such as SSH. Default: false.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub allow_node_addresses: Option<bool>,
     /// Services with these labels get an address of this Eip if they name no Eip.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub service_selector: Option<LabelSelector>,
     /// The nodes that may announce the addresses. Default: all.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub node_selector: Option<LabelSelector>,
     /// True: a Service outside `namespaces` and the selectors gets no address, even if it names this Eip or requests one of its addresses.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub enforce_selectors: Option<bool>,
     /// Which Services may share an address: those of one namespace (`Namespace`, also when absent), of all namespaces (`Cluster`), or none
     /// (`Never`). They request the address or have the same sharing key, and no two use the same port.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sharing: Option<String>,
     /// Addresses for certain Services, also while these Services do not exist.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub reservations: Option<Vec<Reservation>>,
     /// How many addresses a namespace may hold.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,
     /// The router through which replies return, at most one for each IP family. It applies to connections that arrive on the node's interface
     /// to this router, except from the subnet of the Service's address. Default: replies follow the routes of the node.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub gateways: Option<Vec<String>>,
     /// Settings for `layer2` and `vip`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub layer2: Option<EipLayer2>,
     /// Settings for BGP.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub bgp: Option<EipBgp>,
 }
 
 /// An address, or several, kept for a Service by name, or for Services by label.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Reservation {
     /// The reserved addresses, in the format of the Eip's `address`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
     /// The namespace of the Service. With `serviceSelector`, the default is any namespace.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// The name of the Service.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// The labels of the Services, instead of a name.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub service_selector: Option<LabelSelector>,
 }
 
 /// How many addresses a namespace may hold.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Quota {
     /// The limit for each namespace. An address that Services of one namespace share counts once. Default: no limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub addresses_per_namespace: Option<i64>,
 }
 
 /// Settings for `layer2` and `vip`.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EipLayer2 {
     /// Names or alternative names of network interfaces, for nodes with different names. With this list, `interface` has no effect.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub interfaces: Option<Vec<String>>,
     /// The preferred owners of the addresses, best first. A healthy node comes before any preference. An address returns to a preferred node
     /// only with `ironlb rebalance`. Default: all nodes are equal.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub preferred_node_selectors: Option<Vec<LabelSelector>>,
     /// What happens if another host uses an address. `Enforce` (default): no further Service gets the address. `Warn`: ironlb only reports
     /// the conflict. `Disabled`: ironlb does not report it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub conflict_detection: Option<String>,
 }
 
 /// Settings for `bgp`: how the routes to the addresses are advertised.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EipBgp {
     /// True: the nodes advertise the addresses by BGP, also with protocol `layer2` or `vip`. False with protocol `bgp`: ironlb only allocates,
     /// and other software announces. Default: true only with protocol `bgp`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// Prefix length of the IPv4 routes. Default: 32.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub aggregation_length: Option<i64>,
     /// Prefix length of the IPv6 routes. Default: 128.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub aggregation_length_v6: Option<i64>,
     /// `LOCAL_PREF` towards internal peers.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub local_pref: Option<i64>,
     /// `MULTI_EXIT_DISC`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub med: Option<i64>,
     /// Communities, `65000:1` or a well-known name such as `no-export`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub communities: Option<Vec<String>>,
     /// Large communities, `64496:1:2`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub large_communities: Option<Vec<String>>,
     /// How many more times the cluster's AS number is put before the path.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub as_path_prepend: Option<i64>,
     /// The names of the BgpPeers that get the routes. Default: all.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub peers: Option<Vec<String>>,
     /// True: routes of Services with `externalTrafficPolicy: Local` carry how many endpoints the node has, as a
     /// link-bandwidth community.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub weighted: Option<bool>,
 }
 
 /// What is in use of a pool, in OpenELB's form, and conditions.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EipStatus {
     /// Every address is in use.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub occupied: Option<bool>,
     /// How many addresses are in use.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub usage: Option<i64>,
     /// How many addresses the pool has; a larger pool shows 9223372036854775807.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub pool_size: Option<i64>,
     /// Which Service holds an address: `namespace/name`, several joined by `;`.
     // Atomic: the controller alone writes it, and `managedFields` would name each of up to 20,000 addresses once more.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub used: Option<BTreeMap<String, String>>,
     /// The first address.
-    #[serde(rename = "firstIP", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "firstIP")]
     pub first_ip: Option<String>,
     /// The last address.
-    #[serde(rename = "lastIP", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "lastIP")]
     pub last_ip: Option<String>,
     /// OpenELB 0.5 set it; newer versions do not.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub ready: Option<bool>,
     /// The pool is of IPv4 addresses.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub v4: Option<bool>,
     /// Conditions; OpenELB writes none.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Option<Vec<Condition>>,
 }

@@ -8,6 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_with::skip_serializing_none;
 
 use crate::Asn;
 
@@ -70,80 +71,60 @@ pub struct SpeakerSpec {}
 pub struct SpeakerSummarySpec {}
 
 /// What a speaker reports, on change and at most every few seconds.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 // Otherwise `managedFields` would name each field, and add a third to each watch event.
 #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
 pub struct SpeakerStatus {
     /// The speaker's version of ironlb.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// An ID of this run of the process. A restarted speaker has another.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub incarnation: Option<String>,
     /// True while this report counts: the speaker has started, and its report has not expired.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub ready: Option<bool>,
     /// When the controller found that the speaker no longer renews its Lease. The speaker has exited, or cannot reach the API server.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub expired_time: Option<Time>,
     /// The node's network interfaces.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_INTERFACES))]
     pub interfaces: Option<Vec<SpeakerInterface>>,
     /// The node's addresses on interfaces that cannot answer ARP, such as `lo` or a tunnel. The addresses of `kube-ipvs0` are left out.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = ironlb_model::SpeakerReport::MAX_OTHER_ADDRESSES))]
     pub other_addresses: Option<Vec<String>>,
     /// True if kube-proxy has bound addresses to `kube-ipvs0`, as it does in IPVS mode.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub ipvs: Option<bool>,
     /// The node's default gateways. No Service gets one of their addresses.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_GATEWAYS))]
     pub gateways: Option<Vec<String>>,
     /// The Eips whose `spec.gateways` the node cannot use.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_GATEWAYS))]
     pub unusable_gateways: Option<Vec<UnusableGateway>>,
     /// True if kube-proxy on the node answers. Other nodes are preferred as owners of vips in Layer 2 if it does not.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub kube_proxy_answers: Option<bool>,
     /// The number of nodes whose speakers this one hears, including itself.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub members_count: Option<i64>,
     /// The ID of the newest key with which this speaker authenticates its hellos. The ID is not secret.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub key_id: Option<String>,
     /// The vips for which the node answers in Layer 2.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub layer2: Option<SpeakerLayer2>,
     /// The sessions and routes of the node.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub bgp: Option<SpeakerBgp>,
     /// Connection draining: nodes forward packets to the node that has their connection.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub forwarding: Option<SpeakerForwarding>,
     /// The number of vips that the node could announce and does not.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub withheld_count: Option<i64>,
     /// Up to 100 vips that the node could announce and does not, with the reason. Each namespace gets an equal share.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_WITHHELD))]
     pub withheld: Option<Vec<WithheldVip>>,
     /// Vips that another host was seen to use.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_CONFLICTS))]
     pub conflicts: Option<Vec<VipConflict>>,
     /// Why the node is drained, while it is.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub drain: Option<String>,
     /// When this was written.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_time: Option<Time>,
     /// `Ready`, and a condition for each problem of the node.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     #[schemars(extend("maxItems" = MAX_CONDITIONS))]
     pub conditions: Option<Vec<Condition>>,
@@ -210,80 +191,69 @@ impl SpeakerStatus {
 }
 
 /// A network interface of the node.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerInterface {
     /// Its name.
     pub name: String,
     /// Its alternative names (`ip link property`).
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_ALTERNATIVE_NAMES))]
     pub alternative_names: Option<Vec<String>>,
     /// Its MAC address, `02:00:00:00:00:01`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub mac: Option<String>,
     /// It is up and has carrier.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub up: Option<bool>,
     /// Its addresses with prefix length, `192.0.2.1/24`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_PREFIXES))]
     pub prefixes: Option<Vec<String>>,
     /// The other speakers on this LAN. Absent if no vip can be answered here.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub hellos: Option<SpeakerHellos>,
 }
 
 /// Whose hellos arrive on an interface. Only the nodes that differ from their reports are named.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerHellos {
     /// The number of other nodes whose hellos arrive.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub heard_count: Option<i64>,
     /// The number of nodes that report hellos in a subnet of this interface, and are not heard.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub missing_count: Option<i64>,
     /// Up to 8 of the nodes that are not heard.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_NAMED))]
     pub missing: Option<Vec<String>>,
     /// Up to 8 nodes that are heard, although they have another subnet or no current report.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_NAMED))]
     pub unexpected: Option<Vec<String>>,
 }
 
 /// What a speaker answers for in Layer 2.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerLayer2 {
     /// The number of vips that the node owns.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub owned_count: Option<i64>,
     /// The first 1000 vips that the node owns.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_OWNED))]
     pub owned: Option<Vec<OwnedVip>>,
     /// The first 1000 other vips that the node has owned recently. Other nodes forward packets of open connections to it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_OWNED))]
     pub draining: Option<Vec<String>>,
 }
 
 /// How a node takes part in connection draining.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerForwarding {
     /// The families in which the node forwards packets of connections that it does not know: `IPv4`, `IPv6`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_FAMILIES))]
     pub families: Option<Vec<String>>,
     /// True if other nodes have forwarded packets of this node's connections in the last 30 seconds. A reboot ends these connections.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub receiving: Option<bool>,
     /// The nodes whose forwarded packets did not reach this node in the last check. They reset moved connections instead of forwarding them.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_PATHS))]
     pub blocked_paths: Option<Vec<BlockedPath>>,
 }
@@ -311,227 +281,183 @@ pub struct UnusableGateway {
 }
 
 /// A vip this node owns.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OwnedVip {
     /// The address.
     pub vip: String,
     /// The network interface it is answered on.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub interface: Option<String>,
     /// A Service that holds it, `namespace/name`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
     /// Grows by one with each move of the vip. Of two owners on one LAN, the one with the higher epoch is the newer.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<i64>,
     /// Since when the node owns the vip.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
     /// Why the node took the vip, such as `node n1 did not answer any more`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
 }
 
 /// What a speaker does in BGP.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerBgp {
     /// Its AS number.
-    #[serde(rename = "as", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "as")]
     pub asn: Option<Asn>,
     /// Its BGP identifier.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub router_id: Option<String>,
     /// Why it has no sessions at all.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// True if the node has just booted. It then advertises only the vips that its routers do not have from other nodes.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub booting: Option<bool>,
     /// Where routers can connect to.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_LISTENERS))]
     pub listeners: Option<Vec<SpeakerListener>>,
     /// The number of vips that the node advertises in an established session.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub advertised_count: Option<i64>,
     /// The first 1000 vips that the node advertises.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_OWNED))]
     pub advertised: Option<Vec<String>>,
     /// The first 100 aggregates for which the node lacks a discard route. Packets for their unused addresses loop between the node and a
     /// router.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_LOOPING))]
     pub looping_aggregates: Option<Vec<String>>,
     /// How many of its sessions are established, of how many: `2/2`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub established: Option<String>,
     /// Its sessions.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_SESSIONS))]
     pub sessions: Option<Vec<SpeakerSession>>,
 }
 
 /// An address that routers can connect to.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerListener {
     /// The address; `0.0.0.0` and `::` are all of a family.
     pub address: String,
     /// The TCP port; absent where it does not listen.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<i64>,
     /// Why the speaker does not listen on this address.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
 /// A BGP session of this node.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerSession {
     /// The name of the BgpPeer.
     pub peer: String,
     /// `IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
     /// Why there can be no session although the BgpPeer selects this node; a reason from a closed list.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// Since when it is in this state.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
     /// Since when it is established, if it is.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub established_time: Option<Time>,
     /// The router's address or interface, from the BgpPeer or from the node's default route.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub neighbor: Option<String>,
     /// The node's AS number in this session.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub local_as: Option<Asn>,
     /// The negotiated hold time, while the session is established. 0 means that it never expires.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub hold_seconds: Option<i64>,
     /// The time between two KEEPALIVE messages, while the session is established.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub keepalive_seconds: Option<i64>,
     /// This end of the connection, `192.0.2.1:179`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub local_address: Option<String>,
     /// The router's end of the connection, or the address that is tried.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub remote_address: Option<String>,
     /// The router's AS number in this session, or else in the last one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_as: Option<Asn>,
     /// The router's BGP identifier in this session, or else in the last one.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_router_id: Option<String>,
     /// The interface through which the router is reached.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub interface: Option<String>,
     /// How many times it went down after it had been established.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub flaps: Option<i64>,
     /// The families spoken, while it is established.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxItems" = MAX_FAMILIES))]
     pub families: Option<Vec<SpeakerSessionFamily>>,
     /// The router keeps the routes while this speaker restarts.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub graceful_restart: Option<bool>,
     /// BFD beside it, where there is any.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub bfd: Option<SpeakerBfd>,
     /// Why it last went down, or does not come up: what the router said, and what was said to it.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
     /// The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `BadPeerAs`, `BadRouterId`, `HoldTimerExpired` or `Other`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_error_code: Option<String>,
     /// The time of `lastError`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_error_time: Option<Time>,
     /// Why the last session that was established ended: what the router said, and what was said to it. Attempts since then leave it as
     /// it is.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_end: Option<String>,
     /// The time of `lastEnd`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_end_time: Option<Time>,
 }
 
 /// One family of addresses in a session.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerSessionFamily {
     /// `ipv4-unicast` or `ipv6-unicast`.
     pub family: String,
     /// How many prefixes the router was told.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub advertised: Option<i64>,
     /// How many prefixes the router has announced and not withdrawn; they are counted, up to 10000, and not used.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub received: Option<i64>,
 }
 
 /// BFD beside a session.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerBfd {
     /// `AdminDown`, `Down`, `Init` or `Up`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
     /// The router's state, as it tells.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub remote_state: Option<String>,
     /// Why the own state last changed.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub diagnostic: Option<String>,
     /// Why the router's state last changed, as it tells.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub remote_diagnostic: Option<String>,
     /// The session ends after this time without a packet of the router.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub detection_milliseconds: Option<i64>,
     /// The interval at which packets are sent.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub transmit_milliseconds: Option<i64>,
     /// How many times it went down after it had been up.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub downs: Option<i64>,
     /// Why no packet goes out, if none does.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
 /// A vip this node could announce and does not.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WithheldVip {
     /// The address.
     pub vip: String,
     /// The reason, as in the condition `ironlb.io/Announced` of a Service.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The reason as a sentence.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
 
 /// A vip that another host was seen to use.
+#[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VipConflict {
     /// The address.
     pub vip: String,
     /// The other host's MAC address.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub mac: Option<String>,
     /// When it was last seen.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub last_seen: Option<Time>,
 }
