@@ -370,8 +370,8 @@ spec:
                   description: An address, or several, kept for a Service by name, or for Services by label.
                   oneOf:
                   - required:
-                    - namespace
                     - name
+                    - namespace
                   - required:
                     - serviceSelector
                   properties:
@@ -982,8 +982,8 @@ spec:
                   description: An address, or several, kept for a Service by name, or for Services by label.
                   oneOf:
                   - required:
-                    - namespace
                     - name
+                    - namespace
                   - required:
                     - serviceSelector
                   properties:

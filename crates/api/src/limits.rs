@@ -60,7 +60,7 @@ pub(crate) fn of(kind: &str) -> Vec<(&'static str, Limit)> {
             ("spec.sharing", Enum(&["Namespace", "Cluster", "Never"])),
             ("spec.reservations", MaxItems(MAX_ENTRIES)),
             ("spec.reservations.[]", Required("address")),
-            ("spec.reservations.[]", OneOf(&[&["namespace", "name"], &["serviceSelector"]])),
+            ("spec.reservations.[]", OneOf(&[&["name", "namespace"], &["serviceSelector"]])),
             ("spec.reservations.[].address", Addresses),
             ("spec.reservations.[].namespace", Pattern(DNS_LABEL.into())),
             ("spec.reservations.[].name", Pattern(DNS_LABEL.into())),
