@@ -10,7 +10,7 @@ use serde_with::skip_serializing_none;
 
 pub use status::{BgpPeerStatus, MessageCounts, Messages, NodePeerStatus, PeerState, Queues, TimersState};
 
-use crate::{Asn, GracefulRestart};
+use crate::{Asn, GracefulRestart, limits};
 
 /// A BGP peer and which nodes have a session with it.
 #[skip_serializing_none]
@@ -57,8 +57,10 @@ pub struct BgpPeerSpec {
     /// TTL security (GTSM, RFC 5082): refuse packets from hosts that are further away than the router.
     pub ttl_security: Option<TtlSecurity>,
     /// The node's address for the connection. Default: the kernel chooses.
+    #[schemars(pattern(limits::address()))]
     pub source_address: Option<String>,
     /// Each node connects from its address on this interface. An alternative to `sourceAddress`.
+    #[schemars(pattern(limits::INTERFACE))]
     pub source_interface: Option<String>,
 }
 
@@ -100,8 +102,10 @@ pub struct PeerConf {
     /// True: no session.
     pub admin_down: Option<bool>,
     /// Instead of `neighborAddress`: each node peers with its default gateway, of IPv4 (`DefaultGateway`) or IPv6 (`DefaultGatewayV6`).
+    #[schemars(extend("enum" = ["DefaultGateway", "DefaultGatewayV6"]))]
     pub neighbor_discovery: Option<String>,
     /// Instead of `peerAs`: `External` accepts any AS number except the node's own.
+    #[schemars(extend("enum" = ["External"]))]
     pub dynamic_as: Option<String>,
 }
 
@@ -140,8 +144,10 @@ pub struct EbgpMultihop {
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("required" = ["hops"]))]
 pub struct TtlSecurity {
     /// The distance to the router. 1 is a directly connected router.
+    #[schemars(range(min = 1, max = 254))]
     pub hops: Option<i64>,
 }
 
@@ -267,14 +273,18 @@ pub struct Bfd {
     /// True: use BFD.
     pub enabled: Option<bool>,
     /// The shortest interval between packets of the router (`RequiredMinRxInterval`). Default: 300.
+    #[schemars(range(min = 1, max = 60_000))]
     pub receive_interval_milliseconds: Option<i64>,
     /// The shortest interval between packets of the node (`DesiredMinTxInterval`). Default: 300.
+    #[schemars(range(min = 1, max = 60_000))]
     pub transmit_interval_milliseconds: Option<i64>,
     /// The number of missing packets that ends the session (`DetectMult`). Default: 3.
+    #[schemars(range(min = 1, max = 255))]
     pub detect_multiplier: Option<i64>,
     /// The peer is not directly connected (RFC 5883).
     pub multihop: Option<bool>,
     /// The smallest TTL a packet of a multihop session may arrive with. Default: 254.
+    #[schemars(range(min = 1, max = 255))]
     pub minimum_ttl: Option<i64>,
     /// True: no BGP session before BFD is up.
     pub strict: Option<bool>,
@@ -284,9 +294,12 @@ pub struct Bfd {
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("required" = ["name"]))]
 pub struct PasswordSecretRef {
     /// The Secret's name.
+    #[schemars(pattern(limits::DNS_SUBDOMAIN))]
     pub name: Option<String>,
     /// The key. Default: `password`.
+    #[schemars(pattern("^[-._a-zA-Z0-9]{1,253}$"))]
     pub key: Option<String>,
 }

@@ -2,7 +2,7 @@
 //!
 //! This module adds [`CRD_VERSION`] and the columns to each derived CRD. It also makes four changes:
 //! - It removes every `nullable`, so that `null` counts as absent. Templates write `null` for an empty value.
-//! - It adds the rules and the limits.
+//! - It adds the rules, and the limits of label selectors.
 //! - It adds `v1alpha1` to OpenELB's kinds, with the same schema and status subresource. With a smaller schema, each write in `v1alpha1`
 //!   would remove the newer fields.
 //! - It makes `spec` optional if no field of `spec` is required. The default is the empty object.
@@ -92,11 +92,10 @@ fn finish(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     for version in &mut crd.spec.versions {
         version.additional_printer_columns = Some(columns::of(&kind));
         if let Some(root) = root_schema(version) {
-            strip_nullable(root);
-            for (path, limit) in limits::of(&kind) {
-                if let Some(field) = limits::field(root, path) {
-                    limit.add_to(field);
-                }
+            visit_schemas(root, |schema| schema.nullable = None);
+            // The selector of a BgpPeer is a field of OpenELB, so it has no limits.
+            if kind == "Eip" {
+                visit_schemas(root, limits::limit_label_selector);
             }
             for rule in RULES.iter().filter(|rule| rule.kind == kind) {
                 if let Some(property) = property_at(root, rule.path) {
@@ -149,18 +148,19 @@ fn property_at<'a>(root: &'a mut JSONSchemaProps, path: &[&str]) -> Option<&'a m
     path.iter().try_fold(root, |schema, name| schema.properties.as_mut()?.get_mut(*name))
 }
 
-fn strip_nullable(schema: &mut JSONSchemaProps) {
-    schema.nullable = None;
+/// Calls `visit` with this schema and with the schemas of all nested fields.
+fn visit_schemas(schema: &mut JSONSchemaProps, visit: fn(&mut JSONSchemaProps)) {
+    visit(schema);
     for property in schema.properties.iter_mut().flat_map(|map| map.values_mut()) {
-        strip_nullable(property);
+        visit_schemas(property, visit);
     }
     match &mut schema.items {
-        Some(JSONSchemaPropsOrArray::Schema(items)) => strip_nullable(items),
-        Some(JSONSchemaPropsOrArray::Schemas(list)) => list.iter_mut().for_each(strip_nullable),
+        Some(JSONSchemaPropsOrArray::Schema(items)) => visit_schemas(items, visit),
+        Some(JSONSchemaPropsOrArray::Schemas(list)) => list.iter_mut().for_each(|item| visit_schemas(item, visit)),
         None => {}
     }
     if let Some(JSONSchemaPropsOrBool::Schema(values)) = &mut schema.additional_properties {
-        strip_nullable(values);
+        visit_schemas(values, visit);
     }
 }
 

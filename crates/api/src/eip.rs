@@ -8,6 +8,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_with::skip_serializing_none;
 
+use crate::limits;
+use crate::rules::MAX_ADDRESS_CHARACTERS;
+
+/// This many communities of both kinds fill half of an UPDATE of 4,096 bytes.
+const MAX_COMMUNITIES: usize = 128;
+
+/// Chosen: one entry for each Service of the largest tested cluster.
+const MAX_ENTRIES: usize = 10_000;
+
 /// How the addresses of an Eip are announced. The default is `bgp`. ironlb serves `vip` as `layer2`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -38,7 +47,7 @@ pub enum Protocol {
 pub struct EipSpec {
     /// An address, a CIDR, a range `first-last`, or a comma-separated list of these, IPv4 or IPv6. You may change it: Services keep their
     /// addresses.
-    #[schemars(length(max = 4096))]
+    #[schemars(length(max = MAX_ADDRESS_CHARACTERS))]
     pub address: String,
     /// How the addresses are announced: `bgp` (when absent), `layer2` or `vip`.
     #[schemars(extend("default" = "bgp"))]
@@ -60,6 +69,7 @@ pub struct EipSpec {
     pub namespace_selector: Option<BTreeMap<String, String>>,
 
     /// Addresses that no Service gets, in the format of `address`.
+    #[schemars(length(max = MAX_ENTRIES), inner(length(max = MAX_ADDRESS_CHARACTERS), pattern(limits::address_list())))]
     pub exclude: Option<Vec<String>>,
     /// False: only for Services that name this Eip, request one of its addresses, or have a reservation. Default: true.
     pub auto_assign: Option<bool>,
@@ -79,13 +89,16 @@ pub struct EipSpec {
     pub enforce_selectors: Option<bool>,
     /// Which Services may share an address: those of one namespace (`Namespace`, also when absent), of all namespaces (`Cluster`), or none
     /// (`Never`). They request the address or have the same sharing key, and no two use the same port.
+    #[schemars(extend("enum" = ["Namespace", "Cluster", "Never"]))]
     pub sharing: Option<String>,
     /// Addresses for certain Services, also while these Services do not exist.
+    #[schemars(length(max = MAX_ENTRIES))]
     pub reservations: Option<Vec<Reservation>>,
     /// How many addresses a namespace may hold.
     pub quota: Option<Quota>,
     /// The router through which replies return, at most one for each IP family. It applies to connections that arrive on the node's interface
     /// to this router, except from the subnet of the Service's address. Default: replies follow the routes of the node.
+    #[schemars(length(max = 2), inner(pattern(limits::address())), extend("anyOf" = limits::one_of_each_family()))]
     pub gateways: Option<Vec<String>>,
     /// Settings for `layer2` and `vip`.
     pub layer2: Option<EipLayer2>,
@@ -97,12 +110,17 @@ pub struct EipSpec {
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("required" = ["address"]))]
+#[schemars(extend("oneOf" = [{"required": ["name", "namespace"]}, {"required": ["serviceSelector"]}]))]
 pub struct Reservation {
     /// The reserved addresses, in the format of the Eip's `address`.
+    #[schemars(length(max = MAX_ADDRESS_CHARACTERS), pattern(limits::address_list()))]
     pub address: Option<String>,
     /// The namespace of the Service. With `serviceSelector`, the default is any namespace.
+    #[schemars(pattern(limits::DNS_LABEL))]
     pub namespace: Option<String>,
     /// The name of the Service.
+    #[schemars(pattern(limits::DNS_LABEL))]
     pub name: Option<String>,
     /// The labels of the Services, instead of a name.
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
@@ -115,6 +133,7 @@ pub struct Reservation {
 #[serde(rename_all = "camelCase")]
 pub struct Quota {
     /// The limit for each namespace. An address that Services of one namespace share counts once. Default: no limit.
+    #[schemars(range(min = 0, max = u32::MAX))]
     pub addresses_per_namespace: Option<i64>,
 }
 
@@ -124,12 +143,15 @@ pub struct Quota {
 #[serde(rename_all = "camelCase")]
 pub struct EipLayer2 {
     /// Names or alternative names of network interfaces, for nodes with different names. With this list, `interface` has no effect.
+    #[schemars(length(max = 256), inner(pattern(limits::INTERFACE)))]
     pub interfaces: Option<Vec<String>>,
     /// The preferred owners of the addresses, best first. A healthy node comes before any preference. An address returns to a preferred node
     /// only with `ironlb rebalance`. Default: all nodes are equal.
+    #[schemars(length(max = 64))]
     pub preferred_node_selectors: Option<Vec<LabelSelector>>,
     /// What happens if another host uses an address. `Enforce` (default): no further Service gets the address. `Warn`: ironlb only reports
     /// the conflict. `Disabled`: ironlb does not report it.
+    #[schemars(extend("enum" = ["Enforce", "Warn", "Disabled"]))]
     pub conflict_detection: Option<String>,
 }
 
@@ -142,20 +164,28 @@ pub struct EipBgp {
     /// and other software announces. Default: true only with protocol `bgp`.
     pub enabled: Option<bool>,
     /// Prefix length of the IPv4 routes. Default: 32.
+    #[schemars(range(min = 1, max = 32))]
     pub aggregation_length: Option<i64>,
     /// Prefix length of the IPv6 routes. Default: 128.
+    #[schemars(range(min = 1, max = 128))]
     pub aggregation_length_v6: Option<i64>,
     /// `LOCAL_PREF` towards internal peers.
+    #[schemars(range(min = 0, max = u32::MAX))]
     pub local_pref: Option<i64>,
     /// `MULTI_EXIT_DISC`.
+    #[schemars(range(min = 0, max = u32::MAX))]
     pub med: Option<i64>,
     /// Communities, `65000:1` or a well-known name such as `no-export`.
+    #[schemars(length(max = MAX_COMMUNITIES), inner(pattern(limits::community())))]
     pub communities: Option<Vec<String>>,
     /// Large communities, `64496:1:2`.
+    #[schemars(length(max = MAX_COMMUNITIES), inner(pattern(limits::large_community())))]
     pub large_communities: Option<Vec<String>>,
     /// How many more times the cluster's AS number is put before the path.
+    #[schemars(range(min = 0, max = 32))]
     pub as_path_prepend: Option<i64>,
     /// The names of the BgpPeers that get the routes. Default: all.
+    #[schemars(length(max = MAX_ENTRIES), inner(pattern(limits::DNS_SUBDOMAIN)))]
     pub peers: Option<Vec<String>>,
     /// True: routes of Services with `externalTrafficPolicy: Local` carry how many endpoints the node has, as a
     /// link-bandwidth community.

@@ -10,7 +10,7 @@
 //!
 //! Invariants:
 //! - Both served versions of a kind have the same schema, so that neither loses fields of the other.
-//! - In OpenELB's fields, the CRDs refuse only what its webhook refused ([`rules`]). ironlb's own fields have limits (`limits.rs`).
+//! - In OpenELB's fields, the CRDs refuse only what its webhook refused ([`rules`]). ironlb's own fields have limits in their `schemars` attributes.
 //!   `translate` reports all other mistakes as issues.
 //! - Every field is optional in Rust, except `spec.address` of an Eip. So ironlb can read objects that an older CRD has stored.
 //!

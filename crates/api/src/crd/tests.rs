@@ -45,16 +45,6 @@ fn no_schema_is_nullable_or_has_a_format_kubectl_does_not_know() {
 }
 
 #[test]
-fn every_limit_has_its_field() {
-    for mut crd in crds() {
-        let root = root_schema(&mut crd.spec.versions[0]).expect("a schema");
-        for (path, _) in limits::of(&crd.spec.names.kind) {
-            assert!(limits::field(root, path).is_some(), "{path}");
-        }
-    }
-}
-
-#[test]
 fn every_field_of_a_spec_says_what_it_is() {
     for (version, path, schema) in schemas() {
         let own = !path.ends_with("[]") && !path.ends_with("{}") && path != ".metadata" && !path.is_empty();
