@@ -9,6 +9,7 @@ use ironlb_model::{
     AddressRange, Announcement, ConflictDetection, Eip, EipName, EipStatus, InterfaceChoice, IpFamily, Issue,
     IssueReason, ObjectRef, Pool, Selector, ServiceId, Sharing,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
 use crate::problems::Problems;
 use crate::quote::quoted;
@@ -19,59 +20,91 @@ mod reservation;
 
 #[must_use]
 pub fn eip(object: &api::Eip) -> (Eip, Vec<Issue>) {
-    let (meta, spec) = (&object.metadata, &object.spec);
+    let api::EipSpec {
+        address,
+        protocol,
+        interface,
+        disable,
+        priority,
+        namespaces,
+        namespace_selector,
+        exclude,
+        auto_assign,
+        avoid_buggy_ips,
+        allow_node_addresses,
+        service_selector,
+        node_selector,
+        enforce_selectors,
+        sharing,
+        reservations,
+        quota,
+        gateways,
+        layer2,
+        bgp,
+        // OpenELB ignores this field too.
+        using_known_ips: _,
+    } = &object.spec;
+    let api::EipLayer2 { interfaces, preferred_node_selectors, conflict_detection } =
+        layer2.clone().unwrap_or_default();
+    let meta = &object.metadata;
     let name = EipName::from(meta.name.clone().unwrap_or_default());
     let mut problems = Problems::of(ObjectRef::Eip(name.clone()));
 
-    let (include, bad) = address::parse_list(&spec.address);
-    bad.iter().for_each(|problem| problems.invalid("spec.address", problem.to_string()));
-    report_host_bits("spec.address", &spec.address, &mut problems);
-    let (pool, span, unreadable) = pools(&include, spec.exclude.as_deref().unwrap_or_default(), &mut problems);
-    let (reservations, unreadable_too) =
-        reservation::read(spec.reservations.as_deref().unwrap_or_default(), &pool, &mut problems);
-    let layer2 = spec.layer2.as_ref();
+    let included = read_address(address, &mut problems);
+    let (excluded, has_invalid_exclusion) = read_exclude(exclude.as_deref().unwrap_or_default(), &mut problems);
+    let pool = Pool::new(&included, &excluded);
+    let span = Pool::new(&included, &[]);
+    let (reservations, has_invalid_reservation) =
+        reservation::read(reservations.as_deref().unwrap_or_default(), &pool, &mut problems);
 
+    let is_layer2 = matches!(protocol, Some(Protocol::Layer2 | Protocol::Vip));
+    let is_announced = is_layer2 || bgp.as_ref().is_none_or(|bgp| bgp.enabled != Some(false));
     let read = Eip {
         uid: meta.uid.clone().unwrap_or_default(),
         version: metadata::version(meta),
         created: metadata::created(meta),
         generation: meta.generation.unwrap_or(0),
         deleting: meta.deletion_timestamp.is_some(),
-        address_text: spec.address.clone(),
-        gateways: gateways(spec, &span, &mut problems),
+        address_text: address.clone(),
+        gateways: read_gateways(gateways.as_deref().unwrap_or_default(), &span, is_announced, &mut problems),
         pool,
         span,
-        announcement: match spec.protocol {
-            None | Some(Protocol::Bgp) => Announcement::Bgp,
-            Some(Protocol::Layer2) => Announcement::Layer2,
-            Some(Protocol::Vip) => Announcement::Vip,
-        },
-        bgp_enabled: bgp_enabled(spec, &mut problems),
-        interface: interface_choice(spec.interface.as_deref().unwrap_or_default(), &mut problems),
-        interfaces: interface_names(layer2.and_then(|l| l.interfaces.as_deref()).unwrap_or_default(), &mut problems),
-        preferred_nodes: preferred_nodes(spec, &mut problems),
-        conflict_detection: conflict_detection(layer2.and_then(|l| l.conflict_detection.as_deref()), &mut problems),
-        disabled: spec.disable.unwrap_or(false),
-        priority: spec.priority.unwrap_or(0),
-        namespaces: spec.namespaces.iter().flatten().map(|namespace| namespace.as_str().into()).collect(),
-        namespace_selector: spec.namespace_selector.clone().unwrap_or_default(),
+        announcement: announcement(*protocol),
+        bgp_enabled: bgp_enabled(bgp.as_ref(), is_layer2, &mut problems),
+        interface: interface_choice(interface.as_deref().unwrap_or_default(), &mut problems),
+        interfaces: interface_names(&interfaces.unwrap_or_default(), &mut problems),
+        preferred_nodes: preferred_nodes(&preferred_node_selectors.unwrap_or_default(), is_layer2, &mut problems),
+        conflict_detection: read_conflict_detection(conflict_detection.as_deref(), &mut problems),
+        disabled: disable.unwrap_or(false),
+        priority: priority.unwrap_or(0),
+        namespaces: namespaces.iter().flatten().map(|namespace| namespace.as_str().into()).collect(),
+        namespace_selector: namespace_selector.clone().unwrap_or_default(),
         is_default: is_default(metadata::annotation(meta, annotation::DEFAULT_EIP), &mut problems),
-        auto_assign: spec.auto_assign.unwrap_or(true),
-        avoid_buggy_ips: spec.avoid_buggy_ips.unwrap_or(false),
-        node_addresses: node_addresses(spec, &include, &mut problems),
-        service_selector: problems.selector("spec.serviceSelector", spec.service_selector.as_ref()),
-        node_selector: problems.selector("spec.nodeSelector", spec.node_selector.as_ref()),
-        enforce_selectors: spec.enforce_selectors.unwrap_or(false),
-        sharing: sharing(spec.sharing.as_deref(), &mut problems),
-        routes: bgp::routes(spec.bgp.as_ref(), &mut problems),
+        auto_assign: auto_assign.unwrap_or(true),
+        avoid_buggy_ips: avoid_buggy_ips.unwrap_or(false),
+        node_addresses: node_addresses(*allow_node_addresses, &included, &mut problems),
+        service_selector: problems.selector("spec.serviceSelector", service_selector.as_ref()),
+        node_selector: problems.selector("spec.nodeSelector", node_selector.as_ref()),
+        enforce_selectors: enforce_selectors.unwrap_or(false),
+        sharing: read_sharing(sharing.as_deref(), &mut problems),
+        routes: bgp::routes(bgp.as_ref(), &mut problems),
         reservations,
-        addresses_per_namespace: quota(spec.quota.as_ref(), &mut problems),
-        withholds: unreadable || unreadable_too,
+        addresses_per_namespace: read_quota(quota.as_ref(), &mut problems),
+        withholds: has_invalid_exclusion || has_invalid_reservation,
         has_openelb_finalizer: metadata::has_finalizer(meta, finalizer::EIP),
         status: status(object),
         name,
     };
     (read, problems.issues)
+}
+
+fn read_address(list: &str, problems: &mut Problems) -> Vec<AddressRange> {
+    let (ranges, errors) = address::parse_list(list);
+    for error in errors {
+        problems.invalid("spec.address", error.to_string());
+    }
+    report_host_bits("spec.address", list, problems);
+    ranges
 }
 
 /// A user who writes `192.0.2.100/28` may expect a range that begins at .100.
@@ -85,14 +118,17 @@ fn report_host_bits(field: &str, list: &str, problems: &mut Problems) {
     problems.add(field, IssueReason::Ignored, message);
 }
 
-fn is_layer2(spec: &api::EipSpec) -> bool {
-    matches!(spec.protocol, Some(Protocol::Layer2 | Protocol::Vip))
+fn announcement(protocol: Option<Protocol>) -> Announcement {
+    match protocol {
+        None | Some(Protocol::Bgp) => Announcement::Bgp,
+        Some(Protocol::Layer2) => Announcement::Layer2,
+        Some(Protocol::Vip) => Announcement::Vip,
+    }
 }
 
-fn gateways(spec: &api::EipSpec, span: &Pool, problems: &mut Problems) -> Vec<IpAddr> {
-    let is_announced = is_layer2(spec) || spec.bgp.as_ref().is_none_or(|bgp| bgp.enabled != Some(false));
+fn read_gateways(texts: &[String], span: &Pool, is_announced: bool, problems: &mut Problems) -> Vec<IpAddr> {
     let mut gateways: Vec<IpAddr> = Vec::new();
-    for (index, text) in spec.gateways.iter().flatten().enumerate() {
+    for (index, text) in texts.iter().enumerate() {
         let field = format!("spec.gateways[{index}]");
         let Some(gateway) = problems.address(&field, Some(text), "replies follow the routes of the node") else {
             continue;
@@ -119,10 +155,9 @@ fn gateways(spec: &api::EipSpec, span: &Pool, problems: &mut Problems) -> Vec<Ip
     gateways
 }
 
-fn preferred_nodes(spec: &api::EipSpec, problems: &mut Problems) -> Vec<Selector> {
+fn preferred_nodes(given: &[LabelSelector], is_layer2: bool, problems: &mut Problems) -> Vec<Selector> {
     const FIELD: &str = "spec.layer2.preferredNodeSelectors";
-    let given = spec.layer2.as_ref().and_then(|layer2| layer2.preferred_node_selectors.as_deref()).unwrap_or_default();
-    if !is_layer2(spec) {
+    if !is_layer2 {
         problems.without_effect(FIELD, !given.is_empty(), "with BGP, all nodes get traffic; set spec.protocol: layer2");
         return Vec::new();
     }
@@ -134,16 +169,16 @@ fn preferred_nodes(spec: &api::EipSpec, problems: &mut Problems) -> Vec<Selector
 }
 
 /// A user who adds settings for BGP to a Layer 2 Eip may forget the switch.
-fn bgp_enabled(spec: &api::EipSpec, problems: &mut Problems) -> Option<bool> {
-    let bgp = spec.bgp.as_ref()?;
-    let is_forgotten = is_layer2(spec) && bgp.enabled.is_none() && *bgp != api::EipBgp::default();
+fn bgp_enabled(bgp: Option<&api::EipBgp>, is_layer2: bool, problems: &mut Problems) -> Option<bool> {
+    let bgp = bgp?;
+    let is_forgotten = is_layer2 && bgp.enabled.is_none() && *bgp != api::EipBgp::default();
     problems.without_effect("spec.bgp", is_forgotten, "for Layer 2 and BGP, set spec.bgp.enabled: true");
     bgp.enabled
 }
 
 /// A range may contain the address of a node by accident, so only single addresses count.
-fn node_addresses(spec: &api::EipSpec, include: &[AddressRange], problems: &mut Problems) -> BTreeSet<IpAddr> {
-    if spec.allow_node_addresses != Some(true) {
+fn node_addresses(is_allowed: Option<bool>, include: &[AddressRange], problems: &mut Problems) -> BTreeSet<IpAddr> {
+    if is_allowed != Some(true) {
         return BTreeSet::new();
     }
     let single: BTreeSet<IpAddr> = include.iter().filter(|range| range.size() == 1).map(AddressRange::first).collect();
@@ -154,14 +189,14 @@ fn node_addresses(spec: &api::EipSpec, include: &[AddressRange], problems: &mut 
     single
 }
 
-/// The addresses without `exclude`, all addresses, and true if an exclusion cannot be read. Then the Eip allocates no address, because the
+/// The excluded ranges, and true if an exclusion cannot be read. Then the Eip allocates no address, because the
 /// exclusion may protect a host.
-fn pools(include: &[AddressRange], exclude: &[String], problems: &mut Problems) -> (Pool, Pool, bool) {
-    let mut cut = Vec::new();
+fn read_exclude(exclude: &[String], problems: &mut Problems) -> (Vec<AddressRange>, bool) {
+    let mut excluded = Vec::new();
     let mut unreadable = false;
     for (index, text) in exclude.iter().enumerate() {
         let (ranges, bad) = address::parse_list(text);
-        cut.extend(ranges);
+        excluded.extend(ranges);
         unreadable |= !bad.is_empty();
         let field = format!("spec.exclude[{index}]");
         report_host_bits(&field, text, problems);
@@ -169,12 +204,13 @@ fn pools(include: &[AddressRange], exclude: &[String], problems: &mut Problems) 
             problems.invalid(&field, format!("{problem}; until this is corrected the Eip gives out no address"));
         }
     }
-    (Pool::new(include, &cut), Pool::new(include, &[]), unreadable)
+    (excluded, unreadable)
 }
 
 /// The number of addresses that a namespace may have. A negative number counts as 0, because an allocated address cannot be taken back.
-fn quota(given: Option<&api::Quota>, problems: &mut Problems) -> Option<u64> {
-    let limit = given?.addresses_per_namespace?;
+fn read_quota(given: Option<&api::Quota>, problems: &mut Problems) -> Option<u64> {
+    let api::Quota { addresses_per_namespace } = *given?;
+    let limit = addresses_per_namespace?;
     Some(u64::try_from(limit).unwrap_or_else(|_| {
         problems.invalid(
             "spec.quota.addressesPerNamespace",
@@ -220,7 +256,7 @@ fn is_default(text: Option<&str>, problems: &mut Problems) -> bool {
 }
 
 /// An unknown word counts as `Never`, because a shared address cannot be taken back. Only `Cluster` lets namespaces share.
-fn sharing(text: Option<&str>, problems: &mut Problems) -> Sharing {
+fn read_sharing(text: Option<&str>, problems: &mut Problems) -> Sharing {
     match text {
         None | Some("" | "Namespace") => Sharing::Namespace,
         Some("Cluster") => Sharing::Cluster,
@@ -236,7 +272,7 @@ fn sharing(text: Option<&str>, problems: &mut Problems) -> Sharing {
 }
 
 /// An unknown word counts as `Enforce`, the default: a Service cannot use an address that another host has.
-fn conflict_detection(text: Option<&str>, problems: &mut Problems) -> ConflictDetection {
+fn read_conflict_detection(text: Option<&str>, problems: &mut Problems) -> ConflictDetection {
     match text {
         None | Some("" | "Enforce") => ConflictDetection::Enforce,
         Some("Warn") => ConflictDetection::Warn,

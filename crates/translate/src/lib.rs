@@ -15,6 +15,8 @@
 //! Start reading at [`service()`] and [`eip()`]. The formats of their texts are in `address.rs` and `interface.rs`.
 
 #![forbid(unsafe_code)]
+// Each struct of a spec is destructured without `..`. With this lint, a field that nobody reads does not compile.
+#![deny(unused_variables)]
 
 mod address;
 mod bgp;

@@ -71,7 +71,7 @@ impl Problems {
 
     /// Reads an address. An empty text counts as absent.
     pub(crate) fn address(&mut self, field: &str, given: Option<&str>, instead: &str) -> Option<IpAddr> {
-        let text = given.map(str::trim).filter(|text| !text.is_empty())?;
+        let text = non_blank(given)?;
         address::parse_address(text)
             .inspect_err(|problem| self.invalid(field, format!("{problem}; until this is corrected, {instead}")))
             .ok()
@@ -95,7 +95,7 @@ impl Problems {
         bounds: RangeInclusive<u64>,
         default: Duration,
     ) -> Duration {
-        let Some(text) = given.map(str::trim).filter(|text| !text.is_empty()) else { return default };
+        let Some(text) = non_blank(given) else { return default };
         let read = text.parse().ok().filter(|seconds| bounds.contains(seconds));
         read.map_or_else(
             || {
@@ -120,4 +120,9 @@ impl Problems {
             self.add(field, IssueReason::Ignored, format!("it has no effect: {why}"));
         }
     }
+}
+
+/// The trimmed text. A blank text is treated as absent.
+pub(crate) fn non_blank(text: Option<&str>) -> Option<&str> {
+    text.map(str::trim).filter(|text| !text.is_empty())
 }

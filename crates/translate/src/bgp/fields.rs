@@ -9,22 +9,40 @@ use ironlb_model::{Asn, GracefulRestart};
 use crate::problems::Problems;
 
 /// Reads `gracefulRestart`. `None` if it is not enabled.
-pub(super) fn graceful_restart(
+pub(super) fn read_graceful_restart(
     field: &str,
     given: Option<&api::GracefulRestart>,
     problems: &mut Problems,
 ) -> Option<GracefulRestart> {
     // RFC 4724 section 3: the restart time is a field of 12 bits.
     const MOST: u16 = 4095;
-    let given = given.filter(|given| given.enabled == Some(true))?;
+    let given = given?;
+    let api::GracefulRestart {
+        enabled,
+        restart_time,
+        helper_only,
+        notification_enabled,
+        // `ignored_in_graceful_restart` reports these.
+        deferral_time: _,
+        stale_routes_time: _,
+        peer_restart_time: _,
+        longlived_enabled: _,
+        peer_restarting: _,
+        local_restarting: _,
+        mode: _,
+    } = *given;
+    if enabled != Some(true) {
+        return None;
+    }
     ignored_in_graceful_restart(field, given, problems);
+
     let path = format!("{field}.restartTime");
-    let time = given.restart_time.filter(|time| *time != 0);
+    let time = restart_time.filter(|time| *time != 0);
     let time = problems.number(&path, time, 1..=MOST, &format!("ironlb uses {DEFAULT_RESTART_TIME} s"));
     Some(GracefulRestart {
         restart_time: Duration::from_secs(time.unwrap_or(DEFAULT_RESTART_TIME).into()),
-        helper_only: given.helper_only.unwrap_or(false),
-        notification: given.notification_enabled.unwrap_or(false),
+        helper_only: helper_only.unwrap_or(false),
+        notification: notification_enabled.unwrap_or(false),
     })
 }
 
@@ -38,13 +56,7 @@ pub(crate) fn asn(given: Option<api::Asn>) -> Option<Asn> {
 }
 
 /// The reason why fields about received routes have no effect.
-const NOTHING_IS_IMPORTED: &str = "ironlb counts the routes that it receives, but does not use them";
-
-/// Reports the fields of a BgpConf that have no effect.
-pub(super) fn ignored_in_conf(spec: &api::BgpConfSpec, problems: &mut Problems) {
-    let is_set = spec.use_multiple_paths == Some(true);
-    problems.without_effect("spec.useMultiplePaths", is_set, NOTHING_IS_IMPORTED);
-}
+pub(super) const NOTHING_IS_IMPORTED: &str = "ironlb counts the routes that it receives, but does not use them";
 
 /// Reports the fields of a BgpPeer that have no effect.
 pub(super) fn ignored_in_peer(spec: &api::BgpPeerSpec, problems: &mut Problems) {

@@ -6,31 +6,46 @@ use std::net::{IpAddr, Ipv4Addr};
 use ironlb_api as api;
 use ironlb_model::{BGP_PORT, IpFamily, IssueReason, LocalBgpConfig};
 
-use super::fields::{asn, graceful_restart, ignored_in_conf};
+use super::fields::{NOTHING_IS_IMPORTED, asn, read_graceful_restart};
 use crate::address;
 use crate::problems::Problems;
 
 /// Reads the spec. A field that cannot be read counts as absent, and an issue reports it.
 pub(super) fn local_config(spec: &api::BgpConfSpec, problems: &mut Problems) -> LocalBgpConfig {
-    problems.compare("spec.routerId", spec.router_id.as_ref(), "spec.routerID", spec.router_id_v1alpha1.as_ref());
-    problems.compare("spec.listenPort", spec.listen_port.as_ref(), "spec.port", spec.port_v1alpha1.as_ref());
-    ignored_in_conf(spec, problems);
+    let api::BgpConfSpec {
+        asn: cluster_asn,
+        as_per_rack,
+        router_id,
+        router_id_v1alpha1,
+        listen_port,
+        port_v1alpha1,
+        listen_addresses,
+        families,
+        use_multiple_paths,
+        graceful_restart,
+        policy,
+    } = spec;
+
+    problems.compare("spec.routerId", router_id.as_ref(), "spec.routerID", router_id_v1alpha1.as_ref());
+    problems.compare("spec.listenPort", listen_port.as_ref(), "spec.port", port_v1alpha1.as_ref());
+    problems.without_effect("spec.useMultiplePaths", *use_multiple_paths == Some(true), NOTHING_IS_IMPORTED);
+
     LocalBgpConfig {
-        asn: asn(spec.asn),
-        as_per_rack: spec.as_per_rack.as_ref().map(|racks| {
+        asn: asn(*cluster_asn),
+        as_per_rack: as_per_rack.as_ref().map(|racks| {
             racks.iter().filter_map(|(rack, number)| asn(Some(*number)).map(|asn| (rack.clone(), asn))).collect()
         }),
-        router_id: router_id(spec.router_id.as_deref().or(spec.router_id_v1alpha1.as_deref()), problems),
-        listen_port: listen_port(spec.listen_port.or(spec.port_v1alpha1), problems),
-        listen_addresses: listen_addresses(spec.listen_addresses.as_deref().unwrap_or_default(), problems),
-        families: families(spec.families.as_deref().unwrap_or_default(), problems),
-        graceful_restart: graceful_restart("spec.gracefulRestart", spec.graceful_restart.as_ref(), problems),
-        policy: spec.policy.clone().filter(|name| !name.is_empty()),
+        router_id: read_router_id(router_id.as_deref().or(router_id_v1alpha1.as_deref()), problems),
+        listen_port: read_listen_port(listen_port.or(*port_v1alpha1), problems),
+        listen_addresses: read_listen_addresses(listen_addresses.as_deref().unwrap_or_default(), problems),
+        families: read_families(families.as_deref().unwrap_or_default(), problems),
+        graceful_restart: read_graceful_restart("spec.gracefulRestart", graceful_restart.as_ref(), problems),
+        policy: policy.clone().filter(|name| !name.is_empty()),
     }
 }
 
 /// A BGP identifier is any number except 0, written as an IPv4 address (RFC 6286 section 2.1).
-fn router_id(text: Option<&str>, problems: &mut Problems) -> Option<Ipv4Addr> {
+fn read_router_id(text: Option<&str>, problems: &mut Problems) -> Option<Ipv4Addr> {
     const INSTEAD: &str = "each node's first IPv4 InternalIP is its identifier";
     match problems.address("spec.routerId", text, INSTEAD)? {
         IpAddr::V4(id) if !id.is_unspecified() => Some(id),
@@ -45,7 +60,7 @@ fn router_id(text: Option<&str>, problems: &mut Problems) -> Option<Ipv4Addr> {
 }
 
 /// If the port is absent or 0, the port of BGP counts. If it is negative, the speakers do not listen.
-fn listen_port(given: Option<i64>, problems: &mut Problems) -> Option<u16> {
+fn read_listen_port(given: Option<i64>, problems: &mut Problems) -> Option<u16> {
     match given {
         None | Some(0) => Some(BGP_PORT),
         Some(..0) => None,
@@ -58,7 +73,7 @@ fn listen_port(given: Option<i64>, problems: &mut Problems) -> Option<u16> {
     }
 }
 
-fn listen_addresses(texts: &[String], problems: &mut Problems) -> Vec<IpAddr> {
+fn read_listen_addresses(texts: &[String], problems: &mut Problems) -> Vec<IpAddr> {
     let mut addresses = Vec::with_capacity(texts.len());
     for (index, text) in texts.iter().enumerate() {
         match address::parse_address(text.trim()) {
@@ -74,7 +89,7 @@ fn listen_addresses(texts: &[String], problems: &mut Problems) -> Vec<IpAddr> {
 }
 
 /// GoBGP's numbers of address families. An empty list means all families.
-fn families(numbers: &[i64], problems: &mut Problems) -> BTreeSet<IpFamily> {
+fn read_families(numbers: &[i64], problems: &mut Problems) -> BTreeSet<IpFamily> {
     if numbers.is_empty() {
         return [IpFamily::V4, IpFamily::V6].into();
     }

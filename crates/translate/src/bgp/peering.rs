@@ -1,18 +1,25 @@
 //! The spec of a BgpPeer.
+//!
+//! The patterns here skip the fields that have no effect. [`ignored_in_peer`] reports them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
 use ironlb_api as api;
+use ironlb_api::bgp_peer::{
+    AddPaths, AddPathsConfig, AddPathsV1alpha1, AfiSafi, AfiSafiConfig, Bfd, EbgpMultihop, Family, MpGracefulRestart,
+    MpGracefulRestartConfig, PasswordSecretRef, PeerConf, PeerConfigV1alpha1, Timers, TimersConfig, Transport,
+    TtlSecurity,
+};
 use ironlb_model::{
     AsPathSettings, Asn, BGP_PORT, BfdSettings, Distance, FamilySettings, InterfaceName, IpFamily, IssueReason,
     Neighbor, Password, PeerAs, Peering, PrivateAs, SessionTimers,
 };
 
-use super::fields::{asn, graceful_restart, ignored_in_peer};
+use super::fields::{asn, ignored_in_peer, read_graceful_restart};
 use crate::interface;
-use crate::problems::Problems;
+use crate::problems::{Problems, non_blank};
 use crate::quote::quoted;
 
 const DISCOVERY: &str = "spec.conf.neighborDiscovery";
@@ -25,46 +32,54 @@ const MAX_PASSWORD: usize = 80;
 
 /// Reads the spec. `None` if a session is impossible, or if it would lack a setting that the user relies on, such as a password.
 pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Option<Peering> {
-    let (new, old) = (spec.conf.as_ref(), spec.config.as_ref());
-    let (address, old_address) =
-        (new.and_then(|c| c.neighbor_address.as_ref()), old.and_then(|c| c.neighbor_address.as_ref()));
-    let (number, old_number) = (new.and_then(|c| c.peer_as), old.and_then(|c| c.peer_as));
-    problems.compare("spec.conf.neighborAddress", address, "spec.config.neighborAddress", old_address);
-    problems.compare(
-        "spec.conf.peerAs",
-        number.map(|asn| asn.0).as_ref(),
-        "spec.config.peerAs",
-        old_number.map(|asn| asn.0).as_ref(),
-    );
-    let neighbor = neighbor(
-        address.or(old_address).map(String::as_str),
-        new.and_then(|c| c.neighbor_interface.as_deref()),
-        new.and_then(|c| c.neighbor_discovery.as_deref()),
-        problems,
-    );
-    let peer_as = peer_as(asn(number.or(old_number)), new.and_then(|c| c.dynamic_as.as_deref()), problems);
-    let password = password(spec, problems);
-    let families = neighbor.as_ref().map(|neighbor| families(spec, neighbor, problems));
-    let source_address = source_address(spec.source_address.as_deref(), neighbor.as_ref(), problems);
-    let source_interface = source_interface(spec, neighbor.as_ref(), problems);
-    let node_selector = problems.selector("spec.nodeSelector", spec.node_selector.as_ref());
-    let (distance, timers) = (distance(spec, problems), timers(spec.timers.as_ref(), problems));
-    let transport = spec.transport.as_ref();
-    let port = transport.and_then(|t| t.remote_port).filter(|port| *port != 0);
+    let api::BgpPeerSpec {
+        conf,
+        config,
+        add_paths,
+        ebgp_multihop,
+        timers,
+        transport,
+        graceful_restart,
+        afi_safis,
+        node_selector,
+        bfd,
+        password_secret_ref,
+        ttl_security,
+        source_address,
+        source_interface,
+        using_port_forward: _,
+    } = spec;
+    let Transport { passive_mode, remote_port, mtu_discovery: _, remote_address: _, tcp_mss: _ } =
+        transport.clone().unwrap_or_default();
+
+    // All fields are read before the first `?`, so that the user sees all mistakes at once.
+    let conf = read_conf(conf.as_ref(), config.as_ref(), problems);
+    let neighbor = conf.neighbor.as_ref();
+    let password = read_password(conf.auth_password.as_deref(), password_secret_ref.as_ref(), problems);
+    let afi_safis = afi_safis.as_deref().unwrap_or_default();
+    let families = neighbor.map(|neighbor| read_families(afi_safis, add_paths.as_ref(), neighbor, problems));
+    let has_source_address = non_blank(source_address.as_deref()).is_some();
+    let source_address = read_source_address(source_address.as_deref(), neighbor, problems);
+    let source_interface = read_source_interface(source_interface.as_deref(), has_source_address, neighbor, problems);
+    let node_selector = problems.selector("spec.nodeSelector", node_selector.as_ref());
+    let distance = read_distance(ebgp_multihop.as_ref(), ttl_security.as_ref(), problems);
+    let timers = read_timers(timers.as_ref(), problems);
+    let port = remote_port.filter(|port| *port != 0);
     let port = problems.number("spec.transport.remotePort", port, 1..=u16::MAX, "ironlb uses 179").unwrap_or(BGP_PORT);
-    let graceful_restart = graceful_restart("spec.gracefulRestart", spec.graceful_restart.as_ref(), problems);
-    let bfd = bfd(spec.bfd.as_ref(), problems);
-    let as_path = as_path(new, problems);
+    let graceful_restart = read_graceful_restart("spec.gracefulRestart", graceful_restart.as_ref(), problems);
+    let bfd = read_bfd(bfd.as_ref(), problems);
+    let private = read_private_as(conf.remove_private_as.as_deref(), problems);
     ignored_in_peer(spec, problems);
+
     Some(Peering {
-        neighbor: neighbor?,
-        asn: peer_as?,
-        local_asn: new.and_then(|conf| asn(conf.local_as)),
+        neighbor: conf.neighbor?,
+        asn: conf.peer_as?,
+        local_asn: conf.local_asn,
         password: password.ok()?,
-        admin_down: new.and_then(|conf| conf.admin_down).unwrap_or(false),
+        admin_down: conf.admin_down,
         distance,
         timers,
-        passive: transport.and_then(|t| t.passive_mode).unwrap_or(false),
+        passive: passive_mode.unwrap_or(false),
         port,
         graceful_restart,
         families: families.filter(|families| !families.is_empty())?,
@@ -72,14 +87,78 @@ pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Optio
         bfd,
         source_address: source_address.ok()?,
         source_interface: source_interface.ok()?,
-        as_path,
+        as_path: AsPathSettings { private, replace_peer: conf.replace_peer_as },
     })
+}
+
+/// `spec.conf`, merged with `spec.config` of v1alpha1.
+struct Conf {
+    neighbor: Option<Neighbor>,
+    peer_as: Option<PeerAs>,
+    local_asn: Option<Asn>,
+    auth_password: Option<String>,
+    remove_private_as: Option<String>,
+    replace_peer_as: bool,
+    admin_down: bool,
+}
+
+fn read_conf(conf: Option<&PeerConf>, old: Option<&PeerConfigV1alpha1>, problems: &mut Problems) -> Conf {
+    let PeerConf {
+        neighbor_address: address,
+        neighbor_interface,
+        neighbor_discovery,
+        peer_as,
+        dynamic_as,
+        local_as,
+        auth_password,
+        remove_private_as,
+        replace_peer_as,
+        admin_down,
+        peer_group: _,
+        peer_type: _,
+        route_flap_damping: _,
+        send_community: _,
+        vrf: _,
+        allow_own_as: _,
+        // Only people read it.
+        description: _,
+    } = conf.cloned().unwrap_or_default();
+    let PeerConfigV1alpha1 { neighbor_address: old_address, peer_as: old_peer_as } = old.cloned().unwrap_or_default();
+
+    problems.compare(
+        "spec.conf.neighborAddress",
+        address.as_ref(),
+        "spec.config.neighborAddress",
+        old_address.as_ref(),
+    );
+    problems.compare(
+        "spec.conf.peerAs",
+        peer_as.map(u32::from).as_ref(),
+        "spec.config.peerAs",
+        old_peer_as.map(u32::from).as_ref(),
+    );
+
+    let address = address.or(old_address);
+    Conf {
+        neighbor: read_neighbor(
+            address.as_deref(),
+            neighbor_interface.as_deref(),
+            neighbor_discovery.as_deref(),
+            problems,
+        ),
+        peer_as: read_peer_as(asn(peer_as.or(old_peer_as)), dynamic_as.as_deref(), problems),
+        local_asn: asn(local_as),
+        auth_password,
+        remove_private_as,
+        replace_peer_as: replace_peer_as.unwrap_or(false),
+        admin_down: admin_down.unwrap_or(false),
+    }
 }
 
 /// An issue already reports the error.
 struct Reported;
 
-fn peer_as(number: Option<Asn>, dynamic: Option<&str>, problems: &mut Problems) -> Option<PeerAs> {
+fn read_peer_as(number: Option<Asn>, dynamic: Option<&str>, problems: &mut Problems) -> Option<PeerAs> {
     const DYNAMIC: &str = "spec.conf.dynamicAs";
     if let Some(number) = number {
         problems.without_effect(DYNAMIC, dynamic.is_some(), "spec.conf.peerAs overrides it; remove one of them");
@@ -112,7 +191,7 @@ fn default_gateway(word: &str, interface: Option<InterfaceName>, problems: &mut 
     Some(Neighbor::DefaultGateway { family, interface })
 }
 
-fn neighbor(
+fn read_neighbor(
     address: Option<&str>,
     interface: Option<&str>,
     discovery: Option<&str>,
@@ -161,10 +240,14 @@ fn neighbor(
 }
 
 /// If the password cannot be read, there is no session: it must not run unprotected.
-fn password(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Result<Option<Password>, Reported> {
-    let plain = spec.conf.as_ref().and_then(|conf| conf.auth_password.as_deref()).filter(|text| !text.is_empty());
-    if let Some(reference) = &spec.password_secret_ref {
-        let Some(name) = reference.name.clone().filter(|name| !name.is_empty()) else {
+fn read_password(
+    plain: Option<&str>,
+    secret: Option<&PasswordSecretRef>,
+    problems: &mut Problems,
+) -> Result<Option<Password>, Reported> {
+    let plain = plain.filter(|text| !text.is_empty());
+    if let Some(PasswordSecretRef { name, key }) = secret {
+        let Some(name) = name.clone().filter(|name| !name.is_empty()) else {
             let message = "name the Secret; until this is corrected there is no session".to_owned();
             problems.invalid("spec.passwordSecretRef.name", message);
             return Err(Reported);
@@ -173,7 +256,7 @@ fn password(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Result<Option<P
             let message = "ironlb uses spec.passwordSecretRef: remove the clear text".to_owned();
             problems.add("spec.conf.authPassword", IssueReason::Ignored, message);
         }
-        let key = reference.key.clone().filter(|key| !key.is_empty());
+        let key = key.clone().filter(|key| !key.is_empty());
         return Ok(Some(Password::Secret { name, key: key.unwrap_or_else(|| PASSWORD_KEY.to_owned()) }));
     }
     match plain {
@@ -195,7 +278,7 @@ fn password(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Result<Option<P
     }
 }
 
-fn source_address(
+fn read_source_address(
     text: Option<&str>,
     neighbor: Option<&Neighbor>,
     problems: &mut Problems,
@@ -215,14 +298,15 @@ fn source_address(
     Ok(address)
 }
 
-fn source_interface(
-    spec: &api::BgpPeerSpec,
+fn read_source_interface(
+    text: Option<&str>,
+    has_source_address: bool,
     neighbor: Option<&Neighbor>,
     problems: &mut Problems,
 ) -> Result<Option<InterfaceName>, Reported> {
     const FIELD: &str = "spec.sourceInterface";
-    let Some(text) = &spec.source_interface else { return Ok(None) };
-    if spec.source_address.as_ref().is_some_and(|address| !address.trim().is_empty()) {
+    let Some(text) = text else { return Ok(None) };
+    if has_source_address {
         problems.without_effect(FIELD, true, "spec.sourceAddress overrides it; remove one of them");
         return Ok(None);
     }
@@ -233,7 +317,7 @@ fn source_interface(
     match interface::parse_name(text) {
         Ok(name) => Ok(Some(name)),
         // No packet of a LAN arrives on `lo`, but it is the usual place for a routed address.
-        Err(interface::InterfaceError::Loopback) => Ok(Some(text.as_str().into())),
+        Err(interface::InterfaceError::Loopback) => Ok(Some(text.into())),
         Err(problem) => {
             problems.invalid(FIELD, format!("{problem}; until this is corrected there is no session"));
             Err(Reported)
@@ -241,31 +325,37 @@ fn source_interface(
     }
 }
 
-fn distance(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Distance {
-    let multihop = spec.ebgp_multihop.as_ref().filter(|multihop| multihop.enabled == Some(true));
-    let ttl = multihop.map(|multihop| {
-        let ttl = multihop.multihop_ttl.filter(|ttl| *ttl != 0);
-        problems.number("spec.ebgpMultihop.multihopTtl", ttl, 1..=u8::MAX, "ironlb uses 255").unwrap_or(u8::MAX)
-    });
-    let Some(security) = &spec.ttl_security else {
+fn read_multihop_ttl(given: Option<&EbgpMultihop>, problems: &mut Problems) -> Option<u8> {
+    let EbgpMultihop { enabled, multihop_ttl } = *given?;
+    if enabled != Some(true) {
+        return None;
+    }
+    let ttl = multihop_ttl.filter(|ttl| *ttl != 0);
+    Some(problems.number("spec.ebgpMultihop.multihopTtl", ttl, 1..=u8::MAX, "ironlb uses 255").unwrap_or(u8::MAX))
+}
+
+fn read_distance(multihop: Option<&EbgpMultihop>, security: Option<&TtlSecurity>, problems: &mut Problems) -> Distance {
+    let ttl = read_multihop_ttl(multihop, problems);
+    let Some(&TtlSecurity { hops }) = security else {
         return ttl.map_or(Distance::Default, Distance::Ttl);
     };
     if ttl.is_some() {
         let message = "ironlb uses spec.ttlSecurity, which also sets the TTL: remove one of them".to_owned();
         problems.add("spec.ebgpMultihop", IssueReason::Ignored, message);
     }
-    let hops =
-        problems.number("spec.ttlSecurity.hops", security.hops, 1..=254, "ironlb uses 1 (a neighbor on the same link)");
+    let hops = problems.number("spec.ttlSecurity.hops", hops, 1..=254, "ironlb uses 1 (a neighbor on the same link)");
     Distance::Security(hops.unwrap_or(1))
 }
 
-fn timers(given: Option<&api::bgp_peer::Timers>, problems: &mut Problems) -> SessionTimers {
+fn read_timers(given: Option<&Timers>, problems: &mut Problems) -> SessionTimers {
     const PATH: &str = "spec.timers.config";
     let default = SessionTimers::default();
-    let Some(given) = given.and_then(|timers| timers.config.as_ref()) else { return default };
+    let Some(Timers { config: Some(config) }) = given else { return default };
+    let TimersConfig { connect_retry, hold_time, keepalive_interval, minimum_advertisement_interval: _ } = config;
     let longest = u64::from(u16::MAX);
+
     let mut hold_time =
-        problems.seconds(&format!("{PATH}.holdTime"), given.hold_time.as_deref(), 0..=longest, default.hold_time);
+        problems.seconds(&format!("{PATH}.holdTime"), hold_time.as_deref(), 0..=longest, default.hold_time);
     // RFC 4271 section 4.2: "The calculated value MUST be either zero or at least three seconds."
     if (1..3).contains(&hold_time.as_secs()) {
         let message = "a hold time is 0 or at least 3 seconds; until this is corrected, ironlb uses 3".to_owned();
@@ -273,11 +363,11 @@ fn timers(given: Option<&api::bgp_peer::Timers>, problems: &mut Problems) -> Ses
         hold_time = Duration::from_secs(3);
     }
     let field = format!("{PATH}.keepaliveInterval");
-    let keepalive = problems.seconds(&field, given.keepalive_interval.as_deref(), 0..=longest, Duration::ZERO);
+    let keepalive = problems.seconds(&field, keepalive_interval.as_deref(), 0..=longest, Duration::ZERO);
     SessionTimers {
         connect_retry: problems.seconds(
             &format!("{PATH}.connectRetry"),
-            given.connect_retry.as_deref(),
+            connect_retry.as_deref(),
             1..=longest,
             default.connect_retry,
         ),
@@ -286,46 +376,34 @@ fn timers(given: Option<&api::bgp_peer::Timers>, problems: &mut Problems) -> Ses
     }
 }
 
-fn families(
-    spec: &api::BgpPeerSpec,
+fn read_families(
+    listed: &[AfiSafi],
+    old_add_paths: Option<&AddPathsV1alpha1>,
     neighbor: &Neighbor,
     problems: &mut Problems,
 ) -> BTreeMap<IpFamily, FamilySettings> {
-    let own = neighbor.families();
-    let listed = spec.afi_safis.as_deref().unwrap_or_default();
     if listed.is_empty() {
-        let old = spec.add_paths.as_ref().and_then(|paths| paths.send_max);
+        let AddPathsV1alpha1 { send_max } = old_add_paths.cloned().unwrap_or_default();
         let mut settings = FamilySettings::UNLISTED;
-        if let Some(send_max) = send_max("spec.addPaths.sendMax", old, problems) {
+        if let Some(send_max) = read_send_max("spec.addPaths.sendMax", send_max, problems) {
             settings.add_path_send = send_max;
         }
-        return own.into_iter().map(|family| (family, settings)).collect();
+        return neighbor.families().into_iter().map(|family| (family, settings)).collect();
     }
+
     let mut read = BTreeMap::new();
-    for (index, entry) in listed.iter().enumerate() {
+    for (index, AfiSafi { config, add_paths, mp_graceful_restart }) in listed.iter().enumerate() {
         let path = format!("spec.afiSafis[{index}]");
-        let paths = entry.add_paths.as_ref().and_then(|paths| paths.config.as_ref()).and_then(|c| c.send_max);
-        let add_path_send = send_max(&format!("{path}.addPaths.config.sendMax"), paths, problems).unwrap_or(0);
-        let family = entry.config.as_ref().and_then(|config| config.family.as_ref());
-        let named = family.map(|family| (family.afi.as_deref(), family.safi.as_deref().unwrap_or("SAFI_UNICAST")));
-        let families = match named {
-            None | Some((None | Some(""), _)) => own.clone(),
-            Some((Some("AFI_IP"), "SAFI_UNICAST" | "")) => [IpFamily::V4].into(),
-            Some((Some("AFI_IP6"), "SAFI_UNICAST" | "")) => [IpFamily::V6].into(),
-            Some((Some(afi), safi)) => {
-                let message = format!(
-                    "{} with {} is not served: write AFI_IP or AFI_IP6 with SAFI_UNICAST",
-                    quoted(afi),
-                    quoted(safi)
-                );
-                problems.add(&format!("{path}.config.family"), IssueReason::Ignored, message);
-                continue;
-            }
+        let settings = FamilySettings {
+            add_path_send: read_add_paths(&path, add_paths.as_ref(), problems).unwrap_or(0),
+            without_restart: is_restart_disabled(mp_graceful_restart.as_ref()),
         };
-        let restart = entry.mp_graceful_restart.as_ref().and_then(|restart| restart.config.as_ref());
-        let without_restart = restart.is_some_and(|config| config.enabled == Some(false));
-        read.extend(families.into_iter().map(|family| (family, FamilySettings { add_path_send, without_restart })));
+        match families_of_entry(config.as_ref(), neighbor) {
+            Ok(families) => read.extend(families.into_iter().map(|family| (family, settings))),
+            Err(message) => problems.add(&format!("{path}.config.family"), IssueReason::Ignored, message),
+        }
     }
+
     if read.is_empty() {
         let message = "none of the families is served; without one there is no session".to_owned();
         problems.invalid("spec.afiSafis", message);
@@ -333,12 +411,36 @@ fn families(
     read
 }
 
-/// Changes to the AS paths of routes to external peers.
-fn as_path(conf: Option<&api::bgp_peer::PeerConf>, problems: &mut Problems) -> AsPathSettings {
+/// The families that an entry of `afiSafis` stands for. Fails if ironlb does not support the family.
+fn families_of_entry(config: Option<&AfiSafiConfig>, neighbor: &Neighbor) -> Result<BTreeSet<IpFamily>, String> {
+    let AfiSafiConfig { family, enabled: _ } = config.cloned().unwrap_or_default();
+    let Family { afi, safi } = family.unwrap_or_default();
+    match (afi.as_deref().unwrap_or_default(), safi.as_deref().unwrap_or("SAFI_UNICAST")) {
+        ("", _) => Ok(neighbor.families()),
+        ("AFI_IP", "SAFI_UNICAST" | "") => Ok([IpFamily::V4].into()),
+        ("AFI_IP6", "SAFI_UNICAST" | "") => Ok([IpFamily::V6].into()),
+        (afi, safi) => Err(format!(
+            "{} with {} is not served: write AFI_IP or AFI_IP6 with SAFI_UNICAST",
+            quoted(afi),
+            quoted(safi)
+        )),
+    }
+}
+
+fn read_add_paths(path: &str, given: Option<&AddPaths>, problems: &mut Problems) -> Option<u8> {
+    let AddPaths { config } = given?;
+    let AddPathsConfig { send_max, receive: _ } = config.as_ref()?;
+    read_send_max(&format!("{path}.addPaths.config.sendMax"), *send_max, problems)
+}
+
+fn is_restart_disabled(given: Option<&MpGracefulRestart>) -> bool {
+    matches!(given, Some(MpGracefulRestart { config: Some(MpGracefulRestartConfig { enabled: Some(false) }) }))
+}
+
+fn read_private_as(word: Option<&str>, problems: &mut Problems) -> PrivateAs {
     const FIELD: &str = "spec.conf.removePrivateAs";
-    let Some(conf) = conf else { return AsPathSettings::default() };
-    let word = conf.remove_private_as.as_deref().map(str::trim).unwrap_or_default();
-    let private = match word.to_ascii_uppercase().as_str() {
+    let word = word.unwrap_or_default().trim();
+    match word.to_ascii_uppercase().as_str() {
         "" | "NONE" => PrivateAs::Keep,
         "ALL" => PrivateAs::Remove,
         "REPLACE" => PrivateAs::Replace,
@@ -349,38 +451,49 @@ fn as_path(conf: Option<&api::bgp_peer::PeerConf>, problems: &mut Problems) -> A
             problems.invalid(FIELD, message);
             PrivateAs::Remove
         }
-    };
-    AsPathSettings { private, replace_peer: conf.replace_peer_as.unwrap_or(false) }
+    }
 }
 
-fn send_max(field: &str, given: Option<i64>, problems: &mut Problems) -> Option<u8> {
+fn read_send_max(field: &str, given: Option<i64>, problems: &mut Problems) -> Option<u8> {
     problems.number(field, given, 0..=u8::MAX, "ADD-PATH is not offered")
 }
 
-fn bfd(given: Option<&api::bgp_peer::Bfd>, problems: &mut Problems) -> Option<BfdSettings> {
+fn read_bfd_interval(field: &str, milliseconds: Option<i64>, problems: &mut Problems) -> Duration {
     /// The default of most routers: 300 ms, three times.
-    const INTERVAL: u64 = 300;
+    const DEFAULT: u64 = 300;
     /// The longest interval. Chosen: with a longer one, BGP's hold time finds a failure first.
     const LONGEST: u64 = 60_000;
+    let read = problems.number(field, milliseconds, 1..=LONGEST, &format!("ironlb uses {DEFAULT} ms"));
+    Duration::from_millis(read.unwrap_or(DEFAULT))
+}
+
+fn read_bfd(given: Option<&Bfd>, problems: &mut Problems) -> Option<BfdSettings> {
     /// The default of FRR.
     const MIN_TTL: u8 = 254;
-    problems.without_effect("spec.bfd", given?.enabled.is_none(), "set spec.bfd.enabled: true");
-    let given = given.filter(|bfd| bfd.enabled == Some(true))?;
-    let mut interval = |field: &str, number: Option<i64>| {
-        let read = problems.number(field, number, 1..=LONGEST, &format!("ironlb uses {INTERVAL} ms"));
-        Duration::from_millis(read.unwrap_or(INTERVAL))
-    };
-    let receive_interval = interval("spec.bfd.receiveIntervalMilliseconds", given.receive_interval_milliseconds);
-    let transmit_interval = interval("spec.bfd.transmitIntervalMilliseconds", given.transmit_interval_milliseconds);
-    let multiplier =
-        problems.number("spec.bfd.detectMultiplier", given.detect_multiplier, 1..=u8::MAX, "ironlb uses 3");
-    let ttl = problems.number("spec.bfd.minimumTtl", given.minimum_ttl, 1..=u8::MAX, &format!("ironlb uses {MIN_TTL}"));
+    let Bfd {
+        enabled,
+        receive_interval_milliseconds: receive,
+        transmit_interval_milliseconds: transmit,
+        detect_multiplier,
+        multihop,
+        minimum_ttl,
+        strict,
+    } = *given?;
+    problems.without_effect("spec.bfd", enabled.is_none(), "set spec.bfd.enabled: true");
+    if enabled != Some(true) {
+        return None;
+    }
+
+    let receive_interval = read_bfd_interval("spec.bfd.receiveIntervalMilliseconds", receive, problems);
+    let transmit_interval = read_bfd_interval("spec.bfd.transmitIntervalMilliseconds", transmit, problems);
+    let multiplier = problems.number("spec.bfd.detectMultiplier", detect_multiplier, 1..=u8::MAX, "ironlb uses 3");
+    let ttl = problems.number("spec.bfd.minimumTtl", minimum_ttl, 1..=u8::MAX, &format!("ironlb uses {MIN_TTL}"));
     Some(BfdSettings {
         receive_interval,
         transmit_interval,
         detect_multiplier: multiplier.unwrap_or(3),
-        multihop_min_ttl: given.multihop.unwrap_or(false).then_some(ttl.unwrap_or(MIN_TTL)),
-        strict: given.strict.unwrap_or(false),
+        multihop_min_ttl: multihop.unwrap_or(false).then_some(ttl.unwrap_or(MIN_TTL)),
+        strict: strict.unwrap_or(false),
     })
 }
 

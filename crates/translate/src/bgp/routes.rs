@@ -26,43 +26,44 @@ const MAX_PREPEND: u8 = 32;
 
 /// Reads `spec.bgp`. A value that cannot be read is left out, and an issue reports it.
 pub(crate) fn routes(given: Option<&api::EipBgp>, problems: &mut Problems) -> RouteSettings {
+    const HOST_ROUTES: &str = "each address has its own route";
+    const NO_PREPEND: &str = "ironlb does not prepend its AS number";
     let Some(given) = given else { return RouteSettings::default() };
-    let length = |most: u8| move |length: &u8| *length < most;
+    let api::EipBgp {
+        aggregation_length,
+        aggregation_length_v6,
+        local_pref,
+        med,
+        communities,
+        large_communities,
+        as_path_prepend,
+        peers,
+        weighted,
+        // `eip` reads this field together with the protocol.
+        enabled: _,
+    } = given;
+
+    let length_v4 = problems.number("spec.bgp.aggregationLength", *aggregation_length, 1..=32, HOST_ROUTES);
+    let length_v6 = problems.number("spec.bgp.aggregationLengthV6", *aggregation_length_v6, 1..=128, HOST_ROUTES);
     RouteSettings {
-        aggregation_v4: problems
-            .number("spec.bgp.aggregationLength", given.aggregation_length, 1..=32, "each address has its own route")
-            .filter(length(32)),
-        aggregation_v6: problems
-            .number(
-                "spec.bgp.aggregationLengthV6",
-                given.aggregation_length_v6,
-                1..=128,
-                "each address has its own route",
-            )
-            .filter(length(128)),
-        local_pref: problems.number("spec.bgp.localPref", given.local_pref, 0..=u32::MAX, "ironlb uses the default"),
-        med: problems.number("spec.bgp.med", given.med, 0..=u32::MAX, "none is sent"),
-        communities: texts("spec.bgp.communities", given.communities.as_deref(), problems, community),
-        large_communities: texts(
+        aggregation_v4: length_v4.filter(|length| *length < 32),
+        aggregation_v6: length_v6.filter(|length| *length < 128),
+        local_pref: problems.number("spec.bgp.localPref", *local_pref, 0..=u32::MAX, "ironlb uses the default"),
+        med: problems.number("spec.bgp.med", *med, 0..=u32::MAX, "none is sent"),
+        communities: read_set("spec.bgp.communities", communities.as_deref(), problems, community),
+        large_communities: read_set(
             "spec.bgp.largeCommunities",
-            given.large_communities.as_deref(),
+            large_communities.as_deref(),
             problems,
             large_community,
         ),
-        prepend: problems
-            .number(
-                "spec.bgp.asPathPrepend",
-                given.as_path_prepend,
-                0..=MAX_PREPEND,
-                "ironlb does not prepend its AS number",
-            )
-            .unwrap_or(0),
-        peers: given.peers.as_ref().map(|peers| peers.iter().cloned().collect()),
-        weighted: given.weighted.unwrap_or(false),
+        prepend: problems.number("spec.bgp.asPathPrepend", *as_path_prepend, 0..=MAX_PREPEND, NO_PREPEND).unwrap_or(0),
+        peers: peers.as_ref().map(|peers| peers.iter().cloned().collect()),
+        weighted: weighted.unwrap_or(false),
     }
 }
 
-fn texts<T: Ord>(
+fn read_set<T: Ord>(
     field: &str,
     given: Option<&[String]>,
     problems: &mut Problems,

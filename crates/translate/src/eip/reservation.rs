@@ -5,8 +5,9 @@ use std::net::IpAddr;
 
 use ironlb_api as api;
 use ironlb_model::{AddressRange, Pool, Reservation, Reservee, ServiceId};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 
-use crate::problems::Problems;
+use crate::problems::{Problems, non_blank};
 use crate::{address, selector};
 
 /// Reads the list. Also returns true if addresses cannot be read. Then the Eip allocates no address, because any address might be reserved.
@@ -15,9 +16,16 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Probl
     let mut unreadable = false;
     let mut read = Vec::with_capacity(given.len());
     for (index, given) in given.iter().enumerate() {
-        let reservee = reservee(index, given, problems);
+        let api::Reservation { address, namespace, name, service_selector } = given;
+        let reservee =
+            reservee(namespace.as_deref(), name.as_deref(), service_selector.as_ref()).unwrap_or_else(|error| {
+                let message = format!("{error}; until this is corrected no Service gets the address");
+                problems.invalid(&format!("spec.reservations[{index}]"), message);
+                Reservee::Unreadable
+            });
+
         let field = format!("spec.reservations[{index}].address");
-        let (ranges, bad) = address::parse_list(given.address.as_deref().unwrap_or_default());
+        let (ranges, bad) = address::parse_list(address.as_deref().unwrap_or_default());
         unreadable |= !bad.is_empty();
         for problem in bad {
             problems.invalid(&field, format!("{problem}; until this is corrected the Eip gives out no address"));
@@ -47,26 +55,16 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Probl
     (read, unreadable)
 }
 
-/// The Services of an entry. If they are not clear, no Service gets the addresses.
-fn reservee(index: usize, given: &api::Reservation, problems: &mut Problems) -> Reservee {
-    let text =
-        |field: &Option<String>| field.as_deref().map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned);
-    let mut problem = |message: &str| {
-        problems.invalid(
-            &format!("spec.reservations[{index}]"),
-            format!("{message}; until this is corrected no Service gets the address"),
-        );
-        Reservee::Unreadable
-    };
-    match (text(&given.namespace), text(&given.name), &given.service_selector) {
-        (Some(namespace), Some(name), None) => Reservee::Service(ServiceId::new(&namespace, &name)),
-        (None, Some(_), None) => problem("a name without a namespace names no Service: add namespace"),
-        (_, Some(_), Some(_)) => problem("it has both name and serviceSelector: remove one of them"),
-        (_, None, None) => problem("it names no Service: add namespace and name, or serviceSelector"),
-        (namespace, None, Some(given)) => match selector::read(given) {
-            Ok(selector) => Reservee::Selected { namespace: namespace.map(Into::into), selector },
-            Err(message) => problem(&message),
-        },
+/// The Services of an entry. Fails unless the entry has either a namespace and a name, or a valid selector.
+fn reservee(namespace: Option<&str>, name: Option<&str>, labels: Option<&LabelSelector>) -> Result<Reservee, String> {
+    match (non_blank(namespace), non_blank(name), labels) {
+        (Some(namespace), Some(name), None) => Ok(Reservee::Service(ServiceId::new(namespace, name))),
+        (None, Some(_), None) => Err("a name without a namespace names no Service: add namespace".into()),
+        (_, Some(_), Some(_)) => Err("it has both name and serviceSelector: remove one of them".into()),
+        (_, None, None) => Err("it names no Service: add namespace and name, or serviceSelector".into()),
+        (namespace, None, Some(labels)) => {
+            Ok(Reservee::Selected { namespace: namespace.map(Into::into), selector: selector::read(labels)? })
+        }
     }
 }
 
