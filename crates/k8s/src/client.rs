@@ -27,7 +27,7 @@ use self::counters::Requests;
 use self::throttle::Throttle;
 
 /// The time limit of a request. A leader stops 10 s after its last renewal, and another one may start after 15 s. A request of the old
-/// leader must end in these 5 s, and 1 s is reserve.
+/// leader must end in these 5 s, and 1 s is the margin.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The time limit for one page of a list. Chosen, because a page has up to 500 objects and a busy API server sends 10,000 Services in a few
@@ -36,7 +36,8 @@ pub const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// TCP sends a keep-alive after this time without data, and one more a second later. So a silent connection ends after
 /// [`REQUEST_TIMEOUT`], and one lost packet does not end it. The kernel of the server answers, not the API server.
-const KEEP_ALIVE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(1));
+const KEEP_ALIVE_TIME: Duration = Duration::from_secs(2);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The largest read buffer of a connection, in bytes. Chosen: less than the default of 400 KiB, because each speaker has several connections.
 const READ_BUFFER: usize = 32 * 1024;
@@ -174,8 +175,9 @@ impl Clients {
         let plugin = config.auth_info.exec.clone();
         let clients = match proxy {
             Some(proxy) => Self::through_proxy(config, &proxy),
-            None => Self::over(config, tcp_connector()),
+            None => Self::with_transport(config, tcp_connector()),
         };
+
         clients.map_err(|error| match (error, plugin) {
             // The error of kube does not name the program.
             (kube::Error::Auth(AuthError::AuthExecStart(error)), Some(plugin)) => ConnectError::ExecPlugin {
@@ -194,8 +196,9 @@ impl Clients {
             if let Some((user, password)) = proxy.raw_auth() {
                 socks = socks.with_auth(user.to_owned(), password.to_owned());
             }
-            return Ok(Self { server, ..Self::over(config, socks)? });
+            return Ok(Self { server, ..Self::with_transport(config, socks)? });
         }
+
         // Like kubectl, check an HTTPS proxy with the certificate authority of the kubeconfig. The exec plugin must not run for this.
         let mut for_proxy = config.clone();
         for_proxy.auth_info.exec = None;
@@ -204,11 +207,11 @@ impl Clients {
         if let Some(credentials) = proxy.basic_auth() {
             tunnel = tunnel.with_auth(credentials.clone());
         }
-        Ok(Self { server, ..Self::over(config, tunnel)? })
+        Ok(Self { server, ..Self::with_transport(config, tunnel)? })
     }
 
     /// Creates both clients. `transport` opens the connections below TLS.
-    fn over<T>(mut config: Config, transport: T) -> kube::Result<Self>
+    fn with_transport<T>(mut config: Config, transport: T) -> kube::Result<Self>
     where
         T: Service<Uri> + Clone + Send + Sync + 'static,
         T::Response: Connection + hyper::rt::Read + hyper::rt::Write + Send + Unpin + 'static,
@@ -220,10 +223,12 @@ impl Clients {
             // kube would run the exec plugin again to look for a certificate. A plugin may ask for a password each time.
             config.auth_info.exec = None;
         }
+
         let mut connector = TimeoutConnector::new(config.rustls_https_connector_with_connector(transport)?);
         connector.set_connect_timeout(Some(REQUEST_TIMEOUT));
         connector.set_write_timeout(config.write_timeout);
-        let (throttle, requests) = (Throttle::default(), Requests::default());
+        let throttle = Throttle::default();
+        let requests = Requests::default();
         let ordinary = new_client(&config, auth.as_ref(), connector.clone(), throttle.clone(), requests.clone())?;
 
         connector.set_read_timeout(Some(REQUEST_TIMEOUT));
@@ -244,8 +249,8 @@ fn tcp_connector() -> HttpConnector {
     #[cfg(target_os = "linux")]
     tcp.set_tcp_user_timeout(Some(REQUEST_TIMEOUT));
     // A watch sends nothing, so it would not notice that packets are dropped or that the address of its node has changed.
-    tcp.set_keepalive(Some(KEEP_ALIVE.0));
-    tcp.set_keepalive_interval(Some(KEEP_ALIVE.1));
+    tcp.set_keepalive(Some(KEEP_ALIVE_TIME));
+    tcp.set_keepalive_interval(Some(KEEP_ALIVE_INTERVAL));
     tcp
 }
 
@@ -261,6 +266,7 @@ fn new_client(
         hyper_util::client::legacy::Client::builder(TokioExecutor::new())
             .http1_max_buf_size(READ_BUFFER)
             .build(connector);
+
     let stack = ServiceBuilder::new()
         .layer(config.base_uri_layer())
         .option_layer(auth)

@@ -22,8 +22,10 @@ impl ApiUse {
         Self { stores: Arc::clone(stores), requests: clients.requests.clone() }
     }
 
-    fn of_watches(&self, series: &mut Series<'_>, counter: fn(&WatchCounters) -> &Counter) {
-        self.stores.counters().into_iter().for_each(|(kind, all)| series.add(&[&kind], counter(all).get()));
+    fn add_per_kind(&self, series: &mut Series<'_>, counter: fn(&WatchCounters) -> &Counter) {
+        for (kind, counters) in self.stores.counters() {
+            series.add(&[&kind], counter(counters).get());
+        }
     }
 }
 
@@ -46,36 +48,36 @@ pub static API_METRICS: &[Metric<ApiUse>] = &[
         },
     ),
     Metric::counter("ironlb_api_lists_total", &["kind"], "Lists that were read to the end.", |api, series| {
-        api.of_watches(series, |all| &all.lists);
+        api.add_per_kind(series, |all| &all.lists);
     }),
     Metric::counter("ironlb_api_list_failures_total", &["kind"], "Lists that failed.", |api, series| {
-        api.of_watches(series, |all| &all.list_failures);
+        api.add_per_kind(series, |all| &all.list_failures);
     }),
     Metric::counter("ironlb_api_watches_total", &["kind"], "Watches that were opened.", |api, series| {
-        api.of_watches(series, |all| &all.watches);
+        api.add_per_kind(series, |all| &all.watches);
     }),
     Metric::counter(
         "ironlb_api_watch_failures_total",
         &["kind"],
         "Watches that could not be opened or were interrupted.",
-        |api, series| api.of_watches(series, |all| &all.watch_failures),
+        |api, series| api.add_per_kind(series, |all| &all.watch_failures),
     ),
     Metric::counter(
         "ironlb_api_watch_expiries_total",
         &["kind"],
         "Watches whose resourceVersion expired (410), so ironlb listed the objects again.",
-        |api, series| api.of_watches(series, |all| &all.expiries),
+        |api, series| api.add_per_kind(series, |all| &all.expiries),
     ),
     Metric::counter(
         "ironlb_api_watch_events_total",
         &["kind"],
         "Additions, changes and deletions that a watch reported.",
-        |api, series| api.of_watches(series, |all| &all.events),
+        |api, series| api.add_per_kind(series, |all| &all.events),
     ),
     Metric::counter(
         "ironlb_api_watch_events_unused_total",
         &["kind"],
         "Watch events without a change that ironlb uses.",
-        |api, series| api.of_watches(series, |all| &all.unchanged),
+        |api, series| api.add_per_kind(series, |all| &all.unchanged),
     ),
 ];

@@ -66,27 +66,17 @@ pub async fn read_cluster(
     trusted: &TrustedNamespaces,
     endpoints_of: EndpointsOf<'_>,
 ) -> ClusterView {
-    let endpoints = async {
-        match endpoints_of {
-            EndpointsOf::One(id) => {
-                let labels = format!("kubernetes.io/service-name={}", id.name);
-                fill::<EndpointSlices>(client, |client| Api::namespaced(client, id.namespace.as_str()), Some(labels))
-                    .await
-            }
-            EndpointsOf::All => fill::<EndpointSlices>(client, Api::all, None).await,
-            EndpointsOf::None => Ok(Arc::new(Store::new(Signal::default()))),
-        }
-    };
     let (services, eips, namespaces, nodes, speakers, endpoints, openelb, others) = futures::join!(
         read::<Services>(client),
         read::<Eips>(client),
         read::<Namespaces>(client),
         read::<Nodes>(client),
         read::<Speakers>(client),
-        endpoints,
+        list_slices(client, endpoints_of),
         openelb::read(client, trusted),
         other_load_balancers::find(client, trusted),
     );
+
     let mut missing = Vec::new();
     let mut issues = Vec::new();
     let mut snapshot = Snapshot {
@@ -101,10 +91,13 @@ pub async fn read_cluster(
             .unwrap_or_default(),
         ..Snapshot::default()
     };
+
     let found = note(openelb, Part::OpenElb, &mut missing).unwrap_or_default();
-    (snapshot.openelb, snapshot.late_openelb) = (found.openelb, found.late_openelb);
+    snapshot.openelb = found.openelb;
+    snapshot.late_openelb = found.late_openelb;
     snapshot.other_load_balancers = note(others, Part::OtherLoadBalancers, &mut missing).unwrap_or_default();
     snapshot.other_load_balancers.extend(OtherLoadBalancer::service_lb(&snapshot.nodes));
+
     if let EndpointsOf::One(id) = endpoints_of {
         read_requested(client, id, &mut snapshot, &mut issues, &missing).await;
     }
@@ -114,24 +107,38 @@ pub async fn read_cluster(
     ClusterView { snapshot, missing }
 }
 
+async fn list_slices(client: &Client, endpoints_of: EndpointsOf<'_>) -> Result<Arc<Store<EndpointSlices>>, WatchError> {
+    match endpoints_of {
+        EndpointsOf::One(id) => {
+            let labels = format!("kubernetes.io/service-name={}", id.name);
+            fill(client, |client| Api::namespaced(client, id.namespace.as_str()), Some(labels)).await
+        }
+        EndpointsOf::All => read::<EndpointSlices>(client).await,
+        EndpointsOf::None => Ok(Arc::new(Store::new(Signal::default()))),
+    }
+}
+
 /// The endpoints of all Services. `None` if they cannot be read.
 pub async fn read_endpoints(client: &Client) -> Option<BTreeMap<ServiceId, Arc<Endpoints>>> {
     let store = read::<EndpointSlices>(client).await.ok()?;
     Some(store.view().merged())
 }
 
-/// Takes the reports of silent speakers as expired, if no controller leads that would mark them. A Lease that cannot be read changes nothing.
+/// True if the Lease is missing, free, or not renewed in time. False if it cannot be read.
+async fn is_lease_expired(client: &Client, namespace: &str, name: &str) -> bool {
+    holder(client, namespace, name).await.is_ok_and(|holder| holder.is_none_or(|holder| holder.is_late()))
+}
+
+/// Treats the reports of silent speakers as expired, unless a controller leads and marks them itself.
 async fn expire_reports(client: &Client, namespace: &str, snapshot: &mut Snapshot) {
-    let is_silent = async |name: &str| {
-        holder(client, namespace, name).await.is_ok_and(|holder| holder.is_none_or(|holder| holder.is_late()))
-    };
-    if snapshot.speakers.is_empty() || !is_silent(CONTROLLER).await {
+    if snapshot.speakers.is_empty() || !is_lease_expired(client, namespace, CONTROLLER).await {
         return;
     }
+
     let reports = snapshot.speakers.iter_mut().filter(|(_, report)| report.ready);
     futures::stream::iter(reports)
         .for_each_concurrent(PARALLEL_LEASES, async |(node, report)| {
-            if is_silent(&lease_name(node)).await {
+            if is_lease_expired(client, namespace, &lease_name(node)).await {
                 Arc::make_mut(report).ready = false;
             }
         })
@@ -155,6 +162,7 @@ async fn read_requested(
             snapshot.services.extend(reading.value.map(|value| (reading.key, Arc::new(value))));
         }
     }
+
     if lacks(Part::Namespaces) {
         let api: Api<Namespace> = Api::all(client.clone());
         if let Ok(Ok(Some(object))) = timeout(REQUEST_TIMEOUT, api.get_opt(id.namespace.as_str())).await {
@@ -169,51 +177,62 @@ async fn read_requested(
 /// Without the permission to do so, it looks in the default namespace, and then in the user's own. In a pod of the controller, this is
 /// ironlb's namespace.
 pub async fn controller(client: &Client, given_namespace: Option<&str>) -> Result<Option<Controller>, Missing> {
-    let get = async |namespace: &str| {
-        answered(Api::<Deployment>::namespaced(client.clone(), namespace).get_opt(CONTROLLER)).await
-    };
-    let found = async {
-        match get(&controller_namespace(client).await?).await {
-            Err(refused @ WatchError::Refused { code: 403, .. }) => {
-                let namespace = given_namespace.unwrap_or(client.default_namespace());
-                get(namespace).await.ok().flatten().map(Some).ok_or(refused)
-            }
-            found => found,
+    match find_deployment(client, given_namespace).await {
+        Ok(found) => Ok(found.map(read_controller)),
+        Err(error) => Err(missing(Part::Controller, &error)),
+    }
+}
+
+async fn find_deployment(client: &Client, given_namespace: Option<&str>) -> Result<Option<Deployment>, WatchError> {
+    let namespace = controller_namespace(client).await?;
+    let answer = get_deployment(client, &namespace).await;
+
+    if matches!(answer, Err(WatchError::Refused { code: 403, .. })) {
+        let user_namespace = given_namespace.unwrap_or(client.default_namespace());
+        if let Ok(Some(deployment)) = get_deployment(client, user_namespace).await {
+            return Ok(Some(deployment));
         }
-    };
-    let found = found.await.map_err(|error| missing(Part::Controller, &error))?;
-    Ok(found.map(|deployment| {
-        let name = |text: &Option<String>| text.clone().unwrap_or_default();
-        let wanted = deployment.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1);
-        let pod = deployment.spec.and_then(|spec| spec.template.spec);
-        let container = pod.and_then(|pod| pod.containers.into_iter().next());
-        Controller {
-            deployment: format!("{}/{}", name(&deployment.metadata.namespace), name(&deployment.metadata.name)),
-            arguments: container.and_then(|container| container.args).unwrap_or_default(),
-            wanted,
-            ready: deployment.status.and_then(|status| status.ready_replicas).unwrap_or_default(),
-        }
-    }))
+    }
+    answer
+}
+
+async fn get_deployment(client: &Client, namespace: &str) -> Result<Option<Deployment>, WatchError> {
+    answered(Api::<Deployment>::namespaced(client.clone(), namespace).get_opt(CONTROLLER)).await
+}
+
+fn read_controller(deployment: Deployment) -> Controller {
+    let namespace = deployment.metadata.namespace.unwrap_or_default();
+    let name = deployment.metadata.name.unwrap_or_default();
+    let spec = deployment.spec.unwrap_or_default();
+    let container = spec.template.spec.and_then(|pod| pod.containers.into_iter().next());
+    Controller {
+        deployment: format!("{namespace}/{name}"),
+        arguments: container.and_then(|container| container.args).unwrap_or_default(),
+        wanted: spec.replicas.unwrap_or(1),
+        ready: deployment.status.and_then(|status| status.ready_replicas).unwrap_or_default(),
+    }
 }
 
 /// The namespace of the controller. A tenant can create a Deployment of the same name, so the ClusterRoleBinding decides.
 async fn controller_namespace(client: &Client) -> Result<String, WatchError> {
-    let mut namespaces = match namespaces_with::<Deployment>(client, CONTROLLER).await {
+    let namespaces = match namespaces_with::<Deployment>(client, CONTROLLER).await {
         Err(WatchError::Refused { code: 403, .. }) => Vec::new(),
         listed => listed?,
     };
-    if namespaces.iter().any(|namespace| namespace != DEFAULT_NAMESPACE) {
-        namespaces = match answered(Api::<ClusterRoleBinding>::all(client.clone()).get_opt(CONTROLLER)).await {
-            Ok(binding) => {
-                let subjects = binding.and_then(|binding| binding.subjects).unwrap_or_default();
-                subjects.into_iter().filter_map(|subject| subject.namespace).collect()
-            }
-            Err(_) if namespaces.len() == 1 => namespaces,
-            Err(_) if namespaces.iter().any(|namespace| namespace == DEFAULT_NAMESPACE) => Vec::new(),
-            Err(error) => return Err(error),
-        };
+    if namespaces.iter().all(|namespace| namespace == DEFAULT_NAMESPACE) {
+        return Ok(DEFAULT_NAMESPACE.to_owned());
     }
-    Ok(namespaces.into_iter().next().unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned()))
+
+    match answered(Api::<ClusterRoleBinding>::all(client.clone()).get_opt(CONTROLLER)).await {
+        Ok(binding) => {
+            let subjects = binding.and_then(|binding| binding.subjects).unwrap_or_default();
+            let bound = subjects.into_iter().find_map(|subject| subject.namespace);
+            Ok(bound.unwrap_or_else(|| DEFAULT_NAMESPACE.to_owned()))
+        }
+        Err(_) if namespaces.len() == 1 => Ok(namespaces[0].clone()),
+        Err(_) if namespaces.iter().any(|namespace| namespace == DEFAULT_NAMESPACE) => Ok(DEFAULT_NAMESPACE.to_owned()),
+        Err(error) => Err(error),
+    }
 }
 
 /// Reads a Lease. `date` is the date header of the answer.
@@ -221,6 +240,7 @@ fn read_leader(lease: Lease, date: Option<&str>) -> Option<Leader> {
     let spec = lease.spec?;
     let holder = spec.holder_identity.filter(|holder| !holder.is_empty())?;
     let lasts = spec.lease_duration_seconds.and_then(|seconds| u64::try_from(seconds).ok()).unwrap_or_default();
+
     let now = date.and_then(|date| rfc2822::DateTimeParser::new().parse_timestamp(date).ok());
     let renewed_ago = now.zip(spec.renew_time).map(|(now, renewed)| {
         // The date has whole seconds, and the clock of the holder may be ahead.
@@ -249,13 +269,14 @@ async fn dated_lease(
     namespace: &str,
     name: &str,
 ) -> Result<Option<(Lease, Option<String>)>, WatchError> {
-    let unreadable = |error: &dyn std::fmt::Display| WatchError::Unreadable(error.to_string());
     let request = kube::core::Request::new(Lease::url_path(&(), Some(namespace)));
-    let request = request.get(name, &GetParams::default()).map_err(|error| unreadable(&error))?;
+    let request =
+        request.get(name, &GetParams::default()).map_err(|error| WatchError::Unreadable(error.to_string()))?;
     let answer = client.send(request.map(Body::from)).await?;
-    let (status, date) = (answer.status(), answer.headers().get(DATE));
-    let date = date.and_then(|date| date.to_str().ok()).map(str::to_owned);
+    let status = answer.status();
+    let date = answer.headers().get(DATE).and_then(|date| date.to_str().ok()).map(str::to_owned);
     let body = answer.into_body().collect_bytes().await?;
+
     if status == StatusCode::NOT_FOUND {
         return Ok(None);
     }
@@ -264,7 +285,7 @@ async fn dated_lease(
         let message = status_object["message"].as_str().unwrap_or_default().to_owned();
         return Err(WatchError::Refused { code: status.as_u16(), message });
     }
-    let lease = serde_json::from_slice(&body).map_err(|error| unreadable(&error))?;
+    let lease = serde_json::from_slice(&body).map_err(|error| WatchError::Unreadable(error.to_string()))?;
     Ok(Some((lease, date)))
 }
 
@@ -283,20 +304,23 @@ async fn fill<K: Kind>(
     Ok(store)
 }
 
+/// The objects of a list. Adds their issues to `issues`, or the error of the list to `missing`.
 fn objects<K: Kind>(
     listed: Result<Arc<Store<K>>, WatchError>,
     part: Part,
     missing: &mut Vec<Missing>,
     issues: &mut Vec<Issue>,
 ) -> BTreeMap<K::Key, Arc<K::Value>> {
-    note(listed, part, missing).map_or_else(BTreeMap::new, |store| {
-        issues.extend(store.issues());
-        store.objects()
-    })
+    let Some(store) = note(listed, part, missing) else { return BTreeMap::new() };
+    issues.extend(store.issues());
+    store.objects()
 }
 
 fn note<T>(read: Result<T, WatchError>, part: Part, all: &mut Vec<Missing>) -> Option<T> {
-    read.map_err(|error| all.push(missing(part, &error))).ok()
+    if let Err(error) = &read {
+        all.push(missing(part, error));
+    }
+    read.ok()
 }
 
 fn missing(part: Part, error: &WatchError) -> Missing {

@@ -38,7 +38,7 @@ pub struct Scope {
     pub is_trimmed: bool,
     /// How to search for an OpenELB in this cluster. [`Search::All`] also finds other load balancers.
     pub openelb: Option<Search>,
-    /// The namespaces in which OpenELB and other load balancers count, besides ironlb's own.
+    /// The namespaces to search for OpenELB and other load balancers, besides ironlb's own.
     pub other_namespaces: Vec<String>,
 }
 
@@ -112,6 +112,7 @@ impl<K: Kind> Watched<K> {
         if let Selection::Name(name) = selection {
             watch = watch.only(name);
         }
+
         tasks.spawn(async move {
             watch.run(receiver).await;
             K::NAME
@@ -119,16 +120,19 @@ impl<K: Kind> Watched<K> {
         Self { store, relists: Some(sender) }
     }
 
-    /// True if this process watches the kind and the first list is not complete.
-    fn is_awaited(&self) -> bool {
-        self.relists.is_some() && !self.store.has_listed()
+    /// `None` if this process does not watch the kind, or if the first list is complete.
+    fn awaited(&self) -> Option<Awaited> {
+        if self.relists.is_none() || self.store.has_listed() {
+            return None;
+        }
+        Some(Awaited { kind: K::NAME, trouble: self.trouble() })
     }
 
     /// Reads all objects in a consistent list that begins after this call. Returns when the list is in the store.
     ///
     /// # Errors
     /// [`WatchError`] if the list failed. The store is then unchanged. Each page has a time limit. The whole list has none, because a
-    /// list that always exceeds it would stop the controller for ever.
+    /// list that always exceeds it would stop the controller forever.
     pub async fn list_fresh(&self) -> Result<(), WatchError> {
         let relists = self.relists.as_ref().ok_or(WatchError::Stopped)?;
         let (sender, receiver) = oneshot::channel();
@@ -186,18 +190,19 @@ impl Stores {
         tasks: &mut JoinSet<&'static str>,
     ) -> Self {
         let signal = Signal::default();
-        let keeps = (scope.is_trimmed, node);
         let trusted = TrustedNamespaces { own: namespace.to_owned(), others: scope.other_namespaces };
         let openelb = scope
             .openelb
             .map(|search| Detection::start(clients.ordinary.clone(), trusted, search, signal.clone(), tasks));
         let references =
             scope.bgp.then(|| References::start(clients.ordinary.clone(), namespace, signal.clone(), tasks));
+
         // Headless Services have no vip, but the most and largest slices.
         let no_headless = Selection::Labels("!service.kubernetes.io/headless");
-        let mut watches = Watches { clients, keeps, signal: &signal, tasks, started: Vec::new() };
-        let speakers =
-            watches.start(scope.speakers, node.map_or(Selection::All, |node| Selection::Name(node.as_str())));
+        let own_speaker_or_all = node.map_or(Selection::All, |node| Selection::Name(node.as_str()));
+        let mut watches =
+            Watches { clients, is_trimmed: scope.is_trimmed, node, signal: &signal, tasks, started: Vec::new() };
+        let speakers = watches.start(scope.speakers, own_speaker_or_all);
         let summaries: Watched<Summaries> = watches.start(scope.speakers, Selection::All);
         Self {
             services: watches.start(true, Selection::All),
@@ -209,8 +214,9 @@ impl Stores {
             bgp_peers: watches.start(scope.bgp, Selection::All),
             contact: Contact::start(clients, watches.started, signal.clone(), tasks),
             doubted: node.map(|node| {
-                let leases = (clients.ordinary.clone(), namespace.to_owned());
-                Doubted::start(node.clone(), leases, Arc::clone(&summaries.store), signal.clone(), tasks)
+                let client = clients.ordinary.clone();
+                let store = Arc::clone(&summaries.store);
+                Doubted::start(node.clone(), client, namespace.to_owned(), store, signal.clone(), tasks)
             }),
             speakers,
             summaries,
@@ -240,33 +246,33 @@ impl Stores {
     /// The watches that have not finished their first list. [`Stores::snapshot`] answers when there is none.
     #[must_use]
     pub fn awaited(&self) -> Vec<Awaited> {
-        fn check<K: Kind>(watched: &Watched<K>, out: &mut Vec<Awaited>) {
-            if watched.is_awaited() {
-                out.push(Awaited { kind: K::NAME, trouble: watched.trouble() });
-            }
-        }
-        let mut out = Vec::new();
-        check(&self.services, &mut out);
-        check(&self.eips, &mut out);
-        check(&self.namespaces, &mut out);
-        check(&self.nodes, &mut out);
-        check(&self.endpoints, &mut out);
-        check(&self.speakers, &mut out);
-        check(&self.summaries, &mut out);
-        check(&self.bgp_confs, &mut out);
-        check(&self.bgp_peers, &mut out);
+        let watches = [
+            self.services.awaited(),
+            self.eips.awaited(),
+            self.namespaces.awaited(),
+            self.nodes.awaited(),
+            self.endpoints.awaited(),
+            self.speakers.awaited(),
+            self.summaries.awaited(),
+            self.bgp_confs.awaited(),
+            self.bgp_peers.awaited(),
+        ];
+        let mut awaited: Vec<Awaited> = watches.into_iter().flatten().collect();
+
         if let Some(detection) = &self.openelb
             && detection.found().is_none()
         {
-            out.push(Awaited { kind: "openelb", trouble: detection.trouble() });
+            awaited.push(Awaited { kind: "openelb", trouble: detection.trouble() });
         }
+
         if let Some(references) = &self.references {
+            // Each snapshot passes here, so the references follow the changes of the BGP objects.
             references.want(&self.bgp_confs.objects(), &self.bgp_peers.objects(), self.with_passwords);
             if references.is_awaited() {
-                out.push(Awaited { kind: "configmaps", trouble: references.trouble() });
+                awaited.push(Awaited { kind: "configmaps", trouble: references.trouble() });
             }
         }
-        out
+        awaited
     }
 
     /// The cluster as the watches show it now. `None` until every watch has finished its first list, because a missing object would look
@@ -276,11 +282,14 @@ impl Stores {
         if !self.awaited().is_empty() {
             return None;
         }
+
         let found = self.openelb.as_ref().and_then(|detection| detection.found()).unwrap_or_default();
-        let (nodes, services) = (self.nodes.objects(), self.services.objects());
+        let nodes = self.nodes.objects();
+        let services = self.services.objects();
         let mut endpoints = self.endpoints.view().merged();
         // Speakers keep only Services with an address. The endpoints of others change often and matter to no decision.
         endpoints.retain(|service, _| services.contains_key(service));
+
         let mut snapshot = Snapshot {
             openelb: found.openelb,
             late_openelb: found.late_openelb,
@@ -313,8 +322,9 @@ impl Stores {
     #[must_use]
     pub fn counters(&self) -> Vec<(&'static str, &WatchCounters)> {
         fn of<K: Kind>(watched: &Watched<K>) -> Option<(&'static str, &WatchCounters)> {
-            watched.relists.as_ref().map(|_| (K::NAME, watched.counters()))
+            watched.relists.is_some().then(|| (K::NAME, watched.counters()))
         }
+
         let all = [
             of(&self.services),
             of(&self.eips),
@@ -363,8 +373,9 @@ impl Stores {
 /// Starts the watches of one process.
 struct Watches<'a> {
     clients: &'a Clients,
-    /// Whether the values are trimmed, and the node of the speaker.
-    keeps: (bool, Option<&'a NodeName>),
+    is_trimmed: bool,
+    /// The node of the speaker. `None` in the controller.
+    node: Option<&'a NodeName>,
     signal: &'a Signal,
     tasks: &'a mut JoinSet<&'static str>,
     started: Vec<Arc<dyn Followed>>,
@@ -375,8 +386,7 @@ impl Watches<'_> {
         if !is_used {
             return Watched::idle();
         }
-        let (is_trimmed, node) = self.keeps;
-        let store = Store::new(self.signal.clone()).trimmed(is_trimmed).on_node(node.cloned());
+        let store = Store::new(self.signal.clone()).trimmed(self.is_trimmed).on_node(self.node.cloned());
         let watched = Watched::start(self.clients, store, selection, self.tasks);
         self.started.push(Arc::<Store<K>>::clone(&watched.store));
         watched

@@ -2,11 +2,20 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 /// No caller panics while it holds a lock. So the contents are complete even if the lock is poisoned.
 pub(crate) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Wakes the receivers only if `value` differs from the current value.
+pub(crate) fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
+    sender.send_if_modified(|current| {
+        let has_changed = *current != value;
+        *current = value;
+        has_changed
+    });
 }
 
 /// Wakes one loop. The signal carries no data, and ten signals wake the loop once. So a lost or repeated watch event does no harm. Clones

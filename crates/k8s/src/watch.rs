@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use http::Request;
+use http::{Request, Response};
 use ironlb_host::Backoff;
 use ironlb_host::backoff::random_up_to;
 use ironlb_host::clock::now;
@@ -100,6 +100,8 @@ impl<K: Kind> Watch<K> {
                 // The receiver may have timed out meanwhile.
                 let _ = request.send(listed.clone());
             }
+
+            // Follow the changes until a new list is needed.
             let error = match listed {
                 Ok(()) => tokio::select! {
                     Some(request) = relists.recv() => {
@@ -116,7 +118,9 @@ impl<K: Kind> Watch<K> {
                 }
             };
             drop(events);
-            let delay = self.failed(&error);
+
+            // A request for a list ends the back-off early.
+            let delay = self.record_failure(&error);
             tokio::select! {
                 Some(request) = relists.recv() => waiting.push(request),
                 () = sleep(delay) => {}
@@ -127,9 +131,11 @@ impl<K: Kind> Watch<K> {
     /// Fills the store with one list, and watches nothing.
     pub(crate) async fn list_once(mut self) -> Result<(), WatchError> {
         loop {
-            let (page, mut events) = (self.page, self.events());
+            let page_before = self.page;
+            let mut events = self.events();
             match self.list(&mut events).await {
-                Err(_) if self.page != page => {}
+                // A timeout has reduced the page size, so another attempt may succeed.
+                Err(_) if self.page != page_before => {}
                 Err(error) if Self::is_optional_crd_missing(&error) => return Ok(()),
                 listed => return listed,
             }
@@ -166,6 +172,7 @@ impl<K: Kind> Watch<K> {
                 return Err(WatchError::Timeout(LIST_TIMEOUT));
             };
             slowest = slowest.max(begun.elapsed());
+
             match event.ok_or(WatchError::Stopped)?? {
                 Event::InitApply(object) => {
                     version = version.max(object.version);
@@ -200,20 +207,21 @@ impl<K: Kind> Watch<K> {
                 }
                 Err(error) => {
                     self.store.counters().watch_failures.add_one();
-                    sleep(self.failed(&error)).await;
+                    sleep(self.record_failure(&error)).await;
                 }
             }
         }
         WatchError::Stopped
     }
 
-    /// Records a failure and returns how long to wait. Only the first failure of a series is a warning.
-    fn failed(&mut self, error: &WatchError) -> Duration {
+    /// Returns how long to wait before the next attempt.
+    fn record_failure(&mut self, error: &WatchError) -> Duration {
         let has_lasted = self.store.end_watch().is_some_and(|lasted| lasted >= MIN_WATCH_TIME);
         // Only an answer of the API server leads to `OutOfDate`.
         if has_lasted || matches!(error, WatchError::OutOfDate) {
             self.backoff.succeeded();
         }
+
         if Self::is_optional_crd_missing(error) && !self.store.has_listed() {
             self.store.replace(Listing::new(), ResourceVersion(0));
         }
@@ -223,46 +231,73 @@ impl<K: Kind> Watch<K> {
             WatchError::NoSuchKind if has_listed => freshness.listed(now()),
             _ => freshness.interrupted(now()),
         });
+
         let delay = self.backoff.failed().max(self.throttle.until().since(now()));
-        if matches!(error, WatchError::Expired) {
-            // This is normal after a long interruption. A new list follows.
-            self.store.counters().expiries.add_one();
-            tracing::debug!(kind = K::NAME, "resourceVersion expired (410); listing again");
-        } else if matches!(error, WatchError::OutOfDate) {
-            tracing::debug!(kind = K::NAME, "the watch may have missed changes; listing again");
-        } else if self.store.set_trouble(error.to_string()).is_some() {
-            tracing::debug!(kind = K::NAME, %error, ?delay, "the watch still fails");
-        } else {
-            tracing::warn!(kind = K::NAME, %error, "the watch failed; trying again, and keeping the last state until then");
-        }
+        self.report_failure(error, delay);
         delay
+    }
+
+    /// Only the first failure of a series is a warning.
+    fn report_failure(&self, error: &WatchError, delay: Duration) {
+        let kind = K::NAME;
+        match error {
+            WatchError::Expired => {
+                // This is normal after a long interruption. A new list follows.
+                self.store.counters().expiries.add_one();
+                tracing::debug!(kind, "resourceVersion expired (410); listing again");
+            }
+            WatchError::OutOfDate => tracing::debug!(kind, "the watch may have missed changes; listing again"),
+            _ => {
+                let earlier_error = self.store.set_trouble(error.to_string());
+                if earlier_error.is_some() {
+                    tracing::debug!(kind, %error, ?delay, "the watch still fails");
+                } else {
+                    tracing::warn!(
+                        kind,
+                        %error,
+                        "the watch failed; trying again, and keeping the last state until then"
+                    );
+                }
+            }
+        }
     }
 }
 
 /// A client for `watcher`. It limits the time of requests and records when a watch is open, because `watcher` does neither.
 fn observed<K: Kind>(client: Client, store: Arc<Store<K>>) -> Client {
     let namespace = client.default_namespace().to_owned();
-    let send = move |request: Request<Body>| {
-        let (client, store) = (client.clone(), Arc::clone(&store));
-        async move {
-            if !request.uri().query().is_some_and(|query| query.contains("watch=true")) {
-                return Ok(client.send(request).await?);
-            }
-            if store.watched_for().is_some_and(|lasted| lasted < MIN_WATCH_TIME) {
-                return Err(BoxError::from(WatchError::Unreachable("the watch ended at once".to_owned())));
-            }
-            let answer = timeout(REQUEST_TIMEOUT, client.send(request)).await;
-            let answer = answer.map_err(|_| WatchError::Timeout(REQUEST_TIMEOUT))??;
-            if answer.status().is_success() && !store.freshness(|freshness| freshness.resumes(now())) {
-                return Err(BoxError::from(WatchError::OutOfDate));
-            }
-            if answer.status().is_success() && store.begin_watch().is_some() {
-                tracing::info!(kind = K::NAME, "watching again");
-            }
-            Ok(answer)
-        }
-    };
-    Client::new(service_fn(send), namespace)
+    let service = service_fn(move |request| send_observed(client.clone(), Arc::clone(&store), request));
+    Client::new(service, namespace)
+}
+
+async fn send_observed<K: Kind>(
+    client: Client,
+    store: Arc<Store<K>>,
+    request: Request<Body>,
+) -> Result<Response<Body>, BoxError> {
+    let is_watch = request.uri().query().is_some_and(|query| query.contains("watch=true"));
+    if !is_watch {
+        return Ok(client.send(request).await?);
+    }
+    if store.watched_for().is_some_and(|lasted| lasted < MIN_WATCH_TIME) {
+        return Err(WatchError::Unreachable("the watch ended at once".to_owned()).into());
+    }
+
+    let answer = timeout(REQUEST_TIMEOUT, client.send(request)).await;
+    let answer = answer.map_err(|_| WatchError::Timeout(REQUEST_TIMEOUT))??;
+    if !answer.status().is_success() {
+        return Ok(answer);
+    }
+
+    let has_resumed = store.freshness(|freshness| freshness.resumes(now()));
+    if !has_resumed {
+        return Err(WatchError::OutOfDate.into());
+    }
+    let earlier_error = store.begin_watch();
+    if earlier_error.is_some() {
+        tracing::info!(kind = K::NAME, "watching again");
+    }
+    Ok(answer)
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ impl Writer {
     pub async fn patch_service(&self, patch: &ServicePatch) -> Outcome {
         let services = kube::core::Request::new(Service::url_path(&(), Some(patch.id.namespace.as_str())));
         let body = Patch::Strategic(service::body(patch, wall_time()));
-        let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
+        let params = controller_params();
         let request = services.patch_subresource("status", &patch.id.name, &params, &body);
         outcome_of_request(&self.client, Some(patch.version), request).await
     }
@@ -80,14 +80,14 @@ impl Writer {
     /// custom resource does not change metadata.
     pub async fn remove_finalizer(&self, object: &ObjectRef, seen: ResourceVersion) -> Outcome {
         match object {
-            ObjectRef::Eip(name) => self.without::<api::Eip>(name.as_str(), finalizer::EIP, seen).await,
-            ObjectRef::BgpConf(name) => self.without::<api::BgpConf>(name, finalizer::BGP, seen).await,
-            ObjectRef::BgpPeer(name) => self.without::<api::BgpPeer>(name, finalizer::BGP, seen).await,
+            ObjectRef::Eip(name) => self.remove_finalizer_of::<api::Eip>(name.as_str(), finalizer::EIP, seen).await,
+            ObjectRef::BgpConf(name) => self.remove_finalizer_of::<api::BgpConf>(name, finalizer::BGP, seen).await,
+            ObjectRef::BgpPeer(name) => self.remove_finalizer_of::<api::BgpPeer>(name, finalizer::BGP, seen).await,
             other => Outcome::Refused { code: 0, message: format!("{other} has no finalizer of this kind") },
         }
     }
 
-    async fn without<K>(&self, name: &str, finalizer: &str, seen: ResourceVersion) -> Outcome
+    async fn remove_finalizer_of<K>(&self, name: &str, finalizer: &str, seen: ResourceVersion) -> Outcome
     where
         K: Resource<DynamicType = (), Scope = kube::core::ClusterResourceScope>,
         PartialObjectMeta<K>: Resource<DynamicType = (), Scope = kube::core::ClusterResourceScope> + Clone,
@@ -101,6 +101,7 @@ impl Writer {
             Ok(Err(error)) => return of_error(&error),
             Err(_) => return Outcome::Unreachable { message: format!("no answer within {REQUEST_TIMEOUT:?}") },
         };
+
         let finalizers = read.metadata.finalizers.unwrap_or_default();
         let current = ironlb_translate::parse_version(read.metadata.resource_version.as_deref().unwrap_or_default());
         let Some(body) = eip::without_finalizer(&finalizers, finalizer, current) else {
@@ -109,8 +110,9 @@ impl Writer {
         if current != seen {
             return Outcome::Conflict;
         }
+
         let patch: Patch<PartialObjectMeta<K>> = Patch::Json(body);
-        let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
+        let params = controller_params();
         let left = REQUEST_TIMEOUT.saturating_sub(begun.elapsed());
         outcome_of(left, Some(current), objects.patch(name, &params, &patch)).await
     }
@@ -152,7 +154,7 @@ impl Writer {
     }
 
     async fn merge_status<K: Resource<DynamicType = ()>>(&self, node: &NodeName, status: Value) -> Outcome {
-        let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
+        let params = controller_params();
         let patch = Patch::Merge(serde_json::json!({"status": status}));
         let request = speaker::objects::<K>().patch_subresource("status", node.as_str(), &params, &patch);
         outcome_of_request(&self.client, None, request).await
@@ -197,7 +199,11 @@ impl Writer {
     {
         let objects: Api<PartialObjectMeta<K>> = Api::all(self.client.clone());
         let patch: Patch<PartialObjectMeta<K>> = Patch::Json(eip::replace_status(seen, status));
-        let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
+        let params = controller_params();
         outcome_of(REQUEST_TIMEOUT, Some(seen), objects.patch_status(name, &params, &patch)).await
     }
+}
+
+fn controller_params() -> PatchParams {
+    PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() }
 }

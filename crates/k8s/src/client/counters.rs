@@ -43,11 +43,14 @@ pub struct WatchCounters {
 pub(crate) struct Requests(Arc<Mutex<BTreeMap<Option<StatusCode>, u64>>>);
 
 /// Counts when it is dropped, because a timeout drops the request.
-struct Pending(Requests, Option<StatusCode>);
+struct Pending {
+    requests: Requests,
+    status: Option<StatusCode>,
+}
 
 impl Drop for Pending {
     fn drop(&mut self) {
-        *locked(&self.0.0).entry(self.1).or_default() += 1;
+        *locked(&self.requests.0).entry(self.status).or_default() += 1;
     }
 }
 
@@ -56,8 +59,8 @@ impl Requests {
         self,
         request: impl Future<Output = Result<Response<B>, E>>,
     ) -> Result<Response<B>, E> {
-        let pending = &mut Pending(self, None);
-        request.await.inspect(|answer| pending.1 = Some(answer.status()))
+        let pending = &mut Pending { requests: self, status: None };
+        request.await.inspect(|answer| pending.status = Some(answer.status()))
     }
 
     pub(crate) fn counts(&self) -> BTreeMap<Option<StatusCode>, u64> {

@@ -27,6 +27,7 @@ pub(super) fn find(source: &Source) -> Result<(Config, Option<Intercept>), Conne
             };
         }
     };
+
     let variables = Variables {
         https_proxy: variable("HTTPS_PROXY"),
         http_proxy: variable("HTTP_PROXY"),
@@ -84,6 +85,7 @@ fn read(source: &Source) -> Result<Kubeconfig, KubeconfigError> {
     if let Some(path) = &source.kubeconfig {
         return Kubeconfig::read_from(path);
     }
+
     // kubectl skips the files of this list that do not exist, and kube does not.
     let list = env::var_os("KUBECONFIG").unwrap_or_default();
     let paths: Vec<_> = env::split_paths(&list).filter(|path| path.exists()).collect();
@@ -91,6 +93,7 @@ fn read(source: &Source) -> Result<Kubeconfig, KubeconfigError> {
         // Reads `~/.kube/config` if the list is empty. Otherwise the error names the missing file.
         return Kubeconfig::read();
     }
+
     let mut merged = Kubeconfig::default();
     for path in paths {
         merged = merged.merge(Kubeconfig::read_from(path)?)?;

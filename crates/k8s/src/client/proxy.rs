@@ -27,6 +27,7 @@ pub(super) fn choose(server: &Uri, proxy_url: &str, variables: &Variables) -> Re
     if !proxy_url.is_empty() {
         return parse(proxy_url, "proxy-url in the kubeconfig", server).map(Some);
     }
+
     let (url, setting, default_port) = match server.scheme_str() {
         Some("http") => (&variables.http_proxy, "HTTP_PROXY", 80),
         _ => (&variables.https_proxy, "HTTPS_PROXY", 443),
@@ -35,6 +36,7 @@ pub(super) fn choose(server: &Uri, proxy_url: &str, variables: &Variables) -> Re
     if url.is_empty() || is_loopback(&host) {
         return Ok(None);
     }
+
     let port = server.port_u16().unwrap_or(default_port);
     for entry in variables.no_proxy.to_ascii_lowercase().split(',') {
         if exempts(entry.trim(), &host, port) {
@@ -54,6 +56,7 @@ fn parse(url: &str, setting: &'static str, server: &Uri) -> Result<Intercept, Co
         Some((credentials, host)) => format!("{scheme}://{}@{host}", credentials.replace('@', "%40")),
         None => format!("{scheme}://{rest}"),
     };
+
     match Matcher::builder().all(url).build().intercept(server) {
         Some(proxy) if matches!(proxy.uri().scheme_str(), Some("http" | "https" | "socks5" | "socks5h")) => Ok(proxy),
         _ => Err(ConnectError::Proxy { setting }),

@@ -194,11 +194,10 @@ impl Election {
         self.seen.as_ref()?.0.holder.as_deref()
     }
 
-    /// Reads the Lease earlier, because it may have changed. A wrong or a missing hint does no harm. At most ten hints count in a retry
+    /// Reads the Lease earlier, because it may have changed. A wrong or a missing hint does no harm. Hints cause at most ten reads in a retry
     /// period.
     pub fn hint(&mut self, now: Timestamp) {
-        let is_ours = self.holder() == Some(self.identity.as_str());
-        if !is_ours && !self.stopping {
+        if !self.holds_lease() && !self.stopping {
             self.next_at = self.next_at.min(now.max(self.begun + self.retry_period / 10));
         }
     }
@@ -209,31 +208,39 @@ impl Election {
         }
         if now < self.next_at {
             // The caller publishes the term at the time when leading starts.
-            let begins = self.term.map(|_| self.leads_from).filter(|from| now < *from);
-            return Next::Wait(begins.map_or(self.next_at, |from| from.min(self.next_at)));
+            if self.term.is_some() && now < self.leads_from {
+                return Next::Wait(self.leads_from.min(self.next_at));
+            }
+            return Next::Wait(self.next_at);
         }
+
         self.begun = now;
         if !self.is_known {
             return Next::Read;
         }
-        let is_ours = self.holder() == Some(self.identity.as_str());
+
         if self.stopping {
-            if is_ours {
+            if self.holds_lease() {
                 return Next::Write(self.update(None));
             }
             self.done = true;
             return Next::Done;
         }
-        if is_ours || self.is_free(now) {
+
+        if self.holds_lease() || self.is_free(now) {
             if self.seen.is_none() {
                 // Set before the answer, because the write may succeed without one.
                 self.leads_from = now + self.creation_wait;
             }
             return Next::Write(self.update(Some(self.identity.clone())));
         }
+
         // Another candidate holds the Lease. Read it again, at the latest when it expires.
         self.is_known = false;
-        self.next_at = (now + self.retry_period).min(self.expiry().unwrap_or(now + self.retry_period).max(now));
+        self.next_at = now + self.retry_period;
+        if let Some(expiry) = self.expiry() {
+            self.next_at = self.next_at.min(expiry.max(now));
+        }
         if self.next_at <= now { Next::Read } else { Next::Wait(self.next_at) }
     }
 
@@ -245,6 +252,7 @@ impl Election {
             // This candidate does not hold the Lease, so its term is over.
             self.term = None;
         }
+
         self.seen = match (record, self.seen.take()) {
             (Some(record), Some((before, since))) if record == before => Some((before, since)),
             // Time counts from the answer, not from the request, so the wait can only be longer.
@@ -272,11 +280,13 @@ impl Election {
         self.seen = Some((record, now));
         self.version = Some(version);
         self.is_known = true;
+
         if self.stopping {
             // If this write took the Lease, the next one releases it.
             self.done = update.holder.is_none();
             return;
         }
+
         // The term counts from the request, because other candidates see the write later.
         self.term = Some((update.transitions, self.begun + self.renew_deadline));
         self.next_at = self.begun + self.retry_period;
@@ -299,6 +309,10 @@ impl Election {
         self.next_at = Timestamp::ZERO;
     }
 
+    fn holds_lease(&self) -> bool {
+        self.holder() == Some(self.identity.as_str())
+    }
+
     fn is_free(&self, now: Timestamp) -> bool {
         match &self.seen {
             None => true,
@@ -307,21 +321,20 @@ impl Election {
         }
     }
 
-    /// When the Lease expires. The longer of its duration and ours counts, because another version of ironlb may use another duration.
+    /// When the Lease expires. The longer of its duration and ours applies, because another version of ironlb may use another duration.
     fn expiry(&self) -> Option<Timestamp> {
         let (record, since) = self.seen.as_ref()?;
         Some(*since + record.duration.max(self.lease_duration))
     }
 
     fn update(&self, holder: Option<String>) -> LeaseUpdate {
-        let before = self.seen.as_ref().map(|(record, _)| record);
-        let stays = before.and_then(|record| record.holder.as_deref()) == Some(self.identity.as_str());
-        let transitions = match before {
+        let transitions = match &self.seen {
             None => 0,
-            Some(record) if stays => record.transitions,
-            Some(record) => record.transitions.saturating_add(1),
+            Some((record, _)) if self.holds_lease() => record.transitions,
+            Some((record, _)) => record.transitions.saturating_add(1),
         };
-        LeaseUpdate { expected: self.version, is_taken: holder.is_some() && !stays, holder, transitions }
+        let is_taken = holder.is_some() && !self.holds_lease();
+        LeaseUpdate { expected: self.version, is_taken, holder, transitions }
     }
 }
 

@@ -20,6 +20,7 @@ use tracing::{debug, info, warn};
 
 use crate::client::with_causes;
 use crate::leases::election::{Election, Failure, LeaseTerm, LeaseUpdate, Next, Record, Timing};
+use crate::sync::send_if_changed;
 use crate::write::CONTROLLER_MANAGER;
 use crate::write::outcome::{Outcome, described, outcome_of};
 
@@ -45,7 +46,7 @@ struct State {
 #[derive(Debug, Clone)]
 pub struct Leadership {
     state: watch::Receiver<State>,
-    last: Option<i32>,
+    last_token: Option<i32>,
 }
 
 /// One period of leadership. It ends when the Lease is not renewed in time, or when the next period begins.
@@ -78,7 +79,7 @@ impl Leadership {
                 never = watched => match never {},
             }
         });
-        Self { state, last: None }
+        Self { state, last_token: None }
     }
 
     /// True if this process leads now.
@@ -88,10 +89,11 @@ impl Leadership {
 
     /// Waits until this process leads. Cancel-safe.
     pub async fn gained(&mut self) -> Option<Term> {
-        let state = *self.state.wait_for(|state| state.term.is_some_and(|e| e.is_valid(clock::now()))).await.ok()?;
+        let state =
+            *self.state.wait_for(|state| state.term.is_some_and(|term| term.is_valid(clock::now()))).await.ok()?;
         let token = state.term?.token;
-        let was_free = state.was_free && self.last != Some(token);
-        self.last = Some(token);
+        let was_free = state.was_free && self.last_token != Some(token);
+        self.last_token = Some(token);
         Some(Term { token, was_free, state: self.state.clone() })
     }
 }
@@ -172,20 +174,20 @@ impl Candidate {
     }
 
     async fn run(mut self, resign: CancellationToken, changed: &Notify) {
-        let mut is_resigning = false;
         let release_timeout = self.candidacy.timing.request_timeout * 2;
-        let mut until = None;
+        // `None` until this candidate resigns.
+        let mut release_deadline = None;
         loop {
-            if resign.is_cancelled() && !is_resigning {
-                is_resigning = true;
-                until = Some(clock::now() + release_timeout);
+            if resign.is_cancelled() && release_deadline.is_none() {
+                release_deadline = Some(clock::now() + release_timeout);
                 self.election.stop();
-                self.report();
+                self.publish_state();
             }
-            if until.is_some_and(|until| until <= clock::now()) {
+            if release_deadline.is_some_and(|deadline| deadline <= clock::now()) {
                 warn!("cannot release the Lease; other controllers wait until it expires");
                 return;
             }
+
             match self.election.next(clock::now()) {
                 Next::Done => return,
                 Next::Read => self.read().await,
@@ -195,29 +197,33 @@ impl Candidate {
                     tokio::select! {
                         () = tokio::time::sleep(at.since(clock::now())) => (),
                         () = changed.notified() => self.election.hint(clock::now()),
-                        () = resign.cancelled(), if !is_resigning => (),
+                        () = resign.cancelled(), if release_deadline.is_none() => (),
                     }
                 }
             }
-            self.report();
+            self.publish_state();
         }
     }
 
-    fn report(&mut self) {
-        let holder = self.election.holder();
-        if holder != self.logged_holder.as_deref() {
-            self.logged_holder = holder.map(str::to_owned);
-            let lease = &self.candidacy.lease;
-            match holder {
-                Some(holder) if holder == self.candidacy.identity => {
-                    info!(lease, "this replica holds the leader's Lease")
-                }
-                Some(holder) => info!(lease, holder, "another replica holds the leader's Lease"),
-                None => info!(lease, "the leader's Lease is free"),
-            }
-        }
+    fn publish_state(&mut self) {
+        self.log_new_holder();
         let state = State { term: self.election.term(clock::now()), was_free: self.was_free };
-        self.publish.send_if_modified(|now| std::mem::replace(now, state) != state);
+        send_if_changed(&self.publish, state);
+    }
+
+    fn log_new_holder(&mut self) {
+        let holder = self.election.holder();
+        if holder == self.logged_holder.as_deref() {
+            return;
+        }
+        self.logged_holder = holder.map(str::to_owned);
+
+        let lease = &self.candidacy.lease;
+        match holder {
+            Some(holder) if holder == self.candidacy.identity => info!(lease, "this replica holds the leader's Lease"),
+            Some(holder) => info!(lease, holder, "another replica holds the leader's Lease"),
+            None => info!(lease, "the leader's Lease is free"),
+        }
     }
 
     async fn read(&mut self) {
@@ -225,7 +231,7 @@ impl Candidate {
         match tokio::time::timeout(limit, self.api.get_opt(&self.candidacy.lease)).await {
             Ok(Ok(found)) => {
                 self.log_success();
-                self.election.on_read(clock::now(), found.as_ref().map(record));
+                self.election.on_read(clock::now(), found.map(read_record));
             }
             Ok(Err(error)) => {
                 self.log_failure(&with_causes(&error));
@@ -244,6 +250,7 @@ impl Candidate {
         if update.is_taken {
             self.acquired = Some(renewed);
         }
+
         let lease = self.lease(&update, renewed);
         let params = PostParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PostParams::default() };
         let limit = self.candidacy.timing.request_timeout;
@@ -253,6 +260,7 @@ impl Candidate {
                 outcome_of(limit, update.expected, self.api.replace(&self.candidacy.lease, &params, &lease)).await
             }
         };
+
         let now = clock::now();
         match outcome {
             Outcome::Written { version } | Outcome::Unchanged { version } => {
@@ -274,18 +282,20 @@ impl Candidate {
 
     /// Logs only the change.
     fn log_success(&mut self) {
-        if std::mem::take(&mut self.is_failing) {
+        if self.is_failing {
             info!(lease = self.candidacy.lease, "reading and writing the leader's Lease again");
         }
+        self.is_failing = false;
     }
 
     /// Logs only the change.
     fn log_failure(&mut self, error: &str) {
-        if std::mem::replace(&mut self.is_failing, true) {
+        if self.is_failing {
             debug!(lease = self.candidacy.lease, error, "still cannot read or write the leader's Lease");
         } else {
             warn!(lease = self.candidacy.lease, error, "cannot read or write the leader's Lease; trying again");
         }
+        self.is_failing = true;
     }
 
     fn lease(&self, update: &LeaseUpdate, renewed: jiff::Timestamp) -> Lease {
@@ -307,14 +317,14 @@ impl Candidate {
     }
 }
 
-fn record(lease: &Lease) -> (Record, ironlb_model::ResourceVersion) {
-    let spec = lease.spec.as_ref();
-    let seconds = spec.and_then(|s| s.lease_duration_seconds).and_then(|s| u64::try_from(s).ok()).unwrap_or_default();
+fn read_record(lease: Lease) -> (Record, ironlb_model::ResourceVersion) {
+    let spec = lease.spec.unwrap_or_default();
+    let seconds = spec.lease_duration_seconds.unwrap_or_default();
     let record = Record {
-        holder: spec.and_then(|s| s.holder_identity.clone()).filter(|holder| !holder.is_empty()),
-        duration: Duration::from_secs(seconds),
-        renewed: spec.and_then(|s| s.renew_time.as_ref()).map(|time| time.0.as_microsecond()),
-        transitions: spec.and_then(|s| s.lease_transitions).unwrap_or_default(),
+        holder: spec.holder_identity.filter(|holder| !holder.is_empty()),
+        duration: Duration::from_secs(u64::try_from(seconds).unwrap_or_default()),
+        renewed: spec.renew_time.map(|time| time.0.as_microsecond()),
+        transitions: spec.lease_transitions.unwrap_or_default(),
     };
     let version = ironlb_translate::parse_version(lease.metadata.resource_version.as_deref().unwrap_or_default());
     (record, version)

@@ -56,25 +56,34 @@ pub(crate) struct Silence {
 impl Silence {
     /// Takes a list of the Leases, and the nodes whose speakers must renew one.
     pub(crate) fn observe(&mut self, leases: Leases, nodes: impl Iterator<Item = NodeName>, now: Timestamp) {
-        let is_older = |at: Option<Timestamp>, limit| at.is_some_and(|at| now.since(at) > limit);
-        let was_outage = is_older(self.listed_at, LONGEST_GAP) || is_older(self.changed_at, LONGEST_STANDSTILL);
-        let deadline = |node: NodeName| {
+        let was_unreadable = self.listed_at.is_some_and(|at| now.since(at) > LONGEST_GAP);
+        let was_unwritable = self.changed_at.is_some_and(|at| now.since(at) > LONGEST_STANDSTILL);
+
+        let mut deadlines = BTreeMap::new();
+        for node in nodes {
             let name = lease_name(&node);
             let is_renewed = leases.get(&name).is_some_and(|lease| self.leases.get(&name) != Some(lease));
-            let known = self.deadlines.get(&node).copied().filter(|_| !is_renewed);
-            let deadline = known.unwrap_or(Some(now + EXPIRES_AFTER));
-            let deadline = if was_outage { deadline.map(|_| now + AFTER_OUTAGE) } else { deadline };
-            (node, deadline.filter(|at| *at > now))
-        };
-        self.deadlines = nodes.map(deadline).collect();
+            let mut deadline = match self.deadlines.get(&node) {
+                Some(known) if !is_renewed => *known,
+                _ => Some(now + EXPIRES_AFTER),
+            };
+            // An outage extends a deadline, but a speaker that is already silent stays silent.
+            if (was_unreadable || was_unwritable) && deadline.is_some() {
+                deadline = Some(now + AFTER_OUTAGE);
+            }
+            deadlines.insert(node, deadline.filter(|at| *at > now));
+        }
+        self.deadlines = deadlines;
+
         if leases != self.leases {
             self.changed_at = Some(now);
         }
-        (self.leases, self.listed_at) = (leases, Some(now));
+        self.leases = leases;
+        self.listed_at = Some(now);
     }
 
-    /// Takes a speaker as silent at once if the time in its Lease is old. Clocks differ, so this is only for an observer whom a wrong
-    /// guess does no harm.
+    /// Treats a speaker as silent at once if the time in its Lease is old. Clocks differ, so use this only where a wrong
+    /// guess is harmless.
     pub(crate) fn guess(&mut self, now: WallTime) {
         for (node, deadline) in &mut self.deadlines {
             let renewed = self.leases.get(&lease_name(node)).and_then(|lease| lease.time);
@@ -89,7 +98,7 @@ impl Silence {
         self.deadlines.iter().filter(|(_, deadline)| deadline.is_none()).map(|(node, _)| node.clone()).collect()
     }
 
-    /// Starts the time of this speaker anew. A speaker that is back may correct its report before it renews its Lease.
+    /// Resets the deadline of this speaker. A speaker that is back may correct its report before it renews its Lease.
     pub(crate) fn forget(&mut self, node: &NodeName) {
         self.deadlines.remove(node);
     }

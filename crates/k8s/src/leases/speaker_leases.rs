@@ -26,7 +26,7 @@ use crate::client::{WatchError, answered};
 use crate::leases::leadership::Leadership;
 use crate::leases::silence::{EXPIRES_AFTER, LIST_INTERVAL, Leases, RENEW_INTERVAL, Renewal, Silence, lease_name};
 use crate::stores::Stores;
-use crate::sync::{Signal, locked};
+use crate::sync::{Signal, locked, send_if_changed};
 use crate::watch::kind::{Kind, Summaries};
 use crate::watch::store::Store;
 use crate::write::outcome::{Outcome, described, outcome_of_request};
@@ -34,7 +34,8 @@ use crate::write::{SPEAKER_MANAGER, Writer};
 
 /// The first and the longest pause after a failed renewal. Jitter adds up to as much again. Chosen: several attempts fit
 /// into the time before the report expires.
-const RETRIES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
+const FIRST_DELAY: Duration = Duration::from_secs(1);
+const LONGEST_DELAY: Duration = Duration::from_secs(5);
 
 /// A speaker, as its Lease names it.
 #[derive(Debug, Clone)]
@@ -58,44 +59,53 @@ impl SpeakerLease {
         is_live: impl Fn() -> bool + Send + 'static,
         tasks: &mut JoinSet<&'static str>,
     ) -> Self {
-        let (sender, mut is_held) = watch::channel(false);
-        let lease = Self(sender.clone());
-        tasks.spawn(async move {
-            // With a sender in this task, the wait cannot fail.
-            let (_sender, mut was_refused) = (sender, false);
-            let mut backoff = Backoff::new(RETRIES[0], RETRIES[1]);
-            loop {
-                let _ = is_held.wait_for(|is_held| *is_held).await;
-                let begun = now();
-                let outcome = if is_live() { Some(renew(&client, &holder).await) } else { None };
-                match outcome {
-                    Some(Outcome::Written { .. }) => {
-                        was_refused = false;
-                        backoff.succeeded();
-                        sleep_until(Some(begun + RENEW_INTERVAL)).await;
-                        continue;
-                    }
-                    Some(Outcome::Refused { code, message }) if !was_refused => {
-                        warn!(code, message, "the API server refuses this speaker's Lease; its report will expire");
-                        was_refused = true;
-                    }
-                    outcome => debug!(error = outcome.as_ref().map(described), "the speaker's Lease was not renewed"),
-                }
-                sleep(backoff.failed()).await;
-            }
-        });
-        lease
+        let sender = watch::Sender::new(false);
+        let renewing = renew_while_held(client, holder, sender.clone(), is_live);
+        tasks.spawn(async { match renewing.await {} });
+        Self(sender)
     }
 
     /// Says whether this speaker reports for its node. Does not wait.
     pub fn hold(&self, is_held: bool) {
-        self.0.send_if_modified(|was_held| std::mem::replace(was_held, is_held) != is_held);
+        send_if_changed(&self.0, is_held);
     }
 }
 
 impl Drop for SpeakerLease {
     fn drop(&mut self) {
         self.hold(false);
+    }
+}
+
+async fn renew_while_held(
+    client: Client,
+    holder: Holder,
+    sender: watch::Sender<bool>,
+    is_live: impl Fn() -> bool,
+) -> Infallible {
+    let mut is_held = sender.subscribe();
+    let mut was_refused = false;
+    let mut backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
+    loop {
+        // This task owns a sender, so the wait cannot fail.
+        let _ = is_held.wait_for(|is_held| *is_held).await;
+
+        let begun = now();
+        let outcome = if is_live() { Some(renew(&client, &holder).await) } else { None };
+        match outcome {
+            Some(Outcome::Written { .. }) => {
+                was_refused = false;
+                backoff.succeeded();
+                sleep_until(Some(begun + RENEW_INTERVAL)).await;
+                continue;
+            }
+            Some(Outcome::Refused { code, message }) if !was_refused => {
+                warn!(code, message, "the API server refuses this speaker's Lease; its report will expire");
+                was_refused = true;
+            }
+            outcome => debug!(error = outcome.as_ref().map(described), "the speaker's Lease was not renewed"),
+        }
+        sleep(backoff.failed()).await;
     }
 }
 
@@ -108,6 +118,7 @@ async fn renew(client: &Client, Holder { namespace, node, incarnation, pod }: &H
         "spec": {"holderIdentity": incarnation, "leaseDurationSeconds": EXPIRES_AFTER.as_secs(),
                  "renewTime": MicroTime(jiff::Timestamp::now())},
     }));
+
     let request = leases_of(namespace).patch(&name, &PatchParams::apply(SPEAKER_MANAGER).force(), &lease);
     outcome_of_request(client, None, request).await
 }
@@ -139,7 +150,8 @@ impl Observer {
             match self.list().await {
                 Ok(leases) => {
                     self.was_refused = false;
-                    return self.silence.observe(leases, ready_nodes().into_iter(), now());
+                    self.silence.observe(leases, ready_nodes().into_iter(), now());
+                    return;
                 }
                 Err(error @ WatchError::Refused { code: 403, .. }) if !self.was_refused => {
                     warn!(%error, "cannot list the Leases of the speakers; no report expires meanwhile");
@@ -150,7 +162,7 @@ impl Observer {
         }
     }
 
-    /// Parses only texts, so that one node cannot make the list unreadable.
+    /// Parses only strings, so that one node cannot make the list unreadable.
     async fn list(&self) -> Result<Leases, WatchError> {
         #[derive(Deserialize)]
         struct List {
@@ -172,19 +184,29 @@ impl Observer {
         struct Spec {
             renew_time: Option<String>,
         }
+
         let request = leases_of(&self.namespace).list(&ListParams::default()).map_err(kube::Error::BuildRequest)?;
         let List { items } = answered(self.client.request(request)).await?;
-        let lease = |Item { metadata, spec }| {
+
+        let mut leases = Leases::new();
+        for Item { metadata, spec } in items {
             let time = spec.and_then(|spec| spec.renew_time?.parse::<jiff::Timestamp>().ok());
             let version = parse_version(&metadata.resource_version);
-            (metadata.name, Renewal { version, time: time.map(|time| WallTime(time.as_second())) })
-        };
-        Ok(items.into_iter().map(lease).collect())
+            leases.insert(metadata.name, Renewal { version, time: time.map(|time| WallTime(time.as_second())) });
+        }
+        Ok(leases)
     }
 }
 
 fn ready_nodes<K: Kind<Key = NodeName, Value = SpeakerReport>>(reports: &Store<K>) -> BTreeSet<NodeName> {
     reports.objects().into_iter().filter(|(_, report)| report.ready).map(|(node, _)| node).collect()
+}
+
+/// The nodes that are ready according to their Speaker or their summary.
+fn nodes_with_ready_report(stores: &Stores) -> BTreeSet<NodeName> {
+    let mut nodes = ready_nodes(&stores.speakers);
+    nodes.extend(ready_nodes(&stores.summaries));
+    nodes
 }
 
 /// The expired summaries whose Speaker was deleted, by the controller or by an administrator.
@@ -193,29 +215,36 @@ fn orphaned_summaries(stores: &Stores) -> Vec<NodeName> {
     expired.map(|(node, _)| node).filter(|node| stores.speakers.get(node).is_none()).collect()
 }
 
-/// Marks the reports of silent speakers as expired while this replica leads. A standby observes too, so a new leader does not wait anew.
+/// Marks the reports of silent speakers as expired while this replica leads. A standby observes too, so a new leader does not wait again.
 pub async fn expire_reports(
     client: Client,
     namespace: String,
     stores: Arc<Stores>,
     leadership: Leadership,
 ) -> Infallible {
-    let (writer, mut observer) = (Writer::new(client.clone()), Observer::new(client, namespace));
+    let writer = Writer::new(client.clone());
+    let mut observer = Observer::new(client, namespace);
     loop {
-        observer.observe(|| &ready_nodes(&stores.speakers) | &ready_nodes(&stores.summaries)).await;
+        observer.observe(|| nodes_with_ready_report(&stores)).await;
+        // The writes must not delay the next list, because a gap between two lists looks like an outage.
         let next_list = now() + LIST_INTERVAL;
         let may_write = || leadership.leads(now()) && stores.out_of_date_since().is_none() && now() < next_list;
+
         for node in observer.silence.silent() {
             if !may_write() {
                 break;
             }
             match writer.expire_speaker(&node).await {
                 Outcome::Written { .. } => {
-                    warn!(%node, "the speaker of this node has stopped renewing its Lease; its report no longer counts");
+                    warn!(
+                        %node,
+                        "the speaker of this node has stopped renewing its Lease; its report no longer counts"
+                    );
                     observer.silence.forget(&node);
                 }
                 outcome => {
-                    info!(%node, error = described(&outcome), "cannot mark the report of a silent speaker; trying again")
+                    let error = described(&outcome);
+                    info!(%node, error, "cannot mark the report of a silent speaker; trying again");
                 }
             }
         }
@@ -243,41 +272,23 @@ impl Doubted {
     /// The task in `tasks` never ends.
     pub(crate) fn start(
         own: NodeName,
-        (client, namespace): (Client, String),
+        client: Client,
+        namespace: String,
         summaries: Arc<Store<Summaries>>,
         signal: Signal,
         tasks: &mut JoinSet<&'static str>,
     ) -> Arc<Self> {
         let (is_wanted, mut wanted) = watch::channel(false);
         let doubted = Arc::new(Self { own, is_wanted, silent: Mutex::default() });
+
         let shared = Arc::clone(&doubted);
         tasks.spawn(async move {
-            let publish = |silent: BTreeSet<NodeName>| {
-                if std::mem::replace(&mut *locked(&shared.silent), silent.clone()) != silent {
-                    let nodes = silent.iter().map(NodeName::as_str).collect::<Vec<_>>().join(",");
-                    if nodes.is_empty() {
-                        info!("no speaker is silent any more");
-                    } else {
-                        info!(nodes, "these speakers are silent; this node does not rely on their routes");
-                    }
-                    signal.raise();
-                }
-            };
             loop {
                 // `shared` has the sender, so no wait fails.
                 let _ = wanted.wait_for(|is_wanted| *is_wanted).await;
-                let mut observer = Observer::new(client.clone(), namespace.clone());
-                let observing = async {
-                    // The routes go within seconds. A wrong guess only keeps them until the next renewal.
-                    observer.observe(|| ready_nodes(&summaries)).await;
-                    observer.silence.guess(wall_time());
-                    loop {
-                        publish(observer.silence.silent());
-                        observer.observe(|| ready_nodes(&summaries)).await;
-                    }
-                };
+                let observer = Observer::new(client.clone(), namespace.clone());
                 tokio::select! {
-                    () = observing => (),
+                    never = shared.follow_leases(observer, &summaries, &signal) => match never {},
                     _ = wanted.wait_for(|is_wanted| !is_wanted) => locked(&shared.silent).clear(),
                 }
             }
@@ -285,15 +296,44 @@ impl Doubted {
         doubted
     }
 
-    /// Takes the reports of silent speakers as expired. Starts or stops the lists, as the state of this node needs it.
+    async fn follow_leases(&self, mut observer: Observer, summaries: &Store<Summaries>, signal: &Signal) -> Infallible {
+        observer.observe(|| ready_nodes(summaries)).await;
+        // This node withdraws its routes within seconds, so it cannot wait for a Lease to expire. A wrong guess only keeps the routes until the next renewal.
+        observer.silence.guess(wall_time());
+        loop {
+            self.publish_silent(&observer.silence.silent(), signal);
+            observer.observe(|| ready_nodes(summaries)).await;
+        }
+    }
+
+    fn publish_silent(&self, silent: &BTreeSet<NodeName>, signal: &Signal) {
+        let before = std::mem::replace(&mut *locked(&self.silent), silent.clone());
+        if before == *silent {
+            return;
+        }
+
+        let nodes = silent.iter().map(NodeName::as_str).collect::<Vec<_>>().join(",");
+        if nodes.is_empty() {
+            info!("no speaker is silent any more");
+        } else {
+            info!(nodes, "these speakers are silent; this node does not rely on their routes");
+        }
+        signal.raise();
+    }
+
+    /// Treats the reports of silent speakers as expired. Starts or stops the lists, as the state of this node needs it.
     pub(crate) fn apply(&self, snapshot: &mut Snapshot) {
-        let steps_back = snapshot.nodes.get(&self.own).is_some_and(|node| node.cordoned || node.drain.is_some());
+        let is_leaving = snapshot.nodes.get(&self.own).is_some_and(|node| node.cordoned || node.drain.is_some());
         // After a power cut of the whole cluster, all reports look current.
         let is_booting = snapshot.speakers.get(&self.own).is_some_and(|report| report.bgp.booting);
-        let is_wanted = (steps_back || is_booting) && !snapshot.bgp_peers.is_empty();
-        self.is_wanted.send_if_modified(|was_wanted| std::mem::replace(was_wanted, is_wanted) != is_wanted);
+        let is_wanted = (is_leaving || is_booting) && !snapshot.bgp_peers.is_empty();
+        send_if_changed(&self.is_wanted, is_wanted);
+        if !is_wanted {
+            return;
+        }
+
         let silent = locked(&self.silent).clone();
-        for node in silent.iter().filter(|node| is_wanted && **node != self.own) {
+        for node in silent.iter().filter(|node| **node != self.own) {
             if let Some(report) = snapshot.speakers.get_mut(node) {
                 Arc::make_mut(report).ready = false;
             }

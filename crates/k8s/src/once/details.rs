@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ironlb_api::{Speaker, SpeakerStatus, SpeakerSummary};
 use ironlb_model::{Missing, NodeName, Part, PodState, Reason, ServiceDetails, ServiceId, SpeakerSet};
 use k8s_openapi::api::apps::v1::DaemonSet;
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodCondition, Service};
 use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
@@ -51,9 +51,11 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
         // The search for the snapshot ignores what it may not read.
         other_load_balancers::search(client, trusted, Forbidden::Fails),
     );
+
     let ClusterView { snapshot, missing } = view;
     let lacks_status = snapshot.services.values().any(|one| snapshot.settings.serves(one) && !one.is_assigned());
     let refusals = if lacks_status { refusals(client).await } else { BTreeMap::new() };
+
     let issues = &mut snapshot.issues;
     snapshot.bgp_confs = objects(confs, Part::BgpConfs, missing, issues);
     snapshot.bgp_peers = objects(peers, Part::BgpPeers, missing, issues);
@@ -66,6 +68,7 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
         services: objects(services, Part::Services, missing, issues),
         refusals,
     };
+
     issues.sort_unstable();
     missing.sort_by_key(|missing| missing.part);
     missing.dedup_by_key(|missing| missing.part);
@@ -84,6 +87,7 @@ async fn refusals(client: &Client) -> BTreeMap<ServiceId, String> {
     let mut events =
         answered(Api::<Event>::all(client.clone()).list(&refused)).await.map(|list| list.items).unwrap_or_default();
     events.sort_by_key(|event| event.metadata.creation_timestamp.clone());
+
     // The namespace is that of the Event, so that a tenant cannot speak for the Services of others.
     let of_service =
         |event: Event| Some((ServiceId::new(&event.metadata.namespace?, &event.regarding?.name?), event.note?));
@@ -120,7 +124,7 @@ fn speaker_set(object: DaemonSet) -> SpeakerSet {
         arguments: container.and_then(|container| container.args).unwrap_or_default(),
         wanted: status.desired_number_scheduled,
         scheduled: status.current_number_scheduled,
-        updated: status.updated_number_scheduled.filter(|_| is_current).unwrap_or_default(),
+        updated: if is_current { status.updated_number_scheduled.unwrap_or_default() } else { 0 },
     }
 }
 
@@ -130,29 +134,44 @@ fn pod_state(pod: Pod) -> Option<PodState> {
     if pod.metadata.deletion_timestamp.is_some() || matches!(status.phase.as_deref(), Some("Failed" | "Succeeded")) {
         return None;
     }
-    let (conditions, containers) =
-        (status.conditions.unwrap_or_default(), status.container_statuses.unwrap_or_default());
-    let words = |reason: &Option<String>, message: &Option<String>| {
-        [reason, message].into_iter().flatten().cloned().reduce(|reason, message| format!("{reason}: {message}"))
-    };
-    let waiting = containers.iter().filter_map(|container| container.state.as_ref()?.waiting.as_ref());
-    let unmet = conditions.iter().filter(|condition| condition.status != "True");
-    // Between two waits, a container that fails at its start has just ended.
-    let ended = containers.iter().filter_map(|container| container.state.as_ref()?.terminated.as_ref());
-    let ended = ended.map(|end| format!("its container has exited with code {}: see its log", end.exit_code));
-    let mut why = waiting
-        .filter_map(|w| words(&w.reason, &w.message))
-        .chain(ended)
-        .chain(unmet.filter_map(|c| words(&c.reason, &c.message)));
+
+    let conditions = status.conditions.unwrap_or_default();
+    let containers = status.container_statuses.unwrap_or_default();
     let is_ready = conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
-    let mut ends = containers.iter().filter_map(|container| container.last_state.as_ref()?.terminated.as_ref());
+    let mut last_exits = containers.iter().filter_map(|container| container.last_state.as_ref()?.terminated.as_ref());
     Some(PodState {
         is_speaker,
         node: pod.spec.and_then(|spec| spec.node_name).map(NodeName::from),
-        trouble: (!is_ready)
-            .then(|| why.next().unwrap_or_else(|| "its kubelet does not report it as ready".to_owned())),
-        was_out_of_memory: ends.any(|end| end.reason.as_deref() == Some("OOMKilled")),
+        trouble: if is_ready { None } else { Some(why_not_ready(&containers, &conditions)) },
+        was_out_of_memory: last_exits.any(|exit| exit.reason.as_deref() == Some("OOMKilled")),
     })
+}
+
+fn why_not_ready(containers: &[ContainerStatus], conditions: &[PodCondition]) -> String {
+    for waiting in containers.iter().filter_map(|container| container.state.as_ref()?.waiting.as_ref()) {
+        if let Some(text) = join_reason(waiting.reason.as_deref(), waiting.message.as_deref()) {
+            return text;
+        }
+    }
+
+    // A container in a crash loop is briefly terminated between two waits.
+    if let Some(exit) = containers.iter().find_map(|container| container.state.as_ref()?.terminated.as_ref()) {
+        return format!("its container has exited with code {}: see its log", exit.exit_code);
+    }
+
+    for unmet in conditions.iter().filter(|condition| condition.status != "True") {
+        if let Some(text) = join_reason(unmet.reason.as_deref(), unmet.message.as_deref()) {
+            return text;
+        }
+    }
+    "its kubelet does not report it as ready".to_owned()
+}
+
+fn join_reason(reason: Option<&str>, message: Option<&str>) -> Option<String> {
+    match (reason, message) {
+        (Some(reason), Some(message)) => Some(format!("{reason}: {message}")),
+        _ => reason.or(message).map(str::to_owned),
+    }
 }
 
 /// Declares a kind without issues: its types, how the key is read from the metadata, and the value of an object.
@@ -180,9 +199,17 @@ macro_rules! kind {
     };
 }
 
-kind!(Statuses, "speakers", Speaker => SpeakerStatus, NodeName, Speakers::key, |object: Speaker| Some(object.status.unwrap_or_default()));
-kind!(Pods, "pods", Pod => PodState, String, |metadata: &ObjectMeta| metadata.name.clone().unwrap_or_default(), pod_state);
+kind!(Statuses, "speakers", Speaker => SpeakerStatus, NodeName, Speakers::key, speaker_status);
+kind!(Pods, "pods", Pod => PodState, String, pod_name, pod_state);
 kind!(LoadBalancers, "services", Service => ServiceDetails, ServiceId, Services::key, service_details);
+
+fn speaker_status(speaker: Speaker) -> Option<SpeakerStatus> {
+    Some(speaker.status.unwrap_or_default())
+}
+
+fn pod_name(metadata: &ObjectMeta) -> String {
+    metadata.name.clone().unwrap_or_default()
+}
 
 fn service_details(service: Service) -> Option<ServiceDetails> {
     let spec = service.spec.filter(|spec| spec.type_.as_deref() == Some("LoadBalancer"))?;

@@ -24,7 +24,7 @@ const LOG_LINES: i64 = 2000;
 pub async fn list(
     client: &Client,
     path: &str,
-    selection: ListParams,
+    mut selection: ListParams,
     is_wanted: impl Fn(&Value) -> bool,
 ) -> Result<Vec<Value>, WatchError> {
     #[derive(Deserialize)]
@@ -32,18 +32,21 @@ pub async fn list(
         metadata: Value,
         items: Option<Vec<Box<RawValue>>>,
     }
-    let (mut selection, mut size, mut objects) = (selection, PageSize::LARGEST, Vec::new());
+
+    let mut size = PageSize::LARGEST;
+    let mut objects = Vec::new();
     loop {
         selection = selection.limit(size.objects());
         let request = Request::new(path).list(&selection).map_err(kube::Error::BuildRequest)?;
-        let page: Page = match patiently(client.request(request)).await {
+        let page: Page = match with_list_timeout(client.request(request)).await {
             Err(WatchError::Timeout(_)) if size.after_timeout() != size => {
                 size = size.after_timeout();
                 continue;
             }
             page => page?,
         };
-        objects.extend(page.items.iter().flatten().map(|item| object(item)).filter(&is_wanted));
+
+        objects.extend(page.items.iter().flatten().map(|item| parse_object(item)).filter(&is_wanted));
         match page.metadata["continue"].as_str() {
             None | Some("") => return Ok(objects),
             Some(token) => selection = selection.continue_token(token),
@@ -59,7 +62,7 @@ pub async fn get(client: &Client, path: &str, name: &str) -> Result<Value, Watch
     let request = Request::new(path).get(name, &GetParams::default()).map_err(kube::Error::BuildRequest)?;
     match answered(client.request::<Box<RawValue>>(request)).await {
         Err(WatchError::NoSuchKind) => Err(WatchError::Refused { code: 404, message: format!("there is no {name}") }),
-        answer => answer.map(|text| object(&text)),
+        answer => answer.map(|text| parse_object(&text)),
     }
 }
 
@@ -76,25 +79,26 @@ pub async fn log(
 ) -> Result<String, WatchError> {
     let container = Some(container.to_owned());
     let part = LogParams { container, previous, tail_lines: Some(LOG_LINES), ..LogParams::default() };
-    patiently(Api::<Pod>::namespaced(client.clone(), namespace).logs(pod, &part)).await
+    with_list_timeout(Api::<Pod>::namespaced(client.clone(), namespace).logs(pod, &part)).await
 }
 
-async fn patiently<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, WatchError> {
+async fn with_list_timeout<T>(request: impl Future<Output = kube::Result<T>>) -> Result<T, WatchError> {
     Ok(timeout(LIST_TIMEOUT, request).await.map_err(|_| WatchError::Timeout(LIST_TIMEOUT))??)
 }
 
+fn parse_object(text: &RawValue) -> Value {
+    parse_without_managed_fields(text).unwrap_or_else(|error| json!({"unreadable": error.to_string()}))
+}
+
 /// Removes `managedFields` before the object is parsed, because a tenant can write entries that no parser accepts.
-fn object(text: &RawValue) -> Value {
-    let read = || {
-        let mut object: BTreeMap<&str, &RawValue> = serde_json::from_str(text.get())?;
-        let metadata = object.get("metadata").map_or("{}", |metadata| metadata.get());
-        let mut metadata: BTreeMap<&str, &RawValue> = serde_json::from_str(metadata)?;
-        metadata.remove("managedFields");
-        let metadata = to_raw_value(&metadata)?;
-        object.insert("metadata", &metadata);
-        serde_json::from_str(&serde_json::to_string(&object)?)
-    };
-    read().unwrap_or_else(|error: serde_json::Error| json!({"unreadable": error.to_string()}))
+fn parse_without_managed_fields(text: &RawValue) -> serde_json::Result<Value> {
+    let mut object: BTreeMap<&str, &RawValue> = serde_json::from_str(text.get())?;
+    let metadata = object.get("metadata").map_or("{}", |metadata| metadata.get());
+    let mut metadata: BTreeMap<&str, &RawValue> = serde_json::from_str(metadata)?;
+    metadata.remove("managedFields");
+    let metadata = to_raw_value(&metadata)?;
+    object.insert("metadata", &metadata);
+    serde_json::from_str(&serde_json::to_string(&object)?)
 }
 
 #[cfg(test)]
@@ -105,6 +109,6 @@ mod tests {
     fn an_object_is_read_despite_its_managed_fields() {
         let text = r#"{"metadata": {"name": "a", "managedFields": [{"fieldsV1": {"f:\ud800": 1e9999}}]}, "spec": {}}"#;
         let text = RawValue::from_string(text.to_owned()).unwrap();
-        assert_eq!(object(&text), json!({"metadata": {"name": "a"}, "spec": {}}));
+        assert_eq!(parse_object(&text), json!({"metadata": {"name": "a"}, "spec": {}}));
     }
 }

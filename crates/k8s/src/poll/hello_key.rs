@@ -27,7 +27,8 @@ pub const SECRET: &str = "ironlb-hello-key";
 pub const ENTRY: &str = "keys";
 
 /// The first and the longest pause after a failure. Chosen: in a new cluster, speakers and controllers start together.
-const RETRY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(4));
+const FIRST_DELAY: Duration = Duration::from_millis(250);
+const LONGEST_DELAY: Duration = Duration::from_secs(4);
 
 /// The keys of the Secret, or why there are none.
 pub type Reading = Result<Vec<HelloKey>, NoKey>;
@@ -48,7 +49,7 @@ pub fn follow(client: Client, namespace: &str, tasks: &mut JoinSet<&'static str>
     let secrets = Api::namespaced(client, namespace);
     let (sender, receiver) = watch::channel(Err(NoKey::Unreadable("no answer yet".to_owned())));
     tasks.spawn(async move {
-        let mut backoff = Backoff::new(RETRY.0, RETRY.1);
+        let mut backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
         loop {
             let reading = read(&secrets).await;
             let is_read = reading.is_ok();
@@ -70,18 +71,27 @@ pub fn follow(client: Client, namespace: &str, tasks: &mut JoinSet<&'static str>
 pub fn provide(client: Client, namespace: &str, tasks: &mut JoinSet<&'static str>) {
     let secrets = Api::namespaced(client, namespace);
     tasks.spawn(async move {
-        let mut backoff = Backoff::new(RETRY.0, RETRY.1);
-        let (mut known, mut last_error) = (Vec::new(), None);
+        let mut backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
+        let mut known = Vec::new();
+        let mut last_error = None;
         loop {
             let outcome = match read(&secrets).await {
                 Err(NoKey::Missing) => create(&secrets, &known).await,
                 reading => reading.map_err(|error| error.to_string()),
             };
-            let error = outcome.map(|keys| known = keys).err();
-            if let Some(error) = error.as_ref().filter(|_| error != last_error) {
-                warn!(error, "cannot provide the key for hellos; trying again");
+
+            match outcome {
+                Ok(keys) => {
+                    known = keys;
+                    last_error = None;
+                }
+                Err(error) => {
+                    if last_error.as_ref() != Some(&error) {
+                        warn!(error, "cannot provide the key for hellos; trying again");
+                    }
+                    last_error = Some(error);
+                }
             }
-            last_error = error;
             pause(last_error.is_none(), &mut backoff).await;
         }
     });
@@ -90,14 +100,16 @@ pub fn provide(client: Client, namespace: &str, tasks: &mut JoinSet<&'static str
 async fn pause(has_succeeded: bool, backoff: &mut Backoff) {
     if has_succeeded {
         backoff.succeeded();
+        sleep(spread(INTERVAL)).await;
+    } else {
+        sleep(backoff.failed()).await;
     }
-    sleep(if has_succeeded { spread(INTERVAL) } else { backoff.failed() }).await;
 }
 
 async fn read(secrets: &Api<Secret>) -> Reading {
     // The API server may answer from its cache.
     let secret = answered(secrets.get_with(SECRET, &GetParams::any())).await.map_err(|error| match error {
-        // Each 404 has this name.
+        // Every 404 becomes this error.
         WatchError::NoSuchKind => NoKey::Missing,
         error => NoKey::Unreadable(error.to_string()),
     })?;
@@ -110,6 +122,7 @@ async fn create(secrets: &Api<Secret>, earlier: &[HelloKey]) -> Result<Vec<Hello
     let mut random = [0; 32];
     getrandom::fill(&mut random).map_err(|error| format!("no random numbers: {error}"))?;
     let keys: Vec<HelloKey> = [random.into()].into_iter().chain(earlier.iter().cloned()).take(HelloKey::MAX).collect();
+
     let secret = Patch::Apply(json!({
         "apiVersion": "v1", "kind": "Secret", "immutable": true,
         "metadata": {"name": SECRET, "labels": {"app.kubernetes.io/name": "ironlb"}},

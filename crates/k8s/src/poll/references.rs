@@ -5,7 +5,7 @@
 //! policy still stops routes after a typing error.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ironlb_host::backoff::spread;
@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::client::{REQUEST_TIMEOUT, WatchError};
-use crate::sync::Signal;
+use crate::sync::{Signal, locked, send_if_changed};
 
 /// The pause between two reads. Chosen: a new password is used after this time, and a hundred speakers with two objects each send only
 /// twenty requests a second.
@@ -88,13 +88,15 @@ impl References {
     ) -> Arc<Self> {
         let (wanted, mut changes) = watch::channel(Wanted::default());
         let namespace = namespace.to_owned();
-        let (read, trouble) = (Mutex::default(), Mutex::default());
-        let references = Arc::new(Self { wanted, read, trouble, namespace, signal });
+        let references =
+            Arc::new(Self { wanted, read: Mutex::default(), trouble: Mutex::default(), namespace, signal });
+
         let shared = Arc::clone(&references);
         tasks.spawn(async move {
             loop {
                 let wanted = changes.borrow_and_update().clone();
-                let pause = if shared.read_all(&client, &wanted).await { INTERVAL } else { RETRY_INTERVAL };
+                let is_answered = shared.read_all(&client, &wanted).await;
+                let pause = if is_answered { INTERVAL } else { RETRY_INTERVAL };
                 let is_idle = wanted == Wanted::default();
                 tokio::select! {
                     // `shared` holds the sender, so this never returns an error.
@@ -115,21 +117,8 @@ impl References {
     ) {
         let policy =
             confs.values().find_map(|conf| Some((conf.local_config.as_ref()?.policy.clone()?, conf.generation)));
-        let password = |peer: &Arc<BgpPeer>| match peer.peering.as_ref()?.password.as_ref()? {
-            Password::Secret { name, key } => Some(((name.clone(), key.clone()), peer.generation)),
-            Password::Plain(_) => None,
-        };
-        let mut passwords = BTreeMap::new();
-        for (name, generation) in peers.values().filter(|_| with_passwords).filter_map(password) {
-            // The sum of all generations changes when one of them changes.
-            *passwords.entry(name).or_default() += generation;
-        }
-        let wanted = Wanted { policy, passwords };
-        self.wanted.send_if_modified(|before| {
-            let is_new = *before != wanted;
-            *before = wanted;
-            is_new
-        });
+        let passwords = if with_passwords { named_passwords(peers) } else { BTreeMap::new() };
+        send_if_changed(&self.wanted, Wanted { policy, passwords });
     }
 
     /// True if a BgpConf names a policy that was never read. Without it, ironlb would advertise routes that the policy stops.
@@ -138,7 +127,7 @@ impl References {
     }
 
     pub(crate) fn trouble(&self) -> Option<String> {
-        self.trouble.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        locked(&self.trouble).clone()
     }
 
     /// The policy that is used now. After a new name, the old policy is used until the new one is read.
@@ -149,22 +138,24 @@ impl References {
     }
 
     pub(crate) fn issues(&self) -> Vec<Issue> {
-        let is_wanted = self.wanted.borrow().policy.is_some();
-        self.lock().policy.iter().filter(|_| is_wanted).flat_map(|reading| reading.issues.clone()).collect()
+        if self.wanted.borrow().policy.is_none() {
+            return Vec::new();
+        }
+        self.lock().policy.as_ref().map(|reading| reading.issues.clone()).unwrap_or_default()
     }
 
     /// The password under this name and key.
     pub(crate) fn password(&self, name: &str, key: &str) -> Result<Arc<str>, String> {
         let read = self.lock();
-        let reading = read.passwords.get(&(name.to_owned(), key.to_owned()));
-        reading.and_then(|reading| reading.known.clone()).ok_or_else(|| {
-            let trouble = reading.and_then(|reading| reading.trouble.clone());
-            trouble.unwrap_or_else(|| format!("Secret {}/{name} has not been read yet", self.namespace))
-        })
+        match read.passwords.get(&(name.to_owned(), key.to_owned())) {
+            Some(PasswordReading { known: Some(password), .. }) => Ok(Arc::clone(password)),
+            Some(PasswordReading { trouble: Some(trouble), .. }) => Err(trouble.clone()),
+            _ => Err(format!("Secret {}/{name} has not been read yet", self.namespace)),
+        }
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Read> {
-        self.read.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.read)
     }
 
     /// Reads everything once. Returns false if the API server did not answer.
@@ -173,22 +164,24 @@ impl References {
         let mut trouble = None;
         if let Some((name, _)) = &wanted.policy {
             match self.get::<ConfigMap>(client, name).await {
-                Ok(found) => self.take_policy(name, found),
+                Ok(found) => self.update_policy(name, found),
                 Err(error) => {
                     trouble = Some(error.to_string());
                     is_answered = false;
                 }
             }
         }
+
         let secrets: BTreeSet<&String> = wanted.passwords.keys().map(|(name, _)| name).collect();
         for name in secrets {
             let found = self.get::<Secret>(client, name).await;
             is_answered &= found.is_ok();
-            let keys = wanted.passwords.keys().filter(|(of, _)| of == name).map(|(_, key)| key.as_str());
-            self.take_secret(name, keys, &found);
+            let keys = wanted.passwords.keys().filter(|(secret, _)| secret == name).map(|(_, key)| key.as_str());
+            self.update_passwords(name, keys, &found);
         }
-        self.forget_others(wanted);
-        *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) = trouble;
+
+        self.forget_unwanted(wanted);
+        *locked(&self.trouble) = trouble;
         is_answered
     }
 
@@ -198,35 +191,45 @@ impl References {
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + std::fmt::Debug,
     {
         let api: Api<K> = Api::namespaced(client.clone(), &self.namespace);
-        let (kind, namespace) = (K::kind(&()), &self.namespace);
+        let kind = K::kind(&());
+        let namespace = &self.namespace;
+
         // The API server may answer from its cache.
-        match timeout(REQUEST_TIMEOUT, api.get_with(name, &GetParams::any())).await {
-            Ok(Ok(object)) => Ok(Ok(object)),
-            Ok(Err(kube::Error::Api(status))) if status.code == 404 => {
-                Ok(Err(format!("there is no {kind} {name} in namespace {namespace}")))
-            }
-            Ok(Err(kube::Error::Api(status))) if status.code == 403 && kind == "Secret" => Ok(Err(format!(
+        let answer = timeout(REQUEST_TIMEOUT, api.get_with(name, &GetParams::any())).await;
+        let status = match answer.map_err(|_| WatchError::Timeout(REQUEST_TIMEOUT))? {
+            Ok(object) => return Ok(Ok(object)),
+            Err(kube::Error::Api(status)) => *status,
+            Err(error) => return Err(error.into()),
+        };
+
+        let problem = match status.code {
+            404 => format!("there is no {kind} {name} in namespace {namespace}"),
+            403 if kind == "Secret" => format!(
                 "speakers may not read Secret {name} in namespace {namespace}: add {name} to the chart's value \
                  speaker.passwordSecrets, or put the password into a Secret that is listed there"
-            ))),
-            Ok(Err(kube::Error::Api(status))) if matches!(status.code, 400..=428 | 430..=499) => {
-                Ok(Err(format!("{kind} {name} in namespace {namespace} cannot be read: {}", status.message)))
+            ),
+            // A 429 (too many requests) says nothing about the object.
+            400..=428 | 430..=499 => {
+                format!("{kind} {name} in namespace {namespace} cannot be read: {}", status.message)
             }
-            Ok(Err(error)) => Err(error.into()),
-            Err(_) => Err(WatchError::Timeout(REQUEST_TIMEOUT)),
-        }
+            _ => return Err(status.into()),
+        };
+        Ok(Err(problem))
     }
 
-    fn take_policy(&self, name: &str, found: Result<ConfigMap, String>) {
+    fn update_policy(&self, name: &str, found: Result<ConfigMap, String>) {
         let text = found.and_then(|map| {
             let text = map.data.and_then(|mut data| data.remove(POLICY_KEY));
             text.ok_or_else(|| format!("ConfigMap {name} has no key {POLICY_KEY}"))
         });
-        let (policy, mut issues) =
-            text.map_or_else(|message| (None, vec![policy_issue(message)]), |text| policy(name, &text));
+        let (policy, mut issues) = match text {
+            Ok(text) => policy(name, &text),
+            Err(message) => (None, vec![policy_issue(message)]),
+        };
         if policy.is_none() {
             issues.push(policy_issue(POLICY_FALLBACK.to_owned()));
         }
+
         let mut read = self.lock();
         let last = read.policy.as_ref().and_then(|reading| reading.policy.clone());
         let reading = PolicyReading { policy: policy.map(Arc::new).or(last), issues };
@@ -236,7 +239,7 @@ impl References {
         }
     }
 
-    fn take_secret<'a>(
+    fn update_passwords<'a>(
         &self,
         name: &str,
         keys: impl Iterator<Item = &'a str>,
@@ -245,31 +248,31 @@ impl References {
         let mut read = self.lock();
         for key in keys {
             let reading = match found {
-                Ok(Ok(secret)) => password(secret, key).map_err(|message| format!("Secret {name} {message}")),
+                Ok(Ok(secret)) => parse_password(secret, key).map_err(|message| format!("Secret {name} {message}")),
                 Ok(Err(message)) => Err(message.clone()),
                 Err(error) => Err(format!("Secret {}/{name} cannot be read: {error}", self.namespace)),
             };
+
             let before = read.passwords.entry((name.to_owned(), key.to_owned())).or_default();
-            let now = match reading {
+            let after = match reading {
                 Ok(password) => PasswordReading { known: Some(password), trouble: None },
                 Err(message) => PasswordReading { known: before.known.clone(), trouble: Some(message) },
             };
-            if *before != now {
-                if let (Some(trouble), false) = (&now.trouble, now.trouble == before.trouble) {
-                    tracing::warn!(
-                        secret = name,
-                        key,
-                        error = trouble,
-                        "cannot read a password; still using the last one"
-                    );
-                }
-                *before = now;
-                self.signal.raise();
+            if *before == after {
+                continue;
             }
+
+            if let Some(error) = &after.trouble
+                && after.trouble != before.trouble
+            {
+                tracing::warn!(secret = name, key, error, "cannot read a password; still using the last one");
+            }
+            *before = after;
+            self.signal.raise();
         }
     }
 
-    fn forget_others(&self, wanted: &Wanted) {
+    fn forget_unwanted(&self, wanted: &Wanted) {
         let mut read = self.lock();
         read.passwords.retain(|name, _| wanted.passwords.contains_key(name));
         if wanted.policy.is_none() {
@@ -278,8 +281,22 @@ impl References {
     }
 }
 
+/// The passwords that the peers take from Secrets. Each has the sum of its peers' generations, which changes when any of these peers does.
+fn named_passwords(peers: &BTreeMap<String, Arc<BgpPeer>>) -> BTreeMap<PasswordName, i64> {
+    let mut passwords = BTreeMap::new();
+    for peer in peers.values() {
+        if let Some(peering) = &peer.peering
+            && let Some(Password::Secret { name, key }) = &peering.password
+        {
+            *passwords.entry((name.clone(), key.clone())).or_default() += peer.generation;
+        }
+    }
+    passwords
+}
+
 /// The effect of a policy that cannot be read. A speaker without a policy gives this text as the reason why it advertises nothing.
-const POLICY_FALLBACK: &str = "until this is corrected, speakers use the last policy that they read, and a speaker without one advertises nothing";
+const POLICY_FALLBACK: &str = "until this is corrected, speakers use the last policy that they read, \
+    and a speaker without one advertises nothing";
 
 /// An issue of the whole file.
 fn policy_issue(message: String) -> Issue {
@@ -292,7 +309,7 @@ fn policy_issue(message: String) -> Issue {
 }
 
 /// The password under the key, as a router uses it.
-fn password(secret: &Secret, key: &str) -> Result<Arc<str>, String> {
+fn parse_password(secret: &Secret, key: &str) -> Result<Arc<str>, String> {
     let bytes = secret.data.as_ref().and_then(|data| data.get(key)).ok_or_else(|| format!("has no key {key}"))?;
     let text = std::str::from_utf8(&bytes.0).map_err(|_| format!("has a value that is not text under key {key}"))?;
     // Files end with a line break, and a router cannot have one in its password.
@@ -316,14 +333,14 @@ mod tests {
 
     #[test]
     fn password_must_be_valid_for_a_router() {
-        assert_eq!(password(&secret(b"sesame\n"), "password").as_deref(), Ok("sesame"));
+        assert_eq!(parse_password(&secret(b"sesame\n"), "password").as_deref(), Ok("sesame"));
         for (text, key, message) in [
             (&b"sesame"[..], "other", "has no key other"),
             (b"\n", "password", "has an empty value under key password"),
             (b"\xff", "password", "has a value that is not text under key password"),
             (&[b'a'; 81], "password", "has 81 bytes under key password; TCP MD5 accepts at most 80"),
         ] {
-            assert_eq!(password(&secret(text), key), Err(message.to_owned()));
+            assert_eq!(parse_password(&secret(text), key), Err(message.to_owned()));
         }
     }
 
@@ -337,12 +354,12 @@ mod tests {
     fn last_password_stays_after_its_secret_is_deleted() {
         let references = references();
         assert_eq!(references.password("s", "password"), Err("Secret ns/s has not been read yet".to_owned()));
-        references.take_secret("s", ["password"].into_iter(), &Ok(Err("there is no Secret s".to_owned())));
+        references.update_passwords("s", ["password"].into_iter(), &Ok(Err("there is no Secret s".to_owned())));
         assert_eq!(references.password("s", "password"), Err("there is no Secret s".to_owned()));
-        references.take_secret("s", ["password"].into_iter(), &Ok(Ok(secret(b"one"))));
-        references.take_secret("s", ["password"].into_iter(), &Ok(Err("there is no Secret s".to_owned())));
+        references.update_passwords("s", ["password"].into_iter(), &Ok(Ok(secret(b"one"))));
+        references.update_passwords("s", ["password"].into_iter(), &Ok(Err("there is no Secret s".to_owned())));
         assert_eq!(references.password("s", "password").as_deref(), Ok("one"));
-        references.forget_others(&Wanted::default());
+        references.forget_unwanted(&Wanted::default());
         assert!(references.password("s", "password").is_err());
     }
 
@@ -351,7 +368,7 @@ mod tests {
         let references = references();
         references.wanted.send_replace(Wanted { policy: Some(("p".to_owned(), 1)), passwords: BTreeMap::new() });
         assert!(references.is_awaited());
-        references.take_policy("p", Err("there is no ConfigMap p".to_owned()));
+        references.update_policy("p", Err("there is no ConfigMap p".to_owned()));
         assert!(!references.is_awaited() && references.policies().is_empty());
         let message =
             |references: &References| references.issues().into_iter().map(|issue| issue.message).collect::<Vec<_>>();
@@ -360,7 +377,7 @@ mod tests {
             data: Some(BTreeMap::from([(POLICY_KEY.to_owned(), text.to_owned())])),
             ..ConfigMap::default()
         };
-        references.take_policy("p", Ok(map("[zebra]\nenabled = true\n")));
+        references.update_policy("p", Ok(map("[zebra]\nenabled = true\n")));
         assert_eq!(references.policies().keys().collect::<Vec<_>>(), ["p"]);
         assert!(
             message(&references).len() == 1 && message(&references)[0].contains("zebra"),
@@ -371,11 +388,12 @@ mod tests {
         for problem in
             [Err("there is no ConfigMap p".to_owned()), Ok(ConfigMap::default()), Ok(map("= [")), Ok(map("[zebr]"))]
         {
-            references.take_policy("p", problem.clone());
+            references.update_policy("p", problem.clone());
             assert_eq!(references.policies(), in_force, "{problem:?}: the last valid policy is still used");
             assert_eq!(message(&references).last().map(String::as_str), Some(POLICY_FALLBACK), "{problem:?}");
         }
-        references.take_policy("p", Ok(map("[global.apply-policy.config]\ndefault-export-policy = \"reject-route\"")));
+        references
+            .update_policy("p", Ok(map("[global.apply-policy.config]\ndefault-export-policy = \"reject-route\"")));
         assert!(references.policies() != in_force && message(&references).is_empty());
     }
 }

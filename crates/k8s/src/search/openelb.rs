@@ -4,11 +4,11 @@
 //! ironlb takes over at the first search that finds no OpenELB, and never observes again. The controller records this in a ConfigMap of
 //! the release, for processes that start later.
 //!
-//! The objects of OpenELB count, even without pods: a person, a GitOps tool or an autoscaler can scale them up at any time.
+//! ironlb also waits for workloads of OpenELB that have no pods: a person, a GitOps tool or an autoscaler can scale them up at any time.
 //!
 //! The controller also searches for other load balancers, see [`crate::search::other_load_balancers`].
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ironlb_api::names::openelb as names;
@@ -26,11 +26,11 @@ use tokio::task::JoinSet;
 use crate::client::{WatchError, answered};
 use crate::search::other_load_balancers;
 use crate::search::trusted::{TrustedNamespaces, namespaces_with};
-use crate::sync::Signal;
+use crate::sync::{Signal, locked};
 
-/// The ConfigMap that records the take-over. The chart creates it, so the record ends with the installation.
+/// The ConfigMap that records the takeover. The chart creates it, so the record ends with the installation.
 const RECORD: &str = "ironlb-take-over";
-/// The key in [`RECORD`] that exists after the take-over.
+/// The key in [`RECORD`] that exists after the takeover.
 const TAKEN_OVER: &str = "takenOver";
 
 /// The pause between two searches. Chosen: OpenELB is rarely installed again, and a few small requests in 30 s cost little.
@@ -42,9 +42,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Search {
-    /// For the controller: finds all objects, because the user must know which ones to remove. Also records the take-over.
+    /// For the controller: finds all objects, because the user must know which ones to remove. Also records the takeover.
     All,
-    /// For speakers: ends at the first object. Sends no request after the take-over.
+    /// For speakers: ends at the first object. Sends no request after the takeover.
     First,
 }
 
@@ -52,9 +52,9 @@ pub enum Search {
 pub struct Found {
     /// The objects of OpenELB that ironlb waits for, as `Kind namespace/name`.
     pub openelb: Vec<String>,
-    /// The objects of OpenELB after the take-over. Speakers do not search for them.
+    /// The objects of OpenELB after the takeover. Speakers do not search for them.
     pub late_openelb: Vec<String>,
-    /// Other load balancers. Speakers do not search for them, and the controller only after the take-over.
+    /// Other load balancers. Speakers do not search for them, and the controller only after the takeover.
     pub others: Vec<OtherLoadBalancer>,
 }
 
@@ -84,9 +84,11 @@ impl Detection {
         tasks.spawn(async move {
             loop {
                 let pause = shared.search(&client, &trusted, search, &signal).await;
+
+                // The removal of another load balancer ends the pause early.
                 let others = shared.found().map(|found| found.others).unwrap_or_default();
-                let _ = tokio::time::timeout(spread(pause), other_load_balancers::removal(&client, &trusted, &others))
-                    .await;
+                let removal = other_load_balancers::removal(&client, &trusted, &others);
+                let _ = tokio::time::timeout(spread(pause), removal).await;
             }
         });
         detection
@@ -95,38 +97,29 @@ impl Detection {
     /// The result. `None` until a search has succeeded.
     #[must_use]
     pub fn found(&self) -> Option<Found> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).found.clone()
+        locked(&self.state).found.clone()
     }
 
     #[must_use]
     pub fn trouble(&self) -> Option<String> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).trouble.clone()
+        locked(&self.state).trouble.clone()
     }
 
     /// Searches once. Returns the pause until the next search.
     async fn search(&self, client: &Client, trusted: &TrustedNamespaces, search: Search, signal: &Signal) -> Duration {
         let has_taken_over = self.found().is_some_and(|found| found.openelb.is_empty());
-        let result = search_all(client, trusted, search, has_taken_over).await;
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let result = match search {
+            Search::First => search_as_speaker(client, trusted, has_taken_over).await,
+            Search::All => search_as_controller(client, trusted, has_taken_over).await,
+        };
+
+        let mut state = locked(&self.state);
         match result {
             Ok(found) => {
                 let pause = if found.openelb.is_empty() { INTERVAL } else { RETRY_INTERVAL };
                 state.trouble = None;
                 if state.found.as_ref() != Some(&found) {
-                    if !found.openelb.is_empty() {
-                        let remove = found.openelb.join(", ");
-                        tracing::warn!(
-                            remove,
-                            "OpenELB is in this cluster; ironlb only observes until OpenELB is removed"
-                        );
-                    } else if !found.late_openelb.is_empty() {
-                        tracing::warn!(
-                            remove = found.late_openelb.join(", "),
-                            "found OpenELB after ironlb had taken over; ironlb still announces all addresses, so remove one of the two"
-                        );
-                    } else if state.found.as_ref().is_some_and(|before| !before.openelb.is_empty()) {
-                        tracing::info!("OpenELB was removed; ironlb takes over");
-                    }
+                    log_change(state.found.as_ref(), &found);
                     state.found = Some(found);
                     signal.raise();
                 }
@@ -143,51 +136,78 @@ impl Detection {
     }
 }
 
-async fn search_all(
+fn log_change(before: Option<&Found>, found: &Found) {
+    if !found.openelb.is_empty() {
+        let remove = found.openelb.join(", ");
+        tracing::warn!(remove, "OpenELB is in this cluster; ironlb only observes until OpenELB is removed");
+    } else if !found.late_openelb.is_empty() {
+        tracing::warn!(
+            remove = found.late_openelb.join(", "),
+            "found OpenELB after ironlb had taken over; ironlb still announces all addresses, so remove one of the two"
+        );
+    } else if before.is_some_and(|before| !before.openelb.is_empty()) {
+        tracing::info!("OpenELB was removed; ironlb takes over");
+    }
+}
+
+async fn search_as_speaker(
     client: &Client,
     trusted: &TrustedNamespaces,
-    search: Search,
     has_taken_over: bool,
 ) -> Result<Found, WatchError> {
-    if search == Search::First {
-        let is_over = has_taken_over || is_recorded(client, trusted).await?;
-        let openelb = if is_over { Vec::new() } else { find(client, trusted, search).await? };
-        return Ok(Found { openelb, ..Found::default() });
+    if has_taken_over || is_takeover_recorded(client, trusted).await? {
+        return Ok(Found::default());
     }
-    let (is_recorded, objects) = (is_recorded(client, trusted).await?, find(client, trusted, search).await?);
-    if !has_taken_over && !is_recorded && !objects.is_empty() {
+    let openelb = find(client, trusted, Search::First).await?;
+    Ok(Found { openelb, ..Found::default() })
+}
+
+async fn search_as_controller(
+    client: &Client,
+    trusted: &TrustedNamespaces,
+    has_taken_over: bool,
+) -> Result<Found, WatchError> {
+    let is_recorded = is_takeover_recorded(client, trusted).await?;
+    let objects = find(client, trusted, Search::All).await?;
+    let takes_over = has_taken_over || is_recorded || objects.is_empty();
+    if !takes_over {
         return Ok(Found { openelb: objects, ..Found::default() });
     }
+
     if !is_recorded {
-        record(client, trusted).await;
+        record_takeover(client, trusted).await;
     }
     let others = other_load_balancers::find(client, trusted).await?;
     Ok(Found { openelb: Vec::new(), late_openelb: objects, others })
 }
 
-/// The objects of OpenELB that ironlb waits for, and those after the take-over. Writes nothing.
+/// The objects of OpenELB that ironlb waits for, and those after the takeover. Writes nothing.
 pub(crate) async fn read(client: &Client, trusted: &TrustedNamespaces) -> Result<Found, WatchError> {
     let objects = find(client, trusted, Search::All).await?;
-    Ok(if objects.is_empty() || is_recorded(client, trusted).await? {
+    Ok(if objects.is_empty() || is_takeover_recorded(client, trusted).await? {
         Found { late_openelb: objects, ..Found::default() }
     } else {
         Found { openelb: objects, ..Found::default() }
     })
 }
 
-/// True if a controller of this installation has recorded the take-over.
-async fn is_recorded(client: &Client, trusted: &TrustedNamespaces) -> Result<bool, WatchError> {
+/// True if a controller of this installation has recorded the takeover.
+async fn is_takeover_recorded(client: &Client, trusted: &TrustedNamespaces) -> Result<bool, WatchError> {
     let api: Api<ConfigMap> = Api::namespaced(client.clone(), &trusted.own);
     let record = answered(api.get_opt(RECORD)).await?;
     Ok(record.and_then(|record| record.data).is_some_and(|data| data.contains_key(TAKEN_OVER)))
 }
 
-/// Records the take-over. Never creates the ConfigMap, because such a ConfigMap would outlive `helm uninstall`.
-async fn record(client: &Client, trusted: &TrustedNamespaces) {
+/// Never creates the ConfigMap, because such a ConfigMap would outlive `helm uninstall`.
+async fn record_takeover(client: &Client, trusted: &TrustedNamespaces) {
     let api: Api<ConfigMap> = Api::namespaced(client.clone(), &trusted.own);
     let patch = Patch::Merge(json!({"data": {TAKEN_OVER: "true"}}));
     if let Err(error) = answered(api.patch(RECORD, &PatchParams::default(), &patch)).await {
-        tracing::warn!(%error, object = RECORD, "cannot record the take-over in this ConfigMap; ironlb serves and tries again");
+        tracing::warn!(
+            %error,
+            object = RECORD,
+            "cannot record the take-over in this ConfigMap; ironlb serves and tries again"
+        );
     }
 }
 
@@ -198,6 +218,7 @@ async fn record(client: &Client, trusted: &TrustedNamespaces) {
 pub async fn find(client: &Client, trusted: &TrustedNamespaces, search: Search) -> Result<Vec<String>, WatchError> {
     let mut found = Vec::new();
     let is_enough = |found: &[String]| search == Search::First && !found.is_empty();
+
     // Speakers first: they would also answer ARP requests.
     for name in [names::SPEAKER, names::KEEPALIVE_VIP] {
         found.extend(workloads::<DaemonSet>(client, trusted, name).await?);
@@ -211,6 +232,7 @@ pub async fn find(client: &Client, trusted: &TrustedNamespaces, search: Search) 
             return Ok(found);
         }
     }
+
     found.extend(webhooks::<ValidatingWebhookConfiguration>(client).await?);
     if !is_enough(&found) {
         found.extend(webhooks::<MutatingWebhookConfiguration>(client).await?);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ironlb_host::clock::wall_time;
 use ironlb_model::{OtherLoadBalancer, Product};
 use ironlb_translate::other_load_balancer::{
-    self as recognise, CILIUM, CILIUM_CONFIG, CiliumPool, DAEMON_SETS, KUBE_VIP_LEASE,
+    self as recognize, CILIUM, CILIUM_CONFIG, CiliumPool, DAEMON_SETS, KUBE_VIP_LEASE,
 };
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::DaemonSet;
@@ -39,6 +39,7 @@ pub async fn removal(client: &Client, trusted: &TrustedNamespaces, others: &[Oth
     if watched.is_empty() {
         return std::future::pending().await;
     }
+
     loop {
         tokio::time::sleep(REMOVAL_INTERVAL).await;
         for (namespace, name) in &watched {
@@ -64,25 +65,29 @@ pub(crate) async fn search(
 ) -> Result<Vec<OtherLoadBalancer>, WatchError> {
     let mut found = Vec::new();
     for name in DAEMON_SETS {
-        let named: Vec<DaemonSet> = named(client, trusted, name, forbidden).await?;
-        found.extend(named.iter().filter_map(recognise::daemon_set));
-        for agents in named.iter().filter(|_| name == CILIUM) {
+        let daemon_sets: Vec<DaemonSet> = list_by_name(client, trusted, name, forbidden).await?;
+        found.extend(daemon_sets.iter().filter_map(recognize::daemon_set));
+        if name != CILIUM {
+            continue;
+        }
+        for agents in &daemon_sets {
             let (config, pools) =
                 futures::try_join!(cilium_config(client, agents, forbidden), cilium_pools(client, forbidden))?;
-            found.extend(recognise::cilium(&agents.metadata, &config, &pools));
+            found.extend(recognize::cilium(&agents.metadata, &config, &pools));
         }
     }
+
     // The DaemonSet shows more than the Lease.
     if found.iter().all(|other| other.product != Product::KubeVip) {
-        let leases: Vec<Lease> = named(client, trusted, KUBE_VIP_LEASE, forbidden).await?;
-        found.extend(leases.iter().filter_map(|lease| recognise::kube_vip_lease(lease, wall_time())));
+        let leases: Vec<Lease> = list_by_name(client, trusted, KUBE_VIP_LEASE, forbidden).await?;
+        found.extend(leases.iter().filter_map(|lease| recognize::kube_vip_lease(lease, wall_time())));
     }
     found.sort_unstable();
     Ok(found)
 }
 
 /// The objects of one kind with this name in the trusted namespaces.
-async fn named<O>(
+async fn list_by_name<O>(
     client: &Client,
     trusted: &TrustedNamespaces,
     name: &str,
@@ -91,10 +96,15 @@ async fn named<O>(
 where
     O: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + std::fmt::Debug,
 {
+    let namespaces = ignore_unreadable(forbidden, trusted.with::<O>(client, name).await)?;
+
     let mut objects = Vec::new();
-    for namespace in allowed(forbidden, trusted.with::<O>(client, name).await)?.unwrap_or_default() {
+    for namespace in namespaces.unwrap_or_default() {
         let api = Api::<O>::namespaced(client.clone(), &namespace);
-        objects.extend(allowed(forbidden, answered(api.list(&by_name(name))).await)?.into_iter().flatten());
+        let answer = answered(api.list(&by_name(name))).await;
+        if let Some(list) = ignore_unreadable(forbidden, answer)? {
+            objects.extend(list);
+        }
     }
     Ok(objects)
 }
@@ -105,7 +115,8 @@ async fn cilium_config(
     forbidden: Forbidden,
 ) -> Result<BTreeMap<String, String>, WatchError> {
     let api: Api<ConfigMap> = Api::namespaced(client.clone(), &agents.namespace().unwrap_or_default());
-    Ok(allowed(forbidden, answered(api.get(CILIUM_CONFIG)).await)?.and_then(|config| config.data).unwrap_or_default())
+    let config = ignore_unreadable(forbidden, answered(api.get(CILIUM_CONFIG)).await)?;
+    Ok(config.and_then(|config| config.data).unwrap_or_default())
 }
 
 /// The pools of LB-IPAM of Cilium, in the newest version that the API server serves.
@@ -116,7 +127,7 @@ async fn cilium_pools(client: &Client, forbidden: Forbidden) -> Result<Vec<Ciliu
             "ciliumloadbalancerippools",
         );
         let api: Api<Object<CiliumPool, NotUsed>> = Api::all_with(client.clone(), &kind);
-        if let Some(listed) = allowed(forbidden, answered(api.list(&ListParams::default())).await)? {
+        if let Some(listed) = ignore_unreadable(forbidden, answered(api.list(&ListParams::default())).await)? {
             return Ok(listed.items.into_iter().map(|pool| pool.spec).collect());
         }
     }
@@ -124,7 +135,7 @@ async fn cilium_pools(client: &Client, forbidden: Forbidden) -> Result<Vec<Ciliu
 }
 
 /// The answer. `None` if the request is forbidden, the kind does not exist, or the answer cannot be parsed.
-fn allowed<T>(forbidden: Forbidden, answer: Result<T, WatchError>) -> Result<Option<T>, WatchError> {
+fn ignore_unreadable<T>(forbidden: Forbidden, answer: Result<T, WatchError>) -> Result<Option<T>, WatchError> {
     match answer {
         Ok(answer) => Ok(Some(answer)),
         Err(error @ WatchError::Refused { code: 403, .. }) if forbidden == Forbidden::Fails => Err(error),

@@ -49,6 +49,7 @@ pub(crate) async fn namespaces_with<O: Resource<DynamicType = ()>>(
         #[serde(default)]
         namespace: String,
     }
+
     let request = Request::new(O::url_path(&(), None)).list_metadata(&by_name(name));
     let list: List = answered(client.request(request.map_err(kube::Error::BuildRequest)?)).await?;
     Ok(list.items.into_iter().flatten().map(|item| item.metadata.namespace).collect())

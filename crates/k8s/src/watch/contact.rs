@@ -55,13 +55,18 @@ impl Contact {
         tasks: &mut JoinSet<&'static str>,
     ) -> Arc<Self> {
         let contact = Arc::new(Self { stores, reads: Mutex::new(Reads::new(now())) });
-        let (shared, client, throttle) = (Arc::clone(&contact), clients.ordinary.clone(), clients.throttle.clone());
-        tasks.spawn(async move { match tokio::join!(shared.read(client, throttle), shared.report(signal)).0 {} });
+
+        let shared = Arc::clone(&contact);
+        let client = clients.ordinary.clone();
+        let throttle = clients.throttle.clone();
+        tasks.spawn(async move {
+            match tokio::join!(shared.poll_revision(client, throttle), shared.report_changes(signal)).0 {}
+        });
         contact
     }
 
     pub(crate) fn out_of_date_since(&self, now: Timestamp) -> Option<Timestamp> {
-        // The reads come first, because `note_answer` holds their lock until the stores know the doubt.
+        // The reads come first, because `record_answer` holds their lock until the stores know the doubt.
         let of_reads = locked(&self.reads).out_of_date_since(now);
         self.stores.iter().filter_map(|store| store.out_of_date_since(now)).chain(of_reads).min()
     }
@@ -70,14 +75,14 @@ impl Contact {
         locked(&self.reads).restores
     }
 
-    async fn read(&self, client: Client, throttle: Throttle) -> Infallible {
+    async fn poll_revision(&self, client: Client, throttle: Throttle) -> Infallible {
         let nodes = Api::all(client);
         let mut backoff = Backoff::new(FIRST_DELAY, INTERVAL);
         loop {
             let begun = now();
             let next = match revision(&nodes).await {
                 Ok(revision) => {
-                    self.note_answer(revision);
+                    self.record_answer(revision);
                     backoff.succeeded();
                     begun + INTERVAL
                 }
@@ -91,7 +96,7 @@ impl Contact {
         }
     }
 
-    fn note_answer(&self, revision: Option<ResourceVersion>) {
+    fn record_answer(&self, revision: Option<ResourceVersion>) {
         let mut reads = locked(&self.reads);
         let restores = reads.restores;
         if let Some(doubt) = reads.answered(revision, now()) {
@@ -99,32 +104,41 @@ impl Contact {
         }
         let is_restored = reads.restores != restores;
         drop(reads);
+
         if is_restored {
             warn!("the revision of etcd went back, as after a restore from a backup; listing all objects again");
         }
     }
 
     /// Wakes the loop after each change, and writes the log.
-    async fn report(&self, signal: Signal) -> Infallible {
+    async fn report_changes(&self, signal: Signal) -> Infallible {
         // The first lists may take this long without a warning.
         let mut log_at = now() + CURRENT_FOR;
-        let (mut known, mut has_warned) = ((self.out_of_date_since(now()), 0), false);
+        let mut has_warned = false;
+        let mut known_since = self.out_of_date_since(now());
+        let mut known_restores = 0;
         loop {
             sleep(CHECK_INTERVAL).await;
             let now = now();
             let since = self.out_of_date_since(now);
-            if std::mem::replace(&mut known, (since, self.restores())) != known {
+            let restores = self.restores();
+            if since != known_since || restores != known_restores {
+                known_since = since;
+                known_restores = restores;
                 signal.raise();
             }
+
             match since {
                 Some(since) if now >= log_at => {
                     let seconds = now.since(since).as_secs();
                     warn!(seconds, "the objects are out of date; listing them again as soon as the API server answers");
-                    (log_at, has_warned) = (now + LOG_INTERVAL, true);
+                    log_at = now + LOG_INTERVAL;
+                    has_warned = true;
                 }
                 None if has_warned => {
                     info!("the objects are current again");
-                    (log_at, has_warned) = (now, false);
+                    log_at = now;
+                    has_warned = false;
                 }
                 _ => (),
             }

@@ -94,10 +94,14 @@ impl Reads {
         let doubt = if revision.is_some_and(|revision| revision < self.revision) {
             self.restores += 1;
             Some(Doubt { since, until: now })
+        } else if self.out_of_date_since(now).is_some() {
+            Some(Doubt { since, until: self.failed_at.max(since) })
         } else {
-            self.out_of_date_since(now).map(|_| Doubt { since, until: self.failed_at.max(since) })
+            None
         };
-        (self.answered_at, self.revision) = (now, revision.unwrap_or(self.revision));
+
+        self.answered_at = now;
+        self.revision = revision.unwrap_or(self.revision);
         doubt
     }
 

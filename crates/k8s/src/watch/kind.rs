@@ -97,10 +97,17 @@ fn service_id(metadata: &ObjectMeta) -> ServiceId {
     ServiceId::new(metadata.namespace.as_deref().unwrap_or_default(), name(metadata))
 }
 
-/// Declares a kind: its types, the field of the value that has the key, how the key is read from the metadata, the [`ObjectRef`] on which
-/// problems are reported, the translation, what speakers read, and after `;` what speakers write.
+/// Implements [`Kind`]. `key` is the field of the value that has the key, its type, and the function that reads it from the metadata.
+/// `object` makes the [`ObjectRef`] on which problems are reported. The other arguments implement the methods of the same name.
 macro_rules! kind {
-    ($kind:ident, $name:literal, $object:ty => $value:ty, $id:ident: $key:ty, $key_of:expr, $reference:expr, $read:expr $(, $trimmed:expr)? $(; $statuses:expr)?) => {
+    (
+        $kind:ident, $name:literal, $object:ty => $value:ty,
+        key: ($id:ident, $key:ty, $key_of:expr),
+        object: $reference:expr,
+        read: $read:expr,
+        $(trimmed: $trimmed:expr,)?
+        $(node_status: $statuses:expr,)?
+    ) => {
         #[derive(Debug, Clone)]
         pub struct $kind;
 
@@ -138,18 +145,67 @@ macro_rules! kind {
     };
 }
 
-kind!(Services, "services", Service => model::Service, id: ServiceId, service_id, Some(ObjectRef::Service), translate::service, model::Service::trimmed);
-kind!(Nodes, "nodes", Node => model::Node, name: NodeName, named, Some(ObjectRef::Node), translate::node);
-kind!(Eips, "eips", api::Eip => model::Eip, name: EipName, named, Some(ObjectRef::Eip), translate::eip);
-kind!(BgpConfs, "bgpconfs", api::BgpConf => model::BgpConf, name: String, named, Some(ObjectRef::BgpConf), translate::bgp_conf, |conf: model::BgpConf| Some(conf.trimmed()));
-kind!(BgpPeers, "bgppeers", api::BgpPeer => model::BgpPeer, name: String, named, Some(ObjectRef::BgpPeer), translate::bgp_peer, |peer: model::BgpPeer| Some(peer.trimmed()));
-kind!(Speakers, "speakers", api::Speaker => SpeakerReport, node: NodeName, named, Some(ObjectRef::Speaker), translate::speaker, |_| None; speaker_status);
-kind!(Summaries, "speakersummaries", api::SpeakerSummary => SpeakerReport, node: NodeName, named, None, |object| {
-    (translate::speaker_summary(object), Vec::new())
-}; summary_status);
-kind!(Namespaces, "namespaces", Namespace => model::Namespace, name: NamespaceName, named, None, |object| {
-    (translate::namespace(object), Vec::new())
-});
+kind! {
+    Services, "services", Service => model::Service,
+    key: (id, ServiceId, service_id),
+    object: Some(ObjectRef::Service),
+    read: translate::service,
+    trimmed: model::Service::trimmed,
+}
+
+kind! {
+    Nodes, "nodes", Node => model::Node,
+    key: (name, NodeName, named),
+    object: Some(ObjectRef::Node),
+    read: translate::node,
+}
+
+kind! {
+    Eips, "eips", api::Eip => model::Eip,
+    key: (name, EipName, named),
+    object: Some(ObjectRef::Eip),
+    read: translate::eip,
+}
+
+kind! {
+    BgpConfs, "bgpconfs", api::BgpConf => model::BgpConf,
+    key: (name, String, named),
+    object: Some(ObjectRef::BgpConf),
+    read: translate::bgp_conf,
+    trimmed: |conf: model::BgpConf| Some(conf.trimmed()),
+}
+
+kind! {
+    BgpPeers, "bgppeers", api::BgpPeer => model::BgpPeer,
+    key: (name, String, named),
+    object: Some(ObjectRef::BgpPeer),
+    read: translate::bgp_peer,
+    trimmed: |peer: model::BgpPeer| Some(peer.trimmed()),
+}
+
+kind! {
+    Speakers, "speakers", api::Speaker => SpeakerReport,
+    key: (node, NodeName, named),
+    object: Some(ObjectRef::Speaker),
+    read: translate::speaker,
+    trimmed: |_| None,
+    node_status: speaker_status,
+}
+
+kind! {
+    Summaries, "speakersummaries", api::SpeakerSummary => SpeakerReport,
+    key: (node, NodeName, named),
+    object: None,
+    read: |object| (translate::speaker_summary(object), Vec::new()),
+    node_status: summary_status,
+}
+
+kind! {
+    Namespaces, "namespaces", Namespace => model::Namespace,
+    key: (name, NamespaceName, named),
+    object: None,
+    read: |object| (translate::namespace(object), Vec::new()),
+}
 
 fn speaker_status(object: api::Speaker) -> Option<NodeStatus> {
     object.metadata.name.zip(object.status.map(Arc::new))
@@ -222,12 +278,18 @@ impl Kind for EndpointSlices {
         if let Some(after) = after {
             all.entry(after.service.clone()).or_default().push((key.clone(), Arc::clone(after)));
         }
-        let changed = before.into_iter().chain(after.map(Arc::as_ref));
-        for service in changed.map(|slice| &slice.service).collect::<BTreeSet<_>>() {
-            // The old endpoints are dropped after the lock.
-            let _old = match all.get(service).filter(|slices| !slices.is_empty()).map(merge) {
-                Some(endpoints) => locked(&view.merged).insert(service.clone(), endpoints),
-                None => {
+
+        // A new label can move a slice from one Service to another.
+        let services = [before.map(|slice| &slice.service), after.map(|slice| &slice.service)];
+        let changed: BTreeSet<&ServiceId> = services.into_iter().flatten().collect();
+        for service in changed {
+            // The old endpoints are dropped only after the lock is released.
+            let _old = match all.get(service) {
+                Some(slices) if !slices.is_empty() => {
+                    let endpoints = merge(slices);
+                    locked(&view.merged).insert(service.clone(), endpoints)
+                }
+                _ => {
                     all.remove(service);
                     locked(&view.merged).remove(service)
                 }

@@ -69,29 +69,35 @@ impl<K: Kind> Resource for ReceivedObject<K> {
 /// # Errors
 /// The object's name or version cannot be read. Without them, a change would be lost.
 pub(crate) fn parse_object<K: Kind>(text: &str) -> Result<ReceivedObject<K>, WatchError> {
-    let slim = slim(text);
-    let text = slim.as_deref().unwrap_or(text);
-    let (version, metadata) = metadata::<K>(text)?;
+    let trimmed = trim_managed_fields(text);
+    let text = trimmed.as_deref().unwrap_or(text);
+    let (version, metadata) = parse_metadata::<K>(text)?;
+
     let reading = match serde_json::from_str::<K::Object>(text) {
         Ok(object) => K::read(object),
-        Err(error) => {
-            let repaired = serde_json::from_str::<Value>(text).ok().and_then(|mut object| {
-                empty_unreadable_keys::<api::NodeConfStatus>(&mut object, "/status/nodesConfStatus");
-                empty_unreadable_keys::<api::NodePeerStatus>(&mut object, "/status/nodesPeerStatus");
-                if let Ok(read) = K::Object::deserialize(&object) {
-                    return Some(read);
-                }
-                repair(&mut object);
-                serde_json::from_value::<K::Object>(object).ok()
-            });
-            repaired.map_or_else(|| Reading::unreadable(&metadata, &error.to_string()), K::read)
-        }
+        Err(error) => match parse_with_repairs(text) {
+            Some(object) => K::read(object),
+            None => Reading::unreadable(&metadata, &error.to_string()),
+        },
     };
     Ok(ReceivedObject { metadata, version, reading })
 }
 
+/// Parses an object whose times or whose statuses of nodes are invalid. `None` if the object has another defect.
+fn parse_with_repairs<T: DeserializeOwned>(text: &str) -> Option<T> {
+    let mut object: Value = serde_json::from_str(text).ok()?;
+    clear_unreadable_entries::<api::NodeConfStatus>(&mut object, "/status/nodesConfStatus");
+    clear_unreadable_entries::<api::NodePeerStatus>(&mut object, "/status/nodesPeerStatus");
+    if let Ok(parsed) = T::deserialize(&object) {
+        return Some(parsed);
+    }
+
+    repair_times(&mut object);
+    serde_json::from_value(object).ok()
+}
+
 /// Reads the name and the version of an object, even if its other fields are invalid.
-fn metadata<K: Kind>(text: &str) -> Result<(ResourceVersion, ObjectMeta), WatchError> {
+fn parse_metadata<K: Kind>(text: &str) -> Result<(ResourceVersion, ObjectMeta), WatchError> {
     #[derive(Deserialize)]
     struct Object {
         metadata: Metadata,
@@ -106,6 +112,7 @@ fn metadata<K: Kind>(text: &str) -> Result<(ResourceVersion, ObjectMeta), WatchE
         resource_version: Option<String>,
         labels: Option<BTreeMap<String, String>>,
     }
+
     let unreadable = |why: String| WatchError::Unreadable(format!("one of {}: {why}", K::NAME));
     let Object { metadata } = serde_json::from_str(text).map_err(|error| unreadable(error.to_string()))?;
     let Metadata { name, namespace, uid, resource_version, labels } = metadata;
@@ -116,11 +123,12 @@ fn metadata<K: Kind>(text: &str) -> Result<(ResourceVersion, ObjectMeta), WatchE
 
 /// Removes the entries of `metadata.managedFields` that ironlb does not use. They are half of the text. Only the entries of other writers
 /// of the status stay, because ironlb names such a writer when both change a status again and again. `None` if nothing was removed.
-fn slim(text: &str) -> Option<String> {
+fn trim_managed_fields(text: &str) -> Option<String> {
     let mut object: BTreeMap<&str, &RawValue> = serde_json::from_str(text).ok()?;
     let mut metadata: BTreeMap<&str, &RawValue> = serde_json::from_str(object.get("metadata")?.get()).ok()?;
     let mut entries: Vec<&RawValue> = serde_json::from_str(metadata.remove("managedFields")?.get()).ok()?;
     entries.retain(|entry| is_of_another_writer(entry));
+
     let kept = serde_json::value::to_raw_value(&entries).ok()?;
     if !entries.is_empty() {
         metadata.insert("managedFields", &kept);
@@ -138,31 +146,38 @@ fn is_of_another_writer(entry: &RawValue) -> bool {
         manager: Option<&'a str>,
         subresource: Option<&'a str>,
     }
-    // serde_json limits the depth. The entry is three levels deep in the object.
-    let is_readable = || serde_json::from_str::<[[[ManagedFieldsEntry; 1]; 1]; 1]>(&format!("[[[{entry}]]]")).is_ok();
-    serde_json::from_str::<Entry<'_>>(entry.get())
-        .is_ok_and(|entry| entry.subresource == Some("status") && entry.manager != Some(CONTROLLER_MANAGER))
-        && is_readable()
+
+    let Ok(Entry { manager, subresource }) = serde_json::from_str(entry.get()) else { return false };
+    if subresource != Some("status") || manager == Some(CONTROLLER_MANAGER) {
+        return false;
+    }
+
+    // serde_json limits the depth, so parse the entry three levels deep, as it is in the object.
+    serde_json::from_str::<[[[ManagedFieldsEntry; 1]; 1]; 1]>(&format!("[[[{entry}]]]")).is_ok()
 }
 
-/// Empties the keys of nodes that cannot be parsed. A status from another writer must not make a BgpConf or BgpPeer unreadable for all nodes.
-fn empty_unreadable_keys<T: DeserializeOwned>(object: &mut Value, map: &str) {
-    let keys = object.pointer_mut(map).and_then(Value::as_object_mut).into_iter().flat_map(|keys| keys.values_mut());
-    for key in keys.filter(|key| T::deserialize(&**key).is_err()) {
-        *key = Value::Object(serde_json::Map::new());
+/// Empties the entries of nodes that cannot be parsed. A status from another writer must not make a BgpConf or BgpPeer unreadable for all nodes.
+fn clear_unreadable_entries<T: DeserializeOwned>(object: &mut Value, path: &str) {
+    let Some(Value::Object(entries)) = object.pointer_mut(path) else { return };
+    for entry in entries.values_mut() {
+        if T::deserialize(&*entry).is_err() {
+            *entry = Value::Object(serde_json::Map::new());
+        }
     }
 }
 
+fn is_invalid_time(name: &str, value: &Value) -> bool {
+    let is_time = name.ends_with("Time") || name.ends_with("Timestamp");
+    is_time && (value.is_string() || value.is_null()) && Time::deserialize(value).is_err()
+}
+
 /// Removes times that cannot be parsed, and adds the required time to conditions without one.
-fn repair(value: &mut Value) {
+fn repair_times(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(repair),
+        Value::Array(items) => items.iter_mut().for_each(repair_times),
         Value::Object(fields) => {
-            fields.retain(|name, value| {
-                let is_time = name.ends_with("Time") || name.ends_with("Timestamp");
-                !is_time || !value.is_string() && !value.is_null() || Time::deserialize(&*value).is_ok()
-            });
-            fields.values_mut().for_each(repair);
+            fields.retain(|name, value| !is_invalid_time(name, value));
+            fields.values_mut().for_each(repair_times);
             if let Some(Value::Array(conditions)) = fields.get_mut("conditions") {
                 for condition in conditions.iter_mut().filter_map(Value::as_object_mut) {
                     condition.entry("lastTransitionTime").or_insert_with(|| "1970-01-01T00:00:00Z".into());
@@ -223,7 +238,7 @@ mod tests {
         let kept = |entries: Value| {
             let text =
                 json!({"metadata": {"name": "n", "managedFields": entries}, "spec": {"a": [1, "\"b\""]}}).to_string();
-            let slim: Value = serde_json::from_str(&slim(&text).unwrap()).unwrap();
+            let slim: Value = serde_json::from_str(&trim_managed_fields(&text).unwrap()).unwrap();
             assert_eq!(slim["spec"], json!({"a": [1, "\"b\""]}));
             slim["metadata"]["managedFields"].clone()
         };
@@ -231,7 +246,7 @@ mod tests {
         let ours = entry(CONTROLLER_MANAGER, json!("status"));
         assert_eq!(kept(json!([entry("kubectl", json!(null)), other, ours])), json!([other]));
         assert_eq!(kept(json!([ours])), Value::Null);
-        assert_eq!(slim(r#"{"metadata": {"name": "n"}}"#), None);
+        assert_eq!(trim_managed_fields(r#"{"metadata": {"name": "n"}}"#), None);
     }
 
     #[test]

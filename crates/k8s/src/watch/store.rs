@@ -1,7 +1,7 @@
 //! Stores the objects of one watch as values of ironlb.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use ironlb_api::SpeakerStatus;
@@ -68,11 +68,11 @@ impl<K: Kind> Listing<K> {
 
 impl<K: Kind> std::fmt::Debug for Store<K> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (objects, listed) = self.with(|c| (c.objects.len(), c.has_listed));
+        let objects = self.contents().objects.len();
         f.debug_struct("Store")
             .field("kind", &K::NAME)
             .field("objects", &objects)
-            .field("has_listed", &listed)
+            .field("has_listed", &self.has_listed())
             .finish_non_exhaustive()
     }
 }
@@ -114,10 +114,10 @@ impl<K: Kind> Store<K> {
     /// The part of this object that the speaker of this node writes, as the API server has it.
     #[must_use]
     pub fn own_status(&self, key: &K::Key) -> Option<Arc<SpeakerStatus>> {
-        self.with(|c| c.own.get(key).cloned())
+        self.contents().own.get(key).cloned()
     }
 
-    fn own_of(&self, of_node: Option<NodeStatus>) -> Option<Arc<SpeakerStatus>> {
+    fn status_if_own(&self, of_node: Option<NodeStatus>) -> Option<Arc<SpeakerStatus>> {
         let (node, status) = of_node?;
         (node == self.node.as_ref()?.as_str()).then_some(status)
     }
@@ -135,37 +135,37 @@ impl<K: Kind> Store<K> {
         reading
     }
 
-    /// `act` must be short, because the thread that sends hellos takes the same lock.
-    fn with<R>(&self, act: impl FnOnce(&mut Contents<K>) -> R) -> R {
-        act(&mut locked(&self.contents))
+    /// Hold the guard only briefly, because the thread that sends hellos takes the same lock.
+    fn contents(&self) -> MutexGuard<'_, Contents<K>> {
+        locked(&self.contents)
     }
 
     #[must_use]
     pub fn has_listed(&self) -> bool {
-        self.with(|c| c.has_listed)
+        self.contents().has_listed
     }
 
     /// Why the last request failed; `None` again as soon as a watch is open.
     #[must_use]
     pub fn trouble(&self) -> Option<String> {
-        self.with(|c| c.trouble.clone())
+        self.contents().trouble.clone()
     }
 
     /// The newest resourceVersion of an object that the API server sent.
     #[must_use]
     pub fn version(&self) -> ResourceVersion {
-        self.with(|c| c.version)
+        self.contents().version
     }
 
     #[must_use]
     pub fn get(&self, key: &K::Key) -> Option<Arc<K::Value>> {
-        self.with(|c| c.objects.get(key).cloned())
+        self.contents().objects.get(key).cloned()
     }
 
     /// All objects. The values are shared, not copied.
     #[must_use]
     pub fn objects(&self) -> BTreeMap<K::Key, Arc<K::Value>> {
-        self.with(|c| c.objects.clone())
+        self.contents().objects.clone()
     }
 
     /// The derived data of this kind: for EndpointSlices, the endpoints of each Service.
@@ -175,17 +175,20 @@ impl<K: Kind> Store<K> {
 
     #[must_use]
     pub fn issues(&self) -> Vec<Issue> {
-        self.with(|c| c.issues.values().flatten().cloned().collect())
+        self.contents().issues.values().flatten().cloned().collect()
     }
 
     /// The objects that cannot be read: the issue and the uid of each.
     #[must_use]
     pub fn unreadable(&self) -> Vec<(Issue, String)> {
-        self.with(|c| {
-            let uids = c.unreadable.iter();
-            let unreadable = uids.filter_map(|(key, uid)| Some((c.issues.get(key)?.first()?.clone(), uid.clone())));
-            unreadable.collect()
-        })
+        let contents = self.contents();
+        let mut unreadable = Vec::new();
+        for (key, uid) in &contents.unreadable {
+            if let Some(issue) = contents.issues.get(key).and_then(|issues| issues.first()) {
+                unreadable.push((issue.clone(), uid.clone()));
+            }
+        }
+        unreadable
     }
 
     #[must_use]
@@ -195,7 +198,9 @@ impl<K: Kind> Store<K> {
 
     pub(crate) fn add_to(&self, listing: &mut Listing<K>, reading: Reading<K>) {
         let Reading { key, value, issues, uid, of_node } = self.trim(reading);
-        listing.own.extend(self.own_of(of_node).map(|own| (key.clone(), own)));
+        if let Some(own) = self.status_if_own(of_node) {
+            listing.own.insert(key.clone(), own);
+        }
         if value.is_none() && !issues.is_empty() {
             listing.unreadable.insert(key.clone(), uid);
         }
@@ -203,8 +208,10 @@ impl<K: Kind> Store<K> {
             listing.issues.insert(key.clone(), issues);
         }
         if let Some(value) = value {
-            let held = self.with(|c| c.objects.get(&key).cloned());
-            let shared = held.filter(|held| **held == value).unwrap_or_else(|| Arc::new(value));
+            let shared = match self.get(&key) {
+                Some(stored) if *stored == value => stored,
+                _ => Arc::new(value),
+            };
             listing.objects.insert(key, shared);
         }
     }
@@ -213,14 +220,20 @@ impl<K: Kind> Store<K> {
     pub(crate) fn replace(&self, listing: Listing<K>, version: ResourceVersion) {
         let Listing { objects, issues, unreadable, own } = listing;
         K::index_all(&self.view, &objects);
-        let changed = self.with(|c| {
-            let changed = !c.has_listed || c.objects != objects || c.issues != issues || c.own != own;
-            (c.objects, c.issues) = (objects, issues);
-            (c.unreadable, c.own) = (unreadable, own);
-            (c.version, c.has_listed, c.watched_since) = (version, true, None);
-            c.freshness.listed(now());
-            changed
-        });
+
+        let mut contents = self.contents();
+        let changed =
+            !contents.has_listed || contents.objects != objects || contents.issues != issues || contents.own != own;
+        contents.objects = objects;
+        contents.issues = issues;
+        contents.unreadable = unreadable;
+        contents.own = own;
+        contents.version = version;
+        contents.has_listed = true;
+        contents.watched_since = None;
+        contents.freshness.listed(now());
+        drop(contents);
+
         self.counters.lists.add_one();
         if changed {
             self.signal.raise();
@@ -229,8 +242,9 @@ impl<K: Kind> Store<K> {
 
     pub(crate) fn apply(&self, reading: Reading<K>, version: ResourceVersion) {
         let Reading { key, value, issues, uid, of_node } = self.trim(reading);
-        let own = self.own_of(of_node);
+        let own = self.status_if_own(of_node);
         let has_new_own = own != self.own_status(&key);
+
         // A store has one writer, so the value stays the same between two locks.
         let before = self.get(&key);
         let is_new = before.as_deref() != value.as_ref();
@@ -238,14 +252,16 @@ impl<K: Kind> Store<K> {
         if is_new {
             K::index(&self.view, &key, before.as_deref(), value.as_ref());
         }
-        let has_new_issues = self.with(|c| {
-            c.version = c.version.max(version);
-            match own {
-                Some(own) => c.own.insert(key.clone(), own),
-                None => c.own.remove(&key),
-            };
-            c.put(key, value, issues, uid)
-        });
+
+        let mut contents = self.contents();
+        contents.version = contents.version.max(version);
+        match own {
+            Some(own) => contents.own.insert(key.clone(), own),
+            None => contents.own.remove(&key),
+        };
+        let has_new_issues = contents.put(key, value, issues, uid);
+        drop(contents);
+
         self.count_event(is_new || has_new_issues || has_new_own);
     }
 
@@ -254,7 +270,7 @@ impl<K: Kind> Store<K> {
     }
 
     pub(crate) fn freshness<R>(&self, act: impl FnOnce(&mut Freshness) -> R) -> R {
-        self.with(|c| act(&mut c.freshness))
+        act(&mut self.contents().freshness)
     }
 
     /// Waits until only a new list can make the store current. Cancel-safe.
@@ -267,25 +283,24 @@ impl<K: Kind> Store<K> {
     /// Records that a watch is open. Returns the earlier error, if there was one.
     pub(crate) fn begin_watch(&self) -> Option<String> {
         self.counters.watches.add_one();
-        self.with(|c| {
-            c.watched_since = Some(Instant::now());
-            c.trouble.take()
-        })
+        let mut contents = self.contents();
+        contents.watched_since = Some(Instant::now());
+        contents.trouble.take()
     }
 
     /// How long the watch has been open.
     pub(crate) fn watched_for(&self) -> Option<Duration> {
-        self.with(|c| c.watched_since).map(|since| since.elapsed())
+        self.contents().watched_since.map(|since| since.elapsed())
     }
 
     /// Records that the watch failed. Returns how long it was open.
     pub(crate) fn end_watch(&self) -> Option<Duration> {
-        self.with(|c| c.watched_since.take()).map(|since| since.elapsed())
+        self.contents().watched_since.take().map(|since| since.elapsed())
     }
 
     /// Returns the earlier error, if there was one.
     pub(crate) fn set_trouble(&self, trouble: String) -> Option<String> {
-        self.with(|c| c.trouble.replace(trouble))
+        self.contents().trouble.replace(trouble)
     }
 
     fn count_event(&self, changed: bool) {
@@ -320,6 +335,7 @@ impl<K: Kind> Contents<K> {
             Some(value) => self.objects.insert(key.clone(), value),
             None => self.objects.remove(&key),
         };
+
         let issues_before =
             if issues.is_empty() { self.issues.remove(&key) } else { self.issues.insert(key.clone(), issues) };
         issues_before.as_ref() != self.issues.get(&key)

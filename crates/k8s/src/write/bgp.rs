@@ -51,6 +51,7 @@ fn peer_entry(session: &NodeSession) -> NodePeerStatus {
         flops: (session.flaps > 0).then_some(session.flaps),
         ..PeerState::default()
     };
+
     let timers_state = TimersState {
         connect_retry: session.connect_retry_seconds.map(|seconds| seconds.to_string()),
         hold_time: session.hold_seconds.map(|seconds| seconds.to_string()),

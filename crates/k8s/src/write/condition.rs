@@ -14,7 +14,7 @@ pub(super) fn changes(changes: &[ConditionWrite], now: WallTime) -> Value {
         .iter()
         .map(|change| match change {
             ConditionWrite::Set { condition, transition } => {
-                let mut entry = plain(condition);
+                let mut entry = common_fields(condition);
                 if *transition {
                     entry["lastTransitionTime"] = json!(time(now));
                 }
@@ -29,7 +29,7 @@ pub(super) fn list(conditions: &[TimedCondition], generation: i64, now: WallTime
     conditions
         .iter()
         .map(|dated| {
-            let mut entry = plain(&dated.condition);
+            let mut entry = common_fields(&dated.condition);
             entry["lastTransitionTime"] = json!(time(dated.since.unwrap_or(now)));
             // An object without a generation has generation 0.
             if generation > 0 {
@@ -40,7 +40,7 @@ pub(super) fn list(conditions: &[TimedCondition], generation: i64, now: WallTime
         .collect()
 }
 
-fn plain(condition: &Condition) -> Value {
+fn common_fields(condition: &Condition) -> Value {
     json!({
         "type": condition.kind,
         "status": condition.status.as_str(),

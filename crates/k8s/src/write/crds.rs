@@ -85,7 +85,7 @@ pub async fn apply_crds(client: &Client, mut report: impl FnMut(&CrdLine)) -> Re
     for crd in crds_for(&kubernetes.git_version) {
         let name = crd.metadata.name.clone().unwrap_or_default();
         let outcome = apply(&api, &name, &crd).await?;
-        established(&api, &name).await?;
+        wait_until_established(&api, &name).await?;
         let line = CrdLine { name, outcome };
         report(&line);
         lines.push(line);
@@ -102,12 +102,14 @@ async fn apply(
     if let Some(installed) = installed.as_ref().filter(|installed| is_newer_than_ours(installed)) {
         return Ok(CrdOutcome::NewerInstalled { installed: crd_version(installed).unwrap_or(CRD_VERSION) });
     }
+
     if let Some(replacement) = installed.as_ref().and_then(|installed| removal_patch(installed, crd)) {
         let params = PatchParams { field_manager: Some(CRD_MANAGER.to_owned()), ..PatchParams::default() };
         answered(name, api.patch(name, &params, &Patch::Merge(replacement))).await?;
     }
     let params = PatchParams::apply(CRD_MANAGER).force();
     let applied = answered(name, api.patch(name, &params, &Patch::Apply(crd))).await?;
+
     Ok(match installed {
         None => CrdOutcome::Created,
         Some(before) if before.metadata.resource_version == applied.metadata.resource_version => CrdOutcome::Unchanged,
@@ -131,7 +133,7 @@ fn removal_patch(installed: &CustomResourceDefinition, ours: &CustomResourceDefi
     Some(json!({"spec": spec}))
 }
 
-async fn established(api: &Api<CustomResourceDefinition>, name: &str) -> Result<(), CrdError> {
+async fn wait_until_established(api: &Api<CustomResourceDefinition>, name: &str) -> Result<(), CrdError> {
     let begun = Instant::now();
     loop {
         let crd = answered(name, api.get(name)).await?;

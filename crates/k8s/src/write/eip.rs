@@ -16,6 +16,7 @@ pub(super) fn status(patch: &EipPatch, now: WallTime) -> Value {
         "ready": given.ready,
         "conditions": condition::list(&given.conditions, patch.generation, now),
     });
+
     if given.v4 {
         status["v4"] = json!(true);
     }

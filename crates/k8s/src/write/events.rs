@@ -29,7 +29,7 @@ const LONGEST_DELAY: Duration = Duration::from_secs(10);
 
 /// The length of the queue. Chosen: a first run over 10,000 adopted Services must not write 10,000 Events, and no user reads more than
 /// 1,000.
-const WAITING: usize = 1000;
+const QUEUE_LENGTH: usize = 1000;
 
 /// The limit of the API server for a note (events.k8s.io/v1), in bytes.
 const MAX_NOTE: usize = 1024;
@@ -54,9 +54,11 @@ impl Events {
     /// Starts the task that writes the Events. It ends after the last clone is dropped and the queue is empty.
     #[must_use]
     pub fn start(clients: &Clients, reporter: Reporter, tasks: &mut JoinSet<&'static str>) -> Self {
-        let (client, throttle) = (clients.ordinary.clone(), clients.throttle.clone());
-        let (queue, mut waiting) = mpsc::channel(WAITING);
+        let client = clients.ordinary.clone();
+        let throttle = clients.throttle.clone();
+        let (queue, mut waiting) = mpsc::channel(QUEUE_LENGTH);
         let counters = Arc::new(EventCounters::default());
+
         let shared = Arc::clone(&counters);
         tasks.spawn(async move {
             while let Some(event) = waiting.recv().await {
@@ -91,43 +93,52 @@ pub struct Reporter {
 }
 
 async fn write(client: &Client, reporter: &Reporter, event: Event, counters: &EventCounters) {
-    let event = object(event, reporter, jiff::Timestamp::now());
+    let event = build_event(event, reporter, jiff::Timestamp::now());
     let namespace = event.metadata.namespace.clone().unwrap_or_default();
     let api: Api<api::Event> = Api::namespaced(client.clone(), &namespace);
+
     let mut backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
     for attempt in 1.. {
-        match outcome_of(REQUEST_TIMEOUT, None, api.create(&PostParams::default(), &event)).await {
-            // All attempts use one name, so a conflict means that an earlier one has succeeded.
-            Outcome::Written { .. } | Outcome::Conflict => return counters.written.add_one(),
-            Outcome::Unknown { .. }
-            | Outcome::Unreachable { .. }
-            | Outcome::Refused { code: Outcome::TOO_MANY_REQUESTS, .. }
-                if attempt < ATTEMPTS =>
-            {
-                sleep(backoff.failed()).await
-            }
-            outcome => {
-                tracing::debug!(
-                    error = described(&outcome),
-                    reason = event.reason,
-                    "cannot write an Event; dropping it"
-                );
-                return counters.failed.add_one();
-            }
+        let outcome = outcome_of(REQUEST_TIMEOUT, None, api.create(&PostParams::default(), &event)).await;
+        // All attempts use one name, so a conflict means that an earlier one has succeeded.
+        if matches!(outcome, Outcome::Written { .. } | Outcome::Conflict) {
+            counters.written.add_one();
+            return;
         }
+        if !is_transient(&outcome) || attempt >= ATTEMPTS {
+            tracing::debug!(error = described(&outcome), reason = event.reason, "cannot write an Event; dropping it");
+            counters.failed.add_one();
+            return;
+        }
+        sleep(backoff.failed()).await;
     }
 }
 
-fn object(event: Event, reporter: &Reporter, now: jiff::Timestamp) -> api::Event {
+fn is_transient(outcome: &Outcome) -> bool {
+    matches!(
+        outcome,
+        Outcome::Unknown { .. }
+            | Outcome::Unreachable { .. }
+            | Outcome::Refused { code: Outcome::TOO_MANY_REQUESTS, .. }
+    )
+}
+
+fn build_event(event: Event, reporter: &Reporter, now: jiff::Timestamp) -> api::Event {
     // With this number, two Events of the same nanosecond have different names.
     static NUMBER: AtomicU64 = AtomicU64::new(0);
     let number = NUMBER.fetch_add(1, Ordering::Relaxed);
+
     let regarding = regarding(&event.object, event.uid);
     // Kubernetes puts Events about cluster-wide objects into the namespace `default`.
     let namespace = regarding.namespace.clone().unwrap_or_else(|| "default".to_owned());
     // A name has at most 253 characters, and the name of a node can be as long.
     let name: String = regarding.name.clone().unwrap_or_default().chars().take(200).collect();
     let stamp = format!("{:x}{:x}", now.as_nanosecond(), number & 0xffff);
+    let event_type = match event.kind {
+        EventType::Normal => "Normal",
+        EventType::Warning => "Warning",
+    };
+
     api::Event {
         metadata: ObjectMeta {
             name: Some(format!("{}.{stamp}", name.trim_end_matches(['.', '-']))),
@@ -135,16 +146,10 @@ fn object(event: Event, reporter: &Reporter, now: jiff::Timestamp) -> api::Event
             ..ObjectMeta::default()
         },
         event_time: Some(MicroTime(now)),
-        type_: Some(
-            match event.kind {
-                EventType::Normal => "Normal",
-                EventType::Warning => "Warning",
-            }
-            .to_owned(),
-        ),
+        type_: Some(event_type.to_owned()),
         reason: Some(event.reason.to_owned()),
         action: Some(event.reason.to_owned()),
-        note: Some(cut(event.message)),
+        note: Some(truncate_note(event.message)),
         regarding: Some(regarding),
         reporting_controller: Some(reporter.controller.clone()),
         reporting_instance: Some(reporter.instance.clone()),
@@ -152,7 +157,7 @@ fn object(event: Event, reporter: &Reporter, now: jiff::Timestamp) -> api::Event
     }
 }
 
-fn cut(mut note: String) -> String {
+fn truncate_note(mut note: String) -> String {
     const MARK: &str = " ...";
     if note.len() > MAX_NOTE {
         note.truncate(note.floor_char_boundary(MAX_NOTE - MARK.len()));
@@ -202,7 +207,7 @@ mod tests {
     #[test]
     fn event_names_its_object_and_is_in_its_namespace() {
         let now = jiff::Timestamp::from_second(1_767_323_045).unwrap();
-        let event = object(warning(ObjectRef::Service(ServiceId::new("shop", "web")), "m"), &reporter(), now);
+        let event = build_event(warning(ObjectRef::Service(ServiceId::new("shop", "web")), "m"), &reporter(), now);
         assert_eq!(event.metadata.namespace.as_deref(), Some("shop"));
         let about = event.regarding.unwrap();
         assert_eq!(
@@ -216,8 +221,8 @@ mod tests {
     #[test]
     fn event_for_an_object_without_namespace_is_in_default() {
         let now = jiff::Timestamp::from_second(0).unwrap();
-        let first = object(warning(ObjectRef::Eip("pool".into()), "m"), &reporter(), now);
-        let second = object(warning(ObjectRef::Eip("pool".into()), "m"), &reporter(), now);
+        let first = build_event(warning(ObjectRef::Eip("pool".into()), "m"), &reporter(), now);
+        let second = build_event(warning(ObjectRef::Eip("pool".into()), "m"), &reporter(), now);
         assert_eq!(first.metadata.namespace.as_deref(), Some("default"));
         assert_ne!(first.metadata.name, second.metadata.name, "two Events of the same time have different names");
     }
@@ -225,7 +230,8 @@ mod tests {
     #[test]
     fn long_note_is_cut_between_characters() {
         let now = jiff::Timestamp::from_second(0).unwrap();
-        let note = object(warning(ObjectRef::Node("n1".into()), &"ä".repeat(1000)), &reporter(), now).note.unwrap();
+        let note =
+            build_event(warning(ObjectRef::Node("n1".into()), &"ä".repeat(1000)), &reporter(), now).note.unwrap();
         assert!(note.len() <= MAX_NOTE && note.ends_with("ä ..."), "{}", note.len());
     }
 

@@ -26,7 +26,7 @@ pub enum ObjectsError {
 
 /// Applies cluster-wide objects, and reports the name of each to the caller.
 ///
-/// A dry run of all objects comes first, so that one misspelt field does not leave half of a change in the cluster.
+/// A dry run of all objects comes first, so that one misspelled field does not leave half of a change in the cluster.
 ///
 /// # Errors
 /// [`ObjectsError`] if the API server refuses an object or does not answer. A second call continues.
@@ -38,13 +38,16 @@ pub async fn apply_objects(
     let params = PatchParams::apply(MANAGER).force().validation_strict();
     let mut refusals = Vec::new();
     for object in objects {
-        refusals.extend(apply(client, object, &params.clone().dry_run()).await.err());
+        if let Err(refusal) = apply(client, object, &params.clone().dry_run()).await {
+            refusals.push(refusal);
+        }
     }
     if !refusals.is_empty() {
         return Err(ObjectsError::Refused(refusals));
     }
     for object in objects {
-        report(&apply(client, object, &params).await.map_err(ObjectsError::Failed)?);
+        let name = apply(client, object, &params).await.map_err(ObjectsError::Failed)?;
+        report(&name);
     }
     Ok(())
 }
@@ -55,6 +58,7 @@ async fn apply(client: &Client, object: &DynamicObject, params: &PatchParams) ->
     let kind = object.types.as_ref().and_then(|types| GroupVersionKind::try_from(types).ok());
     let kind = kind.ok_or_else(|| format!("{name}: apiVersion or kind is missing"))?;
     let shown = format!("{} {name}", kind.kind);
+
     let api: Api<DynamicObject> = Api::all_with(client.clone(), &ApiResource::from_gvk(&kind));
     match timeout(ANSWER_TIMEOUT, api.patch(&name, params, &Patch::Apply(object))).await {
         Ok(Ok(_)) => Ok(shown),

@@ -29,7 +29,7 @@ pub(crate) fn of_error(error: &kube::Error) -> Outcome {
             404 => Outcome::Gone,
             409 => Outcome::Conflict,
             400..500 => Outcome::Refused { code: status.code, message: status.message.clone() },
-            // A 5xx may come from a time-out of etcd, or from a proxy that has passed the write on.
+            // A 5xx may come from a timeout of etcd, or from a proxy that has passed the write on.
             _ => Outcome::Unknown { message: format!("{} ({})", status.message, status.code) },
         },
         other if was_never_sent(other) => Outcome::Unreachable { message: with_causes(other) },
@@ -91,10 +91,12 @@ pub(crate) async fn outcome_of_request(
     struct Metadata {
         resource_version: Option<String>,
     }
+
     let answer = async {
         let mut request = request.map_err(kube::Error::BuildRequest)?;
         request.headers_mut().insert(ACCEPT, HeaderValue::from_static(ONLY_METADATA));
         let Answer { metadata: Metadata { resource_version } } = client.request(request).await?;
+        // `outcome_of` reads only the metadata, so the kind does not matter.
         Ok(ObjectMeta { resource_version, ..ObjectMeta::default() }.into_response_partial::<Service>())
     };
     outcome_of(REQUEST_TIMEOUT, sent, answer).await

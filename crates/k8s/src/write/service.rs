@@ -8,6 +8,15 @@ use super::condition;
 
 /// The strategic merge patch. `services/status` also changes metadata (tested with 1.36), so one request is enough.
 pub(super) fn body(patch: &ServicePatch, now: WallTime) -> Value {
+    let mut body = json!({"metadata": metadata_changes(patch)});
+    let status = status_changes(patch, now);
+    if !status.is_empty() {
+        body["status"] = Value::Object(status);
+    }
+    body
+}
+
+fn metadata_changes(patch: &ServicePatch) -> Map<String, Value> {
     let mut metadata = Map::new();
     metadata.insert("resourceVersion".to_owned(), json!(patch.version.to_string()));
     if let Some(change) = &patch.label {
@@ -18,14 +27,17 @@ pub(super) fn body(patch: &ServicePatch, now: WallTime) -> Value {
         metadata.insert("labels".to_owned(), json!({label::EIP: value}));
     }
     if let Some(record) = &patch.record {
+        // A null removes the annotation.
         let text = (!record.is_empty()).then(|| ironlb_translate::record_text(record));
         metadata.insert("annotations".to_owned(), json!({annotation::ALLOCATION: text}));
     }
     if patch.remove_finalizer {
         metadata.insert("$deleteFromPrimitiveList/finalizers".to_owned(), json!(finalizer::OF_SERVICES));
     }
-    let mut body = Map::new();
-    body.insert("metadata".to_owned(), Value::Object(metadata));
+    metadata
+}
+
+fn status_changes(patch: &ServicePatch, now: WallTime) -> Map<String, Value> {
     let mut status = Map::new();
     if let Some(entries) = &patch.ingress {
         // A Service without an address has no list at all.
@@ -35,10 +47,7 @@ pub(super) fn body(patch: &ServicePatch, now: WallTime) -> Value {
     if !patch.conditions.is_empty() {
         status.insert("conditions".to_owned(), condition::changes(&patch.conditions, now));
     }
-    if !status.is_empty() {
-        body.insert("status".to_owned(), Value::Object(status));
-    }
-    Value::Object(body)
+    status
 }
 
 fn ingress(entry: &IngressAddress) -> Value {
@@ -51,8 +60,9 @@ fn ingress(entry: &IngressAddress) -> Value {
 
 /// A host name has no colon, and its last label is not all digits (RFC 1123 section 2.1).
 fn looks_like_an_address(text: &str) -> bool {
-    text.contains(':')
-        || text.rsplit('.').next().is_some_and(|l| !l.is_empty() && l.bytes().all(|b| b.is_ascii_digit()))
+    let last_label = text.rsplit('.').next().unwrap_or_default();
+    let ends_in_number = !last_label.is_empty() && last_label.bytes().all(|byte| byte.is_ascii_digit());
+    text.contains(':') || ends_in_number
 }
 
 #[cfg(test)]

@@ -44,6 +44,7 @@ async fn replace_status<K: Resource<DynamicType = ()>>(
     status: &impl Serialize,
 ) -> Outcome {
     let params = PatchParams { field_manager: Some(SPEAKER_MANAGER.to_owned()), ..PatchParams::default() };
+    // `Patch::Json` takes only the type of `json_patch`. So `Patch::Merge` serializes the body, and the header is corrected below.
     let operations = Patch::Merge([Add { op: "add", path: "/status", value: status }]);
     let mut request = objects::<K>().patch_subresource("status", name, &params, &operations);
     if let Ok(request) = &mut request {
