@@ -48,7 +48,8 @@ static CONTROLLER: &[Metric<Counts>] = &[
     Metric::counter(
         "ironlb_controller_terms_lost_total",
         &[],
-        "How often this replica lost the lead without a shutdown, because it did not renew its Lease in time or another replica took it.",
+        "How often this replica lost the lead without a shutdown, \
+         because it did not renew its Lease in time or another replica took it.",
         |counts, series| series.add(&[], counts.terms_lost),
     ),
     Metric::counter(
@@ -98,6 +99,7 @@ impl ControllerMetrics {
             decision: Histogram::new(exponential_buckets(0.0001, 4.0, 8)),
             overview: None,
         })));
+
         let shared = this.clone();
         metrics.add(CONTROLLER, move || shared.counts().clone());
         metrics.add(EVENTS, move || events.clone());
@@ -116,7 +118,8 @@ impl ControllerMetrics {
 
     pub(crate) fn began_leading(&self) {
         let mut counts = self.counts();
-        (counts.terms, counts.is_leading) = (counts.terms + 1, true);
+        counts.terms += 1;
+        counts.is_leading = true;
     }
 
     pub(crate) fn lost_leadership(&self) {
@@ -125,7 +128,9 @@ impl ControllerMetrics {
 
     pub(crate) fn ended_leading(&self) {
         let mut counts = self.counts();
-        (counts.is_leading, counts.retrying, counts.overview) = (false, 0, None);
+        counts.is_leading = false;
+        counts.retrying = 0;
+        counts.overview = None;
     }
 
     pub(crate) fn decided(&self, took: Duration, retrying: usize) {
@@ -134,7 +139,7 @@ impl ControllerMetrics {
         counts.retrying = retrying;
     }
 
-    /// Takes the decision that the metrics about the cluster show from now on.
+    /// Sets the decision that the metrics about the cluster show from now on.
     pub(crate) fn show(&self, stores: Arc<Stores>, snapshot: Snapshot, plan: Plan, overlay: Overlay) {
         let compute = move || {
             let unreadable: Vec<_> = stores.unreadable().into_iter().map(|(issue, _)| issue).collect();

@@ -34,7 +34,7 @@ impl DecisionPace {
         self.not_before
     }
 
-    /// Notes a decision that has ended and has used this CPU time.
+    /// Records a decision that has ended and has used this CPU time.
     pub(crate) fn decided(&mut self, cost: Duration, now: Timestamp) {
         self.used += cost;
         self.not_before = now + self.share.pause(now, self.used).min(LONGEST_PAUSE);

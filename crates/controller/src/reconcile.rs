@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use ironlb_host::{Backoff, clock};
 use ironlb_k8s::client::REQUEST_TIMEOUT;
 use ironlb_k8s::{Events, Stores, Term, Throttle, Writer};
-use ironlb_model::{Issue, OtherLoadBalancer, Settings, Timestamp, WriteOutcome};
+use ironlb_model::{Issue, OtherLoadBalancer, Settings, Snapshot, Timestamp, WriteOutcome};
 use ironlb_publish::{Action, ActionId, Limits, Memory, Planned, Step, step};
 use ironlb_telemetry::fields;
 use tokio::task::JoinSet;
@@ -30,7 +30,7 @@ use crate::pace::DecisionPace;
 const WRITES_AT_ONCE: usize = 32;
 
 /// Changes within this time lead to one round. Chosen: a list of 10,000 objects makes a few rounds, and no user notices the delay.
-const MERGE: Duration = Duration::from_millis(5);
+const DEBOUNCE: Duration = Duration::from_millis(5);
 
 /// After the API server could not be reached, writes pause for this time. Chosen: a tenth of the time that a restart of the API server
 /// takes.
@@ -48,7 +48,7 @@ const CHECKS_AFTER_TERM: usize = 240;
 pub(crate) struct Context {
     pub(crate) stores: Arc<Stores>,
     pub(crate) settings: Settings,
-    /// An address conflict counts for this time after a node last heard the other host.
+    /// An address conflict lasts for this time after a node last heard the other host.
     pub(crate) conflict_quarantine: Duration,
     pub(crate) writer: Writer,
     pub(crate) events: Events,
@@ -57,7 +57,7 @@ pub(crate) struct Context {
     pub(crate) metrics: ControllerMetrics,
 }
 
-struct Ended {
+struct FinishedWrite {
     id: ActionId,
     action: &'static str,
     object: String,
@@ -72,13 +72,15 @@ struct Leader {
     memory: Memory,
     pace: DecisionPace,
     waiting: VecDeque<Planned>,
-    writes: JoinSet<Ended>,
-    lists: JoinSet<(Timestamp, bool)>,
+    writes: JoinSet<FinishedWrite>,
+    /// At most one list of the Services. It returns the time of its start if it succeeds.
+    lists: JoinSet<Option<Timestamp>>,
     /// No round begins before this time.
     pause_until: Option<Timestamp>,
     /// The pauses while the API server answers with 429.
     throttled: Backoff,
-    answered: Option<Timestamp>,
+    /// When the API server last answered a write.
+    answered_at: Option<Timestamp>,
     /// The unreadable objects for which an Event was sent.
     reported_unreadable: BTreeSet<Issue>,
     /// Until this time the API server may carry out a write that got no answer.
@@ -91,7 +93,7 @@ struct Leader {
 /// Decides and writes until the term ends: `ended` is cancelled when this replica loses the lead or stops. Returns when the API server can
 /// carry out no more write of this term.
 pub(crate) async fn lead(context: Context, term: Term, ended: CancellationToken) {
-    // After a restore of etcd, the memory would wait for versions that no longer exist. So the leader starts anew.
+    // After a restore of etcd, the memory would wait for versions that no longer exist. So the leader starts over.
     while !ended.is_cancelled() {
         lead_until_restore(context.clone(), term.clone(), &ended).await;
     }
@@ -99,9 +101,11 @@ pub(crate) async fn lead(context: Context, term: Term, ended: CancellationToken)
 
 async fn lead_until_restore(context: Context, term: Term, ended: &CancellationToken) {
     let restores = context.stores.restores();
-    if !prepared(&context, &term, ended).await {
+    let has_listed = list_before_leading(&context, &term, ended).await;
+    if !has_listed {
         return;
     }
+
     let memory = Memory::new(Limits { request_timeout: REQUEST_TIMEOUT, conflict_counts: context.conflict_quarantine });
     let mut leader = Leader {
         context,
@@ -113,12 +117,13 @@ async fn lead_until_restore(context: Context, term: Term, ended: &CancellationTo
         lists: JoinSet::new(),
         pause_until: None,
         throttled: Backoff::new(PAUSE, LONGEST_PAUSE),
-        answered: None,
+        answered_at: None,
         reported_unreadable: BTreeSet::new(),
         unsettled_until: None,
         only_observed: false,
         other_load_balancers: Vec::new(),
     };
+
     leader.run(restores, ended).await;
     leader.finish().await;
     tokio::spawn(leader.send_late_events());
@@ -126,27 +131,32 @@ async fn lead_until_restore(context: Context, term: Term, ended: &CancellationTo
 
 /// Lists the Services and Eips again. False if the term ended before that succeeded.
 ///
-/// The API server may carry out a write of an earlier leader for one request time-out. A leader that released its Lease has waited for
+/// The API server may carry out a write of an earlier leader for one request timeout. A leader that released its Lease has waited for
 /// its writes. In that case there is no wait.
-async fn prepared(context: &Context, term: &Term, ended: &CancellationToken) -> bool {
+async fn list_before_leading(context: &Context, term: &Term, ended: &CancellationToken) -> bool {
     let wait = if term.was_free { Duration::ZERO } else { REQUEST_TIMEOUT };
     tokio::select! {
         () = tokio::time::sleep(wait) => (),
         () = ended.cancelled() => return false,
     }
+
     loop {
         let lists = async {
             context.stores.services.list_fresh().await?;
             context.stores.eips.list_fresh().await
         };
-        let failed = tokio::select! {
+        let error = tokio::select! {
             () = ended.cancelled() => return false,
             listed = lists => match listed {
                 Ok(()) => return true,
                 Err(error) => error,
             },
         };
-        warn!({ fields::ERROR } = %failed, "cannot list the Services and Eips again; trying again before the first decision");
+
+        warn!(
+            { fields::ERROR } = %error,
+            "cannot list the Services and Eips again; trying again before the first decision"
+        );
         tokio::select! {
             () = tokio::time::sleep(PAUSE) => (),
             () = ended.cancelled() => return false,
@@ -165,17 +175,17 @@ impl Leader {
             tokio::select! {
                 () = ended.cancelled() => return,
                 // Related changes arrive within milliseconds, so the round waits for them.
-                () = self.context.stores.signal.raised() => due = sooner(due, clock::now() + MERGE),
+                () = self.context.stores.signal.raised() => due = sooner(due, clock::now() + DEBOUNCE),
                 Some(done) = self.writes.join_next() => {
-                    self.note(done);
+                    self.on_write_finished(done);
                     // More writes have probably ended already.
                     while let Some(done) = self.writes.try_join_next() {
-                        self.note(done);
+                        self.on_write_finished(done);
                     }
                     due = Some(clock::now());
                 }
                 Some(listed) = self.lists.join_next() => {
-                    if let Ok((begun, true)) = listed {
+                    if let Ok(Some(begun)) = listed {
                         self.memory.on_relisted(begun);
                     }
                     due = Some(clock::now());
@@ -188,7 +198,7 @@ impl Leader {
     /// Waits until each write has an answer or can no longer be carried out. Only then may the Lease be released.
     async fn finish(&mut self) {
         while let Some(done) = self.writes.join_next().await {
-            self.note(done);
+            self.on_write_finished(done);
         }
         if self.unsettled_until.is_some() {
             clock::sleep_until(self.unsettled_until).await;
@@ -204,11 +214,14 @@ impl Leader {
                 context.events.send(event);
             }
         }
+
         for _ in 0..CHECKS_AFTER_TERM {
             let Some(snapshot) = context.stores.snapshot(&context.settings) else { return };
             let (events, is_waiting) = memory.late_events(&snapshot);
             drop(snapshot);
-            events.into_iter().for_each(|event| context.events.send(event));
+            for event in events {
+                context.events.send(event);
+            }
             if !is_waiting {
                 return;
             }
@@ -222,24 +235,29 @@ impl Leader {
             return Some(until);
         }
         self.pause_until = None;
+
         // Old objects may lack a Service that has an address.
         if self.context.stores.out_of_date_since().is_some() {
             return Some(now + PAUSE);
         }
+
         self.start_writes();
         // A decision would only order the waiting writes again.
         if !self.waiting.is_empty() {
             return None;
         }
+
         if self.pace.not_before() > now {
             return Some(self.pace.not_before());
         }
-        let used = clock::thread_cpu_time();
+
+        let cpu_time_before = clock::thread_cpu_time();
         let due = self.decide(now);
         // The next decision is due at once if this one could not return all writes. The API server sets the pace of such decisions.
         if due.is_none_or(|at| at > now) {
-            self.pace.decided(clock::thread_cpu_time().saturating_sub(used), clock::now());
+            self.pace.decided(clock::thread_cpu_time().saturating_sub(cpu_time_before), clock::now());
         }
+
         self.start_writes();
         due
     }
@@ -251,23 +269,16 @@ impl Leader {
         let step = step(&snapshot, &mut self.memory, now);
         self.context.metrics.decided(begun.elapsed(), self.memory.retries().count());
         let Step { actions, next_wake, relist_after, plan, overlay, only_observes } = step;
-        if only_observes != self.only_observed {
-            self.only_observed = only_observes;
-            if only_observes {
-                warn!(
-                    { fields::OBJECT } = snapshot.openelb.join(", "),
-                    "OpenELB runs in this cluster; ironlb only observes until OpenELB is removed"
-                );
-            } else {
-                info!("OpenELB was removed; ironlb assigns and announces addresses now");
-            }
-        }
+
+        self.log_openelb(only_observes, &snapshot);
         self.log_other_load_balancers(snapshot.other_load_balancers.clone());
         self.context.metrics.show(Arc::clone(&self.context.stores), snapshot, plan, overlay);
+
         self.waiting.extend(actions);
         if !only_observes {
             self.report_unreadable();
         }
+
         match relist_after {
             Some(at) if at <= now => self.list_again(now),
             Some(at) => return sooner(next_wake, at),
@@ -276,12 +287,29 @@ impl Leader {
         next_wake
     }
 
+    fn log_openelb(&mut self, only_observes: bool, snapshot: &Snapshot) {
+        if only_observes == self.only_observed {
+            return;
+        }
+        self.only_observed = only_observes;
+
+        if only_observes {
+            warn!(
+                { fields::OBJECT } = snapshot.openelb.join(", "),
+                "OpenELB runs in this cluster; ironlb only observes until OpenELB is removed"
+            );
+        } else {
+            info!("OpenELB was removed; ironlb assigns and announces addresses now");
+        }
+    }
+
     fn log_other_load_balancers(&mut self, found: Vec<OtherLoadBalancer>) {
         for other in found.iter().filter(|other| !self.other_load_balancers.contains(other)) {
             if other.serves_classless {
                 warn!(
                     { fields::OBJECT } = other.to_string(),
-                    "another load balancer serves Services without a class, so ironlb gives them no new address; remove it, or {}",
+                    "another load balancer serves Services without a class, so ironlb gives them no new address; \
+                     remove it, or {}",
                     other.product.limit()
                 );
             } else {
@@ -291,6 +319,7 @@ impl Leader {
                 );
             }
         }
+
         for gone in self.other_load_balancers.iter().filter(|other| !found.contains(other)) {
             info!({ fields::OBJECT } = gone.to_string(), "another load balancer was removed, or its settings changed");
         }
@@ -302,7 +331,8 @@ impl Leader {
         let unreadable = self.context.stores.unreadable();
         self.reported_unreadable.retain(|reported| unreadable.iter().any(|(issue, _)| issue == reported));
         for (issue, uid) in unreadable {
-            if self.reported_unreadable.insert(issue.clone()) {
+            let is_new = self.reported_unreadable.insert(issue.clone());
+            if is_new {
                 warn!(
                     { fields::OBJECT } = issue.object.to_string(),
                     { fields::ERROR } = issue.message,
@@ -316,7 +346,7 @@ impl Leader {
     fn list_again(&mut self, now: Timestamp) {
         if self.lists.is_empty() {
             let stores = Arc::clone(&self.context.stores);
-            self.lists.spawn(async move { (now, stores.services.list_fresh().await.is_ok()) });
+            self.lists.spawn(async move { stores.services.list_fresh().await.is_ok().then_some(now) });
         }
     }
 
@@ -328,8 +358,11 @@ impl Leader {
                 self.context.events.send(event);
                 continue;
             }
-            let (writer, term) = (self.context.writer.clone(), self.term.clone());
-            let (category, object) = (action.category(), action.object().to_string());
+
+            let writer = self.context.writer.clone();
+            let term = self.term.clone();
+            let category = action.category();
+            let object = action.object().to_string();
             self.writes.spawn(async move {
                 // The process may have been stopped since the decision, so the check comes last.
                 let was_sent = term.is_valid(clock::now());
@@ -338,13 +371,13 @@ impl Leader {
                 } else {
                     WriteOutcome::Unreachable { message: "no longer the leader".to_owned() }
                 };
-                Ended { id, action: category, object, outcome, was_sent }
+                FinishedWrite { id, action: category, object, outcome, was_sent }
             });
         }
     }
 
-    fn note(&mut self, done: Result<Ended, tokio::task::JoinError>) {
-        let Ended { id, action, object, outcome, was_sent } = match done {
+    fn on_write_finished(&mut self, done: Result<FinishedWrite, tokio::task::JoinError>) {
+        let FinishedWrite { id, action, object, outcome, was_sent } = match done {
             Ok(ended) => ended,
             // A write task only waits for an answer, so a panic is a bug. If the process continued, it would never write this object
             // again.
@@ -352,30 +385,27 @@ impl Leader {
         };
         let now = clock::now();
         self.context.metrics.wrote(action, if was_sent { outcome.category() } else { "NotSent" });
+
         match &outcome {
-            // The API server is overloaded. All writes pause at least for the time that it requests.
-            WriteOutcome::Refused { code: WriteOutcome::TOO_MANY_REQUESTS, .. } => {
-                let is_paused = self.pause_until.is_some_and(|until| until > now);
-                if !is_paused {
-                    let until = (now + self.throttled.failed()).max(self.context.throttle.until());
-                    info!(millis = until.since(now).as_millis(), "API server returned 429; pausing writes");
-                    self.pause_until = Some(until);
-                }
-            }
+            WriteOutcome::Refused { code: WriteOutcome::TOO_MANY_REQUESTS, .. } => self.pause_for_overload(now),
             WriteOutcome::Refused { code, message } => {
                 warn!(
                     { fields::OBJECT } = object,
                     action, code, message, "the API server refused a write; trying again later"
                 );
             }
-            WriteOutcome::Unreachable { message } | WriteOutcome::Unknown { message } => {
+            WriteOutcome::Unreachable { message } => {
+                debug!({ fields::OBJECT } = object, action, message, "no answer to a write");
+                self.pause_until = Some(now + PAUSE);
+            }
+            WriteOutcome::Unknown { message } => {
                 debug!({ fields::OBJECT } = object, action, message, "no answer to a write");
                 // If other writes get answers, one slow object (perhaps with a webhook) does not delay them.
-                let is_alone = self.answered.is_some_and(|at| now.since(at) < REQUEST_TIMEOUT);
-                if !is_alone || matches!(outcome, WriteOutcome::Unreachable { .. }) {
+                let others_get_answers = self.answered_at.is_some_and(|at| now.since(at) < REQUEST_TIMEOUT);
+                if !others_get_answers {
                     self.pause_until = Some(now + PAUSE);
                 }
-                if was_sent && matches!(outcome, WriteOutcome::Unknown { .. }) {
+                if was_sent {
                     self.unsettled_until = Some(now + REQUEST_TIMEOUT);
                 }
             }
@@ -384,10 +414,21 @@ impl Leader {
                 debug!({ fields::OBJECT } = object, action, outcome = written.category(), "wrote");
             }
         }
+
         if !matches!(outcome, WriteOutcome::Unreachable { .. } | WriteOutcome::Unknown { .. }) {
-            self.answered = Some(now);
+            self.answered_at = Some(now);
         }
         self.memory.on_written(id, outcome, now);
+    }
+
+    /// Pauses all writes, at least for the time that the API server requests.
+    fn pause_for_overload(&mut self, now: Timestamp) {
+        if self.pause_until.is_some_and(|until| until > now) {
+            return;
+        }
+        let until = (now + self.throttled.failed()).max(self.context.throttle.until());
+        info!(millis = until.since(now).as_millis(), "API server returned 429; pausing writes");
+        self.pause_until = Some(until);
     }
 }
 

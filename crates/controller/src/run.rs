@@ -48,7 +48,8 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     ironlb_k8s::poll::hello_key::provide(clients.ordinary.clone(), &cluster.namespace, &mut tasks);
     let reporter = Reporter { controller: "ironlb-controller".to_owned(), instance: pod_name.clone() };
     let events = Events::start(&clients, reporter, &mut tasks);
-    let counted = ControllerMetrics::add_to(&mut metrics, events.clone(), &telemetry);
+
+    let controller_metrics = ControllerMetrics::add_to(&mut metrics, events.clone(), &telemetry);
     let api = ApiUse::new(&clients, &stores);
     metrics.add(API_METRICS, move || api.clone());
     let liveness = Liveness::default();
@@ -68,6 +69,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let expiring =
         expire_reports(clients.ordinary.clone(), cluster.namespace.clone(), Arc::clone(&stores), leadership.clone());
     tasks.spawn(async { match expiring.await {} });
+
     let context = Context {
         stores,
         settings: cluster.settings(),
@@ -75,14 +77,16 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         writer: Writer::new(clients.ordinary.clone()),
         events,
         throttle: clients.throttle.clone(),
-        metrics: counted,
+        metrics: controller_metrics,
     };
     let stop = shutdown.child_token();
     // The loop awaits nothing while it decides. So it is stuck only if it blocks this thread.
     let pings = liveness.register("controller");
-    let leading = pings.answer_during(terms(context, leadership, &stop));
+    let leading = pings.answer_during(lead_whenever_elected(context, leadership, &stop));
     tokio::pin!(leading);
-    let failure = tokio::select! {
+
+    // `None` if the loop has ended, and the result of the process if another task has ended first.
+    let interruption = tokio::select! {
         () = &mut leading => None,
         // Some tasks end with the shutdown, which may begin while this waits.
         ended = tasks.join_next(), if !shutdown.is_cancelled() => {
@@ -90,19 +94,20 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         }
         ended = election.join_next() => Some(Err(unexpected_end(ended))),
     };
-    if failure.is_some() {
+    if interruption.is_some() {
         // A released Lease means that no write is in flight. This must also hold after an error.
         stop.cancel();
         leading.await;
     }
+
     resign.cancel();
     while election.join_next().await.is_some() {}
     info!("shutdown complete");
-    failure.unwrap_or(Ok(()))
+    interruption.unwrap_or(Ok(()))
 }
 
-/// Leads whenever possible, until `shutdown`. Returns when no write is in flight any more.
-async fn terms(context: Context, mut leadership: Leadership, shutdown: &CancellationToken) {
+/// Returns after `shutdown`, as soon as no write is in flight.
+async fn lead_whenever_elected(context: Context, mut leadership: Leadership, shutdown: &CancellationToken) {
     loop {
         let term = tokio::select! {
             () = shutdown.cancelled() => return,
@@ -112,6 +117,7 @@ async fn terms(context: Context, mut leadership: Leadership, shutdown: &Cancella
         let Some(term) = term else { return };
         info!(was_free = term.was_free, "leading");
         context.metrics.began_leading();
+
         let ended = shutdown.child_token();
         let mut watched = term.clone();
         let work = lead(context.clone(), term, ended.clone());
@@ -146,6 +152,7 @@ async fn open_when_listed(stores: Arc<Stores>, settings: Settings, gate: Gate) -
             }
         }
     }
+
     gate.open();
     // The gate closes when it is dropped.
     std::future::pending().await
