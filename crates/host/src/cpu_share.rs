@@ -29,11 +29,13 @@ impl CpuShare {
     /// Returns how long the thread must pause now; zero while it has CPU time left.
     pub fn pause(&mut self, now: Timestamp, used: Duration) -> Duration {
         let spent = used.saturating_sub(self.used);
-        let had = self.left.saturating_add(now.since(self.checked) / self.divisor).min(self.burst);
-        self.left = had.saturating_sub(spent);
+        let available = self.left.saturating_add(now.since(self.checked) / self.divisor).min(self.burst);
+        self.left = available.saturating_sub(spent);
+
         // The pause compensates for the CPU time above the share. So the time of the pause does not count for the next share.
-        let pause = spent.saturating_sub(had).saturating_mul(self.divisor);
-        (self.checked, self.used) = (now + pause, used);
+        let pause = spent.saturating_sub(available).saturating_mul(self.divisor);
+        self.checked = now + pause;
+        self.used = used;
         if pause.is_zero() { pause } else { pause.max(SHORTEST_PAUSE) }
     }
 }

@@ -25,13 +25,14 @@ use tracing::{info, warn};
 use crate::backoff::Backoff;
 
 /// Messages within this time cause one reading. Chosen: longer than the kernel takes to send the few messages that one `ip` command causes.
-const MERGE: Duration = Duration::from_millis(5);
+const DEBOUNCE: Duration = Duration::from_millis(5);
 
 /// Messages within this time count as one change. Chosen: on a busy node, pods change interfaces many times a second.
-const COUNT_MERGE: Duration = Duration::from_millis(500);
+const COUNT_DEBOUNCE: Duration = Duration::from_millis(500);
 
 /// Waits between attempts to connect. Chosen: short, because a node that does not know its interfaces cannot answer for new vips.
-const RECONNECT: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
+const FIRST_DELAY: Duration = Duration::from_millis(100);
+const LONGEST_DELAY: Duration = Duration::from_secs(5);
 
 /// The longest time for one reading. It takes about 1 ms for 100 interfaces (measured), and seconds while many pods start and stop: the
 /// kernel has one lock for all of this. After this time the end of the list was lost, because the buffer of the socket was full.
@@ -69,7 +70,7 @@ impl Subscription {
     }
 
     /// Waits for `time` and discards the messages of that time. True if there was at least one.
-    async fn merge(&mut self, time: Duration) -> bool {
+    async fn debounce(&mut self, time: Duration) -> bool {
         tokio::time::sleep(time).await;
         let mut has_any = false;
         while self.messages.next().now_or_never().flatten().is_some() {
@@ -106,21 +107,14 @@ pub async fn follow() -> Result<(watch::Receiver<Arc<Interfaces>>, JoinSet<()>),
 }
 
 async fn publish_all(subscription: Subscription, publish: watch::Sender<Arc<Interfaces>>) {
-    let mut backoff = Backoff::new(RECONNECT.0, RECONNECT.1);
+    let mut backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
     let mut subscription = Some(subscription);
     loop {
         let read = match subscription.take() {
-            Some(mut open) => {
-                if open.changed().await {
-                    open.merge(MERGE).await;
-                    open.read().await.map(|interfaces| (open, interfaces))
-                } else {
-                    warn!("netlink connection ended");
-                    subscribe().await
-                }
-            }
+            Some(open) => read_after_change(open).await,
             None => subscribe().await,
         };
+
         match read {
             Ok((open, interfaces)) => {
                 backoff.succeeded();
@@ -136,10 +130,23 @@ async fn publish_all(subscription: Subscription, publish: watch::Sender<Arc<Inte
     }
 }
 
+/// Waits for a change, and reads the interfaces. Subscribes again if the connection has ended.
+async fn read_after_change(mut subscription: Subscription) -> Result<(Subscription, Interfaces), ReadError> {
+    let is_connected = subscription.changed().await;
+    if !is_connected {
+        warn!("netlink connection ended");
+        return subscribe().await;
+    }
+
+    subscription.debounce(DEBOUNCE).await;
+    let interfaces = subscription.read().await?;
+    Ok((subscription, interfaces))
+}
+
 /// Counts changes of interfaces and addresses, also those that [`Interfaces`] does not show, such as the end of duplicate address
 /// detection. Never returns.
 pub async fn count_changes(changes: watch::Sender<u64>) {
-    let mut backoff = Backoff::new(RECONNECT.0, RECONNECT.1);
+    let mut backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
     loop {
         match Subscription::open() {
             Ok(mut subscription) => {
@@ -149,7 +156,8 @@ pub async fn count_changes(changes: watch::Sender<u64>) {
                 // Count the first message at once: a link may have lost its carrier.
                 while subscription.changed().await {
                     changes.send_modify(|count| *count += 1);
-                    if subscription.merge(COUNT_MERGE).await {
+                    let has_changed_again = subscription.debounce(COUNT_DEBOUNCE).await;
+                    if has_changed_again {
                         changes.send_modify(|count| *count += 1);
                     }
                 }
@@ -180,6 +188,7 @@ fn log_changes(before: &Interfaces, after: &Interfaces) {
             info!(iface = %name, index = interface.index, up = interface.up, mac, "interface changed");
         }
     }
+
     for name in before.by_name.keys() {
         if !after.by_name.contains_key(name) {
             info!(iface = %name, "interface was removed");
@@ -204,16 +213,20 @@ fn assemble(links: &[LinkMessage], addresses: &[AddressMessage]) -> Interfaces {
             secondary.entry(message.header.index).or_default().push(prefix.addr());
         }
     }
+
     let controllers: BTreeMap<u32, InterfaceName> = links
         .iter()
         .filter(|link| owns_frames_of_ports(link))
         .filter_map(|link| Some((link.header.index, name_of(link)?)))
         .collect();
-    let by_name = links.iter().filter_map(|link| {
+
+    let mut by_name = BTreeMap::new();
+    for link in links {
+        let Some(name) = name_of(link) else { continue };
         let mut prefixes = prefixes.remove(&link.header.index).unwrap_or_default();
         prefixes.sort();
         let interface = Interface {
-            name: name_of(link)?,
+            name,
             alternative_names: alternative_names_of(link),
             index: link.header.index,
             mac: mac_of(link),
@@ -228,9 +241,9 @@ fn assemble(links: &[LinkMessage], addresses: &[AddressMessage]) -> Interfaces {
             no_arp: link.header.flags.contains(LinkFlags::Noarp),
             bridge: is_kind(link, InfoKind::Bridge),
         };
-        Some((interface.name.clone(), interface))
-    });
-    Interfaces { by_name: by_name.collect() }
+        by_name.insert(interface.name.clone(), interface);
+    }
+    Interfaces { by_name }
 }
 
 fn name_of(link: &LinkMessage) -> Option<InterfaceName> {

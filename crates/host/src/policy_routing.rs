@@ -74,7 +74,7 @@ impl MarkRule {
     }
 }
 
-/// Each change can be repeated. If one fails, the administrator must act: the process lacks `NET_ADMIN`, the kernel lacks policy routing, or
+/// All changes are idempotent. If one fails, the administrator must act: the process lacks `NET_ADMIN`, the kernel lacks policy routing, or
 /// the gateway is not on the link.
 impl Netlink {
     /// The rules of all speakers that have run on this node. A family whose rules cannot be read has none.
@@ -92,11 +92,11 @@ impl Netlink {
     pub async fn add_rule(&self, rule: MarkRule) -> io::Result<()> {
         let mut request = self.handle.rule().add();
         *request.message_mut() = rule.message();
-        unless(Errno::EEXIST, request.execute().await)
+        ignore_errno(Errno::EEXIST, request.execute().await)
     }
 
     pub async fn delete_rule(&self, rule: MarkRule) -> io::Result<()> {
-        unless(Errno::ENOENT, self.handle.rule().del(rule.message()).execute().await)
+        ignore_errno(Errno::ENOENT, self.handle.rule().del(rule.message()).execute().await)
     }
 
     /// Adds the default route to the table of `rule`. Without `replaces`, a route that exists stays, with what it has learned of path MTUs.
@@ -104,12 +104,16 @@ impl Netlink {
         let mut route = rule.route();
         route.header.flags.set(RouteFlags::Onlink, hop.onlink);
         route.attributes.extend([RouteAttribute::Gateway(hop.gateway.into()), RouteAttribute::Oif(hop.interface)]);
-        let request = self.handle.route().add(route);
-        unless(Errno::EEXIST, if replaces { request.replace() } else { request }.execute().await)
+
+        let mut request = self.handle.route().add(route);
+        if replaces {
+            request = request.replace();
+        }
+        ignore_errno(Errno::EEXIST, request.execute().await)
     }
 
     pub async fn delete_route(&self, rule: MarkRule) -> io::Result<()> {
-        unless(Errno::ESRCH, self.handle.route().del(rule.route()).execute().await)
+        ignore_errno(Errno::ESRCH, self.handle.route().del(rule.route()).execute().await)
     }
 
     /// What the kernel's neighbor table says about each of these gateways.
@@ -138,7 +142,7 @@ fn neighbor_entry(table: &[NeighbourMessage], hop: NextHop) -> NeighborEntry {
 }
 
 /// Fails with each error except the one that means "already done".
-fn unless(done: Errno, outcome: Result<(), rtnetlink::Error>) -> io::Result<()> {
+fn ignore_errno(done: Errno, outcome: Result<(), rtnetlink::Error>) -> io::Result<()> {
     match outcome {
         Err(rtnetlink::Error::NetlinkError(error)) if error.to_io().raw_os_error() == Some(done as i32) => Ok(()),
         Err(rtnetlink::Error::NetlinkError(error)) => Err(error.to_io()),

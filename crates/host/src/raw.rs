@@ -31,6 +31,7 @@ pub(crate) fn request_nice() -> io::Result<()> {
         deadline: u64,
         period: u64,
     }
+
     let attributes = Attributes {
         size: u32::try_from(size_of::<Attributes>()).map_err(io::Error::other)?,
         policy: 0,

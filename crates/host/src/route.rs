@@ -61,15 +61,15 @@ impl Netlink {
     ) -> Result<Option<RouteMessage>, RouteError> {
         let query = match (address, forwarded) {
             (IpAddr::V4(to), Some((IpAddr::V4(from), interface))) => {
-                v4(to).source_prefix(from, 32).input_interface(interface).build()
+                v4_query(to).source_prefix(from, 32).input_interface(interface).build()
             }
             (IpAddr::V6(to), Some((IpAddr::V6(from), interface))) => {
-                v6(to).source_prefix(from, 128).input_interface(interface).build()
+                v6_query(to).source_prefix(from, 128).input_interface(interface).build()
             }
-            (IpAddr::V4(to), _) => v4(to).build(),
-            (IpAddr::V6(to), _) => v6(to).build(),
+            (IpAddr::V4(to), _) => v4_query(to).build(),
+            (IpAddr::V6(to), _) => v6_query(to).build(),
         };
-        self.ask(query).await
+        self.look_up_route(query).await
     }
 
     /// The interfaces of all next hops of the route to `address`; empty if there is no route. `None` if the route names no interface
@@ -90,15 +90,15 @@ impl Netlink {
 
     async fn whole_route_to(&self, address: IpAddr) -> Result<Option<RouteMessage>, RouteError> {
         let mut query = match address {
-            IpAddr::V4(to) => v4(to).build(),
-            IpAddr::V6(to) => v6(to).build(),
+            IpAddr::V4(to) => v4_query(to).build(),
+            IpAddr::V6(to) => v6_query(to).build(),
         };
         // Without this flag, the kernel names only one of several next hops.
         query.header.flags |= RouteFlags::FibMatch;
-        self.ask(query).await
+        self.look_up_route(query).await
     }
 
-    async fn ask(&self, query: RouteMessage) -> Result<Option<RouteMessage>, RouteError> {
+    async fn look_up_route(&self, query: RouteMessage) -> Result<Option<RouteMessage>, RouteError> {
         let routes = self.handle.route().get(query).execute();
         match std::pin::pin!(routes).try_next().await {
             Ok(route) => Ok(route),
@@ -113,11 +113,11 @@ impl Netlink {
     }
 }
 
-fn v4(to: Ipv4Addr) -> RouteMessageBuilder<Ipv4Addr> {
+fn v4_query(to: Ipv4Addr) -> RouteMessageBuilder<Ipv4Addr> {
     RouteMessageBuilder::<Ipv4Addr>::new().destination_prefix(to, 32)
 }
 
-fn v6(to: Ipv6Addr) -> RouteMessageBuilder<Ipv6Addr> {
+fn v6_query(to: Ipv6Addr) -> RouteMessageBuilder<Ipv6Addr> {
     RouteMessageBuilder::<Ipv6Addr>::new().destination_prefix(to, 128)
 }
 
@@ -157,7 +157,7 @@ pub async fn route_interface(address: IpAddr) -> Result<InterfaceName, RouteErro
 /// [`RouteError::Connect`] and [`RouteError::Netlink`] are for the node's administrator.
 pub async fn default_gateway(family: IpFamily) -> Result<Option<IpAddr>, RouteError> {
     let netlink = Netlink::connect()?;
-    let route = netlink.route_to(far(family), None).await?;
+    let route = netlink.route_to(remote_address(family), None).await?;
     Ok(route.into_iter().flat_map(|route| route.attributes).find_map(|attribute| match attribute {
         RouteAttribute::Gateway(RouteAddress::Inet(address)) => Some(address.into()),
         RouteAttribute::Gateway(RouteAddress::Inet6(address)) => Some(address.into()),
@@ -165,7 +165,7 @@ pub async fn default_gateway(family: IpFamily) -> Result<Option<IpAddr>, RouteEr
     }))
 }
 
-fn far(family: IpFamily) -> IpAddr {
+fn remote_address(family: IpFamily) -> IpAddr {
     // These addresses are for documentation (RFC 5737, RFC 3849), so only the default route leads there. The kernel sends nothing.
     match family {
         IpFamily::V4 => IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
@@ -179,10 +179,11 @@ fn far(family: IpFamily) -> IpAddr {
 /// [`RouteError::Connect`] and [`RouteError::Netlink`] are for the node's administrator.
 pub async fn default_next_hops(family: IpFamily) -> Result<BTreeSet<DefaultGateway>, RouteError> {
     let mut gateways = BTreeSet::new();
-    let Some(route) = Netlink::connect()?.whole_route_to(far(family)).await? else { return Ok(gateways) };
+    let Some(route) = Netlink::connect()?.whole_route_to(remote_address(family)).await? else { return Ok(gateways) };
     if let Some(interface) = interface_of(&route) {
         gateways.extend(next_hop(family, &route.attributes, interface));
     }
+
     for attribute in &route.attributes {
         let RouteAttribute::MultiPath(hops) = attribute else { continue };
         for hop in hops {
@@ -221,6 +222,7 @@ pub async fn forwards_to_router(address: IpAddr, from: Option<IpAddr>) -> Result
     if !has_gateway(&own) {
         return Ok(false);
     }
+
     let Some(from) = from.filter(|from| from.is_ipv4() == address.is_ipv4()) else { return Ok(true) };
     let Some(interface) = netlink.route_to(from, None).await?.as_ref().and_then(interface_of) else { return Ok(true) };
     let forwarded = netlink.route_to(address, Some((from, interface))).await?;

@@ -45,27 +45,39 @@ pub fn wait<const N: usize>(
     let woken = PollFd::new(waker.0.as_fd(), PollFlags::POLLIN);
     let mut watched: Vec<PollFd<'_>> = vec![woken];
     watched.extend(files.iter().flatten().map(|file| PollFd::new(*file, PollFlags::POLLIN)));
-    match ppoll(&mut watched, timeout.map(|timeout| TimeSpec::from(timeout.min(LONGEST_WAIT))), None) {
+
+    let timeout = timeout.map(|timeout| TimeSpec::from(timeout.min(LONGEST_WAIT)));
+    match ppoll(&mut watched, timeout, None) {
         Ok(_) => {}
         Err(Errno::EINTR) => return Ok([false; N]),
         Err(error) => return Err(error.into()),
     }
+
+    // `watched` has the waker first, and then an entry for each file that is not `None`.
     let mut readable = watched.iter().map(|file| file.any().unwrap_or(true));
-    if readable.next() == Some(true) {
+    let was_woken = readable.next() == Some(true);
+    if was_woken {
         // This read resets the counter, so earlier wakes do not end the next wait.
         let _ = waker.0.read();
     }
-    Ok(files.map(|file| file.is_some() && readable.next() == Some(true)))
+    Ok(files.map(|file| match file {
+        Some(_) => readable.next() == Some(true),
+        None => false,
+    }))
 }
 
 /// Lets the calling thread run before ordinary threads. On a busy machine an ordinary thread answers after milliseconds, this one after
 /// tens of microseconds (measured). Limit the thread with [`crate::CpuShare`].
 ///
-/// Without real-time priority, as in a control group of version 1 on some kernels, the thread gets the highest ordinary priority.
+/// Without real-time priority, as with cgroup v1 on some kernels, the thread gets the highest ordinary priority.
 ///
 /// # Errors
-/// The thread has no real-time priority. The administrator must grant CAP_SYS_NICE, or use control groups of version 2.
+/// The thread has no real-time priority. The administrator must grant CAP_SYS_NICE, or use cgroup v2.
 pub fn request_precedence() -> io::Result<()> {
-    // In a pod, `nice` helps only against the other threads of that pod. So it does not count as success.
-    raw::request_realtime().inspect_err(|_| _ = raw::request_nice())
+    let realtime = raw::request_realtime();
+    if realtime.is_err() {
+        // In a pod, `nice` helps only against the other threads of that pod. So it does not count as success.
+        let _ = raw::request_nice();
+    }
+    realtime
 }
