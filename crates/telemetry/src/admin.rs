@@ -24,7 +24,7 @@ use tracing::{info, warn};
 use crate::{Liveness, Metrics, Readiness, fields};
 
 /// Time limit for open answers after shutdown has begun. Chosen: a scrape of 10,000 series takes about 10 ms.
-const FINISH: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The TCP port holds at most this many connections. Chosen: more than a site has scrapers, and few of the 1,024 files that a process may
 /// open by default.
@@ -88,6 +88,7 @@ impl AdminServer {
             }
             Err(_) => {}
         }
+
         let listener = UnixListener::bind(path).map_err(failed)?;
         Ok(Self { listener: Listener::Unix(listener, SocketFile(path.to_owned())) })
     }
@@ -118,6 +119,7 @@ async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     if address.ip() != Ipv6Addr::UNSPECIFIED {
         return TcpListener::bind(address).await;
     }
+
     let socket = match TcpSocket::new_v6() {
         // The kernel was booted with `ipv6.disable=1`.
         Err(error) if error.raw_os_error() == Some(libc::EAFNOSUPPORT) => {
@@ -125,6 +127,7 @@ async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
         }
         opened => opened?,
     };
+
     // The sysctl `net.ipv6.bindv6only` would keep IPv4 clients out.
     socket2::SockRef::from(&socket).set_only_v6(false)?;
     socket.set_reuseaddr(true)?;
@@ -148,10 +151,11 @@ async fn serve_tcp(mut listener: TcpListener, router: Router, shutdown: Cancella
         let (stream, _) = tokio::select! {
             biased;
             () = shutdown.cancelled() => break,
-            () = all_ended(&mut open), if !open.is_empty() => continue,
+            () = drive_connections(&mut open), if !open.is_empty() => continue,
             // axum waits and tries again after an error.
             accepted = axum::serve::Listener::accept(&mut listener) => accepted,
         };
+
         // If the new connection had to wait instead, idle connections would keep Prometheus out.
         if open.len() == MAX_CONNECTIONS {
             open.pop_front();
@@ -161,12 +165,13 @@ async fn serve_tcp(mut listener: TcpListener, router: Router, shutdown: Cancella
         // The runtime now looks for the request, before further connections can replace this one.
         tokio::task::yield_now().await;
     }
+
     drop(listener);
-    let _ = tokio::time::timeout(FINISH, all_ended(&mut open)).await;
+    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, drive_connections(&mut open)).await;
 }
 
-/// Runs the connections, and removes each one that ends. Its error concerns only the client. Cancel-safe.
-async fn all_ended<F: Future + Unpin>(open: &mut VecDeque<F>) {
+/// Runs the connections until none is left, and removes each one that ends. Its error concerns only the client. Cancel-safe.
+async fn drive_connections<F: Future + Unpin>(open: &mut VecDeque<F>) {
     poll_fn(|context| {
         open.retain_mut(|connection| std::pin::Pin::new(connection).poll(context).is_pending());
         if open.is_empty() { Poll::Ready(()) } else { Poll::Pending }
@@ -180,7 +185,7 @@ async fn serve_unix(listener: UnixListener, router: Router, shutdown: Cancellati
     tokio::select! {
         // axum handles errors of single connections, so this never fails.
         _ = serving => {}
-        () = async { overdue.cancelled().await; tokio::time::sleep(FINISH).await } => {}
+        () = async { overdue.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {}
     }
 }
 
@@ -204,9 +209,13 @@ pub async fn serve_when_free(address: SocketAddr, retry: Duration, router: Route
         match AdminServer::bind_tcp(address).await {
             Ok(server) => break server,
             Err(error) => {
-                let text = chain(&error);
+                let text = with_causes(&error);
                 if logged.as_ref() != Some(&text) {
-                    warn!({ fields::ADDRESS } = %address, { fields::ERROR } = text, "cannot serve metrics yet; trying again");
+                    warn!(
+                        { fields::ADDRESS } = %address,
+                        { fields::ERROR } = text,
+                        "cannot serve metrics yet; trying again"
+                    );
                     logged = Some(text);
                 }
             }
@@ -216,11 +225,12 @@ pub async fn serve_when_free(address: SocketAddr, retry: Duration, router: Route
             () = tokio::time::sleep(retry) => {}
         }
     };
+
     info!({ fields::ADDRESS } = %server.local_addr().unwrap_or(address), "serving metrics");
     server.serve(router, shutdown).await;
 }
 
-fn chain(error: &dyn std::error::Error) -> String {
+fn with_causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(cause) = next {

@@ -61,17 +61,21 @@ impl TelemetryArgs {
         shutdown: &CancellationToken,
     ) -> Result<(), BindError> {
         let router = admin_router(readiness.clone(), liveness.clone(), Arc::new(metrics));
+
         let watched = liveness.clone();
         tasks.spawn(async move {
             watched.watch().await;
             "a loop that is stuck"
         });
+
         let socket = AdminServer::bind_unix(&self.admin_socket)?;
-        let (on_socket, until) = (router.clone(), shutdown.clone());
+        let socket_router = router.clone();
+        let until = shutdown.clone();
         tasks.spawn(async move {
-            socket.serve(on_socket, until).await;
+            socket.serve(socket_router, until).await;
             "admin socket"
         });
+
         if let Some(address) = self.metrics_address.0 {
             let until = shutdown.clone();
             tasks.spawn(async move {

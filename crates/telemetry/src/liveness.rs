@@ -12,7 +12,7 @@ use tracing::error;
 const PING_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A loop is stuck after this many pings without an answer. Chosen: 10 s are a hundred times the longest decision. Pings are counted
-/// instead of time, because a pause of the whole process is no fault of a loop.
+/// instead of time, because a pause of the whole process is not the fault of a loop.
 const STUCK_AFTER: u32 = 5;
 
 /// [`Liveness::watch`] ends after this many pings without an answer. Chosen: 160 s, like the liveness probe in the chart,
@@ -55,7 +55,8 @@ impl Liveness {
         loop {
             tokio::time::sleep(PING_INTERVAL).await;
             for pinged in self.loops() {
-                match pinged.unanswered.fetch_add(1, Ordering::Relaxed) {
+                let unanswered = pinged.unanswered.fetch_add(1, Ordering::Relaxed);
+                match unanswered {
                     STUCK_AFTER => error!(name = pinged.name, "a loop is stuck; the liveness probe fails"),
                     GIVE_UP_AFTER => return,
                     _ => (),

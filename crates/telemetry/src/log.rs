@@ -60,6 +60,7 @@ where
     let filter = EnvFilter::builder()
         .parse(format!("{QUIET},{filter}"))
         .map_err(|source| LogError::Filter { filter: filter.to_owned(), source })?;
+
     let base = tracing_subscriber::registry().with(filter).with(limit);
     let lines = tracing_subscriber::fmt::layer().with_writer(writer).with_ansi(ansi);
     Ok(match format {

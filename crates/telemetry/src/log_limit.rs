@@ -50,31 +50,35 @@ impl<S: Subscriber> Layer<S> for LogLimit {
         if !TARGETS.iter().any(|target| event.metadata().target().starts_with(target)) {
             return true;
         }
+
         // In lines about BFD, `session` has the name of the BgpPeer.
-        let peer = text(event, "session").or_else(|| text(event, "peer"));
+        let peer = field_value(event, "session").or_else(|| field_value(event, "peer"));
         let mut counts = self.counts();
         let entry = counts.entry((event.metadata().callsite(), peer));
-        let (_, count) = entry.or_insert_with(|| (text(event, "message").unwrap_or_default(), 0));
+        let (_, count) = entry.or_insert_with(|| (field_value(event, "message").unwrap_or_default(), 0));
         *count += 1;
         *count <= LINES
     }
 }
 
-/// The value of a field, if the event has it.
-fn text(event: &Event<'_>, name: &'static str) -> Option<String> {
-    struct Find(&'static str, Option<String>);
+fn field_value(event: &Event<'_>, name: &'static str) -> Option<String> {
+    struct Find {
+        name: &'static str,
+        value: Option<String>,
+    }
     impl Visit for Find {
         fn record_str(&mut self, field: &Field, value: &str) {
             self.record_debug(field, &format_args!("{value}"));
         }
 
         fn record_debug(&mut self, field: &Field, text: &dyn fmt::Debug) {
-            if field.name() == self.0 {
-                self.1 = Some(format!("{text:?}"));
+            if field.name() == self.name {
+                self.value = Some(format!("{text:?}"));
             }
         }
     }
-    let mut find = Find(name, None);
+
+    let mut find = Find { name, value: None };
     event.record(&mut find);
-    find.1
+    find.value
 }

@@ -61,7 +61,7 @@ pub fn describe<S>(table: &[Metric<S>]) -> Vec<Description> {
     table.iter().map(|metric| metric.description).collect()
 }
 
-/// Takes the series of one metric.
+/// Collects the series of one metric.
 #[derive(Debug)]
 pub struct Series<'a> {
     description: Description,
@@ -70,7 +70,7 @@ pub struct Series<'a> {
 }
 
 impl Series<'_> {
-    /// Adds a series with a whole number. `labels` has a value for each label of the metric. A number above `i64::MAX` is cut to that.
+    /// Adds a series with an integer value. `labels` has a value for each label of the metric. A number above `i64::MAX` is clamped.
     pub fn add(&mut self, labels: &[&dyn Display], value: impl TryInto<i64>) {
         let value = value.try_into().unwrap_or(i64::MAX);
         match self.description.kind {
@@ -114,15 +114,20 @@ impl<S, F> fmt::Debug for Table<S, F> {
 impl<S, R: Borrow<S>, F: Fn() -> R + Send + Sync + 'static> Collector for Table<S, F> {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let source = (self.source)();
-        self.metrics.iter().try_for_each(|&Metric { description, read }| {
+        for &Metric { description, read } in self.metrics {
             let Description { name, kind, help, .. } = description;
-            // The encoder appends this suffix to the series of a counter.
-            let name = name.strip_suffix("_total").filter(|_| matches!(kind, MetricType::Counter)).unwrap_or(name);
+            let name = match kind {
+                // The encoder appends this suffix to the series of a counter.
+                MetricType::Counter => name.strip_suffix("_total").unwrap_or(name),
+                _ => name,
+            };
+
             let encoder = encoder.encode_descriptor(name, help, None, kind)?;
             let mut series = Series { description, encoder, result: Ok(()) };
             read(source.borrow(), &mut series);
-            series.result
-        })
+            series.result?;
+        }
+        Ok(())
     }
 }
 

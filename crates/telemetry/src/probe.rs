@@ -58,6 +58,7 @@ pub fn probe(path: &Path, endpoint: Endpoint) -> Result<(), ProbeError> {
         UnixStream::connect(path).map_err(|source| ProbeError::Unreachable { path: path.to_owned(), source })?;
     let answer =
         request(&mut stream, endpoint).map_err(|source| ProbeError::NoAnswer { path: path.to_owned(), source })?;
+
     let not_ok = |answer: &str| ProbeError::NotOk { endpoint, answer: answer.trim().to_owned() };
     let Some((status, body)) = parse(&answer) else { return Err(not_ok("an answer that is not HTTP")) };
     if status == 200 { Ok(()) } else { Err(not_ok(body)) }
