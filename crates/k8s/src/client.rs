@@ -273,7 +273,7 @@ fn new_client(
         .layer(config.extra_headers_layer()?)
         .map_response(move |answer| {
             throttle.read_pause(&answer);
-            utf8::valid(answer)
+            utf8::replace_invalid(answer)
         })
         .map_err(BoxError::from)
         .map_future(move |request| requests.clone().count(request))

@@ -67,11 +67,11 @@ pub async fn read_cluster(
     endpoints_of: EndpointsOf<'_>,
 ) -> ClusterView {
     let (services, eips, namespaces, nodes, speakers, endpoints, openelb, others) = futures::join!(
-        read::<Services>(client),
-        read::<Eips>(client),
-        read::<Namespaces>(client),
-        read::<Nodes>(client),
-        read::<Speakers>(client),
+        list_all::<Services>(client),
+        list_all::<Eips>(client),
+        list_all::<Namespaces>(client),
+        list_all::<Nodes>(client),
+        list_all::<Speakers>(client),
         list_slices(client, endpoints_of),
         openelb::read(client, trusted),
         other_load_balancers::find(client, trusted),
@@ -81,21 +81,21 @@ pub async fn read_cluster(
     let mut issues = Vec::new();
     let mut snapshot = Snapshot {
         settings: settings.clone(),
-        services: objects(services, Part::Services, &mut missing, &mut issues),
-        eips: objects(eips, Part::Eips, &mut missing, &mut issues),
-        namespaces: objects(namespaces, Part::Namespaces, &mut missing, &mut issues),
-        nodes: objects(nodes, Part::Nodes, &mut missing, &mut issues),
-        speakers: objects(speakers, Part::Speakers, &mut missing, &mut issues),
-        endpoints: note(endpoints, Part::Endpoints, &mut missing)
+        services: objects_or_missing(services, Part::Services, &mut missing, &mut issues),
+        eips: objects_or_missing(eips, Part::Eips, &mut missing, &mut issues),
+        namespaces: objects_or_missing(namespaces, Part::Namespaces, &mut missing, &mut issues),
+        nodes: objects_or_missing(nodes, Part::Nodes, &mut missing, &mut issues),
+        speakers: objects_or_missing(speakers, Part::Speakers, &mut missing, &mut issues),
+        endpoints: ok_or_missing(endpoints, Part::Endpoints, &mut missing)
             .map(|store| store.view().merged())
             .unwrap_or_default(),
         ..Snapshot::default()
     };
 
-    let found = note(openelb, Part::OpenElb, &mut missing).unwrap_or_default();
+    let found = ok_or_missing(openelb, Part::OpenElb, &mut missing).unwrap_or_default();
     snapshot.openelb = found.openelb;
     snapshot.late_openelb = found.late_openelb;
-    snapshot.other_load_balancers = note(others, Part::OtherLoadBalancers, &mut missing).unwrap_or_default();
+    snapshot.other_load_balancers = ok_or_missing(others, Part::OtherLoadBalancers, &mut missing).unwrap_or_default();
     snapshot.other_load_balancers.extend(OtherLoadBalancer::service_lb(&snapshot.nodes));
 
     if let EndpointsOf::One(id) = endpoints_of {
@@ -111,22 +111,22 @@ async fn list_slices(client: &Client, endpoints_of: EndpointsOf<'_>) -> Result<A
     match endpoints_of {
         EndpointsOf::One(id) => {
             let labels = format!("kubernetes.io/service-name={}", id.name);
-            fill(client, |client| Api::namespaced(client, id.namespace.as_str()), Some(labels)).await
+            list_selected(client, |client| Api::namespaced(client, id.namespace.as_str()), Some(labels)).await
         }
-        EndpointsOf::All => read::<EndpointSlices>(client).await,
+        EndpointsOf::All => list_all::<EndpointSlices>(client).await,
         EndpointsOf::None => Ok(Arc::new(Store::new(Signal::default()))),
     }
 }
 
 /// The endpoints of all Services. `None` if they cannot be read.
 pub async fn read_endpoints(client: &Client) -> Option<BTreeMap<ServiceId, Arc<Endpoints>>> {
-    let store = read::<EndpointSlices>(client).await.ok()?;
+    let store = list_all::<EndpointSlices>(client).await.ok()?;
     Some(store.view().merged())
 }
 
 /// True if the Lease is missing, free, or not renewed in time. False if it cannot be read.
 async fn is_lease_expired(client: &Client, namespace: &str, name: &str) -> bool {
-    holder(client, namespace, name).await.is_ok_and(|holder| holder.is_none_or(|holder| holder.is_late()))
+    read_lease_holder(client, namespace, name).await.is_ok_and(|holder| holder.is_none_or(|holder| holder.is_late()))
 }
 
 /// Treats the reports of silent speakers as expired, unless a controller leads and marks them itself.
@@ -179,7 +179,7 @@ async fn read_requested(
 pub async fn controller(client: &Client, given_namespace: Option<&str>) -> Result<Option<Controller>, Missing> {
     match find_deployment(client, given_namespace).await {
         Ok(found) => Ok(found.map(read_controller)),
-        Err(error) => Err(missing(Part::Controller, &error)),
+        Err(error) => Err(missing_part(Part::Controller, &error)),
     }
 }
 
@@ -252,14 +252,14 @@ fn read_leader(lease: Lease, date: Option<&str>) -> Option<Leader> {
 
 /// The holder of the Lease of the controllers. `None` if the Lease is free.
 pub async fn leader(client: &Client, namespace: &str) -> Result<Option<Leader>, Missing> {
-    holder(client, namespace, CONTROLLER).await
+    read_lease_holder(client, namespace, CONTROLLER).await
 }
 
-async fn holder(client: &Client, namespace: &str, lease: &str) -> Result<Option<Leader>, Missing> {
+async fn read_lease_holder(client: &Client, namespace: &str, lease: &str) -> Result<Option<Leader>, Missing> {
     match timeout(REQUEST_TIMEOUT, dated_lease(client, namespace, lease)).await {
         Ok(Ok(found)) => Ok(found.and_then(|(lease, date)| read_leader(lease, date.as_deref()))),
-        Ok(Err(error)) => Err(missing(Part::Leader, &error)),
-        Err(_) => Err(missing(Part::Leader, &WatchError::Timeout(REQUEST_TIMEOUT))),
+        Ok(Err(error)) => Err(missing_part(Part::Leader, &error)),
+        Err(_) => Err(missing_part(Part::Leader, &WatchError::Timeout(REQUEST_TIMEOUT))),
     }
 }
 
@@ -289,12 +289,12 @@ async fn dated_lease(
     Ok(Some((lease, date)))
 }
 
-async fn read<K: Kind>(client: &Client) -> Result<Arc<Store<K>>, WatchError> {
-    fill(client, Api::all, None).await
+async fn list_all<K: Kind>(client: &Client) -> Result<Arc<Store<K>>, WatchError> {
+    list_selected(client, Api::all, None).await
 }
 
 /// A store that one list has filled.
-async fn fill<K: Kind>(
+async fn list_selected<K: Kind>(
     client: &Client,
     scope: impl FnOnce(Client) -> Api<ReceivedObject<K>>,
     labels: Option<String>,
@@ -305,25 +305,25 @@ async fn fill<K: Kind>(
 }
 
 /// The objects of a list. Adds their issues to `issues`, or the error of the list to `missing`.
-fn objects<K: Kind>(
+fn objects_or_missing<K: Kind>(
     listed: Result<Arc<Store<K>>, WatchError>,
     part: Part,
     missing: &mut Vec<Missing>,
     issues: &mut Vec<Issue>,
 ) -> BTreeMap<K::Key, Arc<K::Value>> {
-    let Some(store) = note(listed, part, missing) else { return BTreeMap::new() };
+    let Some(store) = ok_or_missing(listed, part, missing) else { return BTreeMap::new() };
     issues.extend(store.issues());
     store.objects()
 }
 
-fn note<T>(read: Result<T, WatchError>, part: Part, all: &mut Vec<Missing>) -> Option<T> {
+fn ok_or_missing<T>(read: Result<T, WatchError>, part: Part, all: &mut Vec<Missing>) -> Option<T> {
     if let Err(error) = &read {
-        all.push(missing(part, error));
+        all.push(missing_part(part, error));
     }
     read.ok()
 }
 
-fn missing(part: Part, error: &WatchError) -> Missing {
+fn missing_part(part: Part, error: &WatchError) -> Missing {
     let is_forbidden = matches!(error, WatchError::Refused { code: 403, .. });
     let is_not_found = matches!(error, WatchError::NoSuchKind);
     Missing { part, error: error.to_string(), is_forbidden, is_not_found }

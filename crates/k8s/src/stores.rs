@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use crate::client::counters::WatchCounters;
 use crate::client::{Clients, WatchError};
-use crate::leases::speaker_leases::Doubted;
+use crate::leases::speaker_leases::SilentSpeakers;
 use crate::poll::references::References;
 use crate::search::openelb::{Detection, Search};
 use crate::search::trusted::TrustedNamespaces;
@@ -157,7 +157,7 @@ pub struct Stores {
     pub signal: Signal,
     contact: Arc<Contact>,
     /// Only a speaker has it.
-    doubted: Option<Arc<Doubted>>,
+    silent_speakers: Option<Arc<SilentSpeakers>>,
     openelb: Option<Arc<Detection>>,
     /// The policy file and the passwords that BGP objects name.
     references: Option<Arc<References>>,
@@ -213,10 +213,10 @@ impl Stores {
             bgp_confs: watches.start(scope.bgp, Selection::All),
             bgp_peers: watches.start(scope.bgp, Selection::All),
             contact: Contact::start(clients, watches.started, signal.clone(), tasks),
-            doubted: node.map(|node| {
+            silent_speakers: node.map(|node| {
                 let client = clients.ordinary.clone();
                 let store = Arc::clone(&summaries.store);
-                Doubted::start(node.clone(), client, namespace.to_owned(), store, signal.clone(), tasks)
+                SilentSpeakers::start(node.clone(), client, namespace.to_owned(), store, signal.clone(), tasks)
             }),
             speakers,
             summaries,
@@ -267,7 +267,7 @@ impl Stores {
 
         if let Some(references) = &self.references {
             // Each snapshot passes here, so the references follow the changes of the BGP objects.
-            references.want(&self.bgp_confs.objects(), &self.bgp_peers.objects(), self.with_passwords);
+            references.set_wanted(&self.bgp_confs.objects(), &self.bgp_peers.objects(), self.with_passwords);
             if references.is_awaited() {
                 awaited.push(Awaited { kind: "configmaps", trouble: references.trouble() });
             }
@@ -306,8 +306,8 @@ impl Stores {
             policies: self.references.as_ref().map(|references| references.policies()).unwrap_or_default(),
             issues: self.issues(),
         };
-        if let Some(doubted) = &self.doubted {
-            doubted.apply(&mut snapshot);
+        if let Some(silent_speakers) = &self.silent_speakers {
+            silent_speakers.apply(&mut snapshot);
         }
         Some(snapshot)
     }

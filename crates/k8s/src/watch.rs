@@ -289,7 +289,7 @@ async fn send_observed<K: Kind>(
         return Ok(answer);
     }
 
-    let has_resumed = store.freshness(|freshness| freshness.resumes(now()));
+    let has_resumed = store.freshness(|freshness| freshness.try_resume(now()));
     if !has_resumed {
         return Err(WatchError::OutOfDate.into());
     }

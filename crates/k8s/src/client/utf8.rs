@@ -8,7 +8,7 @@ use http::Response;
 use http_body_util::BodyExt;
 
 /// Replaces each invalid sequence in the body by U+FFFD.
-pub(crate) fn valid<B>(answer: Response<B>) -> Response<impl BodyExt<Data = Bytes, Error = B::Error>>
+pub(crate) fn replace_invalid<B>(answer: Response<B>) -> Response<impl BodyExt<Data = Bytes, Error = B::Error>>
 where
     B: BodyExt<Data = Bytes>,
 {

@@ -84,7 +84,7 @@ impl Silence {
 
     /// Treats a speaker as silent at once if the time in its Lease is old. Clocks differ, so use this only where a wrong
     /// guess is harmless.
-    pub(crate) fn guess(&mut self, now: WallTime) {
+    pub(crate) fn guess_by_wall_clock(&mut self, now: WallTime) {
         for (node, deadline) in &mut self.deadlines {
             let renewed = self.leases.get(&lease_name(node)).and_then(|lease| lease.time);
             let age = renewed.map(|renewed| u64::try_from(now.0.saturating_sub(renewed.0)).unwrap_or(0));
@@ -159,7 +159,7 @@ mod tests {
         };
         let mut silence = Silence::default();
         silence.observe(leases(1), nodes(), Timestamp::from_millis(1000));
-        silence.guess(WallTime(1000));
+        silence.guess_by_wall_clock(WallTime(1000));
         assert_eq!(silence.silent(), ["old".into(), "none".into()].into());
         silence.observe(leases(2), nodes(), Timestamp::from_millis(6000));
         assert_eq!(silence.silent(), ["none".into()].into());

@@ -262,13 +262,13 @@ pub async fn expire_reports(
 /// The speakers that a cordoned, drained or booting node finds silent itself. Such a node withholds routes because of the reports of others,
 /// and no controller may run to mark them.
 #[derive(Debug)]
-pub(crate) struct Doubted {
+pub(crate) struct SilentSpeakers {
     own: NodeName,
     is_wanted: watch::Sender<bool>,
     silent: Mutex<BTreeSet<NodeName>>,
 }
 
-impl Doubted {
+impl SilentSpeakers {
     /// The task in `tasks` never ends.
     pub(crate) fn start(
         own: NodeName,
@@ -279,9 +279,9 @@ impl Doubted {
         tasks: &mut JoinSet<&'static str>,
     ) -> Arc<Self> {
         let (is_wanted, mut wanted) = watch::channel(false);
-        let doubted = Arc::new(Self { own, is_wanted, silent: Mutex::default() });
+        let silent_speakers = Arc::new(Self { own, is_wanted, silent: Mutex::default() });
 
-        let shared = Arc::clone(&doubted);
+        let shared = Arc::clone(&silent_speakers);
         tasks.spawn(async move {
             loop {
                 // `shared` has the sender, so no wait fails.
@@ -293,13 +293,13 @@ impl Doubted {
                 }
             }
         });
-        doubted
+        silent_speakers
     }
 
     async fn follow_leases(&self, mut observer: Observer, summaries: &Store<Summaries>, signal: &Signal) -> Infallible {
         observer.observe(|| ready_nodes(summaries)).await;
         // This node withdraws its routes within seconds, so it cannot wait for a Lease to expire. A wrong guess only keeps the routes until the next renewal.
-        observer.silence.guess(wall_time());
+        observer.silence.guess_by_wall_clock(wall_time());
         loop {
             self.publish_silent(&observer.silence.silent(), signal);
             observer.observe(|| ready_nodes(summaries)).await;

@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
-use super::{ClusterView, fill, missing, note, objects, read};
+use super::{ClusterView, list_all, list_selected, missing_part, objects_or_missing, ok_or_missing};
 use crate::client::{WatchError, answered};
 use crate::search::other_load_balancers::{self, Forbidden};
 use crate::search::trusted::TrustedNamespaces;
@@ -41,13 +41,13 @@ pub struct Details {
 /// Reads the details, and adds the BGP objects and the missing parts to the view.
 pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &mut ClusterView) -> Details {
     let (confs, peers, statuses, summaries, daemon_set, pods, services, others) = futures::join!(
-        read::<BgpConfs>(client),
-        read::<BgpPeers>(client),
-        read::<Statuses>(client),
+        list_all::<BgpConfs>(client),
+        list_all::<BgpPeers>(client),
+        list_all::<Statuses>(client),
         check_summaries(client),
         get_speaker_set(client, trusted),
-        fill::<Pods>(client, |client| Api::namespaced(client, &trusted.own), Some(POD_LABELS.to_owned())),
-        read::<LoadBalancers>(client),
+        list_selected::<Pods>(client, |client| Api::namespaced(client, &trusted.own), Some(POD_LABELS.to_owned())),
+        list_all::<LoadBalancers>(client),
         // The search for the snapshot ignores what it may not read.
         other_load_balancers::search(client, trusted, Forbidden::Fails),
     );
@@ -57,15 +57,15 @@ pub async fn read_details(client: &Client, trusted: &TrustedNamespaces, view: &m
     let refusals = if lacks_status { refusals(client).await } else { BTreeMap::new() };
 
     let issues = &mut snapshot.issues;
-    snapshot.bgp_confs = objects(confs, Part::BgpConfs, missing, issues);
-    snapshot.bgp_peers = objects(peers, Part::BgpPeers, missing, issues);
-    note(others, Part::OtherLoadBalancers, missing);
-    note(summaries, Part::SpeakerSummaries, missing);
+    snapshot.bgp_confs = objects_or_missing(confs, Part::BgpConfs, missing, issues);
+    snapshot.bgp_peers = objects_or_missing(peers, Part::BgpPeers, missing, issues);
+    ok_or_missing(others, Part::OtherLoadBalancers, missing);
+    ok_or_missing(summaries, Part::SpeakerSummaries, missing);
     let details = Details {
-        statuses: objects(statuses, Part::Speakers, missing, issues),
-        daemon_set: note(daemon_set, Part::SpeakerSet, missing).flatten(),
-        pods: objects(pods, Part::Pods, missing, issues),
-        services: objects(services, Part::Services, missing, issues),
+        statuses: objects_or_missing(statuses, Part::Speakers, missing, issues),
+        daemon_set: ok_or_missing(daemon_set, Part::SpeakerSet, missing).flatten(),
+        pods: objects_or_missing(pods, Part::Pods, missing, issues),
+        services: objects_or_missing(services, Part::Services, missing, issues),
         refusals,
     };
 
@@ -99,7 +99,10 @@ async fn refusals(client: &Client) -> BTreeMap<ServiceId, String> {
 /// # Errors
 /// The Speakers cannot be listed.
 pub async fn speaker_statuses(client: &Client) -> Result<SpeakerStatuses, Missing> {
-    read::<Statuses>(client).await.map(|store| store.objects()).map_err(|error| missing(Part::Speakers, &error))
+    list_all::<Statuses>(client)
+        .await
+        .map(|store| store.objects())
+        .map_err(|error| missing_part(Part::Speakers, &error))
 }
 
 /// Reads only the DaemonSet of the speakers. `None` if there is none.
@@ -107,7 +110,7 @@ pub async fn speaker_statuses(client: &Client) -> Result<SpeakerStatuses, Missin
 /// # Errors
 /// The DaemonSet cannot be read.
 pub async fn read_speaker_set(client: &Client, trusted: &TrustedNamespaces) -> Result<Option<SpeakerSet>, Missing> {
-    get_speaker_set(client, trusted).await.map_err(|error| missing(Part::SpeakerSet, &error))
+    get_speaker_set(client, trusted).await.map_err(|error| missing_part(Part::SpeakerSet, &error))
 }
 
 async fn get_speaker_set(client: &Client, trusted: &TrustedNamespaces) -> Result<Option<SpeakerSet>, WatchError> {

@@ -109,7 +109,7 @@ impl References {
     }
 
     /// Sets which objects to read. Only speakers read passwords (`with_passwords`).
-    pub(crate) fn want(
+    pub(crate) fn set_wanted(
         &self,
         confs: &BTreeMap<String, Arc<BgpConf>>,
         peers: &BTreeMap<String, Arc<BgpPeer>>,

@@ -87,7 +87,7 @@ impl Detection {
 
                 // The removal of another load balancer ends the pause early.
                 let others = shared.found().map(|found| found.others).unwrap_or_default();
-                let removal = other_load_balancers::removal(&client, &trusted, &others);
+                let removal = other_load_balancers::wait_for_removal(&client, &trusted, &others);
                 let _ = tokio::time::timeout(spread(pause), removal).await;
             }
         });
@@ -246,7 +246,7 @@ async fn workloads<O>(client: &Client, trusted: &TrustedNamespaces, name: &str) 
 where
     O: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
 {
-    let namespaces = trusted.with::<O>(client, name).await?;
+    let namespaces = trusted.containing::<O>(client, name).await?;
     Ok(namespaces.iter().map(|namespace| format!("{} {namespace}/{name}", O::kind(&()))).collect())
 }
 

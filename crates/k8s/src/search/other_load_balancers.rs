@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 use crate::client::{WatchError, answered};
 use crate::search::trusted::{TrustedNamespaces, by_name};
 
-/// The pause between two requests of [`removal`]. Chosen: no node may announce the addresses in this time, and the request is small.
+/// The pause between two requests of [`wait_for_removal`]. Chosen: no node may announce the addresses in this time, and the request is small.
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The other load balancers in the trusted namespaces, except k3s ServiceLB: the Nodes show that one ([`OtherLoadBalancer::service_lb`]).
@@ -33,7 +33,7 @@ pub async fn find(client: &Client, trusted: &TrustedNamespaces) -> Result<Vec<Ot
 }
 
 /// Ends when the DaemonSet of one of these load balancers is gone.
-pub async fn removal(client: &Client, trusted: &TrustedNamespaces, others: &[OtherLoadBalancer]) {
+pub async fn wait_for_removal(client: &Client, trusted: &TrustedNamespaces, others: &[OtherLoadBalancer]) {
     let watched: Vec<_> =
         others.iter().filter_map(|other| other.object.strip_prefix("DaemonSet ")?.split_once('/')).collect();
     if watched.is_empty() {
@@ -43,7 +43,7 @@ pub async fn removal(client: &Client, trusted: &TrustedNamespaces, others: &[Oth
     loop {
         tokio::time::sleep(REMOVAL_INTERVAL).await;
         for (namespace, name) in &watched {
-            let found = trusted.with::<DaemonSet>(client, name).await;
+            let found = trusted.containing::<DaemonSet>(client, name).await;
             if found.is_ok_and(|namespaces| namespaces.iter().all(|other| other != namespace)) {
                 return;
             }
@@ -96,7 +96,7 @@ async fn list_by_name<O>(
 where
     O: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + std::fmt::Debug,
 {
-    let namespaces = ignore_unreadable(forbidden, trusted.with::<O>(client, name).await)?;
+    let namespaces = ignore_unreadable(forbidden, trusted.containing::<O>(client, name).await)?;
 
     let mut objects = Vec::new();
     for namespace in namespaces.unwrap_or_default() {

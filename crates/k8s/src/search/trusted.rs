@@ -19,7 +19,7 @@ pub struct TrustedNamespaces {
 
 impl TrustedNamespaces {
     /// The trusted namespaces that have an object of this kind and name.
-    pub(crate) async fn with<O>(&self, client: &Client, name: &str) -> Result<Vec<String>, WatchError>
+    pub(crate) async fn containing<O>(&self, client: &Client, name: &str) -> Result<Vec<String>, WatchError>
     where
         O: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     {

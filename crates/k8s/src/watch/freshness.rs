@@ -38,7 +38,7 @@ impl Freshness {
 
     /// The API server has accepted a watch. False if a list must come first: etcd may have been restored during a long interruption, and
     /// may have passed the version of the watch again.
-    pub(crate) fn resumes(&mut self, now: Timestamp) -> bool {
+    pub(crate) fn try_resume(&mut self, now: Timestamp) -> bool {
         self.needs_list = self.out_of_date_since(now).is_some();
         if !self.needs_list {
             self.lost_at = None;
@@ -129,14 +129,14 @@ mod tests {
     fn only_a_long_interruption_needs_a_list() {
         let mut watch = listed(2);
         watch.interrupted(at(100));
-        assert!(watch.resumes(at(105)) && watch.out_of_date_since(at(199)).is_none());
+        assert!(watch.try_resume(at(105)) && watch.out_of_date_since(at(199)).is_none());
         watch.interrupted(at(200));
         watch.interrupted(at(204));
         assert_eq!([205, 207].map(|now| watch.out_of_date_since(at(now))), [None, Some(at(196))]);
-        assert!(!watch.resumes(at(207)));
+        assert!(!watch.try_resume(at(207)));
         assert_eq!(watch.out_of_date_since(at(208)), Some(at(196)), "until the list is complete");
         watch.listed(at(300));
-        assert!(watch.resumes(at(300)), "a slow list needs no second one");
+        assert!(watch.try_resume(at(300)), "a slow list needs no second one");
     }
 
     #[test]

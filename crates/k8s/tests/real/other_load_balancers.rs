@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use ironlb_k8s::TrustedNamespaces;
-use ironlb_k8s::search::other_load_balancers::{find, removal};
+use ironlb_k8s::search::other_load_balancers::{find, wait_for_removal};
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -74,7 +74,7 @@ async fn other_load_balancers_are_found_by_name_and_cilium_by_its_pools() -> Res
 
     let trusted = TrustedNamespaces { own: "others".to_owned(), others: Vec::new() };
     let others = find(&client, &trusted).await?;
-    let ends_within = |seconds| timeout(Duration::from_secs(seconds), removal(&client, &trusted, &others));
+    let ends_within = |seconds| timeout(Duration::from_secs(seconds), wait_for_removal(&client, &trusted, &others));
     assert!(ends_within(2).await.is_err(), "nothing was removed");
     sets.delete("speaker", &DeleteParams::default()).await?;
     ends_within(120).await?;
