@@ -4,6 +4,7 @@
 //! needs no special code.
 
 use std::collections::BTreeMap;
+use std::error::Error as _;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -123,7 +124,8 @@ async fn publish_all(subscription: Subscription, publish: watch::Sender<Arc<Inte
             }
             Err(error) => {
                 let wait = backoff.failed();
-                warn!(%error, ?wait, "cannot follow the interfaces");
+                let cause = error.source().map(ToString::to_string);
+                warn!(%error, cause, ?wait, "cannot follow the interfaces");
                 tokio::time::sleep(wait).await;
             }
         }
