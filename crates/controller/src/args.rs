@@ -16,7 +16,7 @@ pub struct Args {
     #[arg(long, env = "POD_NAME", default_value = "ironlb-controller")]
     pub pod_name: String,
 
-    /// For how long no other Service gets an address, after a node last heard a host outside the cluster claim it.
+    /// How long an address stays unavailable to other Services after a host outside the cluster last claimed it.
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = duration)]
     pub conflict_quarantine: Duration,
 

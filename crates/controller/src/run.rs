@@ -143,7 +143,7 @@ async fn open_when_listed(stores: Arc<Stores>, settings: Settings, gate: Gate) -
         waited += CHECK_INTERVAL;
         if waited == LOG_AFTER {
             for awaited in stores.awaited() {
-                let trouble = awaited.trouble.unwrap_or_else(|| "it is slow".to_owned());
+                let trouble = awaited.trouble.unwrap_or_else(|| "the list is still in progress".to_owned());
                 warn!(
                     { fields::KIND } = awaited.kind,
                     { fields::ERROR } = trouble,

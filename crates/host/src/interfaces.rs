@@ -45,7 +45,7 @@ pub enum ReadError {
     Connect(#[source] std::io::Error),
     #[error("cannot list interfaces and addresses")]
     List(#[source] rtnetlink::Error),
-    #[error("the kernel's list of interfaces did not end within {READ_TIMEOUT:?}")]
+    #[error("listing the interfaces timed out after {READ_TIMEOUT:?}")]
     TimedOut,
 }
 
@@ -125,7 +125,7 @@ async fn publish_all(subscription: Subscription, publish: watch::Sender<Arc<Inte
             Err(error) => {
                 let wait = backoff.failed();
                 let cause = error.source().map(ToString::to_string);
-                warn!(%error, cause, ?wait, "cannot follow the interfaces");
+                warn!(%error, cause, ?wait, "cannot watch the interfaces; trying again");
                 tokio::time::sleep(wait).await;
             }
         }
@@ -165,7 +165,7 @@ pub async fn count_changes(changes: watch::Sender<u64>) {
                 }
                 warn!("netlink connection ended");
             }
-            Err(error) => warn!(%error, "cannot follow the node's addresses"),
+            Err(error) => warn!(%error, "cannot watch the node's addresses; trying again"),
         }
         tokio::time::sleep(backoff.failed()).await;
     }

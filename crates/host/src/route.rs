@@ -25,9 +25,9 @@ pub enum RouteError {
     #[error("no route to {0}")]
     NoRoute(IpAddr),
     /// The route is a blackhole, or has several next hops.
-    #[error("the route to {0} names no interface")]
+    #[error("the route to {0} has no single outgoing interface")]
     NoInterface(IpAddr),
-    #[error("the kernel does not answer")]
+    #[error("the netlink request failed")]
     Netlink(#[from] rtnetlink::Error),
 }
 

@@ -14,7 +14,7 @@ use crate::stores::Scope;
 /// Which cluster ironlb works in, and which Services are ours. All roles need the same values.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ClusterArgs {
-    /// A kubeconfig file; without it KUBECONFIG, or the pod's service account.
+    /// Path to a kubeconfig file. Defaults to KUBECONFIG, then ~/.kube/config, then the pod's service account.
     #[arg(long, value_name = "PATH")]
     pub kubeconfig: Option<PathBuf>,
 
@@ -22,7 +22,7 @@ pub struct ClusterArgs {
     #[arg(long, env = "POD_NAMESPACE", default_value = "ironlb-system")]
     pub namespace: String,
 
-    /// The `spec.loadBalancerClass` of the Services that ironlb serves. Several classes have commas between them.
+    /// The `spec.loadBalancerClass` of the Services that ironlb serves. Separate multiple classes with commas.
     #[arg(long, default_value = "ironlb.io/ironlb", value_name = "CLASS")]
     pub load_balancer_class: String,
 
@@ -30,7 +30,7 @@ pub struct ClusterArgs {
     #[arg(long, value_enum, default_value = "all")]
     pub service_selection: Selection,
 
-    /// The namespaces in which ironlb looks for OpenELB and other load balancers, besides its own. List none in which tenants create objects.
+    /// The namespaces in which ironlb looks for OpenELB and other load balancers, besides its own. Do not list namespaces in which tenants can create objects.
     #[arg(long, value_name = "NAMESPACES", value_delimiter = ',', default_values = USUAL_NAMESPACES)]
     pub other_load_balancer_namespaces: Vec<String>,
 }
@@ -76,7 +76,7 @@ impl ClusterArgs {
 pub fn duration(text: &str) -> Result<Duration, String> {
     match text.parse::<SignedDuration>().and_then(Duration::try_from) {
         Ok(length) if length.subsec_nanos().is_multiple_of(1_000_000) => Ok(length),
-        _ => Err("write a whole number with its unit, such as 100ms, 90s or 10m".to_owned()),
+        _ => Err("expected a whole number with a unit, such as 100ms, 90s or 10m".to_owned()),
     }
 }
 
@@ -88,7 +88,7 @@ pub fn duration_within(text: &str, range: RangeInclusive<Duration>) -> Result<Du
     let length = duration(text)?;
     if !range.contains(&length) {
         let (shortest_time, longest_time) = range.into_inner();
-        return Err(format!("write a time from {shortest_time:?} to {longest_time:?}"));
+        return Err(format!("expected a duration from {shortest_time:?} to {longest_time:?}"));
     }
     Ok(length)
 }

@@ -80,7 +80,7 @@ pub enum WatchError {
     Expired,
     #[error("the watch may have missed changes")]
     OutOfDate,
-    #[error("an answer cannot be read: {0}")]
+    #[error("cannot parse the response: {0}")]
     Unreadable(String),
     #[error("no connection: {0}")]
     Unreachable(String),

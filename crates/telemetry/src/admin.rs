@@ -51,7 +51,7 @@ pub enum BindError {
     /// The directory is missing or not writable.
     #[error("cannot listen on {}", path.display())]
     Unix { path: PathBuf, source: io::Error },
-    #[error("cannot listen on {}: another process answers there", path.display())]
+    #[error("cannot listen on {}: another process is listening on it", path.display())]
     Answered { path: PathBuf },
 }
 

@@ -100,7 +100,9 @@ impl std::str::FromStr for OptionalAddress {
         }
         // Go programs such as OpenELB write ":7487" for all addresses of the machine.
         let full = if text.starts_with(':') { format!("[::]{text}") } else { text.to_owned() };
-        full.parse().map(|address| Self(Some(address))).map_err(|_| format!("want ADDRESS:PORT or :PORT, not {text:?}"))
+        full.parse()
+            .map(|address| Self(Some(address)))
+            .map_err(|_| format!("invalid address {text:?}: expected ADDRESS:PORT or :PORT"))
     }
 }
 

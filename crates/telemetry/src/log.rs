@@ -13,7 +13,7 @@ use crate::LogLimit;
 /// The format of the log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum LogFormat {
-    /// Text. Coloured on a terminal.
+    /// Text. Colored on a terminal.
     #[default]
     Text,
     /// JSON: one object on each line.
@@ -22,7 +22,7 @@ pub enum LogFormat {
 
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    #[error("log filter {filter:?} is neither a level nor a list like info,ironlb_k8s=debug")]
+    #[error("invalid log filter {filter:?}: expected a level, or a list such as info,ironlb_k8s=debug")]
     Filter { filter: String, source: ParseError },
     /// A bug in ironlb.
     #[error("logging was started twice")]

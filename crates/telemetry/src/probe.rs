@@ -60,7 +60,7 @@ pub fn probe(path: &Path, endpoint: Endpoint) -> Result<(), ProbeError> {
         request(&mut stream, endpoint).map_err(|source| ProbeError::NoAnswer { path: path.to_owned(), source })?;
 
     let not_ok = |answer: &str| ProbeError::NotOk { endpoint, answer: answer.trim().to_owned() };
-    let Some((status, body)) = parse(&answer) else { return Err(not_ok("an answer that is not HTTP")) };
+    let Some((status, body)) = parse(&answer) else { return Err(not_ok("invalid HTTP response")) };
     if status == 200 { Ok(()) } else { Err(not_ok(body)) }
 }
 

@@ -50,7 +50,8 @@ impl Default for Timing {
 pub enum TimingError {
     /// The last request of an old leader could still be in flight when the next leader starts.
     #[error(
-        "renew deadline {renew_deadline:?} and request time-out {request_timeout:?} together must be below the lease duration {lease_duration:?}"
+        "renew deadline {renew_deadline:?} and request timeout {request_timeout:?} together must be \
+         below the lease duration {lease_duration:?}"
     )]
     Overlap { renew_deadline: Duration, request_timeout: Duration, lease_duration: Duration },
     /// There is no time for a second renewal before the deadline.

@@ -238,7 +238,7 @@ pub async fn expire_reports(
                 Outcome::Written { .. } => {
                     warn!(
                         %node,
-                        "the speaker of this node has stopped renewing its Lease; its report no longer counts"
+                        "the speaker of this node has stopped renewing its Lease; its report has expired"
                     );
                     observer.silence.forget(&node);
                 }
@@ -314,7 +314,7 @@ impl SilentSpeakers {
 
         let nodes = silent.iter().map(NodeName::as_str).collect::<Vec<_>>().join(",");
         if nodes.is_empty() {
-            info!("no speaker is silent any more");
+            info!("no speaker is silent anymore");
         } else {
             info!(nodes, "these speakers are silent; this node does not rely on their routes");
         }

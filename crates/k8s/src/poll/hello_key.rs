@@ -120,7 +120,7 @@ async fn read(secrets: &Api<Secret>) -> Reading {
 /// Creates the Secret with a new key before the `earlier` ones. RBAC can limit a server-side apply to one name, but not a `create`.
 async fn create(secrets: &Api<Secret>, earlier: &[HelloKey]) -> Result<Vec<HelloKey>, String> {
     let mut random = [0; 32];
-    getrandom::fill(&mut random).map_err(|error| format!("no random numbers: {error}"))?;
+    getrandom::fill(&mut random).map_err(|error| format!("cannot generate a random key: {error}"))?;
     let keys: Vec<HelloKey> = [random.into()].into_iter().chain(earlier.iter().cloned()).take(HelloKey::MAX).collect();
 
     let secret = Patch::Apply(json!({

@@ -206,7 +206,7 @@ async fn record_takeover(client: &Client, trusted: &TrustedNamespaces) {
         tracing::warn!(
             %error,
             object = RECORD,
-            "cannot record the take-over in this ConfigMap; ironlb serves and tries again"
+            "cannot record the takeover in this ConfigMap; ironlb keeps serving and tries again"
         );
     }
 }

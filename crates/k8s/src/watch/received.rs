@@ -113,11 +113,11 @@ fn parse_metadata<K: Kind>(text: &str) -> Result<(ResourceVersion, ObjectMeta), 
         labels: Option<BTreeMap<String, String>>,
     }
 
-    let unreadable = |why: String| WatchError::Unreadable(format!("one of {}: {why}", K::NAME));
+    let unreadable = |why: String| WatchError::Unreadable(format!("invalid item in {}: {why}", K::NAME));
     let Object { metadata } = serde_json::from_str(text).map_err(|error| unreadable(error.to_string()))?;
     let Metadata { name, namespace, uid, resource_version, labels } = metadata;
     let version = resource_version.as_deref().map(parse_version).filter(|version| *version > ResourceVersion(0));
-    let version = version.ok_or_else(|| unreadable("an object without a version".to_owned()))?;
+    let version = version.ok_or_else(|| unreadable("missing or invalid resourceVersion".to_owned()))?;
     Ok((version, ObjectMeta { name, namespace, uid, labels, resource_version, ..ObjectMeta::default() }))
 }
 
