@@ -10,7 +10,7 @@ use crate::rate::{Bucket, Rate};
 
 /// Pauses between the announcements of one vip. The vip is announced at 0, 0.1, 1.1, 2.2 and 4 s.
 ///
-/// Chosen for three reasons. A frame can be lost. Linux can ignore an announcement if the neighbour entry is younger than a second
+/// Chosen for three reasons. A frame can be lost. Linux can ignore an announcement if the neighbor entry is younger than a second
 /// (`locktime`), so three repeats come later than that. Some switches forward frames only seconds after the port is up.
 ///
 /// IPv6 vips have the same times, although RFC 4861 section 7.2.6 allows only three advertisements, a second apart. A client that misses

@@ -13,7 +13,7 @@ pub enum DropReason {
     NotArp,
     /// The ARP packet is not for IPv4 over Ethernet.
     NotIpv4OverEthernet,
-    /// The IPv6 packet is neither a Neighbour Solicitation nor a Neighbour Advertisement.
+    /// The IPv6 packet is neither a Neighbor Solicitation nor a Neighbor Advertisement.
     NotNdp,
     /// The hop limit of the IPv6 packet is not 255, so its sender may be behind a router.
     Forwarded,
@@ -25,7 +25,7 @@ pub enum DropReason {
     NoMac,
     /// The sender's MAC address is a group address or zero, so an answer would not reach the sender alone.
     SenderNotUnicast,
-    /// An ARP reply or a Neighbour Advertisement needs no answer.
+    /// An ARP reply or a Neighbor Advertisement needs no answer.
     Reply,
     /// The ARP operation is neither request nor reply.
     UnknownOperation,

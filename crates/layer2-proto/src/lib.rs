@@ -1,7 +1,7 @@
 //! The Layer 2 protocol of one interface as a state machine: which frames it sends for its vips.
 //!
 //! This crate
-//! - reads and writes Ethernet frames with ARP for IPv4 and with Neighbour Discovery (NDP) for IPv6 ([`packet`]);
+//! - reads and writes Ethernet frames with ARP for IPv4 and with Neighbor Discovery (NDP) for IPv6 ([`packet`]);
 //! - answers requests for the vips of one interface, reports other stations that use these vips, and stops when the node may no
 //!   longer own vips ([`Responder`]);
 //! - plans the announcements of a new vip. Their rate is limited, so that no switch drops them (`announcement.rs`);

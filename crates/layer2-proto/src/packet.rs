@@ -1,4 +1,4 @@
-//! Ethernet frames with the packets that resolve addresses: ARP for IPv4, Neighbour Discovery for IPv6.
+//! Ethernet frames with the packets that resolve addresses: ARP for IPv4, Neighbor Discovery for IPv6.
 
 pub mod arp;
 mod frame;
@@ -47,7 +47,7 @@ impl Packet {
         Ok((header, packet))
     }
 
-    /// A probe that checks whether `address` is free. It changes no host's table of neighbours.
+    /// A probe that checks whether `address` is free. It changes no host's table of neighbors.
     #[must_use]
     pub fn probe(mac: MacAddr, address: IpAddr) -> Self {
         match address {

@@ -63,7 +63,7 @@ impl Bucket {
     }
 }
 
-/// Number of buckets for all senders. Chosen: Linux' neighbour table has the same limit (`gc_thresh3`), and the buckets need only
+/// Number of buckets for all senders. Chosen: Linux' neighbor table has the same limit (`gc_thresh3`), and the buckets need only
 /// 8 KiB for each interface.
 const SOURCES: usize = 1024;
 

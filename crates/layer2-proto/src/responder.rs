@@ -25,7 +25,7 @@ const EXTENDED_WITHIN: Duration = Duration::from_secs(2);
 /// Limits for the frames that a responder sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// Answers to one sender. The default is 2,000 a second. Chosen: a router that lost its table of neighbours sends requests for all its
+    /// Answers to one sender. The default is 2,000 a second. Chosen: a router that lost its table of neighbors sends requests for all its
     /// vips in one burst, and must get all answers. This load is small for the node.
     pub per_source: Rate,
     /// Answers to all senders. The default is 10,000 a second. Chosen: this needs a twentieth of a core (measured: 20,000 a
@@ -37,7 +37,7 @@ pub struct Config {
     /// Announced vips, with two frames for an IPv4 vip, one more for each gateway, and one frame for an IPv6 vip. The default is 500 a second. Chosen: access switches
     /// limit ARP to about 1,000 frames a second. The default for a burst is 50 vips, because small limiters hold that many frames.
     pub announcements: Rate,
-    /// Repeats the gratuitous ARP or Neighbour Advertisement of each vip after this time, for routers that forget it. Off by
+    /// Repeats the gratuitous ARP or Neighbor Advertisement of each vip after this time, for routers that forget it. Off by
     /// default: hosts repeat their requests.
     pub refresh: Option<Duration>,
 }
@@ -75,7 +75,7 @@ pub enum Input<'a> {
     /// All vips for which this interface answers. A vip that is no longer in the set is not answered or announced any more. A new
     /// vip is announced.
     SetVips(BTreeSet<IpAddr>),
-    /// Sends gratuitous ARP or unsolicited Neighbour Advertisements for these vips, as if they were new. Other vips are ignored.
+    /// Sends gratuitous ARP or unsolicited Neighbor Advertisements for these vips, as if they were new. Other vips are ignored.
     Announce(BTreeSet<IpAddr>),
     /// Announces these vips once, because another host uses them.
     Defend(BTreeSet<IpAddr>),

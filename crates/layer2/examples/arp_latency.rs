@@ -1,4 +1,4 @@
-//! Measures the latency of ARP or Neighbour Discovery answers, and compares it with the kernel's answers on the same link in the same run.
+//! Measures the latency of ARP or Neighbor Discovery answers, and compares it with the kernel's answers on the same link in the same run.
 //!
 //! `arp_latency [--family 4|6] [--rate PER_SECOND] [--count N] [--busy THREADS]`, as root. The program creates its own network namespace. Blocks of
 //! requests for an address of the kernel and for a vip alternate, so that both are measured under the same load. `--busy` adds threads

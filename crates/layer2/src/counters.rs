@@ -111,7 +111,7 @@ impl Counters {
 pub struct InterfaceMetrics {
     pub vips: usize,
     pub socket_open: bool,
-    /// ARP frames, Neighbour Solicitations and Neighbour Advertisements.
+    /// ARP frames, Neighbor Solicitations and Neighbor Advertisements.
     pub frames_received: u64,
     pub answered: u64,
     /// An announcement has two frames for an IPv4 vip, and one for an IPv6 vip.

@@ -15,7 +15,7 @@ use socket2::SockFilter;
 pub enum Protocol {
     /// ARP for IPv4 over Ethernet.
     Arp,
-    /// Neighbour Solicitations and Neighbour Advertisements.
+    /// Neighbor Solicitations and Neighbor Advertisements.
     Ndp,
     /// Messages between speakers ([`datagram`]).
     Hello,

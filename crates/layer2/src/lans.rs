@@ -36,7 +36,7 @@ const PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(
 /// A host floods if it sends more hellos than this in a second. A speaker sends at most 500 replies.
 const FLOOD_OF_HELLOS: u32 = 600;
 
-/// The same for ARP, and for Neighbour Discovery. Chosen: twice the frames of a node that announces 500 vips a second. The batches allow 5,000.
+/// The same for ARP, and for Neighbor Discovery. Chosen: twice the frames of a node that announces 500 vips a second. The batches allow 5,000.
 const FLOOD_OF_OTHERS: u32 = 3_000;
 
 /// What was heard on a LAN.
@@ -44,7 +44,7 @@ const FLOOD_OF_OTHERS: u32 = 3_000;
 pub enum Heard {
     /// A message of another speaker, or of a host that pretends to be one.
     Hello { interface: InterfaceName, payload: Vec<u8> },
-    /// A host sent ARP or Neighbour Discovery from this address.
+    /// A host sent ARP or Neighbor Discovery from this address.
     Host { interface: InterfaceName, address: IpAddr, source: MacAddr },
 }
 

@@ -84,7 +84,7 @@ impl Fences {
 
 type Workers = Arc<Mutex<BTreeMap<InterfaceName, Worker>>>;
 
-/// Answers ARP and Neighbour Discovery for vips, with one thread for each interface in use. Dropping it ends all threads, and no vip is
+/// Answers ARP and Neighbor Discovery for vips, with one thread for each interface in use. Dropping it ends all threads, and no vip is
 /// answered any more.
 #[derive(Debug)]
 pub struct Layer2 {
@@ -186,7 +186,7 @@ impl Layer2 {
         }
     }
 
-    /// Sends gratuitous ARP or unsolicited Neighbour Advertisements for these vips, as if they were new.
+    /// Sends gratuitous ARP or unsolicited Neighbor Advertisements for these vips, as if they were new.
     ///
     /// Also joins the multicast groups of IPv6 vips again.
     pub fn announce(&self, interface: &InterfaceName, vips: &BTreeSet<IpAddr>) {

@@ -39,7 +39,7 @@ pub(crate) struct Wanted {
     /// Grows with each change. The thread reports which generation it has applied.
     pub(crate) generation: u64,
     pub(crate) vips: BTreeSet<IpAddr>,
-    /// Vips that need gratuitous ARP or an unsolicited Neighbour Advertisement. The thread takes them.
+    /// Vips that need gratuitous ARP or an unsolicited Neighbor Advertisement. The thread takes them.
     pub(crate) again: BTreeSet<IpAddr>,
     /// Vips to announce once. The thread takes them.
     pub(crate) defended: BTreeSet<IpAddr>,

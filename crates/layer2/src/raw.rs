@@ -103,7 +103,7 @@ impl PacketSocket {
     /// # Errors
     /// `ENETDOWN` once after the interface went down. The socket stays usable.
     pub fn receive<'a>(&self, buffer: &'a mut [u8; FRAME_BUFFER]) -> io::Result<Option<(&'a [u8], PacketType)>> {
-        // SAFETY: bytes that are initialised are also valid as maybe initialised ones, and `recv_from` writes nothing uninitialised.
+        // SAFETY: bytes that are initialized are also valid as maybe initialized ones, and `recv_from` writes nothing uninitialized.
         let writable =
             unsafe { std::slice::from_raw_parts_mut(buffer.as_mut_ptr().cast::<MaybeUninit<u8>>(), FRAME_BUFFER) };
         let (length, address) = match self.socket.recv_from(writable) {

@@ -107,7 +107,7 @@ pub enum Output {
     Defend(InterfaceName, IpAddr),
     /// Send this hello to each of these MAC addresses. One of them can be [`MacAddr::BROADCAST`].
     Hello(InterfaceName, Vec<u8>, Vec<MacAddr>),
-    /// Send an ARP probe or a Neighbour Solicitation for each of these addresses.
+    /// Send an ARP probe or a Neighbor Solicitation for each of these addresses.
     Probe(InterfaceName, Probes),
     /// Apply this decision instead of the last one.
     Decided(Box<Decision>),

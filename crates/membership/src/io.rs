@@ -82,9 +82,9 @@ pub type Probes = BTreeMap<IpAddr, MacAddr>;
 pub enum Output {
     /// Send this hello to each of these MAC addresses. One of them can be [`MacAddr::BROADCAST`].
     Hello(Hello, Vec<MacAddr>),
-    /// Probe these addresses (ARP, Neighbour Discovery). Pass each answer to [`Lan::hear_host`](crate::Lan::hear_host).
+    /// Probe these addresses (ARP, Neighbor Discovery). Pass each answer to [`Lan::hear_host`](crate::Lan::hear_host).
     Probe(Probes),
-    /// Send gratuitous ARP or an unsolicited Neighbour Advertisement for these vips, although this node answered for them before.
+    /// Send gratuitous ARP or an unsolicited Neighbor Advertisement for these vips, although this node answered for them before.
     Announce(BTreeSet<IpAddr>),
     /// A host outside the cluster uses this new vip, so this node does not claim it.
     Used(IpAddr, MacAddr),

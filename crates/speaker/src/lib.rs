@@ -1,4 +1,4 @@
-//! The speaker announces vips from its node, by ARP, Neighbour Discovery and BGP.
+//! The speaker announces vips from its node, by ARP, Neighbor Discovery and BGP.
 //!
 //! It is IO around a pure state machine, [`ironlb_machine::Speaker`]. `machine_loop.rs` runs the machine in a thread of its own, with the
 //! sockets of Layer 2. `worker.rs` does the slow work in another thread: snapshots, netlink, the routes of BGP sessions, and all writes.

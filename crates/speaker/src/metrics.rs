@@ -146,7 +146,7 @@ static INTERFACES: &[Metric<Interfaces>] = &[
     Metric::counter(
         "ironlb_speaker_layer2_answered_total",
         &["interface"],
-        "ARP requests and Neighbour Solicitations that were answered.",
+        "ARP requests and Neighbor Solicitations that were answered.",
         |all, series| of_interfaces(all, series, |one| one.answered),
     ),
     Metric::counter(
@@ -162,7 +162,7 @@ static INTERFACES: &[Metric<Interfaces>] = &[
     Metric::counter(
         "ironlb_speaker_layer2_announcement_frames_total",
         &["interface"],
-        "Frames of gratuitous ARP and unsolicited Neighbour Advertisements that were sent.",
+        "Frames of gratuitous ARP and unsolicited Neighbor Advertisements that were sent.",
         |all, series| of_interfaces(all, series, |one| one.announcement_frames),
     ),
     Metric::counter(
@@ -196,7 +196,7 @@ static VIPS: &[Metric<Vec<VipMetrics>>] = &[
     Metric::gauge(
         "requests_received",
         &["ip"],
-        "For each address of this node: ARP requests and Neighbour Solicitations within the rate limits.",
+        "For each address of this node: ARP requests and Neighbor Solicitations within the rate limits.",
         |all, series| of_vips(all, series, |one| one.requests),
     ),
     Metric::gauge("responses_sent", &["ip"], "For each address of this node: answers.", |all, series| {

@@ -5,7 +5,7 @@ use pnet_packet::ethernet::{EtherType, MutableEthernetPacket};
 
 /// Bytes of an Ethernet header. The kernel has removed a VLAN tag.
 const HEADER_LEN: usize = 14;
-/// Bytes of the longest frame that ironlb sends, a Neighbour Advertisement.
+/// Bytes of the longest frame that ironlb sends, a Neighbor Advertisement.
 const LONGEST: usize = 86;
 
 /// The addresses in an Ethernet header.

@@ -1,4 +1,4 @@
-//! Neighbour Solicitations and Neighbour Advertisements over Ethernet (RFC 4861).
+//! Neighbor Solicitations and Neighbor Advertisements over Ethernet (RFC 4861).
 
 use std::net::Ipv6Addr;
 
@@ -48,7 +48,7 @@ pub enum Kind {
     Advertisement,
 }
 
-/// A Neighbour Solicitation or a Neighbour Advertisement, with its IPv6 header.
+/// A Neighbor Solicitation or a Neighbor Advertisement, with its IPv6 header.
 ///
 /// ```text
 ///  0          40   41   42         44            48                64                                72
@@ -190,7 +190,7 @@ impl Packet {
         NeighborAdvertFlags::Override | solicited
     }
 
-    /// A probe that checks whether `address` is free (RFC 4862 section 5.4.2). It changes no host's neighbour table.
+    /// A probe that checks whether `address` is free (RFC 4862 section 5.4.2). It changes no host's neighbor table.
     #[must_use]
     pub fn probe(mac: MacAddr, address: Ipv6Addr) -> Self {
         Self {

@@ -615,10 +615,10 @@ fn hosts_of_other_vlans_are_not_heard() {
     });
 }
 
-/// The client is a Linux host. An announcement updates its neighbour entry, even if the entry changed a moment ago.
+/// The client is a Linux host. An announcement updates its neighbor entry, even if the entry changed a moment ago.
 #[test]
-fn linux_client_resolves_the_vip_and_updates_its_neighbour_entry() {
-    in_namespace("linux_client_resolves_the_vip_and_updates_its_neighbour_entry", client_follows);
+fn linux_client_resolves_the_vip_and_updates_its_neighbor_entry() {
+    in_namespace("linux_client_resolves_the_vip_and_updates_its_neighbor_entry", client_follows);
 }
 
 fn client_follows(site: &Site) {

@@ -219,7 +219,7 @@ fn bgp_peer_without_possible_session_has_a_reason() {
     assert_eq!(reported(0), ("leaf", None, ""));
     let (peer, reason, message) = reported(1);
     assert_eq!((peer, reason), ("leaf-again", Some("DuplicateNeighbor")));
-    assert!(message.starts_with("BgpPeer leaf has the session with this neighbour"), "{message}");
+    assert!(message.starts_with("BgpPeer leaf has the session with this neighbor"), "{message}");
     let message = "the BgpPeer has IPv6, but spec.families of the BgpConf does not; change one of the two";
     assert_eq!(reported(2), ("six", Some("AddressFamilyNotEnabled"), message));
     assert_eq!(sessions[1].state.as_deref(), Some("IDLE"));
