@@ -97,6 +97,7 @@ impl Schedule {
         if due > now || !self.bucket.has(self.pace, 0, now) {
             return None;
         }
+
         self.bucket.take(self.pace, now);
         let announced = self.pending.get(&vip).map_or(0, |pending| pending.announced);
         self.lose(vip);

@@ -34,6 +34,7 @@ pub fn frame(source: MacAddr, destination: MacAddr, address: Ipv4Addr, payload: 
     if bytes.len() > MAX_FRAME {
         return None;
     }
+
     // No router forwards a packet to this address (RFC 1812 section 5.3.5.1).
     let to_all = Ipv4Addr::BROADCAST;
     let (ethernet, packet) = bytes.split_at_mut_checked(ETHERNET)?;
@@ -43,6 +44,7 @@ pub fn frame(source: MacAddr, destination: MacAddr, address: Ipv4Addr, payload: 
         ethertype: EtherTypes::Ipv4,
         payload: Vec::new(),
     });
+
     let mut udp = MutableUdpPacket::new(packet.get_mut(IPV4..)?)?;
     udp.populate(&Udp {
         source: PORT,
@@ -52,6 +54,7 @@ pub fn frame(source: MacAddr, destination: MacAddr, address: Ipv4Addr, payload: 
         payload: payload.to_vec(),
     });
     udp.set_checksum(udp::ipv4_checksum(&udp.to_immutable(), &address, &to_all));
+
     let length = u16::try_from(packet.len()).ok()?;
     let mut ip = MutableIpv4Packet::new(packet.get_mut(..IPV4)?)?;
     ip.populate(&Ipv4 {
@@ -80,23 +83,33 @@ pub fn frame(source: MacAddr, destination: MacAddr, address: Ipv4Addr, payload: 
 pub fn parse(frame: &[u8]) -> Option<&[u8]> {
     let ethernet = EthernetPacket::new(frame)?;
     let source = MacAddr(ethernet.get_source().into());
+    if ethernet.get_ethertype() != EtherTypes::Ipv4 || !source.is_unicast() {
+        return None;
+    }
+
     let packet = frame.get(ETHERNET..)?;
     let ip = Ipv4Packet::new(packet)?;
-    let header = usize::from(ip.get_header_length()) * 4;
-    let length = usize::from(ip.get_total_length());
-    let is_whole = ip.get_fragment_offset() == 0 && ip.get_flags() & ipv4::Ipv4Flags::MoreFragments == 0;
-    let is_udp = ethernet.get_ethertype() == EtherTypes::Ipv4
-        && ip.get_version() == 4
-        && ip.get_next_level_protocol() == IpNextHeaderProtocols::Udp;
-    // The Ethernet frame may have padding after the packet.
-    let datagram = packet.get(..length)?.get(header..)?;
-    let udp = UdpPacket::new(datagram).filter(|_| is_udp && is_whole && header >= IPV4)?;
-    let is_ours = (udp.get_source(), udp.get_destination()) == (PORT, PORT) && source.is_unicast();
+    let header_length = usize::from(ip.get_header_length()) * 4;
+    let is_udp = ip.get_version() == 4 && ip.get_next_level_protocol() == IpNextHeaderProtocols::Udp;
+    let is_fragment = ip.get_fragment_offset() != 0 || ip.get_flags() & ipv4::Ipv4Flags::MoreFragments != 0;
     let is_from_lan = ip.get_destination().is_broadcast() && ip.get_ttl() == TTL;
-    let checksum = udp::ipv4_checksum(&udp, &ip.get_source(), &ip.get_destination());
-    let is_intact = usize::from(udp.get_length()) == datagram.len() && [0, checksum].contains(&udp.get_checksum());
+    if header_length < IPV4 || !is_udp || is_fragment || !is_from_lan {
+        return None;
+    }
+
+    // The Ethernet frame may have padding after the packet.
+    let datagram = packet.get(header_length..usize::from(ip.get_total_length()))?;
+    let udp = UdpPacket::new(datagram)?;
+    if udp.get_source() != PORT || udp.get_destination() != PORT {
+        return None;
+    }
+
     let payload = datagram.get(UDP..)?;
-    (is_ours && is_from_lan && is_intact && udp.payload().len() == payload.len()).then_some(payload)
+    let is_complete = usize::from(udp.get_length()) == datagram.len() && udp.payload().len() == payload.len();
+    let checksum = udp::ipv4_checksum(&udp, &ip.get_source(), &ip.get_destination());
+    // Zero means that the sender computed no checksum (RFC 768).
+    let is_intact = [0, checksum].contains(&udp.get_checksum());
+    (is_complete && is_intact).then_some(payload)
 }
 
 #[cfg(test)]

@@ -37,14 +37,20 @@ impl Floods {
     /// A host floods if it sends more than `limit` frames in a second.
     #[must_use]
     pub fn new(limit: u32) -> Self {
-        let (counts, flooders) = Default::default();
-        Self { limit, period_ends: Timestamp::ZERO, counts, flooders, has_changed: false }
+        Self {
+            limit,
+            period_ends: Timestamp::ZERO,
+            counts: BTreeMap::new(),
+            flooders: BTreeSet::new(),
+            has_changed: false,
+        }
     }
 
     /// Counts a received frame, whatever follows its Ethernet header.
     pub fn count(&mut self, now: Timestamp, frame: &[u8]) {
-        self.pass(now);
+        self.end_period_if_due(now);
         let Some(host) = EthernetPacket::new(frame).map(|header| MacAddr(header.get_source().octets())) else { return };
+
         let is_sampled = self.flooders.contains(&host);
         if is_sampled || self.counts.len() < MAX_COUNTED || self.counts.contains_key(&host) {
             let count = self.counts.entry(host).or_default();
@@ -57,7 +63,7 @@ impl Floods {
 
     /// True if [`Floods::flooders`] has changed since the last call.
     pub fn poll_change(&mut self, now: Timestamp) -> bool {
-        self.pass(now);
+        self.end_period_if_due(now);
         std::mem::take(&mut self.has_changed)
     }
 
@@ -73,9 +79,10 @@ impl Floods {
         &self.flooders
     }
 
-    fn pass(&mut self, now: Timestamp) {
+    fn end_period_if_due(&mut self, now: Timestamp) {
         if now >= self.period_ends {
-            let (counts, before) = (std::mem::take(&mut self.counts), self.flooders.len());
+            let counts = std::mem::take(&mut self.counts);
+            let before = self.flooders.len();
             self.flooders.retain(|host| counts.get(host).is_some_and(|count| *count > self.limit));
             self.has_changed |= self.flooders.len() != before;
             self.period_ends = now + PERIOD;

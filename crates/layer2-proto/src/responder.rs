@@ -159,7 +159,7 @@ pub enum Output {
 ///               +-------------+--------------+----- Ignored --+-----------------+--------+
 /// ```
 ///
-/// The text of the crate explains how to drive the machine.
+/// The crate documentation explains how to drive the machine.
 #[derive(Debug)]
 pub struct Responder {
     config: Config,
@@ -236,11 +236,12 @@ impl Responder {
                     self.announce_all();
                 }
             }
-            Input::Frame { bytes, packet_type } => match self.judge(bytes, packet_type) {
+            Input::Frame { bytes, packet_type } => match self.answer_frame(bytes, packet_type) {
                 Ok(output) => self.outputs.push_back(output),
                 Err(reason) => self.outputs.push_back(Output::Ignored(reason)),
             },
         }
+
         self.announce_due();
     }
 
@@ -290,6 +291,7 @@ impl Responder {
             Output::ForeignClaim { vip, .. } => wanted.contains(vip),
             Output::Ignored(_) => true,
         });
+
         for gained in wanted.difference(&self.vips) {
             self.schedule.gain(self.now, *gained);
         }
@@ -309,14 +311,17 @@ impl Responder {
     }
 
     fn announce_due(&mut self) {
-        let Some(mac) = self.mac.filter(|_| self.may_announce()) else {
+        let Some(mac) = self.mac else { return };
+        if !self.may_announce() {
             return;
-        };
+        }
+
         while let Some(vip) = self.schedule.take_due(self.now) {
             let mut packets = Packet::announcement(mac, vip);
             if let IpAddr::V4(vip) = vip {
-                packets
-                    .extend(self.gateways.iter().map(|gateway| Packet::Arp(arp::Packet::request(mac, vip, *gateway))));
+                for gateway in &self.gateways {
+                    packets.push(Packet::Arp(arp::Packet::request(mac, vip, *gateway)));
+                }
             }
             for packet in packets {
                 let frame = packet.frame_to(MacAddr::BROADCAST);
@@ -326,17 +331,18 @@ impl Responder {
     }
 
     /// The answer, or the reason for none. Also reports a conflict.
-    fn judge(&mut self, bytes: &[u8], packet_type: PacketType) -> Result<Output, DropReason> {
+    fn answer_frame(&mut self, bytes: &[u8], packet_type: PacketType) -> Result<Output, DropReason> {
         match packet_type {
             PacketType::Outgoing => return Err(DropReason::OwnFrame),
             PacketType::OtherHost => return Err(DropReason::OtherHost),
             PacketType::Host | PacketType::Broadcast | PacketType::Multicast => {}
         }
+
         let (header, packet) = Packet::parse_frame(bytes)?;
         let mac = self.mac.ok_or(DropReason::NoMac)?;
         let sender = packet.sender_mac();
-        let ours = |address| address == mac || self.host_macs.contains(&address);
-        if ours(header.source) || ours(sender) {
+        let is_own = |address| address == mac || self.host_macs.contains(&address);
+        if is_own(header.source) || is_own(sender) {
             return Err(DropReason::OwnFrame);
         }
         if !packet.is_for(mac, header.destination) {
@@ -345,6 +351,7 @@ impl Responder {
         if !sender.is_unicast() {
             return Err(DropReason::SenderNotUnicast);
         }
+
         //= https://www.rfc-editor.org/rfc/rfc5227#section-2.4
         //# At any time, if a host receives an ARP packet (Request *or* Reply)
         //# where the 'sender IP address' is (one of) the host's own IP
@@ -357,6 +364,7 @@ impl Responder {
             self.report_conflict(vip, sender);
             return Err(DropReason::ForeignClaim);
         }
+
         //= https://www.rfc-editor.org/rfc/rfc5227#section-2.5
         //# Specifically, this means that whenever a host
         //# receives an ARP Request, that's not a conflicting ARP packet as
@@ -376,7 +384,9 @@ impl Responder {
         if self.is_fenced() {
             return Err(DropReason::Fenced);
         }
-        self.spend(sender, claimed.is_none())?;
+        let is_probe = claimed.is_none();
+        self.charge_rate_limits(sender, is_probe)?;
+
         //= https://www.rfc-editor.org/rfc/rfc826
         //# Send the packet to the (new) target hardware address on
         //# the same hardware on which the request was received.
@@ -384,7 +394,7 @@ impl Responder {
         Ok(Output::Send { frame, purpose: Purpose::Answer { vip, requester: sender } })
     }
 
-    fn spend(&mut self, sender: MacAddr, is_probe: bool) -> Result<(), DropReason> {
+    fn charge_rate_limits(&mut self, sender: MacAddr, is_probe: bool) -> Result<(), DropReason> {
         let Config { per_source, total, .. } = self.config;
         let reserve = if is_probe { total.quarter() } else { 0 };
         let source = self
@@ -395,6 +405,7 @@ impl Responder {
         if !self.total.has(total, reserve, self.now) {
             return Err(DropReason::RateLimitedTotal);
         }
+
         source.take(per_source, self.now);
         self.total.take(total, self.now);
         Ok(())
@@ -403,9 +414,11 @@ impl Responder {
     fn report_conflict(&mut self, vip: IpAddr, mac: MacAddr) {
         let (since, reported) = self.conflicts.entry(vip).or_insert((self.now, BTreeSet::new()));
         if self.now.since(*since) >= CONFLICT_REPEAT {
-            (*since, *reported) = (self.now, BTreeSet::new());
+            *since = self.now;
+            reported.clear();
         }
-        if reported.len() < CONFLICTING_HOSTS && reported.insert(mac) {
+        if reported.len() < CONFLICTING_HOSTS && !reported.contains(&mac) {
+            reported.insert(mac);
             self.outputs.push_back(Output::ForeignClaim { vip, mac });
         }
     }

@@ -60,6 +60,7 @@ impl Packet {
         if types != (ArpHardwareTypes::Ethernet, EtherTypes::Ipv4) || lengths != ADDRESS_LENGTHS {
             return Err(DropReason::NotIpv4OverEthernet);
         }
+
         let operation = match arp.get_operation() {
             ArpOperations::Request => Operation::Request,
             ArpOperations::Reply => Operation::Reply,

@@ -79,30 +79,36 @@ impl Packet {
         if message.len() < usize::from(ip.get_payload_length()) {
             return Err(DropReason::Truncated);
         }
+
         let kind = match (ip.get_version(), ip.get_next_header(), message.first().copied().map(Icmpv6Type)) {
             (6, IpNextHeaderProtocols::Icmpv6, Some(Icmpv6Types::NeighborSolicit)) => Kind::Solicitation,
             (6, IpNextHeaderProtocols::Icmpv6, Some(Icmpv6Types::NeighborAdvert)) => Kind::Advertisement,
             _ => return Err(DropReason::NotNdp),
         };
+
         //= https://www.rfc-editor.org/rfc/rfc4861#section-7.1.1
         //# - The IP Hop Limit field has a value of 255, i.e., the packet
         //# could not possibly have been forwarded by a router.
         if ip.get_hop_limit() != HOP_LIMIT {
             return Err(DropReason::Forwarded);
         }
+
         //= https://www.rfc-editor.org/rfc/rfc4861#section-7.1.1
         //# - ICMP Checksum is valid.
-        let (source, destination) = (ip.get_source(), ip.get_destination());
+        let source = ip.get_source();
+        let destination = ip.get_destination();
         // No word is skipped, so the checksum over a valid message with its own checksum is zero.
         if ipv6_checksum(message, usize::MAX, &[], &source, &destination, IpNextHeaderProtocols::Icmpv6) != 0 {
             return Err(DropReason::WrongChecksum);
         }
+
         //= https://www.rfc-editor.org/rfc/rfc4861#section-7.1.1
         //# - ICMP length (derived from the IP length) is 24 or more octets.
         let fields = NeighborAdvertPacket::new(message).ok_or(DropReason::InvalidNdp)?;
         let options = message.get(MESSAGE_LEN..).unwrap_or_default();
         let link_layer_address = link_layer_address(options, option_type(kind))?;
         let target = fields.get_target_addr();
+
         let is_valid = match kind {
             //= https://www.rfc-editor.org/rfc/rfc4861#section-7.1.1
             //# - If the IP source address is the unspecified address, the IP
@@ -121,6 +127,7 @@ impl Packet {
                 !destination.is_multicast() || fields.get_flags() & NeighborAdvertFlags::Solicited == 0
             }
         };
+
         //= https://www.rfc-editor.org/rfc/rfc4861#section-7.1.1
         //# - ICMP Code is 0.
         //= https://www.rfc-editor.org/rfc/rfc4861#section-7.1.1
@@ -142,11 +149,13 @@ impl Packet {
         let length = if is_probe { MESSAGE_LEN } else { MESSAGE_LEN + OPTION_LEN };
         let (header, message) = bytes.split_at_mut(IPV6_LEN);
         let message = message.get_mut(..length).unwrap_or_default();
+
         if let Some(mut option) = message.get_mut(MESSAGE_LEN..).and_then(MutableNdpOptionPacket::new) {
             option.set_option_type(option_type(self.kind));
             option.set_length(1);
             option.set_data(&self.sender_mac.0);
         }
+
         if let Some(mut fields) = MutableNeighborAdvertPacket::new(message) {
             match self.kind {
                 Kind::Solicitation => fields.set_icmpv6_type(Icmpv6Types::NeighborSolicit),
@@ -156,10 +165,12 @@ impl Packet {
                 }
             }
             fields.set_target_addr(self.target);
-            let (source, destination) = (&self.source, &self.destination);
-            let checksum = ipv6_checksum(fields.packet(), 1, &[], source, destination, IpNextHeaderProtocols::Icmpv6);
+            // Word 1 is the checksum itself, and is skipped.
+            let checksum =
+                ipv6_checksum(fields.packet(), 1, &[], &self.source, &self.destination, IpNextHeaderProtocols::Icmpv6);
             fields.set_checksum(checksum);
         }
+
         if let Some(mut ip) = MutableIpv6Packet::new(header) {
             ip.set_version(6);
             ip.set_payload_length(u16::try_from(length).unwrap_or_default());
@@ -168,6 +179,7 @@ impl Packet {
             ip.set_source(self.source);
             ip.set_destination(self.destination);
         }
+
         let header = Header { destination: self.frame_destination(station), source: self.sender_mac };
         Frame::new(header, EtherTypes::Ipv6, bytes.get(..IPV6_LEN + length).unwrap_or_default())
     }
@@ -240,8 +252,12 @@ fn link_layer_address(mut options: &[u8], wanted: NdpOptionType) -> Result<Optio
     while let [option_type, units, ..] = *options {
         //= https://www.rfc-editor.org/rfc/rfc4861#section-7.1.1
         //# - All included options have a length that is greater than zero.
+        if units == 0 {
+            return Err(DropReason::InvalidNdp);
+        }
+
         let length = OPTION_LEN * usize::from(units);
-        let (option, rest) = options.split_at_checked(length).filter(|_| units > 0).ok_or(DropReason::InvalidNdp)?;
+        let (option, rest) = options.split_at_checked(length).ok_or(DropReason::InvalidNdp)?;
         if option_type == wanted.0 && found.is_none() {
             let address = option.get(2..).and_then(|data| data.try_into().ok());
             found = Some(MacAddr(address.ok_or(DropReason::InvalidNdp)?));
