@@ -35,9 +35,35 @@ pub(crate) struct OfVip {
     pub(crate) announced: Counter,
 }
 
+impl OfVip {
+    fn read(&self) -> VipMetrics {
+        VipMetrics {
+            vip: self.vip,
+            requests: self.requests.read(),
+            answered: self.answered.read(),
+            announcement_frames: self.announced.read(),
+        }
+    }
+}
+
 impl VipCounters {
     pub(crate) fn of(&self, vip: IpAddr) -> Option<&OfVip> {
-        self.0.get(self.0.binary_search_by_key(&vip, |one| one.vip).ok()?)
+        let index = self.0.binary_search_by_key(&vip, |counters| counters.vip).ok()?;
+        self.0.get(index)
+    }
+
+    fn copy_or_zero(&self, vip: IpAddr) -> OfVip {
+        match self.of(vip) {
+            Some(old) => OfVip {
+                vip,
+                requests: old.requests.copy(),
+                answered: old.answered.copy(),
+                announced: old.announced.copy(),
+            },
+            None => {
+                OfVip { vip, requests: Counter::default(), answered: Counter::default(), announced: Counter::default() }
+            }
+        }
     }
 }
 
@@ -52,35 +78,24 @@ impl Counter {
     pub(crate) fn read(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
+
+    fn copy(&self) -> Self {
+        Self(AtomicU64::new(self.read()))
+    }
 }
 
 impl Counters {
     /// Counts for exactly these vips from now on. A vip that stays keeps its counts.
     pub(crate) fn set_vips(&self, vips: &BTreeSet<IpAddr>) -> VipCounters {
         let before = lock(&self.vips).clone();
-        let kept = |vip: &IpAddr| {
-            let copy = |of: fn(&OfVip) -> &Counter| Counter(before.of(*vip).map_or(0, |old| of(old).read()).into());
-            OfVip {
-                vip: *vip,
-                requests: copy(|v| &v.requests),
-                answered: copy(|v| &v.answered),
-                announced: copy(|v| &v.announced),
-            }
-        };
-        let now = VipCounters(vips.iter().map(kept).collect());
-        *lock(&self.vips) = now.clone();
-        now
+        let after = VipCounters(vips.iter().map(|vip| before.copy_or_zero(*vip)).collect());
+        *lock(&self.vips) = after.clone();
+        after
     }
 
     pub(crate) fn read_vips(&self) -> Vec<VipMetrics> {
         let vips = lock(&self.vips).clone();
-        let read = |OfVip { vip, requests, answered, announced }: &OfVip| VipMetrics {
-            vip: *vip,
-            requests: requests.read(),
-            answered: answered.read(),
-            announcement_frames: announced.read(),
-        };
-        vips.0.iter().map(read).collect()
+        vips.0.iter().map(OfVip::read).collect()
     }
 
     pub(crate) fn ignored(&self, reason: DropReason) {

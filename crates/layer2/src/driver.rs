@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, watch};
 use tracing::{debug, info, trace, warn};
 
 use crate::counters::{Counters, OfVip, VipCounters};
-use crate::mailbox::{Fence, Mailbox};
+use crate::mailbox::{Fence, Mailbox, Wanted};
 use crate::raw::{Binding, FRAME_BUFFER, PacketSocket, Protocol};
 
 /// Frames of one protocol received before deadlines and changes are checked again. Chosen, because 64 frames take well under a millisecond.
@@ -27,14 +27,15 @@ const BATCH: usize = 64;
 
 /// The thread may use a fifth of a core in the long run. Chosen: nearly twice the CPU time that 20,000 answers a second take
 /// (measured: 10.7 %), and little enough that the whole speaker needs less than a quarter of a core during a flood of requests.
-const DIVISOR: u32 = 5;
+const CPU_DIVISOR: u32 = 5;
 
 /// CPU time that may be used in one burst after a pause. Chosen: enough for some ten thousand frames, as after a power cut of the LAN.
-const BURST: Duration = Duration::from_millis(50);
+const CPU_BURST: Duration = Duration::from_millis(50);
 
 /// Waits between attempts to open a socket. Chosen: short, because the vips are unreachable meanwhile. A change of the interfaces ends a
 /// wait.
-const REOPEN: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+const SHORTEST_RETRY: Duration = Duration::from_millis(50);
+const LONGEST_RETRY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Observation {
@@ -76,6 +77,15 @@ struct Link {
 }
 
 impl Link {
+    fn new() -> Self {
+        Self {
+            protocols: BTreeSet::new(),
+            sockets: BTreeMap::new(),
+            backoff: Backoff::new(SHORTEST_RETRY, LONGEST_RETRY),
+            retry_at: None,
+        }
+    }
+
     fn lacks_socket(&self) -> bool {
         !self.protocols.iter().all(|protocol| self.sockets.contains_key(protocol))
     }
@@ -89,78 +99,81 @@ impl Link {
 impl Driver {
     pub(crate) fn run(mut self) {
         if self.realtime {
-            match thread::request_precedence() {
-                Ok(()) => debug!(iface = %self.interface, "answering with precedence over other threads"),
-                Err(error) => {
-                    debug!(iface = %self.interface, %error, "answering at ordinary priority");
-                }
-            }
+            self.raise_priority();
         }
-        let mut link = Link {
-            protocols: BTreeSet::new(),
-            sockets: BTreeMap::new(),
-            backoff: Backoff::new(REOPEN.0, REOPEN.1),
-            retry_at: None,
-        };
-        let mut known = None;
+
+        let mut link = Link::new();
+        let mut interfaces = None;
         let mut limit = None;
-        let mut applied = 0;
+        let mut applied_generation = 0;
         let mut readable = false;
-        let mut share = CpuShare::new(DIVISOR, BURST, now(), thread_cpu_time());
+        let mut share = CpuShare::new(CPU_DIVISOR, CPU_BURST, now(), thread_cpu_time());
         let mut frames = 0;
+
         loop {
-            let wanted = self.mailbox.newer_than(applied);
+            let wanted = self.mailbox.newer_than(applied_generation);
             if let Some(wanted) = &wanted {
                 link.protocols.extend(wanted.vips.iter().copied().map(Protocol::of));
-                self.of_vips = self.counters.set_vips(&wanted.vips);
-                self.machine.handle_input(now(), Input::SetVips(wanted.vips.clone()));
-                self.machine.handle_input(now(), Input::Announce(wanted.again.clone()));
-                self.machine.handle_input(now(), Input::Defend(wanted.defended.clone()));
+                self.pass_on_vips(wanted);
             }
             self.pass_on_fence(&mut limit);
-            self.pass_on_interfaces(&mut known, &mut link);
-            if let (Some(wanted), Some(known)) = (&wanted, &known) {
-                self.pass_on_gateways(&wanted.gateways, known);
+            self.pass_on_interfaces(&mut interfaces, &mut link);
+            if let (Some(wanted), Some(interfaces)) = (&wanted, &interfaces) {
+                self.pass_on_gateways(&wanted.gateways, interfaces);
             }
-            self.pass_on_link(known.as_deref(), &mut link);
+            self.pass_on_link(interfaces.as_deref(), &mut link);
             self.machine.handle_timeout(now());
-            self.flush(&mut link);
+            self.handle_outputs(&mut link);
+
             if let Some(wanted) = wanted {
-                applied = wanted.generation;
+                applied_generation = wanted.generation;
                 if wanted.stop {
                     // Before the caller goes on: the next thread of this interface may open its socket at once.
                     self.counters.socket_open.store(false, Ordering::Relaxed);
                 }
-                self.progress.send_replace(applied);
+                self.progress.send_replace(applied_generation);
                 if wanted.stop {
                     break;
                 }
             }
+
             if readable {
                 for protocol in [Protocol::Arp, Protocol::Ndp] {
                     frames += self.receive(protocol, &mut link, &mut limit);
                 }
             }
             if self.floods.poll_change(now()) {
-                let hosts = self.floods.flooders();
-                if !hosts.is_empty() {
-                    let hosts = hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-                    warn!(iface = %self.interface, hosts, "hosts flood the interface; ignoring most of their frames");
-                }
-                self.filter(&link);
+                self.log_flooders();
+                self.update_filters(&link);
             }
+
             if frames >= BATCH {
                 frames = 0;
-                self.rest(&mut share);
+                self.limit_cpu_use(&mut share);
             }
-            readable = self.wait(&link);
+            readable = self.wait_for_frames(&link);
         }
         info!(iface = %self.interface, "stopped answering");
     }
 
+    fn raise_priority(&self) {
+        match thread::request_precedence() {
+            Ok(()) => debug!(iface = %self.interface, "answering with precedence over other threads"),
+            Err(error) => debug!(iface = %self.interface, %error, "answering at ordinary priority"),
+        }
+    }
+
+    fn log_flooders(&self) {
+        let hosts = self.floods.flooders();
+        if !hosts.is_empty() {
+            let hosts = hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+            warn!(iface = %self.interface, hosts, "hosts flood the interface; ignoring most of their frames");
+        }
+    }
+
     /// Pauses when this thread has used its CPU share. Frames that do not fit into the socket's buffer are lost, as by the rate limit. A
     /// change of the vips ends the pause.
-    fn rest(&self, share: &mut CpuShare) {
+    fn limit_cpu_use(&self, share: &mut CpuShare) {
         let pause = share.pause(now(), thread_cpu_time());
         if !pause.is_zero() {
             let _ = thread::wait([], &self.mailbox.waker, Some(pause));
@@ -168,7 +181,7 @@ impl Driver {
     }
 
     /// True if a frame is waiting.
-    fn wait(&self, link: &Link) -> bool {
+    fn wait_for_frames(&self, link: &Link) -> bool {
         let deferred_until = self.machine.defers_frames_until(now());
         let next = [self.machine.poll_timeout(), self.floods.poll_timeout(), link.retry_at, deferred_until];
         let next = next.into_iter().flatten().min();
@@ -183,10 +196,17 @@ impl Driver {
             Ok(readable) => readable.contains(&true),
             Err(error) => {
                 warn!(iface = %self.interface, %error, "cannot wait for frames");
-                std::thread::sleep(REOPEN.0);
+                std::thread::sleep(SHORTEST_RETRY);
                 false
             }
         }
+    }
+
+    fn pass_on_vips(&mut self, wanted: &Wanted) {
+        self.of_vips = self.counters.set_vips(&wanted.vips);
+        self.machine.handle_input(now(), Input::SetVips(wanted.vips.clone()));
+        self.machine.handle_input(now(), Input::Announce(wanted.again.clone()));
+        self.machine.handle_input(now(), Input::Defend(wanted.defended.clone()));
     }
 
     fn pass_on_fence(&mut self, limit: &mut Option<Timestamp>) {
@@ -197,20 +217,25 @@ impl Driver {
         }
     }
 
-    fn pass_on_interfaces(&mut self, known: &mut Option<Arc<Interfaces>>, link: &mut Link) {
-        if known.is_some() && !self.interfaces.has_changed().unwrap_or(false) {
+    fn pass_on_interfaces(&mut self, interfaces: &mut Option<Arc<Interfaces>>, link: &mut Link) {
+        if interfaces.is_some() && !self.interfaces.has_changed().unwrap_or(false) {
             return;
         }
+
         let latest = Arc::clone(&self.interfaces.borrow_and_update());
         let macs = latest.by_name.values().filter_map(|i| i.mac).collect();
         self.machine.handle_input(now(), Input::SetHostMacs(macs));
-        link.retry_at = link.retry_at.map(|_| Timestamp::ZERO);
-        *known = Some(latest);
+        // The change may have removed the cause of the failure, so the retry is due at once.
+        if link.retry_at.is_some() {
+            link.retry_at = Some(Timestamp::ZERO);
+        }
+        *interfaces = Some(latest);
     }
 
     /// Passes on the gateways on the subnets of this interface.
-    fn pass_on_gateways(&mut self, gateways: &BTreeSet<IpAddr>, known: &Interfaces) {
-        let prefixes = known.by_name.get(&self.interface).map(|facts| facts.prefixes.as_slice()).unwrap_or_default();
+    fn pass_on_gateways(&mut self, gateways: &BTreeSet<IpAddr>, interfaces: &Interfaces) {
+        let prefixes =
+            interfaces.by_name.get(&self.interface).map(|facts| facts.prefixes.as_slice()).unwrap_or_default();
         let on_link = gateways.iter().filter_map(|gateway| match gateway {
             IpAddr::V4(address) if prefixes.iter().any(|prefix| prefix.contains(gateway)) => Some(*address),
             _ => None,
@@ -218,23 +243,26 @@ impl Driver {
         self.machine.handle_input(now(), Input::SetGateways(on_link.collect()));
     }
 
-    fn pass_on_link(&mut self, known: Option<&Interfaces>, link: &mut Link) {
-        let facts = known.and_then(|all| all.by_name.get(&self.interface));
+    fn pass_on_link(&mut self, interfaces: Option<&Interfaces>, link: &mut Link) {
+        let facts = interfaces.and_then(|all| all.by_name.get(&self.interface));
         let mut binding = link.binding();
-        let bound = binding.and_then(|binding| binding.index);
-        if !link.sockets.is_empty() && (bound.is_none() || facts.map(|facts| facts.index) != bound) {
+        let bound_index = binding.and_then(|binding| binding.index);
+        let is_bound = facts.is_some_and(|facts| bound_index == Some(facts.index));
+        if !link.sockets.is_empty() && !is_bound {
             info!(iface = %self.interface, "interface was removed, renamed or created again");
-            self.close(link);
+            self.close_sockets(link);
         }
+
         match facts {
             Some(facts) if link.lacks_socket() && link.retry_at.is_none_or(|at| at <= now()) => {
-                self.open(link, facts.index);
+                self.open_sockets(link, facts.index);
                 binding = link.binding();
             }
             Some(_) => {}
             // A change of the interfaces wakes this thread.
             None => link.retry_at = None,
         }
+
         if !link.sockets.is_empty() {
             self.machine.handle_input(now(), Input::SetMac(binding.and_then(|binding| binding.mac)));
         }
@@ -243,7 +271,7 @@ impl Driver {
     }
 
     /// Opens the missing sockets.
-    fn open(&self, link: &mut Link, index: u32) {
+    fn open_sockets(&self, link: &mut Link, index: u32) {
         link.retry_at = None;
         for protocol in &link.protocols {
             if link.sockets.contains_key(protocol) {
@@ -259,15 +287,17 @@ impl Driver {
                 }
                 Err(error) => {
                     let wait = link.backoff.failed();
-                    warn!(iface = %self.interface, index, protocol = protocol.name(), %error, ?wait, "cannot open a packet socket");
+                    let protocol = protocol.name();
+                    warn!(iface = %self.interface, index, protocol, %error, ?wait, "cannot open a packet socket");
                     link.retry_at = Some(now() + wait);
                 }
             }
         }
-        self.filter(link);
+
+        self.update_filters(link);
     }
 
-    fn filter(&self, link: &Link) {
+    fn update_filters(&self, link: &Link) {
         for socket in link.sockets.values() {
             if let Err(error) = socket.set_filter(self.floods.flooders()) {
                 warn!(iface = %self.interface, %error, "cannot change the filter of a packet socket");
@@ -275,7 +305,7 @@ impl Driver {
         }
     }
 
-    fn close(&self, link: &mut Link) {
+    fn close_sockets(&self, link: &mut Link) {
         link.sockets.clear();
         self.counters.socket_open.store(false, Ordering::Relaxed);
     }
@@ -292,27 +322,18 @@ impl Driver {
             let Some(socket) = link.sockets.get(&protocol) else {
                 return taken;
             };
+
             match socket.receive(&mut buffer) {
                 Ok(Some((bytes, packet_type))) => {
                     self.counters.received.add_one();
                     self.floods.count(now(), bytes);
                     self.pass_on_fence(limit);
                     self.pass_on_frame(bytes, packet_type);
-                    self.flush(link);
+                    self.handle_outputs(link);
                 }
                 Ok(None) => return taken,
                 Err(error) => {
-                    self.counters.receive_failed.add_one();
-                    // The kernel reports this once when the interface goes down. The socket stays usable.
-                    if error.raw_os_error() == Some(libc::ENETDOWN) {
-                        debug!(iface = %self.interface, "interface went down");
-                        // The interface may be up again before this thread reads the change.
-                        self.machine.handle_input(now(), Input::SetLink { up: false });
-                    } else {
-                        warn!(iface = %self.interface, %error, "cannot receive");
-                        self.close(link);
-                        link.retry_at = Some(now() + link.backoff.failed());
-                    }
+                    self.on_receive_error(&error, link);
                     return taken;
                 }
             }
@@ -320,36 +341,28 @@ impl Driver {
         BATCH
     }
 
+    fn on_receive_error(&mut self, error: &io::Error, link: &mut Link) {
+        self.counters.receive_failed.add_one();
+        // The kernel reports this once when the interface goes down. The socket stays usable.
+        if error.raw_os_error() == Some(libc::ENETDOWN) {
+            debug!(iface = %self.interface, "interface went down");
+            // The interface may be up again before this thread reads the change.
+            self.machine.handle_input(now(), Input::SetLink { up: false });
+        } else {
+            warn!(iface = %self.interface, %error, "cannot receive");
+            self.close_sockets(link);
+            link.retry_at = Some(now() + link.backoff.failed());
+        }
+    }
+
     fn pass_on_frame(&mut self, bytes: &[u8], packet_type: PacketType) {
         self.machine.handle_input(now(), Input::Frame { bytes, packet_type });
     }
 
-    fn flush(&mut self, link: &mut Link) {
+    fn handle_outputs(&mut self, link: &mut Link) {
         while let Some(output) = self.machine.poll_output() {
             match output {
-                Output::Send { frame, purpose } => {
-                    let sent = link.sockets.get(&Protocol::of(purpose.vip())).map_or_else(
-                        || Err(io::Error::from(io::ErrorKind::NotConnected)),
-                        |socket| socket.send(frame.as_bytes()),
-                    );
-                    if let Some(of_vip) = self.of_vips.of(purpose.vip()) {
-                        self.count(of_vip, purpose, sent.is_ok());
-                    }
-                    match (sent, purpose) {
-                        (Ok(()), Purpose::Answer { vip, requester }) => {
-                            self.counters.answered.add_one();
-                            trace!(iface = %self.interface, %vip, %requester, "answered");
-                        }
-                        (Ok(()), Purpose::Announcement { vip }) => {
-                            self.counters.announced.add_one();
-                            trace!(iface = %self.interface, %vip, "announced");
-                        }
-                        (Err(error), _) => {
-                            self.counters.send_failed.add_one();
-                            debug!(iface = %self.interface, vip = %purpose.vip(), %error, "cannot send");
-                        }
-                    }
-                }
+                Output::Send { frame, purpose } => self.send_frame(link, frame.as_bytes(), purpose),
                 Output::Ignored(reason) => {
                     self.counters.ignored(reason);
                     trace!(iface = %self.interface, reason = reason.category(), "ignored");
@@ -362,8 +375,33 @@ impl Driver {
         }
     }
 
+    fn send_frame(&self, link: &Link, frame: &[u8], purpose: Purpose) {
+        let sent = match link.sockets.get(&Protocol::of(purpose.vip())) {
+            Some(socket) => socket.send(frame),
+            None => Err(io::ErrorKind::NotConnected.into()),
+        };
+
+        if let Some(of_vip) = self.of_vips.of(purpose.vip()) {
+            self.count_for_vip(of_vip, purpose, sent.is_ok());
+        }
+        match (sent, purpose) {
+            (Ok(()), Purpose::Answer { vip, requester }) => {
+                self.counters.answered.add_one();
+                trace!(iface = %self.interface, %vip, %requester, "answered");
+            }
+            (Ok(()), Purpose::Announcement { vip }) => {
+                self.counters.announced.add_one();
+                trace!(iface = %self.interface, %vip, "announced");
+            }
+            (Err(error), _) => {
+                self.counters.send_failed.add_one();
+                debug!(iface = %self.interface, vip = %purpose.vip(), %error, "cannot send");
+            }
+        }
+    }
+
     /// Counts a frame for its vip, and reports the first announcement.
-    fn count(&self, of_vip: &OfVip, purpose: Purpose, is_sent: bool) {
+    fn count_for_vip(&self, of_vip: &OfVip, purpose: Purpose, is_sent: bool) {
         match purpose {
             Purpose::Answer { .. } => {
                 of_vip.requests.add_one();

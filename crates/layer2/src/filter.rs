@@ -121,6 +121,7 @@ pub(crate) fn program(index: u32, protocol: Protocol, flooders: &BTreeSet<MacAdd
     const INTERFACE: u32 = 0xffff_f008;
     // SKF_AD_OFF (-0x1000) + SKF_AD_RANDOM (56).
     const RANDOM: u32 = 0xffff_f038;
+
     // A socket on an interface also gets the frames of the interface's VLANs, without their tags. They have the index of the VLAN's interface.
     let mut program = vec![
         SockFilter::new(LOAD_WORD, 0, 0, INTERFACE),
@@ -128,6 +129,8 @@ pub(crate) fn program(index: u32, protocol: Protocol, flooders: &BTreeSet<MacAdd
         SockFilter::new(RETURN, 0, 0, 0),
     ];
     program.extend(protocol.filter());
+
+    // Drops all frames of a flooding host except a random sample.
     for &MacAddr([a, b, c, d, e, f]) in flooders {
         program.extend([
             SockFilter::new(LOAD_WORD, 0, 0, 8), // the source address, bytes 2 to 5
@@ -139,6 +142,7 @@ pub(crate) fn program(index: u32, protocol: Protocol, flooders: &BTreeSet<MacAdd
             SockFilter::new(RETURN, 0, 0, 0),
         ]);
     }
+
     program.push(SockFilter::new(RETURN, 0, 0, u32::MAX));
     program
 }

@@ -43,13 +43,18 @@ impl Groups {
             }
         }
         self.sockets.retain(|(_, joined)| !joined.is_empty());
-        let is_joined = |membership: &&Membership| self.sockets.iter().any(|(_, joined)| joined.contains(membership));
-        let missing: Vec<Membership> = wanted.iter().filter(|membership| !is_joined(membership)).copied().collect();
+
+        let missing: Vec<Membership> =
+            wanted.iter().filter(|membership| !self.has_joined(membership)).copied().collect();
         let mut outcome = Ok(());
         for membership in missing {
             outcome = outcome.and(self.join(membership));
         }
         outcome
+    }
+
+    fn has_joined(&self, membership: &Membership) -> bool {
+        self.sockets.iter().any(|(_, joined)| joined.contains(membership))
     }
 
     fn join(&mut self, (index, group): Membership) -> io::Result<()> {
@@ -64,6 +69,7 @@ impl Groups {
                 Err(error) => return Err(error),
             }
         }
+
         let socket = Socket::new(Domain::IPV6, Type::DGRAM, None)?;
         socket.join_multicast_v6(&group, index)?;
         self.sockets.push((socket, BTreeSet::from([(index, group)])));
@@ -79,6 +85,18 @@ pub(crate) fn groups_of(index: u32, vips: &BTreeSet<IpAddr>) -> impl Iterator<It
     })
 }
 
+fn wanted_groups(interfaces: &Interfaces, vips: &BTreeMap<InterfaceName, BTreeSet<IpAddr>>) -> BTreeSet<Membership> {
+    let mut wanted = BTreeSet::new();
+    for (name, vips) in vips {
+        if let Some(interface) = interfaces.by_name.get(name)
+            && interface.up
+        {
+            wanted.extend(groups_of(interface.index, vips));
+        }
+    }
+    wanted
+}
+
 /// Joins the groups of all vips, on interfaces that are up. When an interface comes up or is created again, its groups are joined again.
 /// The groups of vips that `again` receives are left and joined again, because a switch may have forgotten them.
 ///
@@ -91,16 +109,13 @@ pub(crate) async fn follow(
     let mut groups = Groups::default();
     let mut forgotten = BTreeSet::new();
     loop {
-        let wanted: BTreeSet<Membership> = {
-            let interfaces = interfaces.borrow_and_update();
-            let up = |name| interfaces.by_name.get(name).filter(|interface| interface.up);
-            let vips = vips.borrow_and_update();
-            vips.iter().filter_map(|(name, vips)| Some(groups_of(up(name)?.index, vips))).flatten().collect()
-        };
-        let left = &wanted - &std::mem::take(&mut forgotten);
+        let wanted = wanted_groups(&interfaces.borrow_and_update(), &vips.borrow_and_update());
+        let staying = &wanted - &forgotten;
+        forgotten.clear();
+
         let setting = tokio::task::spawn_blocking(move || {
-            // If joining fails, the second call tries again.
-            let _ = groups.set(&left);
+            // Leaves the forgotten groups. If joining another group fails, the second call tries again.
+            let _ = groups.set(&staying);
             let outcome = groups.set(&wanted);
             (groups, outcome)
         });
@@ -110,12 +125,14 @@ pub(crate) async fn follow(
         if let Err(error) = &outcome {
             warn!(%error, retry = ?RETRY, "cannot join all multicast groups; clients behind some switches cannot reach IPv6 vips");
         }
+
         let changed = tokio::select! {
             changed = interfaces.changed() => changed,
             changed = vips.changed() => changed,
             Some((name, vips)) = again.recv() => {
-                let index = interfaces.borrow().by_name.get(&name).map(|interface| interface.index);
-                forgotten = index.into_iter().flat_map(|index| groups_of(index, &vips)).collect();
+                if let Some(interface) = interfaces.borrow().by_name.get(&name) {
+                    forgotten.extend(groups_of(interface.index, &vips));
+                }
                 Ok(())
             }
             () = tokio::time::sleep(RETRY), if outcome.is_err() => Ok(()),

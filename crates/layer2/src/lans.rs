@@ -109,9 +109,11 @@ impl Lans {
 
     /// Probes addresses by ARP or NDP. Each has the MAC address of a node, or [`MacAddr::BROADCAST`].
     pub fn probe(&mut self, interface: &InterfaceName, probes: &BTreeMap<IpAddr, MacAddr>) {
-        if let Err(error) = probes.iter().try_for_each(|(address, to)| self.send_probe(interface, *address, *to, false))
-        {
-            warn!(iface = %interface, %error, "cannot send an ARP or NDP probe");
+        for (address, to) in probes {
+            if let Err(error) = self.send_probe(interface, *address, *to, false) {
+                warn!(iface = %interface, %error, "cannot send an ARP or NDP probe");
+                return;
+            }
         }
     }
 
@@ -166,45 +168,73 @@ impl Lans {
         loop {
             if let Some(pause) = &mut self.pause {
                 ready!(pause.as_mut().poll(context));
-                (self.pause, self.batch_ends) = (None, Timestamp::ZERO);
+                self.pause = None;
+                self.batch_ends = Timestamp::ZERO;
             }
+
             let time = now();
             if self.batch_ends <= time {
-                (self.batch, self.batch_ends, self.used_before) = (0, time + BATCH_TIME, thread_cpu_time());
+                self.batch = 0;
+                self.batch_ends = time + BATCH_TIME;
+                self.used_before = thread_cpu_time();
             }
-            let mut order: Vec<InterfaceName> = self.sockets.keys().cloned().collect();
-            let after_last = order.iter().position(|name| Some(name) > self.last.as_ref()).unwrap_or_default();
-            order.rotate_left(after_last);
-            for interface in &order {
-                let Some(sockets) = self.sockets.get_mut(interface) else { continue };
-                if sockets.hosts_until <= time {
-                    sockets.hosts.clear();
-                }
-                let mut heard = sockets.hellos.read(context, &mut self.batch, |frame| {
-                    Some(Heard::Hello { interface: interface.clone(), payload: datagram::parse(frame)?.to_vec() })
-                });
-                for socket in sockets.hosts.values_mut() {
-                    heard = heard.or_else(|| {
-                        socket.read(context, &mut self.batch, |frame| {
-                            let (_, packet) = Packet::parse_frame(frame).ok()?;
-                            let (address, source) = (packet.claimed()?, packet.sender_mac());
-                            Some(Heard::Host { interface: interface.clone(), address, source })
-                        })
-                    });
-                }
-                if let Some(heard) = heard {
-                    self.last = Some(interface.clone());
+
+            for interface in self.reading_order() {
+                if let Some(heard) = self.read_interface(&interface, time, context) {
+                    self.last = Some(interface);
                     return Poll::Ready(heard);
                 }
             }
             if self.batch < BATCH {
                 return Poll::Pending;
             }
+
             let used = thread_cpu_time().saturating_sub(self.used_before);
             let [shortest, longest] = PAUSES;
             self.pause = Some(Box::pin(tokio::time::sleep((used * 5).clamp(shortest, longest))));
         }
     }
+
+    /// All interfaces, starting after that of the last frame.
+    fn reading_order(&self) -> Vec<InterfaceName> {
+        let mut order: Vec<InterfaceName> = self.sockets.keys().cloned().collect();
+        let after_last = order.iter().position(|name| Some(name) > self.last.as_ref()).unwrap_or_default();
+        order.rotate_left(after_last);
+        order
+    }
+
+    /// The next frame of this interface. Hellos come first.
+    fn read_interface(
+        &mut self,
+        interface: &InterfaceName,
+        time: Timestamp,
+        context: &mut Context<'_>,
+    ) -> Option<Heard> {
+        let sockets = self.sockets.get_mut(interface)?;
+        if sockets.hosts_until <= time {
+            sockets.hosts.clear();
+        }
+
+        if let Some(payload) = sockets.hellos.read(context, &mut self.batch, parse_hello) {
+            return Some(Heard::Hello { interface: interface.clone(), payload });
+        }
+        for socket in sockets.hosts.values_mut() {
+            if let Some((address, source)) = socket.read(context, &mut self.batch, parse_sender) {
+                return Some(Heard::Host { interface: interface.clone(), address, source });
+            }
+        }
+        None
+    }
+}
+
+fn parse_hello(frame: &[u8]) -> Option<Vec<u8>> {
+    datagram::parse(frame).map(<[u8]>::to_vec)
+}
+
+/// The address that the sender of an ARP or NDP frame claims, and its MAC address.
+fn parse_sender(frame: &[u8]) -> Option<(IpAddr, MacAddr)> {
+    let (_, packet) = Packet::parse_frame(frame).ok()?;
+    Some((packet.claimed()?, packet.sender_mac()))
 }
 
 /// The probe for `address`. `None` if the interface has no MAC address.
@@ -242,7 +272,7 @@ impl Listener {
         self.socket.get_ref().send(frame)
     }
 
-    /// Reads until a frame has a meaning. `None` if no frame is waiting, and the socket then wakes the task. Also `None` if the batch is full.
+    /// Reads until `parse` accepts a frame. `None` if no frame is waiting, and the socket then wakes the task. Also `None` if the batch is full.
     fn read<T>(&mut self, context: &mut Context<'_>, batch: &mut u32, parse: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
         // The speaker calls this function before each of its hellos, so the end of a flood needs no timer.
         if self.floods.poll_change(now()) {
@@ -252,6 +282,7 @@ impl Listener {
                 warn!(%error, "cannot change the filter of a packet socket");
             }
         }
+
         let mut buffer = [0; FRAME_BUFFER];
         // The socket is read first, because tokio may not know yet which frames arrived during a pause of the process.
         while *batch < BATCH {

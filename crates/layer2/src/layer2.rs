@@ -77,8 +77,8 @@ impl Fences {
 
     fn of(&mut self, interface: &InterfaceName) -> Arc<Fence> {
         let limit = self.limit(interface);
-        let new = || Arc::new(Fence::new(limit));
-        Arc::clone(self.by_interface.entry(interface.clone()).or_insert_with(new))
+        let fence = self.by_interface.entry(interface.clone()).or_insert_with(|| Arc::new(Fence::new(limit)));
+        Arc::clone(fence)
     }
 }
 
@@ -115,11 +115,13 @@ impl Layer2 {
         PacketSocket::check_permission().map_err(StartError::PacketSocket)?;
         let (interfaces, mut tasks) = interfaces::follow().await?;
         let (observations, receiver) = mpsc::channel(OBSERVATIONS);
+
         let workers = Workers::default();
         tasks.spawn(wake_on_change(interfaces.clone(), Arc::clone(&workers)));
         let (vips, followed) = watch::channel(BTreeMap::new());
         let (again, forgotten) = mpsc::unbounded_channel();
         tasks.spawn(groups::follow(interfaces.clone(), followed, forgotten));
+
         let layer2 = Self {
             config,
             interfaces,
@@ -159,11 +161,11 @@ impl Layer2 {
             vips.clone_from(&desired);
             is_new
         });
-        let mut outcome = self.remove_vips(&desired).await;
+
+        let removed = self.remove_vips(&desired).await;
         let added = self.add_vips(&desired).await;
-        outcome = outcome.and(added);
         self.stop_idle().await;
-        outcome
+        removed.and(added)
     }
 
     /// From these times on, nothing is answered and announced on the interfaces. An interface that is missing has passed its limit. `None`, as
@@ -177,6 +179,7 @@ impl Layer2 {
         if fences.limits == limits {
             return;
         }
+
         fences.limits = limits;
         for (interface, fence) in &fences.by_interface {
             fence.set(fences.limit(interface));
@@ -255,6 +258,7 @@ impl Layer2 {
                 if vips.is_empty() {
                     continue;
                 }
+
                 if !workers.contains_key(name) {
                     match self.spawn(name) {
                         Ok(worker) => {
@@ -266,6 +270,7 @@ impl Layer2 {
                         }
                     }
                 }
+
                 if let Some(worker) = workers.get(name)
                     && worker.mailbox.vips() != *vips
                 {
@@ -274,6 +279,7 @@ impl Layer2 {
                 }
             }
         }
+
         outcome.and(self.wait_for(waits).await)
     }
 
@@ -290,16 +296,12 @@ impl Layer2 {
 
     async fn stop_idle(&self) {
         // All threads get the stop before the first wait. So they also end if this future is dropped.
-        let stopping: Vec<(Worker, u64)> = {
-            let mut workers = lock(&self.workers);
-            let idle = |_: &InterfaceName, w: &mut Worker| w.mailbox.vips().is_empty();
-            let idle = workers.extract_if(.., idle);
-            idle.map(|(_, worker)| {
-                let generation = worker.mailbox.change(|wanted| wanted.stop = true);
-                (worker, generation)
-            })
-            .collect()
-        };
+        let mut stopping = Vec::new();
+        for (_, worker) in lock(&self.workers).extract_if(.., |_, worker| worker.mailbox.vips().is_empty()) {
+            let generation = worker.mailbox.change(|wanted| wanted.stop = true);
+            stopping.push((worker, generation));
+        }
+
         for (mut worker, generation) in stopping {
             // Does not wait for the end of the thread: the thread needs 12 ms to close a socket (measured), and during an upgrade the next
             // speaker of this node would answer later.
@@ -312,6 +314,7 @@ impl Layer2 {
         mailbox.change(|wanted| wanted.gateways.clone_from(&lock(&self.gateways)));
         let (progress, applied) = watch::channel(0);
         let counters = Arc::clone(lock(&self.counters).entry(name.clone()).or_default());
+
         let driver = Driver {
             interface: name.clone(),
             mailbox: Arc::clone(&mailbox),

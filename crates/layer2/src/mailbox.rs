@@ -73,10 +73,13 @@ impl Mailbox {
 
     pub(crate) fn newer_than(&self, applied: u64) -> Option<Wanted> {
         let mut wanted = lock(&self.wanted);
-        (wanted.generation > applied).then(|| {
-            let (again, defended) = (std::mem::take(&mut wanted.again), std::mem::take(&mut wanted.defended));
-            Wanted { again, defended, ..wanted.clone() }
-        })
+        if wanted.generation <= applied {
+            return None;
+        }
+
+        let again = std::mem::take(&mut wanted.again);
+        let defended = std::mem::take(&mut wanted.defended);
+        Some(Wanted { again, defended, ..wanted.clone() })
     }
 
     pub(crate) fn vips(&self) -> BTreeSet<IpAddr> {

@@ -49,6 +49,7 @@ impl PacketSocket {
         socket.set_nonblocking(true)?;
         socket.set_recv_buffer_size(RECEIVE_BUFFER)?;
         socket.attach_filter(&filter::program(index, protocol, &BTreeSet::new()))?;
+
         let mut storage = SockAddrStorage::zeroed();
         // SAFETY: sockaddr_ll is one of the platform's sockaddr types, and smaller than the storage.
         let link: &mut libc::sockaddr_ll = unsafe { storage.view_as() };
@@ -58,6 +59,7 @@ impl PacketSocket {
         let length = socket_length::<libc::sockaddr_ll>()?;
         // SAFETY: the storage holds a sockaddr_ll of that length with its family set.
         let address = unsafe { SockAddr::new(storage, length) };
+
         socket.bind(&address)?;
         Ok(Self { socket, index, protocol })
     }
@@ -113,6 +115,7 @@ impl PacketSocket {
             }
             Err(error) => return Err(error),
         };
+
         let packet_type = match link_address(&address).sll_pkttype {
             libc::PACKET_HOST => PacketType::Host,
             libc::PACKET_BROADCAST => PacketType::Broadcast,
