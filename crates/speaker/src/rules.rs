@@ -1,6 +1,7 @@
 //! The loop that keeps the nftables and routing rules of this node current. It has a thread of its own, because a transaction waits while
 //! kube-proxy loads its rules.
 
+mod missing;
 mod paths;
 mod routing;
 mod tables;
@@ -14,13 +15,15 @@ use ironlb_announce::{ConnectionDraining, GatewayProblem, NodeProbes, ProxyMode,
 use ironlb_host::clock;
 use ironlb_layer2::{Heard, Lans};
 use ironlb_machine::Decision;
-use ironlb_model::{BlockedPath, Interfaces, IpFamily, RoutingNumbers, Timestamp, WallTime};
+use ironlb_model::{BlockedPath, InterfaceName, Interfaces, IpFamily, RoutingNumbers, Timestamp, WallTime};
 use ironlb_nftables::Feature;
 use ironlb_telemetry::fields;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
+pub(crate) use self::missing::MissingRules;
+use self::missing::Obstacles;
 use self::paths::PathProber;
 use self::routing::Routing;
 pub(crate) use self::tables::Packets;
@@ -67,44 +70,6 @@ pub(crate) struct RulesStatus {
     silent_gateways: BTreeSet<IpAddr>,
 }
 
-/// Why some rules are missing.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum MissingRules {
-    #[error(
-        "the kernel refuses these nftables tables: {0}; the speaker needs NET_ADMIN, Linux 5.13 and the kernel options in docs/connections.md"
-    )]
-    KernelRefused(String),
-    #[error(
-        "kube-proxy does not report the mode iptables, nftables or ipvs on 127.0.0.1:10249, so this node has no connection draining and no \
-         SYN retry; if the node runs kube-proxy, let its metricsBindAddress include 127.0.0.1:10249"
-    )]
-    UnsupportedProxy,
-    #[error("this node has no connection draining, because net.netfilter.nf_conntrack_tcp_loose is 0; set it to 1")]
-    StrictConntrack,
-    #[error(
-        "this node has no connection draining, because its firewall drops forwarded packets; accept the conntrack state untracked in its \
-         output chain"
-    )]
-    BlockedByFirewall,
-    #[error(
-        "packets that node {} forwards for Eip {} did not reach this node, so a cordon moves no Layer 2 address of this Eip, and other moves \
-         reset connections; let the hypervisor, switch or firewall pass any source address between the nodes (the check uses 192.0.0.8 and \
-         100::1), then cordon or uncordon a node to check again; if a firewall drops only the check, set the chart value \
-         speaker.connectionDraining to always; to do without connection draining, set it to never; status.forwarding.blockedPaths lists all such paths",
-        .0.node, .0.eip
-    )]
-    BlockedByNetwork(BlockedPath),
-    #[error(
-        "{0} can handle Services before kube-proxy, so connection draining may not work, and a cordon moves no Layer 2 address; the \
-         annotation ironlb.io/drain=true on the Node moves them anyway"
-    )]
-    OtherProxy(&'static str),
-    #[error(
-        "{0} has no connection draining, because more than 16 nodes of this subnet serve it; select fewer with spec.nodeSelector of its Eip"
-    )]
-    TooManyNodes(IpAddr),
-}
-
 /// The channels to the loop.
 #[derive(Debug)]
 pub(crate) struct NodeRules {
@@ -125,15 +90,18 @@ impl NodeRules {
     ) -> std::io::Result<Self> {
         let is_enabled = settings.is_enabled;
         let (decision, decisions) = watch::channel(None);
-        let (report, status) =
+        let (status_sender, status) =
             watch::channel(RulesStatus { is_pending: is_enabled, is_enabled, ..RulesStatus::default() });
-        let (count, packets) = watch::channel(Packets::default());
+        let (packets_sender, packets) = watch::channel(Packets::default());
+
         if is_enabled {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             let (running, ended) = oneshot::channel::<()>();
             std::thread::Builder::new().name("nftables".to_owned()).spawn(move || {
                 let routing = Routing::new(state.as_ref());
-                runtime.block_on(run(Tables::new(id), routing, settings, decisions, interfaces, report, count));
+                let tables = Tables::new(id);
+                let channels = Channels { decisions, interfaces, status: status_sender, packets: packets_sender };
+                runtime.block_on(async { RulesLoop::new(settings, channels, tables, routing).await.run().await });
                 drop(running);
             })?;
             tasks.spawn(async move {
@@ -154,91 +122,217 @@ impl NodeRules {
     }
 }
 
-async fn run(
-    mut tables: Tables,
-    mut routing: Routing,
-    RuleSettings { numbers, draining, .. }: RuleSettings,
-    mut decisions: watch::Receiver<Option<Arc<Decision>>>,
+/// The loop's ends of the channels.
+struct Channels {
+    decisions: watch::Receiver<Option<Arc<Decision>>>,
     interfaces: watch::Receiver<Arc<Interfaces>>,
-    report: watch::Sender<RulesStatus>,
-    count: watch::Sender<Packets>,
-) {
-    let mut modes = kube_proxy::follow_mode(CHECK_INTERVAL).await;
-    let (mut lans, mut probes, mut probed) = (Lans::new(interfaces.clone()), NodeProbes::default(), BTreeSet::new());
-    let (mut check_at, mut probe_at, mut receives_until) = (Timestamp::ZERO, Timestamp::ZERO, Timestamp::ZERO);
-    let mut paths = PathProber::default();
-    let mut remove_at = None;
-    let mut status = report.borrow().clone();
-    loop {
-        let must_load = tokio::select! {
-            changed = decisions.changed() => {
-                let Ok(()) = changed else { return routing.exit().await };
-                remove_at = decisions.borrow().is_none().then(|| clock::now() + KEPT_FOR);
-                if remove_at.is_some() {
-                    routing.stand_by();
-                }
-                true
+    status: watch::Sender<RulesStatus>,
+    packets: watch::Sender<Packets>,
+}
+
+struct RulesLoop {
+    settings: RuleSettings,
+    channels: Channels,
+    proxy_mode: watch::Receiver<ProxyMode>,
+    tables: Tables,
+    routing: Routing,
+    paths: PathProber,
+    status: RulesStatus,
+    /// The sockets for `node_probes`.
+    lans: Lans,
+    node_probes: NodeProbes,
+    nodes_to_probe: BTreeSet<(InterfaceName, IpAddr)>,
+    check_at: Timestamp,
+    probe_at: Timestamp,
+    receives_until: Timestamp,
+    /// Set while this speaker keeps its tables after a hand-over.
+    remove_at: Option<Timestamp>,
+}
+
+impl RulesLoop {
+    async fn new(settings: RuleSettings, channels: Channels, tables: Tables, routing: Routing) -> Self {
+        let proxy_mode = kube_proxy::follow_mode(CHECK_INTERVAL).await;
+        let status = channels.status.borrow().clone();
+        let lans = Lans::new(channels.interfaces.clone());
+        Self {
+            settings,
+            channels,
+            proxy_mode,
+            tables,
+            routing,
+            paths: PathProber::default(),
+            status,
+            lans,
+            node_probes: NodeProbes::default(),
+            nodes_to_probe: BTreeSet::new(),
+            check_at: Timestamp::ZERO,
+            probe_at: Timestamp::ZERO,
+            receives_until: Timestamp::ZERO,
+            remove_at: None,
+        }
+    }
+
+    /// Runs until [`NodeRules`] is dropped.
+    async fn run(mut self) {
+        loop {
+            let is_probing = !self.nodes_to_probe.is_empty();
+            tokio::select! {
+                changed = self.channels.decisions.changed() => match changed {
+                    Ok(()) => self.on_decision().await,
+                    Err(_) => return self.routing.exit().await,
+                },
+                Ok(()) = self.proxy_mode.changed() => self.load_rules().await,
+                () = clock::sleep_until(self.remove_at) => self.on_removal_due(),
+                () = clock::sleep_until(Some(self.check_at)) => self.on_check_due().await,
+                () = clock::sleep_until(Some(self.probe_at)), if is_probing => self.on_node_probes_due().await,
+                () = clock::sleep_until(self.paths.checks.poll_timeout()) => self.on_path_probes_due().await,
+                heard = self.lans.heard() => self.on_frame(heard).await,
             }
-            Ok(()) = modes.changed() => true,
-            () = clock::sleep_until(remove_at) => {
-                tables.clear();
-                paths = PathProber::default();
-                (remove_at, probed, status.is_pending) = (None, BTreeSet::new(), true);
-                false
+
+            if self.nodes_to_probe.is_empty() {
+                self.stop_node_probes();
             }
-            () = clock::sleep_until(Some(check_at)) => {
-                check_at = clock::now() + CHECK_INTERVAL;
-                let packets = tables.packets();
-                if count.send_replace(packets).received < packets.received {
-                    receives_until = clock::now() + RECEIVING_FOR;
-                }
-                status.is_receiving = clock::now() < receives_until;
-                routing.check().await;
-                tables.check()
+            self.publish_status();
+        }
+    }
+
+    async fn on_decision(&mut self) {
+        let announces = self.channels.decisions.borrow().is_some();
+        if announces {
+            self.remove_at = None;
+            self.load_rules().await;
+        } else {
+            self.remove_at = Some(clock::now() + KEPT_FOR);
+            self.routing.stand_by();
+        }
+    }
+
+    fn on_removal_due(&mut self) {
+        self.tables.clear();
+        self.paths = PathProber::default();
+        self.remove_at = None;
+        self.nodes_to_probe.clear();
+        self.status.is_pending = true;
+    }
+
+    async fn on_check_due(&mut self) {
+        self.check_at = clock::now() + CHECK_INTERVAL;
+
+        let packets = self.tables.packets();
+        let before = self.channels.packets.send_replace(packets);
+        if packets.received > before.received {
+            self.receives_until = clock::now() + RECEIVING_FOR;
+        }
+        self.status.is_receiving = clock::now() < self.receives_until;
+
+        self.routing.check().await;
+        let must_load = self.tables.check();
+        if must_load {
+            self.load_rules().await;
+        }
+    }
+
+    async fn on_node_probes_due(&mut self) {
+        self.probe_at = clock::now() + NodeProbes::INTERVAL;
+
+        let has_node_died = self.node_probes.next_round(&self.nodes_to_probe);
+        for (interface, address, to) in self.node_probes.due() {
+            if let Err(error) = self.lans.resolve(interface, address, to) {
+                debug!({ fields::IFACE } = %interface, { fields::ERROR } = %error, "cannot probe a node");
             }
-            () = clock::sleep_until(Some(probe_at)), if !probed.is_empty() => {
-                probe_at = clock::now() + NodeProbes::INTERVAL;
-                let has_died = probes.next_round(&probed);
-                for (interface, address, to) in probes.due() {
-                    if let Err(error) = lans.resolve(interface, address, to) {
-                        debug!({ fields::IFACE } = %interface, { fields::ERROR } = %error, "cannot probe a node");
-                    }
-                }
-                has_died
-            }
-            () = clock::sleep_until(paths.checks.poll_timeout()) => {
-                paths.run_round();
-                paths.checks.blocked() != status.blocked_paths
-            }
-            heard = lans.heard() => match heard {
-                Heard::Host { interface, address, source } => probes.hear(interface, address, source),
-                Heard::Hello { .. } => false,
-            },
+        }
+        if has_node_died {
+            self.load_rules().await;
+        }
+    }
+
+    async fn on_path_probes_due(&mut self) {
+        self.paths.run_round();
+        if self.paths.checks.blocked() != self.status.blocked_paths {
+            self.load_rules().await;
+        }
+    }
+
+    async fn on_frame(&mut self, heard: Heard) {
+        let Heard::Host { interface, address, source } = heard else { return };
+        let has_changed = self.node_probes.hear(interface, address, source);
+        if has_changed {
+            self.load_rules().await;
+        }
+    }
+
+    /// Does nothing while this speaker does not announce.
+    async fn load_rules(&mut self) {
+        let Some(decision) = self.channels.decisions.borrow().clone() else { return };
+        let interfaces = Arc::clone(&self.channels.interfaces.borrow());
+        let proxy = *self.proxy_mode.borrow();
+        let inputs = RuleInputs {
+            snapshot: &decision.snapshot,
+            is_current: decision.is_current,
+            step: &decision.step,
+            report: &decision.report.shared,
+            heard: &decision.heard,
+            interfaces: &interfaces,
+            proxy,
+            probes: &self.node_probes,
+            numbers: self.settings.numbers,
+            draining: self.settings.draining,
         };
-        let decision = decisions.borrow().clone();
-        if let Some(decision) = decision.filter(|_| must_load) {
-            let Decision { snapshot, is_current, step, report, heard, move_requests, .. } = &*decision;
-            let (interfaces, proxy) = (&*Arc::clone(&interfaces.borrow()), *modes.borrow());
-            let (is_current, report, probes) = (*is_current, &report.shared, &probes);
-            let inputs =
-                RuleInputs { snapshot, is_current, step, report, heard, interfaces, proxy, probes, numbers, draining };
-            paths.checks.update(&inputs, move_requests);
-            status.blocked_paths = paths.checks.blocked();
-            let mut plan = inputs.plan();
-            routing.load(&plan).await;
-            tables.load(&mut plan.rules);
-            status.note(&tables, &plan, proxy, draining != ConnectionDraining::Never);
-            probed = plan.probed;
+
+        self.paths.checks.update(&inputs, &decision.move_requests);
+        self.status.blocked_paths = self.paths.checks.blocked();
+
+        let mut plan = inputs.plan();
+        self.routing.load(&plan).await;
+        self.tables.load(&mut plan.rules);
+
+        self.record_loaded_rules(&plan, proxy);
+        self.nodes_to_probe = plan.probed;
+    }
+
+    fn record_loaded_rules(&mut self, plan: &RulePlan, proxy: ProxyMode) {
+        let drains = self.settings.draining != ConnectionDraining::Never;
+        let obstacles = Obstacles {
+            blocked_path: self.status.blocked_paths.first().cloned(),
+            other_proxy: plan.other_proxy,
+            refused_tables: self.tables.errors(),
+            is_proxy_unsupported: proxy == ProxyMode::Unknown,
+            is_conntrack_too_strict: drains && self.tables.is_strict(),
+            is_blocked_by_firewall: self.tables.is_blocked(),
+            vip_with_too_many_nodes: plan.too_many_nodes,
+        };
+        let forwards = drains && !obstacles.prevent_forwarding();
+        let missing = if plan.rules.is_empty() { None } else { obstacles.cause_to_report() };
+
+        self.status.is_pending = false;
+        self.status.forwards = if forwards { self.families_with(Feature::Forward, plan) } else { BTreeSet::new() };
+        self.status.rejects = self.families_with(Feature::Reject, plan);
+        self.status.set_missing(missing);
+    }
+
+    /// Includes a family without vips, so that its first vip changes no report.
+    fn families_with(&self, feature: Feature, plan: &RulePlan) -> BTreeSet<IpFamily> {
+        IpFamily::ALL
+            .into_iter()
+            .filter(|family| self.tables.has(*family, feature) || !plan.rules.contains_key(family))
+            .collect()
+    }
+
+    fn stop_node_probes(&mut self) {
+        // This closes the sockets.
+        self.lans = Lans::new(self.channels.interfaces.clone());
+        self.node_probes = NodeProbes::default();
+    }
+
+    fn publish_status(&mut self) {
+        self.status.passed_request = self.paths.checks.passed_request();
+        self.status.gateway_table_error = self.tables.error_of(Feature::Gateway).map(ToString::to_string);
+        self.status.refused_gateways.clone_from(&self.routing.refused);
+        self.status.silent_gateways = self.routing.silent_gateways();
+
+        if *self.channels.status.borrow() != self.status {
+            self.channels.status.send_replace(self.status.clone());
         }
-        status.passed_request = paths.checks.passed_request();
-        status.gateway_table_error = tables.error_of(Feature::Gateway).map(ToString::to_string);
-        status.refused_gateways.clone_from(&routing.refused);
-        status.silent_gateways = routing.silent_gateways();
-        if probed.is_empty() {
-            // This closes the sockets.
-            (lans, probes) = (Lans::new(interfaces.clone()), NodeProbes::default());
-        }
-        report.send_if_modified(|known| std::mem::replace(known, status.clone()) != status);
     }
 }
 
@@ -263,31 +357,14 @@ impl RulesStatus {
         ))
     }
 
-    fn note(&mut self, tables: &Tables, plan: &RulePlan, proxy: ProxyMode, drains: bool) {
-        let unsupported = (proxy == ProxyMode::Unknown).then_some(MissingRules::UnsupportedProxy);
-        let unsupported = unsupported.or((drains && tables.is_strict()).then_some(MissingRules::StrictConntrack));
-        let unsupported = unsupported.or(tables.is_blocked().then_some(MissingRules::BlockedByFirewall));
-        // A family without vips counts, so that its first vip changes no report.
-        let families = |feature| {
-            IpFamily::ALL
-                .into_iter()
-                .filter(move |family| tables.has(*family, feature) || !plan.rules.contains_key(family))
-        };
-        self.is_pending = false;
-        self.forwards =
-            if drains && unsupported.is_none() { families(Feature::Forward).collect() } else { BTreeSet::new() };
-        self.rejects = families(Feature::Reject).collect();
-        // These causes come first, because a node can lack an unrelated table for ever.
-        let cordon_obstacle = self.blocked_paths.first().cloned().map(MissingRules::BlockedByNetwork);
-        let cordon_obstacle = cordon_obstacle.or(plan.other_proxy.map(MissingRules::OtherProxy));
-        let missing = cordon_obstacle.or(tables.errors().map(MissingRules::KernelRefused)).or(unsupported);
-        let missing =
-            missing.or(plan.too_many_nodes.map(MissingRules::TooManyNodes)).filter(|_| !plan.rules.is_empty());
-        if missing.as_ref() != self.missing.as_ref().map(|(known, _)| known) {
-            if let Some(missing) = &missing {
-                warn!(detail = %missing, "some nftables rules are missing; announcing as before");
-            }
-            self.missing = missing.map(|missing| (missing, clock::wall_time()));
+    /// An unchanged cause keeps its time, and is not logged again.
+    fn set_missing(&mut self, missing: Option<MissingRules>) {
+        if missing.as_ref() == self.missing.as_ref().map(|(known, _)| known) {
+            return;
         }
+        if let Some(missing) = &missing {
+            warn!(detail = %missing, "some nftables rules are missing; announcing as before");
+        }
+        self.missing = missing.map(|missing| (missing, clock::wall_time()));
     }
 }

@@ -1,0 +1,140 @@
+//! Which cause of missing rules a node reports. Pure.
+
+use std::net::IpAddr;
+
+use ironlb_model::BlockedPath;
+
+/// Why some rules are missing.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum MissingRules {
+    #[error(
+        "the kernel refuses these nftables tables: {0}; the speaker needs NET_ADMIN, Linux 5.13 and the kernel options in docs/connections.md"
+    )]
+    KernelRefused(String),
+    #[error(
+        "kube-proxy does not report the mode iptables, nftables or ipvs on 127.0.0.1:10249, so this node has no connection draining and no \
+         SYN retry; if the node runs kube-proxy, let its metricsBindAddress include 127.0.0.1:10249"
+    )]
+    UnsupportedProxy,
+    #[error("this node has no connection draining, because net.netfilter.nf_conntrack_tcp_loose is 0; set it to 1")]
+    StrictConntrack,
+    #[error(
+        "this node has no connection draining, because its firewall drops forwarded packets; accept the conntrack state untracked in its \
+         output chain"
+    )]
+    BlockedByFirewall,
+    #[error(
+        "packets that node {} forwards for Eip {} did not reach this node, so a cordon moves no Layer 2 address of this Eip, and other moves \
+         reset connections; let the hypervisor, switch or firewall pass any source address between the nodes (the check uses 192.0.0.8 and \
+         100::1), then cordon or uncordon a node to check again; if a firewall drops only the check, set the chart value \
+         speaker.connectionDraining to always; to do without connection draining, set it to never; status.forwarding.blockedPaths lists all such paths",
+        .0.node, .0.eip
+    )]
+    BlockedByNetwork(BlockedPath),
+    #[error(
+        "{0} can handle Services before kube-proxy, so connection draining may not work, and a cordon moves no Layer 2 address; the \
+         annotation ironlb.io/drain=true on the Node moves them anyway"
+    )]
+    OtherProxy(&'static str),
+    #[error(
+        "{0} has no connection draining, because more than 16 nodes of this subnet serve it; select fewer with spec.nodeSelector of its Eip"
+    )]
+    TooManyNodes(IpAddr),
+}
+
+/// Everything that keeps rules of this node from working.
+#[derive(Debug, Default)]
+pub(super) struct Obstacles {
+    pub(super) blocked_path: Option<BlockedPath>,
+    pub(super) other_proxy: Option<&'static str>,
+    pub(super) refused_tables: Option<String>,
+    pub(super) is_proxy_unsupported: bool,
+    /// False without connection draining, because no other feature needs loose tracking.
+    pub(super) is_conntrack_too_strict: bool,
+    pub(super) is_blocked_by_firewall: bool,
+    pub(super) vip_with_too_many_nodes: Option<IpAddr>,
+}
+
+impl Obstacles {
+    /// True if this node forwards no packets, whichever tables it has.
+    pub(super) fn prevent_forwarding(&self) -> bool {
+        self.is_proxy_unsupported || self.is_conntrack_too_strict || self.is_blocked_by_firewall
+    }
+
+    /// The condition of the Speaker has room for one cause.
+    pub(super) fn cause_to_report(&self) -> Option<MissingRules> {
+        // The obstacles to a cordon come first, because a node can lack an unrelated table forever.
+        if let Some(path) = &self.blocked_path {
+            return Some(MissingRules::BlockedByNetwork(path.clone()));
+        }
+        if let Some(proxy) = self.other_proxy {
+            return Some(MissingRules::OtherProxy(proxy));
+        }
+
+        if let Some(tables) = &self.refused_tables {
+            return Some(MissingRules::KernelRefused(tables.clone()));
+        }
+        if self.is_proxy_unsupported {
+            return Some(MissingRules::UnsupportedProxy);
+        }
+        if self.is_conntrack_too_strict {
+            return Some(MissingRules::StrictConntrack);
+        }
+        if self.is_blocked_by_firewall {
+            return Some(MissingRules::BlockedByFirewall);
+        }
+        self.vip_with_too_many_nodes.map(MissingRules::TooManyNodes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::site::ip;
+
+    fn add(obstacles: &mut Obstacles, cause: MissingRules) {
+        match cause {
+            MissingRules::BlockedByNetwork(path) => obstacles.blocked_path = Some(path),
+            MissingRules::OtherProxy(proxy) => obstacles.other_proxy = Some(proxy),
+            MissingRules::KernelRefused(tables) => obstacles.refused_tables = Some(tables),
+            MissingRules::UnsupportedProxy => obstacles.is_proxy_unsupported = true,
+            MissingRules::StrictConntrack => obstacles.is_conntrack_too_strict = true,
+            MissingRules::BlockedByFirewall => obstacles.is_blocked_by_firewall = true,
+            MissingRules::TooManyNodes(vip) => obstacles.vip_with_too_many_nodes = Some(vip),
+        }
+    }
+
+    /// A name, the cause, and whether it prevents forwarding. The lowest precedence comes first.
+    fn causes() -> [(&'static str, MissingRules, bool); 7] {
+        let path = BlockedPath { eip: "pool".into(), node: "b".into(), address: ip("192.0.2.2") };
+        [
+            ("a ring is too large", MissingRules::TooManyNodes(ip("192.0.2.100")), false),
+            ("the firewall drops packets", MissingRules::BlockedByFirewall, true),
+            ("conntrack is strict", MissingRules::StrictConntrack, true),
+            ("kube-proxy reports no mode", MissingRules::UnsupportedProxy, true),
+            ("the kernel refuses a table", MissingRules::KernelRefused("retry for IPv6".to_owned()), false),
+            ("Cilium runs on the node", MissingRules::OtherProxy("Cilium"), false),
+            ("the network drops packets", MissingRules::BlockedByNetwork(path), false),
+        ]
+    }
+
+    #[test]
+    fn the_cause_with_the_highest_precedence_is_reported() {
+        let mut obstacles = Obstacles::default();
+        assert_eq!(obstacles.cause_to_report(), None);
+
+        for (name, cause, _) in causes() {
+            add(&mut obstacles, cause.clone());
+            assert_eq!(obstacles.cause_to_report(), Some(cause), "{name}");
+        }
+    }
+
+    #[test]
+    fn only_proxy_mode_conntrack_and_firewall_prevent_forwarding() {
+        for (name, cause, prevents_forwarding) in causes() {
+            let mut obstacles = Obstacles::default();
+            add(&mut obstacles, cause);
+            assert_eq!(obstacles.prevent_forwarding(), prevents_forwarding, "{name}");
+        }
+    }
+}
