@@ -75,12 +75,14 @@ pub struct Args {
     pub hello_interval: Duration,
 
     /// The number of missing hellos after which other nodes can take the addresses of a node. All speakers need the same value.
-    #[arg(long, default_value_t = 3, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(widened(Timing::MULTIPLIERS)))]
+    #[arg(long, default_value_t = 3, value_name = "COUNT")]
+    #[arg(value_parser = clap::value_parser!(u8).range(widened(Timing::MULTIPLIERS)))]
     pub hello_multiplier: u8,
 
     /// The highest number of addresses that this speaker announces in a second on each interface, in Layer 2. A switch that limits ARP may need a
     /// lower number.
-    #[arg(long, default_value_t = 500, value_name = "ADDRESSES", value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    #[arg(long, default_value_t = 500, value_name = "ADDRESSES")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub announce_rate: u32,
 
     /// Announces each address again after this time, for routers that forget the address. 0s is never.
@@ -109,11 +111,13 @@ pub struct Args {
     pub gateway_mark_mask: u32,
 
     /// The first of 31 routing tables for the gateways of Eips.
-    #[arg(long, default_value_t = RoutingNumbers::DEFAULT.first_table, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(256..=2_000_000_000))]
+    #[arg(long, default_value_t = RoutingNumbers::DEFAULT.first_table, value_name = "NUMBER")]
+    #[arg(value_parser = clap::value_parser!(u32).range(256..=2_000_000_000))]
     pub gateway_first_table: u32,
 
     /// The priority of the routing rules for the gateways of Eips.
-    #[arg(long, default_value_t = RoutingNumbers::DEFAULT.rule_priority, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=32_765))]
+    #[arg(long, default_value_t = RoutingNumbers::DEFAULT.rule_priority, value_name = "NUMBER")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=32_765))]
     pub gateway_rule_priority: u32,
 
     /// The directory for state that a restarted speaker uses. The chart mounts a directory of the node, so it outlives the pod. Use a directory
@@ -141,8 +145,9 @@ fn announce_refresh(text: &str) -> Result<Duration, String> {
 
 fn mark_mask(text: &str) -> Result<u32, String> {
     let mask = text.strip_prefix("0x").and_then(|digits| u32::from_str_radix(digits, 16).ok()).unwrap_or(0);
-    let lowest = mask.unbounded_shr(mask.trailing_zeros());
-    if lowest < ReturnPath::MAX.into() || lowest.trailing_ones() != mask.count_ones() {
+    let shifted = mask.unbounded_shr(mask.trailing_zeros());
+    let is_contiguous = shifted.trailing_ones() == mask.count_ones();
+    if shifted < ReturnPath::MAX.into() || !is_contiguous {
         return Err("write five or more adjacent bits in hexadecimal, such as 0xff or 0x1f00".to_owned());
     }
     Ok(mask)

@@ -68,12 +68,15 @@ impl std::fmt::Debug for KeptSnapshot {
 impl KeptSnapshot {
     /// `password` returns the password under a key of a Secret. The values are shared, not copied.
     pub(crate) fn of(snapshot: &Snapshot, password: impl Fn(&str, &str) -> Option<Arc<str>>) -> Self {
-        let named = snapshot.bgp_peers.values().filter_map(|peer| match peer.peering.as_ref()?.password.as_ref()? {
-            Password::Secret { name, key } => {
-                Some(((name.clone(), key.clone()), password(name, key)?.as_ref().to_owned()))
+        let mut passwords = BTreeMap::new();
+        for peering in snapshot.bgp_peers.values().filter_map(|peer| peer.peering.as_ref()) {
+            if let Some(Password::Secret { name, key }) = &peering.password
+                && let Some(password) = password(name, key)
+            {
+                passwords.insert((name.clone(), key.clone()), password.to_string());
             }
-            Password::Plain(_) => None,
-        });
+        }
+
         Self {
             services: snapshot.services.clone(),
             eips: snapshot.eips.clone(),
@@ -84,15 +87,21 @@ impl KeptSnapshot {
             bgp_peers: snapshot.bgp_peers.clone(),
             policies: snapshot.policies.clone(),
             openelb: snapshot.openelb.clone(),
-            passwords: named.collect(),
+            passwords,
         }
     }
 
     /// Reads the snapshot of the last speaker. Logs why if it cannot be used.
     pub(crate) fn load(directory: &StateDirectory, commit: &str) -> Option<Self> {
-        let bytes = directory.read(SNAPSHOT);
-        let bytes = bytes.inspect_err(|error| warn!({ fields::ERROR } = %error, "the kept snapshot cannot be read"));
-        let kept = Self::read(&crate::version(commit), &bytes.ok()??);
+        let bytes = match directory.read(SNAPSHOT) {
+            Ok(bytes) => bytes?,
+            Err(error) => {
+                warn!({ fields::ERROR } = %error, "the kept snapshot cannot be read");
+                return None;
+            }
+        };
+
+        let kept = Self::read(&crate::version(commit), &bytes);
         kept.inspect_err(|unusable| info!({ fields::REASON } = %unusable, "the kept snapshot is not used")).ok()
     }
 
@@ -137,10 +146,12 @@ impl KeptSnapshot {
         if fnv(body.iter().copied()) != u64::from_le_bytes(*sum) {
             return Err(Unusable::Damaged);
         }
+
         let (header, contents) = postcard::take_from_bytes::<Header<'_>>(rest).map_err(|_| Unusable::Damaged)?;
-        if (header.format, header.version) != (FORMAT, version) {
+        if header.format != FORMAT || header.version != version {
             return Err(Unusable::OtherVersion(header.version.to_owned()));
         }
+
         match postcard::take_from_bytes(contents) {
             Ok((kept, [])) => Ok(kept),
             _ => Err(Unusable::Damaged),

@@ -35,6 +35,7 @@ fn find<'i>(
         interface.no_arp && addresses.any(|address| address.is_ipv4() && is_vip(&address))
     };
     let bound_to = interfaces.by_name.values().find(has_vip)?.name.clone();
+
     // The kernel uses the higher of both values (Documentation/networking/ip-sysctl.rst).
     let on = on.into_iter().find(|on| arp_ignore("all").max(arp_ignore(on.as_str())) == 0)?.clone();
     Some(KernelAnswers { bound_to, on })

@@ -32,7 +32,7 @@ pub(crate) struct Routes {
 
 impl Routes {
     /// The interface of each target.
-    pub(crate) fn known(&self) -> &BTreeMap<IpAddr, InterfaceName> {
+    pub(crate) fn can_reach_interfaces(&self) -> &BTreeMap<IpAddr, InterfaceName> {
         &self.interfaces
     }
 
@@ -51,8 +51,10 @@ impl Routes {
 
     /// Asks again now. Returns true if an answer has changed.
     pub(crate) async fn renew(&mut self, now: Timestamp) -> bool {
-        let (interfaces, gateways, next_hops) =
-            (self.interfaces.clone(), self.gateways.clone(), self.default_next_hops.clone());
+        let interfaces = self.interfaces.clone();
+        let gateways = self.gateways.clone();
+        let next_hops = self.default_next_hops.clone();
+
         self.look_up(self.targets.clone(), now).await;
         interfaces != self.interfaces || gateways != self.gateways || next_hops != self.default_next_hops
     }
@@ -64,6 +66,7 @@ impl Routes {
             .flat_map(|snapshot| snapshot.eips.values())
             .filter_map(|eip| if let InterfaceChoice::CanReach(target) = eip.interface { Some(target) } else { None })
             .collect();
+
         let is_fresh = self.asked_at.is_some_and(|at| now.since(at) < INTERFACES_VALID);
         if !is_fresh || targets != self.targets {
             self.look_up(targets, now).await;
@@ -77,6 +80,7 @@ impl Routes {
             self.gateways.extend(default_gateway(family).await.ok().flatten());
             self.default_next_hops.extend(default_next_hops(family).await.unwrap_or_default());
         }
+
         let mut interfaces = BTreeMap::new();
         for target in &targets {
             match route_interface(*target).await {
@@ -90,7 +94,10 @@ impl Routes {
                 Err(_) => (),
             }
         }
-        (self.interfaces, self.targets, self.asked_at) = (interfaces, targets, Some(now));
+
+        self.interfaces = interfaces;
+        self.targets = targets;
+        self.asked_at = Some(now);
     }
 }
 
@@ -115,20 +122,27 @@ impl Aggregates {
     pub(crate) fn want(&mut self, plan: &BgpPlan, rejects: &BTreeSet<IpFamily>) {
         let mut aggregates = plan.aggregates();
         aggregates.retain(|aggregate, _| !rejects.contains(&IpFamily::of(aggregate.addr())));
-        let routers = [plan.router(IpFamily::V4), plan.router(IpFamily::V6)];
-        let lookup = |(of, unused): (Prefix, [IpAddr; 2])| {
-            let [v4, v6] = routers;
-            (of, (unused, if matches!(of, Prefix::V4(_)) { v4 } else { v6 }))
-        };
-        let advertised = aggregates.into_iter().take(MAX_AGGREGATES).map(lookup).collect();
+
+        let ipv4_router = plan.router(IpFamily::V4);
+        let ipv6_router = plan.router(IpFamily::V6);
+        let mut advertised = BTreeMap::new();
+        for (aggregate, unused) in aggregates.into_iter().take(MAX_AGGREGATES) {
+            let router = if aggregate.addr().is_ipv4() { ipv4_router } else { ipv6_router };
+            advertised.insert(aggregate, (unused, router));
+        }
+
         if self.advertised != advertised {
-            (self.advertised, self.asked_at) = (advertised, None);
+            self.advertised = advertised;
+            self.asked_at = None;
         }
     }
 
     /// When the answers expire.
     pub(crate) fn due(&self) -> Option<Timestamp> {
-        (!self.advertised.is_empty()).then(|| self.asked_at.map_or(Timestamp::ZERO, |at| at + AGGREGATES_VALID))
+        if self.advertised.is_empty() {
+            return None;
+        }
+        Some(self.asked_at.map_or(Timestamp::ZERO, |at| at + AGGREGATES_VALID))
     }
 
     /// Asks again for expired answers. If the kernel does not answer, the old answer stays.
@@ -136,6 +150,7 @@ impl Aggregates {
         if self.asked_at.is_some_and(|at| now.since(at) < AGGREGATES_VALID) {
             return;
         }
+
         let mut looping = BTreeSet::new();
         for (aggregate, (unused, router)) in &self.advertised {
             let mut is_looping = false;
@@ -152,9 +167,11 @@ impl Aggregates {
                 looping.insert(*aggregate);
             }
         }
+
         for aggregate in looping.difference(&self.looping) {
             info!(%aggregate, "no discard route for this aggregate: packets to unused addresses loop between node and router");
         }
-        (self.looping, self.asked_at) = (looping, Some(now));
+        self.looping = looping;
+        self.asked_at = Some(now);
     }
 }

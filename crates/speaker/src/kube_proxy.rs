@@ -52,6 +52,7 @@ impl KubeProxy {
             ask(asked, answers).await;
             "probes to kube-proxy"
         });
+
         let (checked, works) = watch::channel(None);
         tasks.spawn(async move {
             check(HEALTH, BETWEEN_CHECKS, checked).await;
@@ -67,11 +68,7 @@ impl KubeProxy {
 
     /// Asks these probes from now on, and no others.
     pub(crate) fn ask(&self, probes: BTreeSet<ProxyProbe>) {
-        self.probes.send_if_modified(|asked| {
-            let is_new = *asked != probes;
-            *asked = probes;
-            is_new
-        });
+        send_if_changed(&self.probes, probes);
     }
 
     /// The probes to which the answer was yes.
@@ -96,10 +93,12 @@ impl KubeProxy {
 async fn ask(mut probes: watch::Receiver<BTreeSet<ProxyProbe>>, answers: watch::Sender<BTreeSet<ProxyProbe>>) {
     loop {
         let asked = probes.borrow_and_update().clone();
-        answers.send_if_modified(|yes| {
-            yes.retain(|probe| asked.contains(probe));
+        // Forgets the answers that are no longer needed, without waking the speaker.
+        answers.send_if_modified(|served| {
+            served.retain(|probe| asked.contains(probe));
             false
         });
+
         let open: Vec<ProxyProbe> = asked.difference(&answers.borrow()).copied().collect();
         if open.is_empty() {
             if probes.changed().await.is_err() {
@@ -107,10 +106,12 @@ async fn ask(mut probes: watch::Receiver<BTreeSet<ProxyProbe>>, answers: watch::
             }
             continue;
         }
-        let mut served = ask_each(open).await;
-        if !served.is_empty() {
-            answers.send_modify(|yes| yes.append(&mut served));
+
+        let mut newly_served = ask_each(open).await;
+        if !newly_served.is_empty() {
+            answers.send_modify(|served| served.append(&mut newly_served));
         }
+
         tokio::select! {
             changed = probes.changed() => if changed.is_err() { return },
             () = sleep(RETRY) => (),
@@ -123,8 +124,12 @@ async fn check(address: SocketAddr, pause: Duration, works: watch::Sender<Option
     let mut missing = 0;
     loop {
         missing = if is_healthy(address).await { 0 } else { missing + 1 };
-        let state = (missing == 0 || missing >= MISSING_ANSWERS).then_some(missing == 0);
-        works.send_if_modified(|known| state.is_some() && std::mem::replace(known, state) != state);
+        if missing == 0 {
+            send_if_changed(&works, Some(true));
+        } else if missing >= MISSING_ANSWERS {
+            send_if_changed(&works, Some(false));
+        }
+
         tokio::select! {
             () = works.closed() => return,
             () = sleep(pause) => (),
@@ -166,23 +171,32 @@ async fn is_ok(address: SocketAddr, path: &str) -> bool {
 
 /// Reads the mode of kube-proxy now, and again after each `pause`. A known mode stays while kube-proxy is down, because its rules stay.
 pub(crate) async fn follow_mode(pause: Duration) -> watch::Receiver<ProxyMode> {
-    let read = async move || {
-        let (200, mode) = get(METRICS, "/proxyMode", pause).await? else { return None };
-        Some(match mode.trim() {
-            "iptables" | "nftables" => ProxyMode::Netfilter,
-            "ipvs" => ProxyMode::Ipvs,
-            _ => ProxyMode::Unknown,
-        })
-    };
-    let (found, modes) = watch::channel(read().await.unwrap_or(ProxyMode::Unknown));
+    let (found, modes) = watch::channel(read_mode(pause).await.unwrap_or(ProxyMode::Unknown));
     tokio::spawn(async move {
         while timeout(pause, found.closed()).await.is_err() {
-            if let Some(mode) = read().await {
-                found.send_if_modified(|known| std::mem::replace(known, mode) != mode);
+            if let Some(mode) = read_mode(pause).await {
+                send_if_changed(&found, mode);
             }
         }
     });
     modes
+}
+
+async fn read_mode(within: Duration) -> Option<ProxyMode> {
+    let (200, mode) = get(METRICS, "/proxyMode", within).await? else { return None };
+    Some(match mode.trim() {
+        "iptables" | "nftables" => ProxyMode::Netfilter,
+        "ipvs" => ProxyMode::Ipvs,
+        _ => ProxyMode::Unknown,
+    })
+}
+
+fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
+    sender.send_if_modified(|known| {
+        let has_changed = *known != value;
+        *known = value;
+        has_changed
+    });
 }
 
 /// The status and the start of the body. `None` without a response.
@@ -196,8 +210,10 @@ async fn get(address: SocketAddr, path: &str, within: Duration) -> Option<(u16, 
         io::Result::Ok(response)
     };
     let response = timeout(within, response).await.ok()?.ok()?;
+
     let (head, body) = response.split_once("\r\n\r\n")?;
-    Some((head.split_whitespace().nth(1)?.parse().ok()?, body.to_owned()))
+    let status = head.split_whitespace().nth(1)?.parse().ok()?;
+    Some((status, body.to_owned()))
 }
 
 #[cfg(test)]

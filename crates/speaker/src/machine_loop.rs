@@ -79,7 +79,8 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
     let lans = Lans::new(interfaces.clone());
     let mut this = Loop { context, lans, lock: Lock::None, answered: BTreeSet::new(), taken_over: BTreeMap::new() };
     this.input(Input::Interfaces(Arc::clone(&interfaces.borrow_and_update())));
-    this.input(Input::Keys(&HelloKey::parse_all(&this.read(KEYS))));
+    this.input(Input::Keys(&HelloKey::parse_all(&this.read_state_file(KEYS))));
+
     let mut is_terminated = false;
     loop {
         // On a busy node, frames wait. They may show that a silent node is alive, or that a vip has an owner.
@@ -90,12 +91,14 @@ pub(crate) async fn run(context: Context, shutdown: CancellationToken) {
         if this.context.machine.poll_timeout().is_some_and(|at| at <= now) {
             this.context.machine.handle_timeout(now);
         }
+
         while let Some(output) = this.context.machine.poll_output() {
             if output == Output::Exit {
-                return this.end();
+                return this.remove_claims_file();
             }
             this.apply(output).await;
         }
+
         let Loop { context, lans, lock, .. } = &mut this;
         context.layer2.set_valid_until(Some(context.machine.valid_until()));
         tokio::select! {
@@ -124,7 +127,7 @@ impl Loop {
     }
 
     /// A file of the last speaker. Empty if it is missing.
-    fn read(&self, name: &str) -> Vec<u8> {
+    fn read_state_file(&self, name: &str) -> Vec<u8> {
         self.context.state.as_ref().and_then(|state| state.read(name).ok()?).unwrap_or_default()
     }
 
@@ -156,12 +159,12 @@ impl Loop {
                 }
             }
             Output::Ready => self.context.gate.open(),
-            Output::Event(event) => self.note(event),
+            Output::Event(event) => self.report_event(event),
             Output::Exit => {}
         }
     }
 
-    fn end(self) {
+    fn remove_claims_file(self) {
         if let (Some(state), Lock::Held(_) | Lock::Asked(..)) = (&self.context.state, &self.lock) {
             // If the file stays, its claims lose to the claims of the new owners.
             let _ = state.remove(CLAIMS);
@@ -170,11 +173,11 @@ impl Loop {
 
     fn change_lock(&mut self, change: LockChange) {
         match (change, std::mem::replace(&mut self.lock, Lock::None)) {
-            (LockChange::Taken(taken), _) => {
-                let (lock, handed_over) = taken.unzip();
-                self.lock = lock.map_or(Lock::None, Lock::Held);
-                self.adopt(handed_over.flatten());
+            (LockChange::Taken(Some((lock, handed_over))), _) => {
+                self.lock = Lock::Held(lock);
+                self.adopt(handed_over);
             }
+            (LockChange::Taken(None), _) => self.adopt(None),
             (LockChange::Asked(request), Lock::Held(lock)) => {
                 info!("another speaker of this node takes over");
                 self.lock = Lock::Asked(lock, request);
@@ -186,7 +189,8 @@ impl Loop {
 
     fn adopt(&mut self, handed_over: Option<HandOver>) {
         let is_handed_over = handed_over.is_some();
-        let claims = handed_over.unwrap_or_else(|| HandOver::parse(&String::from_utf8_lossy(&self.read(CLAIMS))));
+        let claims =
+            handed_over.unwrap_or_else(|| HandOver::parse(&String::from_utf8_lossy(&self.read_state_file(CLAIMS))));
         self.input(Input::Adopt { claims: &claims, is_handed_over });
     }
 
@@ -220,16 +224,21 @@ impl Loop {
             warn!({ fields::ERROR } = %error, "cannot answer on some interfaces; trying again");
             self.input(Input::AnswerFailed);
         }
+
         let before = std::mem::replace(&mut self.answered, wanted.values().flatten().copied().collect());
-        before.difference(&self.answered).for_each(|vip| info!({ fields::VIP } = %vip, "stopped answering"));
-        for (interface, vips) in &wanted {
-            vips.difference(&before)
-                .for_each(|vip| info!({ fields::VIP } = %vip, { fields::IFACE } = %interface, "answering"));
+        for vip in before.difference(&self.answered) {
+            info!({ fields::VIP } = %vip, "stopped answering");
         }
+        for (interface, vips) in &wanted {
+            for vip in vips.difference(&before) {
+                info!({ fields::VIP } = %vip, { fields::IFACE } = %interface, "answering");
+            }
+        }
+
         self.taken_over.retain(|vip, _| self.answered.contains(vip));
     }
 
-    fn note(&mut self, event: Event) {
+    fn report_event(&mut self, event: Event) {
         match event {
             Event::Lan(interface, notice) => {
                 self.context.metrics.noticed(&notice);
@@ -237,6 +246,7 @@ impl Loop {
                 if let Notice::Gone { node, .. } = &notice {
                     _ = self.context.lost.send(node.clone());
                 }
+
                 // A withdrawn vip is unused for a while on purpose, see `CHANGE_ARRIVES` in crate `membership`.
                 if let Notice::Gained { vip, cause, free_since, .. } = notice
                     && !matches!(cause, ClaimCause::New | ClaimCause::Withdrawn(_))

@@ -87,7 +87,11 @@ static WORKER: &[Metric<OfWorker>] = &[
         "ironlb_speaker_kube_proxy_up",
         &[],
         "1 if the health check of kube-proxy on this node passes. Always 0 in a cluster without kube-proxy.",
-        |own, series| own.kube_proxy.into_iter().for_each(|is_up| series.add(&[], is_up)),
+        |own, series| {
+            if let Some(is_up) = own.kube_proxy {
+                series.add(&[], is_up);
+            }
+        },
     ),
     Metric::gauge(
         "ironlb_speaker_membership_members",
@@ -187,8 +191,12 @@ static INTERFACES: &[Metric<Interfaces>] = &[
 
 fn of_vips(all: &[VipMetrics], series: &mut Series<'_>, value: fn(&VipMetrics) -> u64) {
     let mut sums: BTreeMap<IpAddr, u64> = BTreeMap::new();
-    all.iter().for_each(|one| *sums.entry(one.vip).or_default() += value(one));
-    sums.into_iter().for_each(|(vip, sum)| series.add(&[&vip], sum));
+    for one in all {
+        *sums.entry(one.vip).or_default() += value(one);
+    }
+    for (vip, sum) in sums {
+        series.add(&[&vip], sum);
+    }
 }
 
 /// OpenELB's metrics with a series for each address. They are gauges, because OpenMetrics has no counter without `_total` in its name.
@@ -231,19 +239,27 @@ impl SpeakerMetrics {
         let machine = Arc::new(OfMachine { notices: Mutex::default(), is_stale: AtomicBool::default(), failovers });
         let this = Self { machine: Arc::clone(&machine), worker: Arc::default() };
         metrics.add(MACHINE, move || Arc::clone(&machine));
+
         let worker = Arc::clone(&this.worker);
         metrics.add(WORKER, move || locked(&worker).clone());
-        let (worker, sessions) = (Arc::clone(&this.worker), bgp.metrics(node.clone()));
+
+        let worker = Arc::clone(&this.worker);
+        let sessions = bgp.metrics(node.clone());
         metrics.add(BGP_METRICS, move || sessions(locked(&worker).peers.clone()));
+
         let packets = rules.packets.clone();
         metrics.add(RULES, move || *packets.borrow());
-        let (for_interfaces, for_vips) = (Arc::clone(layer2), Arc::clone(layer2));
+
+        let for_interfaces = Arc::clone(layer2);
         metrics.add(INTERFACES, move || for_interfaces.metrics());
+
         if args.openelb_metrics {
-            let (worker, sessions) = (Arc::clone(&this.worker), bgp.metrics(node.clone()));
+            let worker = Arc::clone(&this.worker);
+            let sessions = bgp.metrics(node.clone());
             metrics.add(OPENELB_BGP_METRICS, move || sessions(locked(&worker).peers.clone()));
         }
         if args.openelb_metrics && args.address_metrics {
+            let for_vips = Arc::clone(layer2);
             metrics.add(VIPS, move || for_vips.vip_metrics());
         }
         this
@@ -263,20 +279,25 @@ impl SpeakerMetrics {
 
     /// `None` while this speaker does not announce.
     pub(crate) fn report(&self, report: Option<(&Announcements, &SpeakerFacts)>) {
-        let of_worker = report.map(|(announcements, facts)| {
-            let mut withheld = BTreeMap::new();
-            announcements.withheld.values().for_each(|cause| *withheld.entry(cause.reason().name()).or_default() += 1);
-            let conditions = facts.conditions().into_iter().filter(|condition| condition.status == "True");
-            OfWorker {
-                owned: facts.report.shared.owned_count,
-                members: facts.report.members.len(),
-                kube_proxy: facts.report.shared.kube_proxy,
-                withheld,
-                conditions: conditions.map(|condition| (condition.type_, condition.reason)).collect(),
-                peers: facts.bgp.wanted_peers(),
-            }
-        });
-        *locked(&self.worker) = of_worker.unwrap_or_default();
+        let Some((announcements, facts)) = report else {
+            *locked(&self.worker) = OfWorker::default();
+            return;
+        };
+
+        let mut withheld = BTreeMap::new();
+        for cause in announcements.withheld.values() {
+            *withheld.entry(cause.reason().name()).or_default() += 1;
+        }
+        let conditions = facts.conditions().into_iter().filter(|condition| condition.status == "True");
+
+        *locked(&self.worker) = OfWorker {
+            owned: facts.report.shared.owned_count,
+            members: facts.report.members.len(),
+            kube_proxy: facts.report.shared.kube_proxy,
+            withheld,
+            conditions: conditions.map(|condition| (condition.type_, condition.reason)).collect(),
+            peers: facts.bgp.wanted_peers(),
+        };
     }
 }
 

@@ -5,7 +5,7 @@
 //! socket. The old speaker ends its BGP sessions so that routers keep the routes. Then it stops answering in Layer 2, releases the lock, and
 //! sends its claims. Crate `machine` decides when.
 //!
-//! `docs/design/upgrade.md` has the whole course.
+//! `docs/design/upgrade.md` describes all steps.
 
 use std::fs::{File, OpenOptions, Permissions, TryLockError};
 use std::io;
@@ -59,12 +59,14 @@ impl NodeLock {
         if asks {
             info!("another speaker has the lock of this node: asking for the lock");
         }
+
         loop {
             match lock.try_lock() {
-                Ok(()) => return Ok((Self::begin(directory, lock)?, claims)),
+                Ok(()) => return Ok((Self::listen_for_requests(directory, lock)?, claims)),
                 Err(TryLockError::WouldBlock) => (),
                 Err(TryLockError::Error(error)) => return Err(error),
             }
+
             claims = if asks { ask(directory).await.ok() } else { None };
             if claims.is_none() {
                 sleep(RETRY).await;
@@ -72,8 +74,8 @@ impl NodeLock {
         }
     }
 
-    fn begin(directory: &StateDirectory, lock: File) -> io::Result<Self> {
-        // The file is of a dead speaker, because a living one has the lock.
+    fn listen_for_requests(directory: &StateDirectory, lock: File) -> io::Result<Self> {
+        // An existing socket is a leftover, because only the speaker with the lock listens.
         directory.remove(HAND_OVER_SOCKET)?;
         let path = directory.file(HAND_OVER_SOCKET);
         let requests = UnixListener::bind(&path)?;

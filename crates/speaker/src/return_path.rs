@@ -33,10 +33,12 @@ pub(crate) async fn next_check(arrivals: Arrivals) -> KernelPaths {
 /// The warning that follows `before`.
 pub(crate) fn warning(found: Option<BadReturnPath>, before: Warning) -> Warning {
     let found = found?;
-    before.filter(|(known, _)| *known == found).or_else(|| {
-        warn!(detail = %found, "connections through this node may fail; still announcing");
-        Some((found, clock::wall_time()))
-    })
+    if before.as_ref().is_some_and(|(known, _)| *known == found) {
+        return before;
+    }
+
+    warn!(detail = %found, "connections through this node may fail; still announcing");
+    Some((found, clock::wall_time()))
 }
 
 /// The messages that follow `before`.

@@ -52,11 +52,13 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         state_directory,
         telemetry,
     } = args;
+
     let log_limit = telemetry.start_logging()?;
     let incarnation = incarnation()?;
     let version = env!("CARGO_PKG_VERSION");
     // Before all steps that can log a warning, so that it is the first line.
     info!(version, commit, node = node_name, incarnation, namespace = cluster.namespace, "speaker starts");
+
     let state = StateDirectory::open(&state_directory);
     let restarted = state.as_ref().is_some_and(StateDirectory::was_here_before);
     if restarted {
@@ -82,7 +84,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let settings = RuleSettings { is_enabled: nftables, numbers, draining: connection_draining.into() };
     let rules = NodeRules::start(settings, seed, state.clone(), layer2.interfaces(), &mut tasks)?;
     let routes_removed = rules.removed();
-    let counted = SpeakerMetrics::add_to(&mut metrics, &node, &layer2, &bgp, &rules, &telemetry);
+    let speaker_metrics = SpeakerMetrics::add_to(&mut metrics, &node, &layer2, &bgp, &rules, &telemetry);
 
     let clients = Clients::connect(&cluster.source()).await?;
     let stores = Arc::new(Stores::start_on(
@@ -92,6 +94,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         cluster.scope(Scope::speaker()),
         &mut tasks,
     ));
+
     let api = ApiUse::new(&clients, &stores);
     metrics.add(API_METRICS, move || api.clone());
     let liveness = Liveness::default();
@@ -106,14 +109,17 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let loops = liveness.clone();
     let lease =
         SpeakerLease::start(clients.ordinary.clone(), holder, move || loops.stuck_loops().is_empty(), &mut tasks);
+
     let timing = Timing { interval: hello_interval, multiplier: hello_multiplier };
     let config =
         ironlb_membership::Config { node: node.clone(), incarnation: seed, boot_time: clock::boot_time(), timing };
     let hello_keys = hello_key::follow(clients.ordinary.clone(), &cluster.namespace, &mut tasks);
-    let (jobs, to_do) = mpsc::unbounded_channel();
+
+    let (jobs, job_queue) = mpsc::unbounded_channel();
     let (lost, losses) = mpsc::unbounded_channel();
     // One observation of the worker is two inputs.
     let (to_machine, from_worker) = mpsc::channel(2);
+
     let writer = Writer::new(clients.ordinary.clone());
     let worker = worker::Context {
         writes: Writes::new(Places {
@@ -134,12 +140,13 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         bgp,
         kube_proxy: KubeProxy::start(&mut tasks),
         rules,
-        jobs: to_do,
+        jobs: job_queue,
         lost: losses,
         to_machine,
-        metrics: counted.clone(),
+        metrics: speaker_metrics.clone(),
         pings: liveness.register("worker"),
     };
+
     let boot = (!restarted).then(|| Boot::new(boot_delay));
     let context = machine_loop::Context {
         machine: Speaker::new(config, exclude_label.into(), boot, clock::now()),
@@ -149,12 +156,13 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
         jobs,
         lost,
         from_worker,
-        metrics: counted,
+        metrics: speaker_metrics,
         state,
         gate,
         pings: liveness.register("speaker"),
     };
-    let speaking = with_precedence(context, shutdown.clone())?;
+    let speaking = spawn_machine_thread(context, shutdown.clone())?;
+
     tokio::select! {
         // The worker runs in the caller's thread, so it delays no BGP session.
         (ended, ()) = async { tokio::join!(speaking, worker::run(worker)) } => {
@@ -170,7 +178,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
 
 /// Runs the loop in its own thread, which runs before the threads of other programs. Hellos must be on time on a busy node, or other nodes
 /// take the vips.
-fn with_precedence(
+fn spawn_machine_thread(
     context: machine_loop::Context,
     shutdown: CancellationToken,
 ) -> anyhow::Result<oneshot::Receiver<()>> {

@@ -61,10 +61,10 @@ impl SpeakerFacts {
                 .as_ref()
                 .map(|(cause, since)| problem(Reason::AsymmetricRouting, cause.to_string(), since)),
             self.unusable_gateways.as_ref().and_then(unusable_gateway),
-            lack_of_hellos(&self.report.missing_hellos),
+            missing_hellos(&self.report.missing_hellos),
             self.unstable.as_ref().map(unstable_hellos),
-            self.missing_key.as_ref().map(lack_of_key),
-            self.report.cluster_link.as_ref().map(lack_of_carrier),
+            self.missing_key.as_ref().map(missing_key),
+            self.report.cluster_link.as_ref().map(missing_carrier),
             self.missing_rules
                 .as_ref()
                 .map(|(cause, since)| problem(Reason::NftablesRulesMissing, cause.to_string(), since)),
@@ -127,6 +127,7 @@ pub(crate) fn summary(
     let owned = report.owned.keys().map(|vip| OwnedVip { vip: vip.to_string(), ..OwnedVip::default() });
     let draining = report.recently_owned.iter().filter(|vip| !report.owned.contains_key(vip));
     let peers: BTreeSet<&String> = report.bgp.routers.keys().chain(report.bgp.established.keys()).collect();
+
     SpeakerStatus {
         ready: Some(report.ready),
         interfaces: Some(interfaces(report, macs)),
@@ -200,6 +201,7 @@ fn stale(Staleness { since, until }: Staleness) -> Condition {
         let message = "the API server does not answer; the speaker uses the snapshot kept on the node";
         return problem(Reason::ApiServerUnreachable, message.to_owned(), &since);
     };
+
     let message = format!(
         "the API server did not answer after {}; until its next answer, the speaker used the snapshot kept on the node",
         ironlb_k8s::time::api_time(since).0
@@ -225,7 +227,7 @@ fn unusable_gateway((messages, since): &(BTreeMap<EipName, String>, WallTime)) -
     Some(problem(Reason::GatewayUnusable, format!("Eip {eip}, {message}"), since))
 }
 
-fn lack_of_hellos(missing: &BTreeMap<InterfaceName, WallTime>) -> Option<Condition> {
+fn missing_hellos(missing: &BTreeMap<InterfaceName, WallTime>) -> Option<Condition> {
     let since = missing.values().min()?;
     let interfaces: Vec<&str> = missing.keys().map(InterfaceName::as_str).collect();
     let message = format!(
@@ -246,14 +248,14 @@ fn unstable_hellos((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition
     problem(Reason::UnstableHellos, message, since)
 }
 
-fn lack_of_key((cause, since): &(NoKey, WallTime)) -> Condition {
+fn missing_key((cause, since): &(NoKey, WallTime)) -> Condition {
     let message = format!(
         "the key for hellos is missing, so this speaker hears no other one, and a failover in Layer 2 needs some seconds: {cause}"
     );
     problem(Reason::MissingHelloKey, message, since)
 }
 
-fn lack_of_carrier((interface, carrier, since): &(InterfaceName, Carrier, WallTime)) -> Condition {
+fn missing_carrier((interface, carrier, since): &(InterfaceName, Carrier, WallTime)) -> Condition {
     let state = if *carrier == Carrier::Lost { "has no carrier" } else { "has had its carrier for less than 30 s" };
     let message = format!(
         "interface {interface} with the InternalIP of this node {state}, so other nodes take the traffic for pods on other nodes; \

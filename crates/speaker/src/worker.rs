@@ -90,12 +90,13 @@ pub(crate) async fn run(context: Context) {
         losses: Losses::default(),
         unstable: None,
     };
+
     let mut kernel_paths = pin!(this.read_kernel_paths());
-    let (mut has_changed, mut rests_until) = (true, Timestamp::ZERO);
+    let mut has_changed = true;
+    let mut paused_until = Timestamp::ZERO;
     loop {
         this.context.lease.hold(this.decision.is_some());
-        let changed = has_changed.then_some(Timestamp::ZERO);
-        let observe_at = [changed, this.aggregates.due()].into_iter().flatten().min();
+        let observe_at = if has_changed { Some(Timestamp::ZERO) } else { this.aggregates.due() };
         let context = &mut this.context;
         tokio::select! {
             job = context.jobs.recv() => match job {
@@ -105,8 +106,9 @@ pub(crate) async fn run(context: Context) {
                 Some(Job::CloseBgp { keeps_routes }) => this.close_bgp(keeps_routes),
                 None => return,
             },
-            () = clock::sleep_until(observe_at.map(|at| at.max(rests_until))) => {
-                (has_changed, rests_until) = (false, this.observe().await);
+            () = clock::sleep_until(observe_at.map(|at| at.max(paused_until))) => {
+                paused_until = this.observe().await;
+                has_changed = false;
             }
             () = context.stores.signal.raised(), if !has_changed => has_changed = true,
             Ok(()) = interfaces.changed() => {
@@ -121,10 +123,7 @@ pub(crate) async fn run(context: Context) {
                 this.choose_aggregates();
             }
             kernel = &mut kernel_paths => {
-                // A change of `arp_ignore` causes no decision, so this periodic check reads it too.
-                if this.check_kernel_answers() | this.check_losses() | this.check_return_path(&kernel) {
-                    this.write();
-                }
+                this.update_warnings(&kernel);
                 has_changed |= this.routes.renew(clock::now()).await;
                 kernel_paths.set(this.read_kernel_paths());
             }
@@ -138,26 +137,47 @@ pub(crate) async fn run(context: Context) {
 impl Worker {
     /// Gives the machine the snapshot and the facts about this node. Returns the earliest time for the next call.
     async fn observe(&mut self) -> Timestamp {
-        let (now, context) = (clock::now(), &mut self.context);
+        let now = clock::now();
+        let context = &mut self.context;
+
         // Before the snapshot, so that old objects never count as current.
         let stale_since = context.stores.out_of_date_since();
         let listed = context.stores.snapshot(&context.settings);
-        context.kept.take_if(|_| listed.is_some());
-        let input = if listed.is_some() { Input::Snapshot } else { Input::KeptSnapshot };
-        let snapshot = listed.or_else(|| Some(context.kept.as_ref()?.snapshot(&context.settings))).map(Arc::new);
+        let is_listed = listed.is_some();
+        if is_listed {
+            context.kept = None;
+        }
+        let kept = context.kept.as_ref().map(|kept| kept.snapshot(&context.settings));
+        let snapshot = listed.or(kept).map(Arc::new);
+
         self.routes.refresh(snapshot.as_deref(), now).await;
         self.aggregates.refresh(now).await;
         let mut gateways = self.routes.gateways().clone();
         gateways.extend(snapshot.iter().flat_map(|snapshot| snapshot.layer2_gateways()));
         context.layer2.set_gateways(&gateways);
+
+        let facts = self.local_facts(stale_since);
+        let pause = snapshot.as_deref().map(pause_after).unwrap_or_default();
+
+        // A send fails if the loop has ended, and `run` learns that from the jobs.
+        if let Some(snapshot) = snapshot {
+            let input = if is_listed { Input::Snapshot(snapshot) } else { Input::KeptSnapshot(snapshot) };
+            let _ = self.context.to_machine.send(input).await;
+        }
+        let _ = self.context.to_machine.send(Input::Facts(facts)).await;
+        now + pause
+    }
+
+    fn local_facts(&mut self, stale_since: Option<Timestamp>) -> LocalFacts {
+        let context = &mut self.context;
         let rules = context.rules.status.borrow().clone();
-        let facts = LocalFacts {
+        LocalFacts {
             forwards: rules.forwards,
             receives_forwarded: rules.is_receiving,
             blocked_paths: rules.blocked_paths,
             passed_request: rules.passed_request,
             rules_pending: rules.is_pending,
-            can_reach: self.routes.known().clone(),
+            can_reach: self.routes.can_reach_interfaces().clone(),
             gateways: self.routes.gateways().clone(),
             default_next_hops: self.routes.default_next_hops().clone(),
             established: context.bgp.established(),
@@ -166,13 +186,7 @@ impl Worker {
             kube_proxy: context.kube_proxy.works(),
             stale_since,
             booted: WallTime(clock::boot_time().as_secs().cast_signed()),
-        };
-        let pause = snapshot.as_deref().map(pause_after).unwrap_or_default();
-        for input in snapshot.map(input).into_iter().chain([Input::Facts(facts)]) {
-            // If the loop has ended, `run` learns that from the jobs.
-            let _ = context.to_machine.send(input).await;
         }
-        now + pause
     }
 
     /// Applies a decision, except for its answers in Layer 2.
@@ -180,21 +194,23 @@ impl Worker {
         let Context { node, stores, kept, bgp, kube_proxy, rules, .. } = &mut self.context;
         rules.decision.send_replace(Some(Arc::clone(&decision)));
         let Decision { snapshot, step, runs_bgp, .. } = &*decision;
-        match (
-            self.decision.as_ref().is_some_and(|last| last.report.shared.bgp.booting),
-            step.announcements.bgp.is_booting,
-        ) {
+
+        let was_booting = self.decision.as_ref().is_some_and(|last| last.report.shared.bgp.booting);
+        match (was_booting, step.announcements.bgp.is_booting) {
             (false, true) => info!("this node has just booted; it advertises only vips that no other node advertises"),
             (true, false) => info!("the wait after the boot has ended"),
             _ => {}
         }
+
         if *runs_bgp {
-            let kept =
-                |name: &str, key: &str, error| kept.as_ref().and_then(|kept| kept.password(name, key)).ok_or(error);
-            let passwords = |name: &str, key: &str| stores.password(name, key).or_else(|error| kept(name, key, error));
+            let passwords = |name: &str, key: &str| match (stores.password(name, key), kept.as_ref()) {
+                (Err(error), Some(kept)) => kept.password(name, key).ok_or(error),
+                (result, _) => result,
+            };
             bgp.apply(&step.announcements.bgp, snapshot, node, &passwords);
         }
         kube_proxy.ask(step.probes.clone());
+
         self.decision = Some(decision);
         self.choose_aggregates();
         self.check_kernel_answers();
@@ -203,8 +219,20 @@ impl Worker {
 
     fn choose_aggregates(&mut self) {
         let rules = self.context.rules.status.borrow();
-        if let Some(decision) = self.decision.as_ref().filter(|_| !rules.is_pending) {
+        if let Some(decision) = &self.decision
+            && !rules.is_pending
+        {
             self.aggregates.want(&decision.step.announcements.bgp, &rules.rejects);
+        }
+    }
+
+    fn update_warnings(&mut self, kernel: &KernelPaths) {
+        // A change of `arp_ignore` causes no decision, so this periodic check reads it too.
+        let mut has_changed = self.check_kernel_answers();
+        has_changed |= self.check_losses();
+        has_changed |= self.check_return_path(kernel);
+        if has_changed {
+            self.write();
         }
     }
 
@@ -215,6 +243,7 @@ impl Worker {
         if found.as_ref() == self.kernel_answers.as_ref().map(|(known, _)| known) {
             return false;
         }
+
         if let Some(KernelAnswers { bound_to, on }) = &found {
             warn!({ fields::IFACE } = %on, bound_to = %bound_to, "the kernel of this node answers for vips: set ipvs.strictARP in the configuration of kube-proxy");
         }
@@ -224,7 +253,8 @@ impl Worker {
 
     /// True if the warning has changed.
     fn check_losses(&mut self) -> bool {
-        let (before, nodes) = (self.unstable.take(), self.losses.unstable(clock::now()));
+        let before = self.unstable.take();
+        let nodes = self.losses.unstable(clock::now());
         let since = before.as_ref().map_or_else(clock::wall_time, |(_, since)| *since);
         self.unstable = (!nodes.is_empty()).then_some((nodes, since));
         self.unstable != before
@@ -240,12 +270,15 @@ impl Worker {
         let Some(decided) = self.decision.as_ref().map(|decision| &decision.step.announcements) else { return false };
         let interfaces = Arc::clone(&self.context.layer2.interfaces().borrow());
         let rules = self.context.rules.status.borrow().clone();
+
         let warning =
             return_path::warning(BadReturnPath::find(&decided.arrivals, &interfaces, kernel), self.return_path.clone());
         let problems = decided.gateways.problems(&interfaces, kernel, |gateway| rules.problem_with(gateway));
         let unusable = return_path::unusable_gateways(problems, self.unusable_gateways.clone());
+
         let has_changed = warning != self.return_path || unusable != self.unusable_gateways;
-        (self.return_path, self.unusable_gateways) = (warning, unusable);
+        self.return_path = warning;
+        self.unusable_gateways = unusable;
         has_changed
     }
 
@@ -253,11 +286,12 @@ impl Worker {
         self.decision = None;
         self.context.rules.decision.send_replace(None);
         self.write();
+
         let closing = self.context.bgp.leave(if keeps_routes { Leave::ForRestart } else { Leave::ForGood });
         let to_machine = self.context.to_machine.clone();
         tokio::spawn(async move {
             closing.await;
-            to_machine.send(Input::BgpClosed).await.is_ok()
+            let _ = to_machine.send(Input::BgpClosed).await;
         });
     }
 
@@ -268,9 +302,10 @@ impl Worker {
             metrics.report(None);
             return writes.want(Vec::new(), false);
         };
+
         let Decision { snapshot, step, report, .. } = &**decision;
         let bgp = bgp.facts(&step.announcements.bgp);
-        let no_key = hello_keys.borrow().clone().err().filter(|_| report.shared.key_id.is_none());
+        let no_key = if report.shared.key_id.is_none() { hello_keys.borrow().clone().err() } else { None };
         let rules = rules.status.borrow().clone();
         let facts = SpeakerFacts {
             missing_rules: rules.missing,
@@ -286,6 +321,7 @@ impl Worker {
             started: self.started,
         };
         metrics.report(Some((&step.announcements, &facts)));
+
         let summary = summary(&report.shared, &report.macs, &self.unusable_gateways);
         let mut wanted = vec![
             (Target::Summary, Content::Summary(Box::new(summary))),
@@ -302,6 +338,8 @@ impl Worker {
                 wanted.push((Target::Snapshot, Content::Snapshot(Arc::new(snapshot))));
             }
         }
-        writes.want(wanted, decision.kept.is_some());
+
+        let corrects_drift = decision.kept.is_some();
+        writes.want(wanted, corrects_drift);
     }
 }

@@ -109,15 +109,16 @@ impl Writes {
         Self { places: Arc::new(places), targets: BTreeMap::new(), tasks: JoinSet::new() }
     }
 
-    /// Begins the writes that are due, and forgets all other targets. `corrects`: also write if the API server has another status than
+    /// Begins the writes that are due, and forgets all other targets. `corrects_drift`: also write if the API server has another status than
     /// the last one. Only the content counts, because whoever has the node's token can forge the field manager.
-    pub(crate) fn want(&mut self, wanted: Vec<(Target, Content)>, corrects: bool) {
+    pub(crate) fn want(&mut self, wanted: Vec<(Target, Content)>, corrects_drift: bool) {
         let mut before = std::mem::take(&mut self.targets);
         for (target, content) in wanted {
             let mut history = before.remove(&target).unwrap_or_else(|| History::new(&target));
-            let is_falsified = corrects && self.places.stored(&target).as_deref() != history.sent.as_ref();
-            if let Some(content) = history.pace.begin(content, is_falsified, clock::now()).cloned() {
-                let (places, target) = (Arc::clone(&self.places), target.clone());
+            let has_drifted = corrects_drift && self.places.stored(&target).as_deref() != history.sent.as_ref();
+            if let Some(content) = history.pace.begin(content, has_drifted, clock::now()).cloned() {
+                let places = Arc::clone(&self.places);
+                let target = target.clone();
                 self.tasks.spawn(async move { (target, places.write(content).await) });
             }
             self.targets.insert(target, history);
@@ -150,16 +151,16 @@ impl Places {
     }
 
     async fn write(&self, content: Content) -> Written {
-        let (node, writer) = (&self.node, &self.writer);
+        let Self { node, writer, .. } = self;
         match content {
             Content::Speaker(facts) => {
                 let status = facts.status(env!("CARGO_PKG_VERSION"), clock::wall_time()).within_limits();
-                check("Speaker", writer.apply_speaker(node, &status).await)?;
+                check_outcome("Speaker", writer.apply_speaker(node, &status).await)?;
                 Ok(Some(status))
             }
             Content::Summary(status) => {
                 let status = status.within_limits();
-                check("SpeakerSummary", writer.apply_summary(node, &status).await)?;
+                check_outcome("SpeakerSummary", writer.apply_summary(node, &status).await)?;
                 Ok(Some(status))
             }
             Content::Claims(claims) => {
@@ -182,15 +183,16 @@ impl Places {
     ) -> Written {
         let Some(state) = self.state.clone() else { return Ok(None) };
         let written = tokio::task::spawn_blocking(move || state.write(name, content)).await;
-        written.map_err(io::Error::other).flatten().map(|()| None).map_err(|error| {
+        if let Err(error) = written.map_err(io::Error::other).flatten() {
             warn!(name, { fields::ERROR } = %error, "cannot keep a file that a restart needs; trying again later");
-            REFUSED_RETRY
-        })
+            return Err(REFUSED_RETRY);
+        }
+        Ok(None)
     }
 }
 
 /// The error is the extra wait before the next attempt.
-fn check(kind: &str, outcome: Outcome) -> Result<(), Duration> {
+fn check_outcome(kind: &str, outcome: Outcome) -> Result<(), Duration> {
     match outcome {
         Outcome::Written { .. } | Outcome::Unchanged { .. } => Ok(()),
         Outcome::Refused { code, message } => {

@@ -29,15 +29,17 @@ pub(crate) fn wanted(plan: &BgpPlan, node: Option<&Node>, passwords: Passwords<'
     for (name, spec) in &plan.sessions {
         // On an unnumbered link, only an established session shows whether the peer accepts IPv6 next hops for IPv4 routes.
         let negotiated = status.sessions.get(name).and_then(|status| status.negotiated.as_ref());
-        let lacks_extended = negotiated.is_some_and(|negotiated| !negotiated.extended_next_hop);
-        match session(spec, own, node, passwords, lacks_extended) {
+        let lacks_extended_next_hop = negotiated.is_some_and(|negotiated| !negotiated.extended_next_hop);
+        match session(spec, own, node, passwords, lacks_extended_next_hop) {
             Ok(session) => _ = wanted.setup.sessions.insert(name.clone(), session),
             Err(error) => _ = wanted.unmet.insert(name.clone(), error),
         }
     }
+
     // Without a session the speaker does not listen, so another process can use the port.
-    let listener = own.listen_port.map(|port| Listener { port, addresses: own.listen_addresses.clone() });
-    wanted.setup.listener = listener.filter(|_| !wanted.setup.sessions.is_empty());
+    if !wanted.setup.sessions.is_empty() {
+        wanted.setup.listener = own.listen_port.map(|port| Listener { port, addresses: own.listen_addresses.clone() });
+    }
     wanted
 }
 
@@ -46,7 +48,7 @@ fn session(
     own: &BgpIdentity,
     node: Option<&Node>,
     passwords: Passwords<'_>,
-    lacks_extended: bool,
+    lacks_extended_next_hop: bool,
 ) -> Result<Session, String> {
     let peering = &spec.peering;
     let password = match &peering.password {
@@ -55,21 +57,20 @@ fn session(
         Some(Password::Secret { name, key }) => Some(passwords(name, key)?),
     };
     let router_id = RouterId::new(own.router_id).ok_or("0.0.0.0 is not a valid BGP identifier")?;
+
     let mut config = Config::new(spec.local_asn, peering.asn, router_id);
     config.passive = peering.passive;
     config.timing = timing(&peering.timers);
     config.families = families(spec);
-    config.own = own_addresses(peering, node, lacks_extended);
+    config.own = own_addresses(peering, node, lacks_extended_next_hop);
     config.extended_next_hop = !peering.neighbor.is_ipv4();
-    config.graceful_restart = spec.graceful_restart.filter(|restart| !restart.helper_only).and_then(|restart| {
-        let seconds = u16::try_from(restart.restart_time.as_secs()).unwrap_or(RestartConfig::MAX_TIME);
-        RestartConfig::new(seconds.min(RestartConfig::MAX_TIME), restart.notification)
-    });
+    config.graceful_restart = restart_config(spec);
     config.bfd = match peering.bfd {
         None => BfdUse::Off,
         Some(BfdSettings { strict: false, .. }) => BfdUse::Watch,
         Some(BfdSettings { strict: true, .. }) => BfdUse::Strict,
     };
+
     Ok(Session {
         port: peering.port,
         source: peering.source_address,
@@ -79,6 +80,12 @@ fn session(
         bfd: peering.bfd.as_ref().map(bfd_setup).transpose()?,
         ..Session::new(config, peering.neighbor.clone())
     })
+}
+
+fn restart_config(spec: &SessionSpec) -> Option<RestartConfig> {
+    let restart = spec.graceful_restart.filter(|restart| !restart.helper_only)?;
+    let seconds = u16::try_from(restart.restart_time.as_secs()).unwrap_or(RestartConfig::MAX_TIME);
+    RestartConfig::new(seconds.min(RestartConfig::MAX_TIME), restart.notification)
 }
 
 fn timing(timers: &SessionTimers) -> Timing {
@@ -92,13 +99,12 @@ fn timing(timers: &SessionTimers) -> Timing {
 }
 
 fn families(spec: &SessionSpec) -> BTreeMap<IpFamily, FamilyConfig> {
-    let read = spec.families.iter().map(|(family, settings)| {
-        let paths = settings.add_path_send;
-        let add_path = NonZeroU8::new(paths).filter(|paths| paths.get() > 1);
-        let config = FamilyConfig { add_path, without_restart: settings.without_restart };
-        (*family, config)
-    });
-    read.collect()
+    let mut families = BTreeMap::new();
+    for (family, settings) in &spec.families {
+        let add_path = NonZeroU8::new(settings.add_path_send).filter(|paths| paths.get() > 1);
+        families.insert(*family, FamilyConfig { add_path, without_restart: settings.without_restart });
+    }
+    families
 }
 
 pub(super) fn established(status: &SessionStatus) -> Option<Established> {
@@ -111,17 +117,25 @@ pub(super) fn established(status: &SessionStatus) -> Option<Established> {
 /// The next hop for the family that the connection does not have. The driver finds the next hop for the other family itself.
 ///
 /// On an unnumbered link, IPv4 routes also have the link-local address as next hop, unless the peer does not accept that.
-fn own_addresses(peering: &Peering, node: Option<&Node>, lacks_extended: bool) -> OwnAddresses {
-    let addresses = || IpFamily::ALL.into_iter().filter_map(|family| node?.next_hop(family));
-    let ipv4 = || addresses().find_map(|address| if let IpAddr::V4(v4) = address { Some(v4) } else { None });
-    let ipv6 = || addresses().find_map(|address| if let IpAddr::V6(v6) = address { Some(v6) } else { None });
+fn own_addresses(peering: &Peering, node: Option<&Node>, lacks_extended_next_hop: bool) -> OwnAddresses {
+    let mut ipv4 = None;
+    let mut ipv6 = None;
+    for address in IpFamily::ALL.into_iter().filter_map(|family| node?.next_hop(family)) {
+        match address {
+            IpAddr::V4(address) => ipv4 = ipv4.or(Some(address)),
+            IpAddr::V6(address) => ipv6 = ipv6.or(Some(address)),
+        }
+    }
+
+    // A router on this node passes the route on, and other hosts cannot use the address of the connection.
+    if peering.is_on(node) {
+        return OwnAddresses { ipv4, ipv6, link_local: None };
+    }
     match peering.neighbor {
-        // Such a router passes the route on, and other hosts cannot use the address of the connection.
-        _ if peering.is_on(node) => OwnAddresses { ipv4: ipv4(), ipv6: ipv6(), link_local: None },
-        Neighbor::Address(IpAddr::V4(_)) => OwnAddresses { ipv6: ipv6(), ..OwnAddresses::default() },
-        Neighbor::Address(IpAddr::V6(_)) => OwnAddresses { ipv4: ipv4(), ..OwnAddresses::default() },
+        Neighbor::Address(IpAddr::V4(_)) => OwnAddresses { ipv6, ..OwnAddresses::default() },
+        Neighbor::Address(IpAddr::V6(_)) => OwnAddresses { ipv4, ..OwnAddresses::default() },
         Neighbor::LinkLocal { .. } | Neighbor::Interface(_) | Neighbor::DefaultGateway { .. } => {
-            OwnAddresses { ipv4: ipv4().filter(|_| lacks_extended), ..OwnAddresses::default() }
+            OwnAddresses { ipv4: if lacks_extended_next_hop { ipv4 } else { None }, ..OwnAddresses::default() }
         }
     }
 }
@@ -133,6 +147,7 @@ fn bfd_setup(settings: &BfdSettings) -> Result<ironlb_bgp::bfd::Setup, String> {
         Some(minimum_ttl) => bfd::Hops::Multi { minimum_ttl },
     };
     let multiplier = NonZeroU8::new(settings.detect_multiplier).ok_or("BFD: a detection multiplier of 0")?;
+
     let mut config = bfd::Config::single_hop(interval(settings.transmit_interval)?, multiplier);
     config.required_min_rx = interval(settings.receive_interval)?;
     config.hops = hops;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use ironlb_announce::BgpPlan;
 use ironlb_api::{SpeakerBfd, SpeakerBgp, SpeakerListener, SpeakerSession, SpeakerSessionFamily};
-use ironlb_bgp::{Listening, Status, bfd};
+use ironlb_bgp::{Listening, SessionStatus, Status, bfd};
 use ironlb_bgp_proto::codec::iana::{error, open};
 use ironlb_bgp_proto::{Down, DownReason, State};
 use ironlb_k8s::time::api_time;
@@ -38,6 +38,12 @@ struct PeerFacts {
     admin_down: bool,
 }
 
+impl PeerFacts {
+    fn new(peering: &Peering, local_asn: Asn, last_router: Option<RouterIdentity>) -> Self {
+        Self { neighbor: peering.neighbor.to_string(), last_router, local_asn, admin_down: peering.admin_down }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq)]
 struct PeerContent {
     facts: PeerFacts,
@@ -63,36 +69,30 @@ impl PartialEq for BgpFacts {
 
 impl BgpFacts {
     pub(crate) fn new(plan: &BgpPlan, unmet: &BTreeMap<String, String>, status: Arc<Status>) -> Self {
-        let facts = |peering: &Peering, local_asn: Asn| PeerFacts {
-            neighbor: peering.neighbor.to_string(),
-            last_router: None,
-            local_asn,
-            admin_down: peering.admin_down,
-        };
-        let own = plan.own.as_ref().map(|own| (own.asn, own.router_id)).map_err(ToString::to_string);
-        let sessions = plan.sessions.iter().map(|(name, spec)| {
-            let facts = facts(&spec.peering, spec.local_asn);
-            (name.clone(), PeerFacts { last_router: spec.router, ..facts })
-        });
-        let refused = plan.refused.iter().filter_map(|(name, refused)| {
-            let facts = facts(refused.peer.peering.as_ref()?, refused.local_asn);
-            Some((name.clone(), facts))
-        });
-        let reasons = plan.refused.iter().map(|(name, refused)| (name.clone(), refused.reason.to_string()));
-        // `translate` has ruled out the other errors of a configuration.
-        let without_password = unmet.iter().filter(|(_, error)| *error != EXITED);
-        Self {
-            own,
-            peers: sessions.chain(refused).collect(),
-            unmet: unmet.clone().into_iter().chain(reasons).collect(),
-            refused: plan
-                .refused
-                .iter()
-                .map(|(name, refused)| (name.clone(), refused.reason.reason().name()))
-                .chain(without_password.map(|(name, _)| (name.clone(), Reason::BgpPasswordMissing.name())))
-                .collect(),
-            status,
+        let mut peers = BTreeMap::new();
+        for (name, spec) in &plan.sessions {
+            peers.insert(name.clone(), PeerFacts::new(&spec.peering, spec.local_asn, spec.router));
         }
+
+        let mut all_unmet = unmet.clone();
+        let mut refused = BTreeMap::new();
+        for (name, refusal) in &plan.refused {
+            if let Some(peering) = &refusal.peer.peering {
+                peers.insert(name.clone(), PeerFacts::new(peering, refusal.local_asn, None));
+            }
+            all_unmet.insert(name.clone(), refusal.reason.to_string());
+            refused.insert(name.clone(), refusal.reason.reason().name());
+        }
+
+        for (name, error) in unmet {
+            // `translate` has ruled out the other errors of a configuration.
+            if error != EXITED {
+                refused.insert(name.clone(), Reason::BgpPasswordMissing.name());
+            }
+        }
+
+        let own = plan.own.as_ref().map(|own| (own.asn, own.router_id)).map_err(ToString::to_string);
+        Self { own, peers, unmet: all_unmet, refused, status }
     }
 
     /// The BgpPeers with which this node should have a session.
@@ -123,8 +123,9 @@ impl BgpFacts {
         let status = self.status.sessions.get(peer)?;
         let down = status.last_down.as_ref().map(describe);
         let was_connected = status.last_down.as_ref().is_some_and(|down| down.reason != DownReason::ConnectFailed);
+
         // The present fault is more useful than the reason of the last end.
-        let trouble = status.trouble.clone().filter(|_| status.state != State::Established);
+        let trouble = if status.state == State::Established { None } else { status.trouble.clone() };
         match (trouble, down) {
             (Some(trouble), Some(down)) if down != trouble && was_connected => {
                 Some(format!("{trouble}; before that: {down}"))
@@ -161,6 +162,7 @@ impl BgpFacts {
                 Listening::Not(error) => Some(error.clone()),
             },
         });
+
         SpeakerBgp {
             asn: self.own.as_ref().ok().map(|(asn, _)| asn.get().into()),
             router_id: self.own.as_ref().ok().map(|(_, id)| id.to_string()),
@@ -179,12 +181,13 @@ impl BgpFacts {
     fn session(&self, peer: &str, facts: &PeerFacts, boot_time: Duration) -> SpeakerSession {
         // Rounded only once, because a time that differs between two reports would rewrite the BgpPeer.
         let time = |at: Timestamp| api_time(WallTime(count((boot_time + at.since(Timestamp::ZERO)).as_secs())));
-        let status = self.status.sessions.get(peer).filter(|_| !self.refused.contains_key(peer));
+        let status = if self.refused.contains_key(peer) { None } else { self.status.sessions.get(peer) };
         // The next speaker of this node reads the last router here, before it has a session.
         let router = match status.and_then(super::config::established) {
             Some(established) => Some(established.router),
             None => facts.last_router,
         };
+
         let idle = SpeakerSession {
             peer: peer.to_owned(),
             state: Some(state_name(State::Idle).to_owned()),
@@ -200,7 +203,7 @@ impl BgpFacts {
         let Some(status) = status else { return idle };
 
         let negotiated = status.negotiated.as_ref();
-        let restart = status.negotiated.as_ref().map(|n| n.graceful_restart.is_some_and(|restart| restart.is_mutual));
+        let restart = negotiated.map(|negotiated| negotiated.graceful_restart.is_some_and(|restart| restart.is_mutual));
         SpeakerSession {
             state: Some(state_name(status.state).to_owned()),
             since: Some(time(status.since)),
@@ -211,14 +214,7 @@ impl BgpFacts {
             keepalive_seconds: negotiated.and_then(|negotiated| negotiated.keepalive).map(|time| count(time.as_secs())),
             interface: status.interface.clone(),
             flaps: Some(count(status.flaps)),
-            families: status.negotiated.as_ref().map(|negotiated| {
-                let of = |family: &IpFamily| SpeakerSessionFamily {
-                    family: family.afi_safi_name().to_owned(),
-                    advertised: Some(count(status.advertised.get(family).copied().unwrap_or(0))),
-                    received: Some(count(status.received.get(family).copied().unwrap_or(0))),
-                };
-                negotiated.families.keys().map(of).collect()
-            }),
+            families: session_families(status),
             graceful_restart: restart,
             bfd: status.bfd.as_ref().map(speaker_bfd),
             last_error_time: status.last_down_at.map(time),
@@ -262,6 +258,15 @@ pub(crate) fn state_name(state: State) -> &'static str {
         State::OpenConfirm => "OPENCONFIRM",
         State::Established => "ESTABLISHED",
     }
+}
+
+fn session_families(status: &SessionStatus) -> Option<Vec<SpeakerSessionFamily>> {
+    let families = status.negotiated.as_ref()?.families.keys().map(|family| SpeakerSessionFamily {
+        family: family.afi_safi_name().to_owned(),
+        advertised: Some(count(status.advertised.get(family).copied().unwrap_or(0))),
+        received: Some(count(status.received.get(family).copied().unwrap_or(0))),
+    });
+    Some(families.collect())
 }
 
 fn speaker_bfd(status: &bfd::Status) -> SpeakerBfd {

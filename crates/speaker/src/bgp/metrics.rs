@@ -33,7 +33,10 @@ impl Sessions {
     fn each_address(&self, series: &mut Series<'_>, value: Value) {
         let mut seen = BTreeSet::new();
         for session in self.status.sessions.values() {
-            if let Some(peer) = session.remote.map(|remote| remote.ip().to_canonical()).filter(|ip| seen.insert(*ip)) {
+            let Some(remote) = session.remote else { continue };
+            let peer = remote.ip().to_canonical();
+            let is_new = seen.insert(peer);
+            if is_new {
                 series.add(&[&peer, &self.node], value(session));
             }
         }
@@ -157,8 +160,11 @@ pub(crate) static BGP_METRICS: &[Metric<Sessions>] = &[
         &["peer"],
         "How often BFD went down after it had been up.",
         |all, series| {
-            let with_bfd = all.status.sessions.iter().filter_map(|(peer, session)| Some((peer, session.bfd.as_ref()?)));
-            with_bfd.for_each(|(peer, bfd)| series.add(&[peer], bfd.downs));
+            for (peer, session) in &all.status.sessions {
+                if let Some(bfd) = &session.bfd {
+                    series.add(&[peer], bfd.downs);
+                }
+            }
         },
     ),
 ];

@@ -76,6 +76,7 @@ impl BgpSessions {
             warn!(peer = name, error, "no session with this BgpPeer");
         }
         self.unmet = unmet;
+
         self.routes.retain(|name, _| setup.sessions.contains_key(name));
         // Routes first: a session only starts when it has its routes.
         for name in setup.sessions.keys() {
@@ -86,6 +87,7 @@ impl BgpSessions {
                 self.routes.insert(name.clone(), routes);
             }
         }
+
         if setup != self.setup {
             info!(sessions = setup.sessions.len(), "configuring the BGP sessions");
             self.bgp.configure(setup.clone());
@@ -106,7 +108,8 @@ impl BgpSessions {
     pub(crate) fn leave(&mut self, leave: Leave) -> impl Future<Output = ()> + Send + use<> {
         // The speaker's last report is valid until its Lease expires. Without this reason, `doctor` would blame the router.
         self.unmet.extend(self.setup.sessions.keys().map(|name| (name.clone(), super::facts::EXITED.to_owned())));
-        (self.setup, self.routes) = Default::default();
+        self.setup = Setup::default();
+        self.routes.clear();
         self.bgp.leave(leave)
     }
 }
@@ -114,20 +117,19 @@ impl BgpSessions {
 /// True if no reader needs the change. The numbers of messages and of received prefixes change all the time.
 fn is_same(before: &Status, now: &Status) -> bool {
     before.listener.addresses == now.listener.addresses
-        && before.sessions.len() == now.sessions.len()
-        && before
-            .sessions
-            .iter()
-            .zip(&now.sessions)
-            .all(|(before, now)| before.0 == now.0 && is_same_session(before.1, now.1))
+        && before.sessions.keys().eq(now.sessions.keys())
+        && before.sessions.values().zip(now.sessions.values()).all(|(before, now)| is_same_session(before, now))
 }
 
 fn is_same_session(before: &SessionStatus, now: &SessionStatus) -> bool {
-    let compared = |status: &SessionStatus| {
-        let bfd = status.bfd.as_ref().map(|bfd| (bfd.state, bfd.remote_state, bfd.downs));
-        (status.state, status.since, status.flaps, status.local, status.remote, status.last_down_at, bfd)
-    };
-    compared(before) == compared(now)
+    let bfd = |status: &SessionStatus| status.bfd.as_ref().map(|bfd| (bfd.state, bfd.remote_state, bfd.downs));
+    before.state == now.state
+        && before.since == now.since
+        && before.flaps == now.flaps
+        && before.local == now.local
+        && before.remote == now.remote
+        && before.last_down_at == now.last_down_at
+        && bfd(before) == bfd(now)
         && before.trouble == now.trouble
         && before.negotiated == now.negotiated
         && before.advertised == now.advertised

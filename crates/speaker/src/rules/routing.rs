@@ -73,7 +73,8 @@ impl Routing {
 
         let netlink = Netlink::connect()?;
         for (hop, entry) in hops.iter().zip(netlink.neighbor_entries(&hops).await?) {
-            if self.checks.entry(*hop).or_default().observe(entry) {
+            let must_resolve = self.checks.entry(*hop).or_default().observe(entry);
+            if must_resolve {
                 netlink.resolve_neighbor(*hop).await?;
             }
         }
@@ -86,15 +87,18 @@ impl Routing {
 
     /// Leaves the routes to the next speaker.
     pub(super) fn stand_by(&mut self) {
-        (self.wanted, self.applied) = (None, Vec::new());
+        self.wanted = None;
+        self.applied.clear();
     }
 
     /// Removes all rules and routes, unless another speaker runs on this node.
     pub(super) async fn exit(mut self) {
         // Linux gives up the shared lock before it tries the exclusive one. So of two speakers that exit together, one succeeds.
-        if self.speakers.as_ref().is_some_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock))) {
+        let exclusive_lock = self.speakers.as_ref().map(File::try_lock);
+        if matches!(exclusive_lock, Some(Err(TryLockError::WouldBlock))) {
             return;
         }
+
         self.wanted = Some(Vec::new());
         self.apply().await;
     }
@@ -109,21 +113,27 @@ impl Routing {
                 return warn!({ fields::ERROR } = %error, "cannot check the routes for gateways; trying again");
             }
         };
+
         let present = netlink.mark_rules().await;
-        let (before, refused_before) = (std::mem::take(&mut self.applied), std::mem::take(&mut self.refused));
+        let before = std::mem::take(&mut self.applied);
+        let refused_before = std::mem::take(&mut self.refused);
         for route in &wanted {
-            let Err(error) = add(&netlink, route, present.contains(&route.rule), before.contains(route)).await else {
-                self.applied.push(*route);
-                continue;
-            };
-            if !refused_before.contains_key(&route.hop.gateway) {
-                warn!(gateway = %route.hop.gateway, { fields::ERROR } = %error, "the kernel refuses the route for a gateway; trying again");
+            let gateway = route.hop.gateway;
+            match add(&netlink, route, present.contains(&route.rule), before.contains(route)).await {
+                Ok(()) => self.applied.push(*route),
+                Err(error) => {
+                    if !refused_before.contains_key(&gateway) {
+                        warn!(%gateway, { fields::ERROR } = %error, "the kernel refuses the route for a gateway; trying again");
+                    }
+                    self.refused.insert(gateway, error.to_string());
+                }
             }
-            self.refused.insert(route.hop.gateway, error.to_string());
         }
+
         self.must_check = !wanted.is_empty();
         for rule in present.into_iter().chain(before.iter().map(|route| route.rule)) {
-            self.must_check |= remove_unless_used(&netlink, rule, &wanted).await.is_err();
+            let removal = remove_unless_used(&netlink, rule, &wanted).await;
+            self.must_check |= removal.is_err();
         }
     }
 }

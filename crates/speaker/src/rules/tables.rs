@@ -51,11 +51,16 @@ impl Tables {
         self.probed = rules.values().filter_map(|rules| rules.vips.first().copied()).collect();
         // A reset is better than a connection that hangs. The table stays for the probes.
         if self.is_blocked() {
-            rules.values_mut().filter_map(|rules| rules.hops.as_mut()).for_each(Vec::clear);
+            for hops in rules.values_mut().filter_map(|rules| rules.hops.as_mut()) {
+                hops.clear();
+            }
         }
+
         let mut before = std::mem::take(&mut self.all);
-        let is_strict = self.is_strict();
-        for feature in Feature::ALL.into_iter().filter(|feature| !is_strict || *feature != Feature::Forward) {
+        for feature in Feature::ALL {
+            if feature == Feature::Forward && self.is_strict() {
+                continue;
+            }
             for (family, rules) in &*rules {
                 let Some(content) = feature.table(*family, rules) else { continue };
                 let table = match before.remove(&(feature, *family)) {
@@ -65,24 +70,41 @@ impl Tables {
                 self.all.insert((feature, *family), table);
             }
         }
+
         if self.all.values().all(Result::is_ok) {
             self.backoff.succeeded();
-        } else {
-            self.retry_at.get_or_insert_with(|| clock::now() + self.backoff.failed());
+        } else if self.retry_at.is_none() {
+            self.retry_at = Some(clock::now() + self.backoff.failed());
         }
     }
 
     /// Forgets the tables that must be created again. Returns true if the caller must load the rules.
     pub(super) fn check(&mut self) -> bool {
-        let is_due = self.retry_at.take_if(|at| *at <= clock::now()).is_some();
-        // The table for retries has a copy of the timeouts, and kube-proxy sets them when it starts.
-        let has_changed = std::mem::replace(&mut self.sysctls, sysctls()) != self.sysctls;
-        self.all.retain(|(feature, _), table| !(is_due && table.is_err() || has_changed && *feature == Feature::Retry));
-        let is_dropped = |vip: &IpAddr| matches!(self.all.get(&(Feature::Forward, IpFamily::of(*vip))), Some(Ok(table)) if table.is_blocked(*vip));
+        let is_retry_due = self.retry_at.is_some_and(|at| at <= clock::now());
+        if is_retry_due {
+            self.retry_at = None;
+            self.all.retain(|_, table| table.is_ok());
+        }
+
+        // The table for SYN retry has a copy of the timeouts, and kube-proxy sets them when it starts.
+        let sysctls = sysctls();
+        let have_sysctls_changed = sysctls != self.sysctls;
+        if have_sysctls_changed {
+            self.sysctls = sysctls;
+            self.all.retain(|(feature, _), _| *feature != Feature::Retry);
+        }
+
         let was_blocked = self.is_blocked();
-        self.dropped_probes =
-            if self.probed.iter().any(is_dropped) { self.dropped_probes.saturating_add(1) } else { 0 };
-        is_due || has_changed || was_blocked != self.is_blocked()
+        let is_dropped = self.probed.iter().any(|vip| self.probe_firewall(*vip));
+        self.dropped_probes = if is_dropped { self.dropped_probes.saturating_add(1) } else { 0 };
+
+        is_retry_due || have_sysctls_changed || was_blocked != self.is_blocked()
+    }
+
+    /// True if the probe for this vip is dropped.
+    fn probe_firewall(&self, vip: IpAddr) -> bool {
+        let Some(Ok(table)) = self.all.get(&(Feature::Forward, IpFamily::of(vip))) else { return false };
+        table.is_blocked(vip)
     }
 
     /// True if a firewall of this node drops forwarded packets.
@@ -124,9 +146,11 @@ impl Tables {
 
 /// The settings of conntrack for TCP, by the end of their names. Empty before the kernel has loaded conntrack.
 fn sysctls() -> BTreeMap<String, String> {
-    let read = |entry: fs::DirEntry| {
-        let name = entry.file_name().to_str()?.strip_prefix("nf_conntrack_tcp_")?.to_owned();
-        Some((name, fs::read_to_string(entry.path()).ok()?))
-    };
-    fs::read_dir("/proc/sys/net/netfilter").into_iter().flatten().flatten().filter_map(read).collect()
+    let Ok(entries) = fs::read_dir("/proc/sys/net/netfilter") else { return BTreeMap::new() };
+    entries.flatten().filter_map(|entry| read_tcp_sysctl(&entry)).collect()
+}
+
+fn read_tcp_sysctl(entry: &fs::DirEntry) -> Option<(String, String)> {
+    let name = entry.file_name().to_str()?.strip_prefix("nf_conntrack_tcp_")?.to_owned();
+    Some((name, fs::read_to_string(entry.path()).ok()?))
 }
