@@ -12,9 +12,9 @@ use crate::io::Output;
 use crate::members::Members;
 use crate::notice::{ClaimCause, Notice};
 use crate::owners::Owners;
+use crate::polled::Polled;
 use crate::prober::{NEW_VIP_PROBED_AFTER, Prober, Purpose};
 use crate::timing::{BETWEEN_CANDIDATES, BETWEEN_CANDIDATES_OF_OFFERED, CHANGE_ARRIVES, LAST_RESORT_AFTER};
-use crate::watched::Watched;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Claimer {
@@ -27,7 +27,7 @@ pub(crate) struct Claimer {
     /// For each vip that this node may claim and no node owns: since when.
     free: BTreeMap<IpAddr, Duration>,
     /// The vips that would be free, but a node answers the probes for them.
-    watched: Watched,
+    polled: Polled,
     pub(crate) conflicts: Conflicts,
 }
 
@@ -42,9 +42,9 @@ impl Claimer {
         self.candidacies.is_some()
     }
 
-    /// True if no vip is free or watched.
+    /// True if no vip is free or polled.
     pub(crate) fn is_idle(&self) -> bool {
-        self.free.is_empty() && self.watched.vips.is_empty()
+        self.free.is_empty() && self.polled.vips.is_empty()
     }
 
     /// Finds the free vips after a change of the election or of the owners.
@@ -56,22 +56,22 @@ impl Claimer {
                 free.insert(*vip, self.free.get(vip).copied().unwrap_or(prober.now()));
             }
         }
-        self.watched.vips.retain(|vip, _| free.remove(vip).is_some());
+        self.polled.vips.retain(|vip, _| free.remove(vip).is_some());
         prober.retain(Purpose::Claim, |vip| free.contains_key(vip));
-        prober.retain(Purpose::Watch, |vip| self.watched.vips.contains_key(vip));
+        prober.retain(Purpose::Poll, |vip| self.polled.vips.contains_key(vip));
         self.free = free;
     }
 
     /// Leaves a vip to a node whose hellos do not arrive, for as long as that node answers.
-    pub(crate) fn watch(&mut self, vip: IpAddr, owner: Option<MacAddr>, awake: Duration) {
+    pub(crate) fn poll(&mut self, vip: IpAddr, owner: Option<MacAddr>, awake: Duration) {
         self.free.remove(&vip);
-        self.watched.vips.insert(vip, (awake, owner));
+        self.polled.vips.insert(vip, (awake, owner));
     }
 
-    /// Hellos show the owners again. Each watched vip without a claim is free since its last answer.
-    pub(crate) fn stop_watching(&mut self, prober: &mut Prober) {
-        prober.retain(Purpose::Watch, |_| false);
-        self.free.extend(std::mem::take(&mut self.watched).vips.into_iter().map(|(vip, (at, _))| (vip, at)));
+    /// Hellos show the owners again. Each polled vip without a claim is free since its last answer.
+    pub(crate) fn stop_polling(&mut self, prober: &mut Prober) {
+        prober.retain(Purpose::Poll, |_| false);
+        self.free.extend(std::mem::take(&mut self.polled).vips.into_iter().map(|(vip, (at, _))| (vip, at)));
     }
 
     /// Claims each free vip whose wait and probes have ended.
@@ -92,7 +92,7 @@ impl Claimer {
         };
         let due: Vec<_> = self.free.iter().filter_map(is_due).collect();
         // The candidates probe these vips again, in their order.
-        self.free.extend(self.watched.find_free(prober).into_iter().map(|vip| (vip, awake)));
+        self.free.extend(self.polled.find_free(prober).into_iter().map(|vip| (vip, awake)));
         let mut claims = Vec::new();
         for (vip, since, is_probed) in due {
             if is_probed {
@@ -100,7 +100,7 @@ impl Claimer {
                 let Some(answers) = prober.probe_before_claim(vip, is_new) else { continue };
                 // The kernel of a node can answer for every vip. So its answer counts only if there are no hellos.
                 if lacks_hellos && !answers.nodes.is_empty() {
-                    self.watch(vip, answers.nodes.first().copied(), awake);
+                    self.poll(vip, answers.nodes.first().copied(), awake);
                     continue;
                 }
                 // Only a new vip is left to a host outside the cluster.

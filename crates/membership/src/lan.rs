@@ -172,7 +172,7 @@ impl Lan {
             let is_unheard = self.members.lack_hellos() && !self.members.is_heard(node);
             if is_unheard && compare_preference(vip, node, &self.owners.node).is_gt() {
                 self.owners.yield_to(node.clone(), vip, self.members.awake(), &mut self.outputs);
-                self.claimer.watch(vip, None, self.members.awake());
+                self.claimer.poll(vip, None, self.members.awake());
                 self.claimer.find_free(&self.owners, &mut self.prober);
             } else if is_unheard || self.members.is_deaf_node(node) && !self.is_deaf() {
                 self.outputs.push_back(Output::Announce([vip].into()));
@@ -402,7 +402,7 @@ impl Lan {
         if lacks_hellos {
             self.hears_all_at = self.now + self.members.timing().listen();
         } else {
-            self.claimer.stop_watching(&mut self.prober);
+            self.claimer.stop_polling(&mut self.prober);
         }
         let has_listened = self.now >= self.listens_until && (lacks_hellos || self.now >= self.hears_all_at);
         let is_ready = self.leaves_at.is_none() && has_listened && !self.members.is_starting() && !self.is_deaf();

@@ -9,7 +9,7 @@
 //! |---|---|
 //! | `claimer.rs` | when this node claims a free vip |
 //! | `conflicts.rs` | when a host outside the cluster has given up a new vip |
-//! | `watched.rs` | on a LAN without hellos, whether the owner of a vip still answers |
+//! | `polled.rs` | on a LAN without hellos, whether the owner of a vip still answers |
 //! | `self_test.rs` | whether exactly one host answers for each vip of another node |
 //! | `owners.rs` | which node owns each vip, and when this node yields |
 //! | `requests.rs` | when a single speaker gets a request or a reply |
@@ -48,6 +48,7 @@ mod member;
 mod members;
 mod notice;
 mod owners;
+mod polled;
 mod prober;
 mod remark;
 mod requests;
@@ -55,7 +56,6 @@ mod self_test;
 mod sender;
 mod table;
 mod timing;
-mod watched;
 
 pub use claims::{Claim, Epoch, wins};
 pub use hello::{Hello, Part, State};

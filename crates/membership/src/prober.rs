@@ -60,7 +60,7 @@ pub(crate) enum Purpose {
     /// To see that a host outside the cluster still uses it.
     Conflict,
     /// To see that its owner still answers, on a LAN without hellos.
-    Watch,
+    Poll,
     /// To count the hosts that answer one probe.
     Test,
 }
@@ -334,7 +334,7 @@ impl Prober {
         match purpose {
             // A claim has no time for a second step, because some proxies answer late on purpose.
             Purpose::Claim => self.broadcast([no_host(vip)]),
-            Purpose::Conflict | Purpose::Watch | Purpose::Test => *answers = Answers::default(),
+            Purpose::Conflict | Purpose::Poll | Purpose::Test => *answers = Answers::default(),
         }
         self.broadcast([vip]);
         None
@@ -351,7 +351,7 @@ impl Prober {
         if self
             .vips
             .iter()
-            .all(|(purpose, vips)| matches!(purpose, Purpose::Conflict | Purpose::Watch) || vips.is_empty())
+            .all(|(purpose, vips)| matches!(purpose, Purpose::Conflict | Purpose::Poll) || vips.is_empty())
         {
             self.proxies.clear();
         }

@@ -12,7 +12,7 @@ use crate::prober::{BETWEEN_ROUNDS, Prober, Purpose};
 type Owner = Option<MacAddr>;
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Watched {
+pub(crate) struct Polled {
     /// The last answer for each vip.
     pub(crate) vips: BTreeMap<IpAddr, (Duration, Owner)>,
     /// The vip that is probed now.
@@ -24,14 +24,14 @@ pub(crate) struct Watched {
     silent: Option<(Owner, Duration)>,
 }
 
-impl Watched {
-    /// Continues the probes. Returns the vips for which no node answers. They are not watched any longer.
+impl Polled {
+    /// Continues the probes. Returns the vips for which no node answers. They are not polled any longer.
     pub(crate) fn find_free(&mut self, prober: &mut Prober) -> Vec<IpAddr> {
         let (mut free, now) = (Vec::new(), prober.now());
         loop {
             self.current = self.current.filter(|vip| self.vips.contains_key(vip)).or_else(|| self.next());
             let Some(vip) = self.current else { return free };
-            let Some(answers) = prober.probe(Purpose::Watch, vip, |answers| !answers.nodes.is_empty()) else {
+            let Some(answers) = prober.probe(Purpose::Poll, vip, |answers| !answers.nodes.is_empty()) else {
                 return free;
             };
             self.current = None;
@@ -77,14 +77,14 @@ mod tests {
         MacAddr([u8::try_from(n / 100).unwrap(); 6])
     }
 
-    /// Watches these vips for two minutes. Returns when each vip was found free, in milliseconds.
+    /// Polls these vips for two minutes. Returns when each vip was found free, in milliseconds.
     fn run(vips: u16, is_silent: impl Fn(u16) -> bool, hears_hosts: bool) -> Vec<u64> {
         let all = (0..vips).map(|n| (vip(n), (Duration::ZERO, Some(owner(n)))));
-        let mut watched = Watched { vips: all.collect(), ..Watched::default() };
+        let mut polled = Polled { vips: all.collect(), ..Polled::default() };
         let (mut prober, mut times, mut probes) = (Prober::default(), Vec::new(), 0);
         for millis in (0..120_000).step_by(25) {
             prober.set_time(Duration::from_millis(millis));
-            for free in watched.find_free(&mut prober) {
+            for free in polled.find_free(&mut prober) {
                 assert!((0..vips).any(|n| vip(n) == free && is_silent(n)), "a node answers for {free}");
                 times.push(millis);
             }
