@@ -113,7 +113,7 @@ impl Claimer {
             }
             self.free.remove(&vip);
             let (epoch, free_since) = (owners.epochs.next(vip), now - awake.saturating_sub(since));
-            owners.epochs.note(vip, epoch);
+            owners.epochs.record(vip, epoch);
             let replaced = owners.others.get(&vip).map(|(_, owner)| ClaimCause::Replaced(owner.clone()));
             let cause = replaced.or(owners.causes.remove(&vip)).unwrap_or(ClaimCause::New);
             outputs.push_back(Output::Notice(Notice::Gained { vip, epoch, cause, free_since }));

@@ -100,12 +100,12 @@ pub struct Part {
 }
 
 /// The bytes that a claim needs.
-pub(crate) fn length(vip: IpAddr) -> usize {
+pub(crate) fn claim_length(vip: IpAddr) -> usize {
     1 + 4 + if vip.is_ipv4() { 4 } else { 16 }
 }
 
 /// The bytes for claims in a hello of this node.
-pub(crate) fn room(node: &NodeName) -> usize {
+pub(crate) fn room_for_claims(node: &NodeName) -> usize {
     MAX_LENGTH.saturating_sub(HEADER + node.as_str().len() + MAX_REMARKS * REMARK_LENGTH + TRAILER)
 }
 
@@ -363,7 +363,7 @@ mod tests {
         expected.extend([1, 3, 0xba, 0x78, 0x16, 0xbf, 0x8f, 0x01, 0xcf, 0xea, 0, 0, 0, 3]);
         expected.extend([4, 4, 4, 4, 4, 4, 0, 0, 0, 0, 0, 0, 0, 6]);
         assert_eq!(hello(vec![([192, 0, 2, 200].into(), claim)]).encode(), expected);
-        assert_eq!(expected.len(), HEADER + 2 + REMARK_LENGTH + length([192, 0, 2, 200].into()));
+        assert_eq!(expected.len(), HEADER + 2 + REMARK_LENGTH + claim_length([192, 0, 2, 200].into()));
     }
 
     #[test]

@@ -81,7 +81,7 @@ impl Lan {
 
     /// Takes the state of the interface.
     pub fn set_link(&mut self, now: Timestamp, link: Link) {
-        self.pass(now);
+        self.advance_time(now);
         let comes_up = link.is_up && !self.link.is_up;
         let has_changed = link.is_up != self.link.is_up;
         self.members.set_own_id(MemberId::new(&self.owners.node, link.index));
@@ -97,7 +97,7 @@ impl Lan {
                 self.listen_again(Notice::Late { silent });
             }
         }
-        self.settle();
+        self.run_due_steps();
     }
 
     /// Takes the result of the election.
@@ -106,9 +106,9 @@ impl Lan {
     /// could win over the new owner.
     pub fn elect(&mut self, now: Timestamp, election: Election, exists: impl Fn(IpAddr) -> bool) {
         let Election { candidacies, new, in_conflict, is_needed, lans } = election;
-        self.pass(now);
+        self.advance_time(now);
         self.is_needed = is_needed;
-        self.prober.share(lans);
+        self.prober.set_lan_count(lans);
         let changes = self.owners.own.claims().filter_map(|(vip, claim)| {
             let is_offered = |candidacy: &Candidacy| self.leaves_at.is_some() || *candidacy == Candidacy::HandsOver;
             let wanted = candidacies.get(&vip).map(|candidacy| Claim { is_offered: is_offered(candidacy), ..claim });
@@ -124,7 +124,7 @@ impl Lan {
         }
         self.claimer.elect(candidacies, new, &self.owners);
         self.claimer.find_free(&self.owners, &mut self.prober);
-        self.settle();
+        self.run_due_steps();
     }
 
     /// Notes which other speakers should be on this LAN, as their Speaker objects say.
@@ -141,17 +141,17 @@ impl Lan {
 
     /// Goes on with the claims of a speaker that ran before on this node. If it did not hand over in this moment, this node listens first.
     pub fn adopt(&mut self, now: Timestamp, claims: &BTreeMap<IpAddr, Epoch>, is_handed_over: bool) {
-        self.pass(now);
+        self.advance_time(now);
         if !is_handed_over {
             self.listens_until = now + self.members.timing().listen();
         }
         for (vip, epoch) in claims {
-            self.owners.epochs.note(*vip, *epoch);
+            self.owners.epochs.record(*vip, *epoch);
         }
         let claims = claims.iter().map(|(vip, epoch)| (*vip, Some(Claim { epoch: *epoch, is_offered: false })));
         self.owners.change(claims.collect(), &mut self.outputs);
         self.compare_claims();
-        self.settle();
+        self.run_due_steps();
     }
 
     /// Another host has sent a frame from this address. `is_node`: the host is a node of the cluster.
@@ -159,7 +159,7 @@ impl Lan {
         self.hear_any(now);
         self.prober.hear(address, host, is_node);
         self.members.hear_host(address);
-        self.settle();
+        self.run_due_steps();
     }
 
     /// Another node announces a vip of this node.
@@ -167,7 +167,7 @@ impl Lan {
     /// The claims in their hellos decide which node keeps the vip. Without hellos, a hash decides. A node that hears no host cannot yield,
     /// so this node corrects the hosts that have heard it.
     pub fn hear_claim(&mut self, now: Timestamp, vip: IpAddr, node: &NodeName) {
-        self.pass(now);
+        self.advance_time(now);
         if self.owners.is_own(vip) {
             let is_unheard = self.members.lack_hellos() && !self.members.is_heard(node);
             if is_unheard && compare_preference(vip, node, &self.owners.node).is_gt() {
@@ -178,7 +178,7 @@ impl Lan {
                 self.outputs.push_back(Output::Announce([vip].into()));
             }
         }
-        self.settle();
+        self.run_due_steps();
     }
 
     /// The last hello was not sent, so it does not allow this node to answer.
@@ -188,18 +188,18 @@ impl Lan {
 
     /// Offers all vips. When other nodes have claimed them, or after 2 s, a hello says that this speaker leaves.
     pub fn leave(&mut self, now: Timestamp) {
-        self.pass(now);
+        self.advance_time(now);
         self.leaves_at = Some(now + LEAVE_WITHIN);
         let offered = self.owners.own.claims().map(|(vip, claim)| (vip, Some(Claim { is_offered: true, ..claim })));
         self.owners.change(offered.collect(), &mut self.outputs);
-        self.settle();
+        self.run_due_steps();
     }
 
     /// Does what is due.
     pub fn handle_timeout(&mut self, now: Timestamp) {
-        self.pass(now);
+        self.advance_time(now);
         self.has_backlog = false;
-        self.settle();
+        self.run_due_steps();
     }
 }
 
@@ -277,9 +277,9 @@ impl Lan {
     }
 }
 
-/// The steps around each input: `pass` before it, and `settle` after it.
+/// The steps around each input: `advance_time` before it, and `run_due_steps` after it.
 impl Lan {
-    fn pass(&mut self, now: Timestamp) {
+    fn advance_time(&mut self, now: Timestamp) {
         let ran = now.since(self.now).min(self.sleep + LONGEST_DELAY);
         if self.members.pass(ran) {
             self.outputs.push_back(Output::Changed);
@@ -307,16 +307,16 @@ impl Lan {
         self.outputs.push_back(Output::Notice(Notice::Late { silent }));
     }
 
-    fn settle(&mut self) {
+    fn run_due_steps(&mut self) {
         if self.leaves_at.is_some_and(|at| at <= self.now) {
             self.owners.change(self.owners.own().map(|vip| (vip, None)).collect(), &mut self.outputs);
         }
         if self.link.is_up && !self.has_backlog {
             self.review_members();
             self.owners.yield_after_wait(&self.members, &mut self.outputs);
-            self.claim();
+            self.claim_free_vips();
             self.claimer.conflicts.probe(&mut self.prober, &mut self.outputs);
-            self.test();
+            self.run_self_test();
         }
 
         let probes = self.prober.take_probes();
@@ -362,7 +362,7 @@ impl Lan {
     }
 
     fn hear_any(&mut self, now: Timestamp) {
-        self.pass(now);
+        self.advance_time(now);
         if self.members.has_lost_all_hosts(&self.prober) {
             // Other nodes may have taken the vips.
             self.listens_until = self.now + self.members.timing().silence();
@@ -397,7 +397,7 @@ impl Lan {
     }
 
     /// Claims free vips, if this node knows the claims of all other speakers as far as it can.
-    fn claim(&mut self) {
+    fn claim_free_vips(&mut self) {
         let lacks_hellos = self.members.lack_hellos();
         if lacks_hellos {
             self.hears_all_at = self.now + self.members.timing().listen();
@@ -426,7 +426,7 @@ impl Lan {
         self.self_test.set_vips(vips, &mut self.prober);
     }
 
-    fn test(&mut self) {
+    fn run_self_test(&mut self) {
         let is_owner_running =
             self.members.tested().is_some_and(|owner| owner.is_heard_for(SHORTEST_WAIT, self.members.awake()));
         if !is_owner_running {

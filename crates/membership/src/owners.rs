@@ -7,7 +7,7 @@ use std::time::Duration;
 use ironlb_model::NodeName;
 
 use crate::claims::{Claim, Epoch, wins};
-use crate::hello::room;
+use crate::hello::room_for_claims;
 use crate::io::Output;
 use crate::members::Members;
 use crate::notice::{ClaimCause, Notice};
@@ -66,7 +66,7 @@ impl Owners {
     /// Changes claims of this node. `None` removes one.
     pub(crate) fn change(&mut self, changes: Vec<(IpAddr, Option<Claim>)>, outputs: &mut VecDeque<Output>) {
         if !changes.is_empty() {
-            self.own.change(changes, room(&self.node));
+            self.own.change(changes, room_for_claims(&self.node));
             outputs.push_back(Output::Changed);
         }
     }

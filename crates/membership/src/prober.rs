@@ -149,7 +149,7 @@ impl Prober {
     }
 
     /// Divides the periodic probes of the node among this number of LANs.
-    pub(crate) fn share(&mut self, lans: usize) {
+    pub(crate) fn set_lan_count(&mut self, lans: usize) {
         self.lans = u32::try_from(lans).unwrap_or(u32::MAX);
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 
 use crate::claims::{Claim, Epoch};
-use crate::hello::{Part, length};
+use crate::hello::{Part, claim_length};
 
 /// More parts than this are ignored. Chosen: 16,000 IPv6 vips of one node.
 const MAX_PARTS: u16 = 500;
@@ -59,11 +59,11 @@ impl OwnTable {
         self.parts = vec![Vec::new()];
         let mut left = room;
         for (vip, (claim, _)) in latest {
-            if left < length(*vip) {
+            if left < claim_length(*vip) {
                 self.parts.push(Vec::new());
                 left = room;
             }
-            left = left.saturating_sub(length(*vip));
+            left = left.saturating_sub(claim_length(*vip));
             self.parts.last_mut().into_iter().for_each(|part| part.push((*vip, *claim)));
         }
         self.urgent = (0..self.parts.len()).collect();
@@ -163,7 +163,7 @@ pub(crate) struct Epochs(BTreeMap<IpAddr, Epoch>);
 const MAX_EPOCHS: usize = 20_000;
 
 impl Epochs {
-    pub(crate) fn note(&mut self, vip: IpAddr, epoch: Epoch) {
+    pub(crate) fn record(&mut self, vip: IpAddr, epoch: Epoch) {
         if self.0.len() < MAX_EPOCHS || self.0.contains_key(&vip) {
             let highest = self.0.entry(vip).or_insert(epoch);
             if epoch.is_after(*highest) {
@@ -217,7 +217,7 @@ mod tests {
     fn a_failover_wins_over_any_last_claim() {
         let mut epochs = Epochs::default();
         for last in [u32::MAX - 1, u32::MAX, 0, 1 << 30].map(Epoch) {
-            epochs.note(vip(1), last);
+            epochs.record(vip(1), last);
             assert!(epochs.next(vip(1)).is_after(last) && !last.is_after(epochs.next(vip(1))), "{last:?}");
         }
     }
@@ -226,7 +226,7 @@ mod tests {
     fn a_long_table_arrives_in_parts_and_the_latest_change_first() {
         let (mut own, mut received) = (OwnTable::default(), ReceivedTable::default());
         // Three claims fit into a hello.
-        let room = 3 * length(vip(0));
+        let room = 3 * claim_length(vip(0));
         own.change((0..7).map(|n| (vip(n), claim(1))), room);
         for n in 0..3 {
             assert!(own.is_urgent() && !received.is_complete());

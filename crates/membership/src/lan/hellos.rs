@@ -28,7 +28,7 @@ impl Lan {
                 self.follow_up(sender, hello);
             }
         }
-        self.settle();
+        self.run_due_steps();
     }
 
     /// Asks all speakers for their claims, because this node may have missed news.
@@ -42,7 +42,7 @@ impl Lan {
 
     fn read_claims(&mut self, hello: &Hello, heard: Heard) {
         for (vip, claim) in &hello.part.claims {
-            self.owners.epochs.note(*vip, claim.epoch);
+            self.owners.epochs.record(*vip, claim.epoch);
         }
         if heard == Heard::Change {
             self.compare_claims();
