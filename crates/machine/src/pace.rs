@@ -45,12 +45,12 @@ impl<T: PartialEq> Pace<T> {
 
     /// Returns the content if it must be written now. Call [`Pace::end`] after that write.
     ///
-    /// `is_falsified`: the target does not have what the last successful write sent.
-    pub fn begin(&mut self, content: T, is_falsified: bool, now: Timestamp) -> Option<&T> {
+    /// `has_drifted`: the target does not have what the last successful write sent.
+    pub fn begin(&mut self, content: T, has_drifted: bool, now: Timestamp) -> Option<&T> {
         let changed_at = self.changed_at.take().unwrap_or(now);
         let due = match &self.written {
             _ if self.writing.is_some() => None,
-            Some((written, at)) if *written == content => is_falsified.then(|| *at + CORRECT_AFTER),
+            Some((written, at)) if *written == content => has_drifted.then(|| *at + CORRECT_AFTER),
             _ => Some(*self.changed_at.insert(changed_at) + self.delay),
         };
         let due = due.map(|due| due.max(self.not_before));
@@ -89,7 +89,7 @@ mod tests {
     fn changes_failures_and_false_content_are_written_in_their_time() {
         let mut pace = Pace::new(INTERVAL);
         // The time, the content, whether it is falsified, whether a write begins, the next call, and the end of the write.
-        for (now, content, is_falsified, begins, again, end) in [
+        for (now, content, has_drifted, begins, again, end) in [
             (10, 1, false, true, None, None),
             (10, 2, false, false, None, Some(Ok(()))),
             (11, 1, false, false, None, None),
@@ -101,7 +101,7 @@ mod tests {
             (32, 1, true, true, None, Some(Ok(()))),
             (99, 1, false, false, None, None),
         ] {
-            let found = pace.begin(content, is_falsified, at(now)).is_some();
+            let found = pace.begin(content, has_drifted, at(now)).is_some();
             assert_eq!((found, pace.poll_timeout()), (begins, again.map(at)), "{content} after {now} s");
             end.into_iter().for_each(|outcome| pace.end(outcome, at(now)));
         }

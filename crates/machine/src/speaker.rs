@@ -21,7 +21,7 @@ use crate::planned_moves::PlannedMoves;
 use crate::{Decision, Event, Input, LocalFacts, Output, Staleness};
 
 /// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user notices the delay.
-const MERGE: Duration = Duration::from_millis(5);
+const DEBOUNCE: Duration = Duration::from_millis(5);
 
 /// Each Service and each node adds this time to [`pause_after`]. Chosen: on a busy node, a decision on 4,000 vips takes 40 ms. Its thread
 /// has a high priority, so the pause limits the thread to a tenth of a core.
@@ -29,7 +29,7 @@ const PAUSE_FOR_EACH: Duration = Duration::from_micros(100);
 
 /// The next decision after a node has claimed new vips. It balances the load with these claims. Chosen: long, because a decision on 10,000
 /// vips is slow, and no vip waits for this one.
-const OWN_CLAIMS_COUNT: Duration = Duration::from_secs(1);
+const DECISION_AFTER_CLAIMS: Duration = Duration::from_secs(1);
 
 /// A speaker that starts waits for this long for the API server. Then it uses the kept snapshot. Chosen: a working API server has answered
 /// by then, and routers wait for 30 s for a speaker that restarts.
@@ -93,7 +93,7 @@ pub struct Speaker {
 
     decide_at: Option<Timestamp>,
     /// No decision comes before this time.
-    rests_until: Timestamp,
+    paused_until: Timestamp,
     answer_again_at: Option<Timestamp>,
     outputs: VecDeque<Output>,
 }
@@ -132,7 +132,7 @@ impl Speaker {
             defended: BTreeMap::new(),
             missing_hellos: BTreeMap::new(),
             decide_at: Some(now),
-            rests_until: now,
+            paused_until: now,
             answer_again_at: None,
             outputs: [Output::TakeLock { asks: false }].into(),
         }
@@ -153,7 +153,7 @@ impl Speaker {
             }
             Input::KeptSnapshot(snapshot) => {
                 self.kept_snapshot = Some(snapshot).filter(|_| self.snapshot.is_none());
-                self.must_decide();
+                self.schedule_decision();
             }
             Input::Interfaces(interfaces) => self.set_interfaces(interfaces),
             Input::Facts(facts) if self.facts == facts => {}
@@ -161,7 +161,7 @@ impl Speaker {
                 self.current_since = self.current_since.filter(|_| facts.stale_since.is_none());
                 self.facts = facts;
                 self.set_links();
-                self.must_decide();
+                self.schedule_decision();
             }
             Input::Keys(keys) => {
                 self.keys.offer(keys);
@@ -174,21 +174,21 @@ impl Speaker {
             Input::Claimed { interface, vip, source } => self.hear_claim(interface, vip, source),
             Input::Adopt { claims, is_handed_over } => self.adopt(claims, is_handed_over),
             Input::LockAsked => self.begin_hand_over(),
-            Input::BgpClosed => self.note_closed_sessions(),
+            Input::BgpClosed => self.on_sessions_closed(),
             Input::Terminate => self.terminate(),
         }
-        self.collect();
-        self.live();
+        self.drain_lan_outputs();
+        self.advance_lifecycle();
     }
 
     /// Does what is due.
     pub fn handle_timeout(&mut self, now: Timestamp) {
         self.now = self.now.max(now);
         self.lans.values_mut().for_each(|lan| lan.handle_timeout(self.now));
-        self.collect();
+        self.drain_lan_outputs();
         self.find_missing_hellos();
         if self.decide_at.take_if(|at| *at <= self.now).is_some() {
-            self.observe();
+            self.update_timed_state();
             let wake_at = self.decide();
             let deadlines = self.own_deadlines().chain(wake_at).chain(self.decide_at);
             self.decide_at = deadlines.filter(|at| *at > self.now).min();
@@ -196,7 +196,7 @@ impl Speaker {
         if self.answer_again_at.take_if(|at| *at <= self.now).is_some() {
             self.send_answers();
         }
-        self.live();
+        self.advance_lifecycle();
     }
 
     /// The next thing to do.
@@ -231,7 +231,7 @@ impl Speaker {
         }
         self.interfaces = interfaces;
         self.set_links();
-        self.must_decide();
+        self.schedule_decision();
     }
 
     fn set_snapshot(&mut self, snapshot: Arc<Snapshot>) {
@@ -239,11 +239,11 @@ impl Speaker {
         self.snapshot = Some(snapshot);
         self.forget_removed_nodes();
         self.choose_keys();
-        self.must_decide();
+        self.schedule_decision();
     }
 
-    fn must_decide(&mut self) {
-        let soon = (self.now + MERGE).max(self.rests_until);
+    fn schedule_decision(&mut self) {
+        let soon = (self.now + DEBOUNCE).max(self.paused_until);
         self.decide_at = Some(self.decide_at.map_or(soon, |at| at.min(soon)));
     }
 
@@ -258,7 +258,7 @@ impl Speaker {
     }
 
     /// Updates what changes with the time alone.
-    fn observe(&mut self) {
+    fn update_timed_state(&mut self) {
         if self.stale_since().is_some()
             && let Some(kept) = self.kept_snapshot.take()
         {
@@ -276,10 +276,10 @@ impl Speaker {
         }
         self.set_links();
         self.conflicts.forget_old(self.now);
-        self.collect();
+        self.drain_lan_outputs();
     }
 
-    /// The times at which [`Speaker::observe`] or the report changes. Some may have passed.
+    /// The times at which [`Speaker::update_timed_state`] or the report changes. Some may have passed.
     fn own_deadlines(&self) -> impl Iterator<Item = Timestamp> {
         let short_losses = self.down_since.values().map(|since| *since + self.config.timing.silence());
         let reports = self.missing_hellos.values().map(|since| *since + report::MISSING_HELLOS_AFTER);
@@ -310,14 +310,14 @@ impl Speaker {
         let snapshot = self.delay_planned_move(snapshot);
         let view = self.view(&snapshot);
         let mut step = step(&snapshot, &view, &mut self.memory, self.now);
-        self.rests_until = self.now + pause_after(&snapshot);
+        self.paused_until = self.now + pause_after(&snapshot);
         self.sessions = Some(Sessions::of(&step.announcements.bgp, &self.facts));
         self.decide_at = None;
         self.elect(&snapshot, &step.announcements);
-        self.collect();
-        self.answer();
+        self.drain_lan_outputs();
+        self.update_answers();
         // The claims that follow from a decision seldom change the next one.
-        self.decide_at = self.decide_at.map(|_| self.now + OWN_CLAIMS_COUNT);
+        self.decide_at = self.decide_at.map(|_| self.now + DECISION_AFTER_CLAIMS);
         let wake_at = step.wake_at;
         if self.life.reports() {
             let heard = self.heard_nodes(&snapshot);

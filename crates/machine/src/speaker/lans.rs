@@ -11,8 +11,8 @@ use ironlb_model::{Interface, InterfaceName, MacAddr, NodeName, Prefix, Snapshot
 use super::{Life, Speaker};
 use crate::{Event, HandOver, Output};
 
-/// The shortest time between two defences of a vip against a host outside the cluster (`DEFEND_INTERVAL`, RFC 5227 section 1.1).
-const BETWEEN_DEFENCES: Duration = Duration::from_secs(10);
+/// The shortest time between two defenses of a vip against a host outside the cluster (`DEFEND_INTERVAL`, RFC 5227 section 1.1).
+const BETWEEN_DEFENSES: Duration = Duration::from_secs(10);
 
 impl Speaker {
     /// The claims of this node. Another node may have a better claim that has not arrived yet.
@@ -67,20 +67,20 @@ impl Speaker {
                 return self.lans.get_mut(interface).into_iter().for_each(|lan| lan.hear_claim(self.now, vip, &node));
             }
             Some(_) => {}
-            None => self.note_conflict(interface, vip, source),
+            None => self.record_conflict(interface, vip, source),
         }
-        let is_due = self.defended.get(&vip).is_none_or(|at| *at + BETWEEN_DEFENCES <= self.now);
+        let is_due = self.defended.get(&vip).is_none_or(|at| *at + BETWEEN_DEFENSES <= self.now);
         if is_due && self.memory.answering.get(&vip) == Some(interface) {
             self.defended.insert(vip, self.now);
             self.outputs.push_back(Output::Defend(interface.clone(), vip));
         }
     }
 
-    fn note_conflict(&mut self, interface: &InterfaceName, vip: IpAddr, host: MacAddr) {
+    fn record_conflict(&mut self, interface: &InterfaceName, vip: IpAddr, host: MacAddr) {
         if self.conflicts.heard(vip, host, self.wall_time(self.now), self.now) {
             self.outputs.push_back(Output::Event(Event::Conflict(interface.clone(), vip, host)));
         }
-        self.must_decide();
+        self.schedule_decision();
     }
 
     /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a wrong MAC address.
@@ -178,7 +178,7 @@ impl Speaker {
     }
 
     /// Takes the outputs of all LANs.
-    pub(super) fn collect(&mut self) {
+    pub(super) fn drain_lan_outputs(&mut self) {
         let mut found = Vec::new();
         for (interface, lan) in &mut self.lans {
             found.extend(std::iter::from_fn(|| lan.poll_output()).map(|output| (interface.clone(), output)));
@@ -196,28 +196,28 @@ impl Speaker {
                 LanOutput::Probe(addresses) => outputs.push_back(Output::Probe(interface, addresses)),
                 LanOutput::Announce(vips) => outputs.push_back(Output::Announce(interface, vips)),
                 LanOutput::Notice(notice) => {
-                    self.note(&notice);
+                    self.record_notice(&notice);
                     outputs.push_back(Output::Event(Event::Lan(interface, notice)));
                 }
-                LanOutput::Used(vip, host) => self.note_conflict(&interface, vip, host),
+                LanOutput::Used(vip, host) => self.record_conflict(&interface, vip, host),
                 LanOutput::NoLongerUsed(vip) => {
                     self.conflicts.forget(vip);
-                    self.must_decide();
+                    self.schedule_decision();
                 }
                 LanOutput::Changed => has_changed = true,
             }
         }
         // A node that yields is silent before it says so. A node that takes an offered vip answers before it says so.
         if has_changed {
-            self.must_decide();
-            self.answer();
+            self.schedule_decision();
+            self.update_answers();
         }
         self.outputs.append(&mut outputs);
     }
 
-    fn note(&mut self, notice: &Notice) {
+    fn record_notice(&mut self, notice: &Notice) {
         match notice {
-            Notice::Gone { .. } => self.rests_until = self.now,
+            Notice::Gone { .. } => self.paused_until = self.now,
             Notice::Gained { vip, cause, .. } => {
                 self.taken.insert(*vip, Taken { since: self.wall_time(self.now), cause: Some(cause.to_string()) });
             }
@@ -226,7 +226,7 @@ impl Speaker {
     }
 
     /// Finds out for which vips this node answers now.
-    pub(super) fn answer(&mut self) {
+    pub(super) fn update_answers(&mut self) {
         let waits = |vip: &IpAddr| self.memory.waits_for_kube_proxy(*vip);
         let answers = self.lans.iter().flat_map(|(name, lan)| lan.owners().own().map(|vip| (vip, name.clone())));
         let answering: BTreeMap<IpAddr, InterfaceName> = answers.filter(|(vip, _)| !waits(vip)).collect();

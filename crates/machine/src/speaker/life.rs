@@ -127,7 +127,7 @@ impl Speaker {
             // After a hand-over, the rules of the old speaker stay until this one is ready.
             self.rules_deadline = (!is_handed_over).then(|| self.now + RULES_WITHIN);
             self.adopt_claims(claims, is_handed_over);
-            (self.decide_at, self.rests_until) = (Some(self.now), self.now);
+            (self.decide_at, self.paused_until) = (Some(self.now), self.now);
         }
     }
 
@@ -144,7 +144,7 @@ impl Speaker {
         }
     }
 
-    pub(super) fn note_closed_sessions(&mut self) {
+    pub(super) fn on_sessions_closed(&mut self) {
         if let Life::HandingOver { until, .. } | Life::Leaving { bgp: Closing::Until(until), .. } = &mut self.life {
             *until = self.now;
         }
@@ -158,14 +158,14 @@ impl Speaker {
                 // The steps below need the routes of the drained node.
                 if self.planned_moves.end_wait() {
                     self.decide();
-                    self.must_decide();
+                    self.schedule_decision();
                 }
                 let node = self.snapshot.as_ref().and_then(|snapshot| snapshot.nodes.get(&self.config.node));
                 let is_drained = node.is_some_and(|node| node.drain.is_some());
                 // The speaker of any other node exits at once, because clients may wait for its successor.
                 if node.is_some_and(|node| node.is_out_of_rotation()) && self.is_in_rings() {
                     self.ring_exit = Some(RingExit::Until(self.now + REPORTED_WITHIN));
-                    self.must_decide();
+                    self.schedule_decision();
                 }
                 // A drained node first withdraws the routes that other nodes take over. A restart changes no route.
                 let withdrawn_at = self.sessions.and_then(|sessions| sessions.withdrawn_at).filter(|_| is_drained);
@@ -198,7 +198,7 @@ impl Speaker {
         if let Some(RingExit::Until(until)) = self.ring_exit { Some(until) } else { None }
     }
 
-    /// When [`Speaker::live`] has something to do.
+    /// When [`Speaker::advance_lifecycle`] has something to do.
     pub(super) fn life_deadline(&self) -> Option<Timestamp> {
         match self.life {
             Life::Starting | Life::Ended => None,
@@ -212,7 +212,7 @@ impl Speaker {
     }
 
     /// Takes the steps of the life cycle that are due.
-    pub(super) fn live(&mut self) {
+    pub(super) fn advance_lifecycle(&mut self) {
         let is_due = self.life_deadline().is_some_and(|at| at <= self.now);
         let is_complete = !self.facts.rules_pending && self.sessions.is_some_and(|sessions| sessions.are_all_up);
         match self.life {
@@ -230,7 +230,7 @@ impl Speaker {
                 self.life = Life::Standby(None);
                 self.outputs.push_back(Output::TakeLock { asks: false });
             }
-            Life::Leaving { is_drained, bgp } => self.leave(is_drained, bgp),
+            Life::Leaving { is_drained, bgp } => self.continue_leaving(is_drained, bgp),
             _ => {}
         }
     }
@@ -244,7 +244,7 @@ impl Speaker {
     fn hand_over(&mut self, is_terminated: bool) {
         let claims = self.claims();
         self.lans.clear();
-        self.answer();
+        self.update_answers();
         self.memory = Memory { follows_another: true, ..Memory::default() };
         self.planned_moves = PlannedMoves::default();
         self.life = Life::Standby(Some(self.now + LEFT_TO_OTHER));
@@ -256,7 +256,7 @@ impl Speaker {
         }
     }
 
-    fn leave(&mut self, is_drained: bool, bgp: Closing) {
+    fn continue_leaving(&mut self, is_drained: bool, bgp: Closing) {
         let bgp = match bgp {
             Closing::At(at) if at <= self.now => {
                 // Routers keep a route that no other node has, as at any restart.

@@ -137,7 +137,7 @@ impl Speaker {
             missing.map(|(name, _)| (name.clone(), since(name))).collect();
         if self.missing_hellos != missing {
             self.missing_hellos = missing;
-            self.must_decide();
+            self.schedule_decision();
         }
     }
 }

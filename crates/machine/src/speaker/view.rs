@@ -136,7 +136,7 @@ impl Speaker {
             None => before.newest_id().is_none() || before.has(id),
         };
         if self.keys.choose(is_needed) {
-            self.must_decide();
+            self.schedule_decision();
         }
         if self.keys.newest_id() != before.newest_id() {
             // The new key may be the first one that this speaker has in common with some others.
