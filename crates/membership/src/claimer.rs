@@ -31,11 +31,19 @@ pub(crate) struct Claimer {
     pub(crate) conflicts: Conflicts,
 }
 
+/// A free vip that the candidates before this node have not claimed in time.
+struct DueVip {
+    vip: IpAddr,
+    free_for: Duration,
+    needs_probe: bool,
+}
+
 impl Claimer {
     pub(crate) fn elect(&mut self, candidacies: BTreeMap<IpAddr, Candidacy>, new: BTreeSet<IpAddr>, owners: &Owners) {
         let replaced = candidacies.iter().filter(|(_, candidacy)| matches!(candidacy, Candidacy::Replaces { .. }));
         self.replaced = replaced.filter_map(|(vip, _)| Some((*vip, owners.others.get(vip)?.1.clone()))).collect();
-        (self.candidacies, self.new) = (Some(candidacies), new);
+        self.candidacies = Some(candidacies);
+        self.new = new;
     }
 
     pub(crate) fn has_election(&self) -> bool {
@@ -56,6 +64,8 @@ impl Claimer {
                 free.insert(*vip, self.free.get(vip).copied().unwrap_or(prober.now()));
             }
         }
+
+        // A polled vip has an owner that answers, so it is not free. Polling ends if this node cannot claim the vip.
         self.polled.vips.retain(|vip, _| free.remove(vip).is_some());
         prober.retain(Purpose::Claim, |vip| free.contains_key(vip));
         prober.retain(Purpose::Poll, |vip| self.polled.vips.contains_key(vip));
@@ -71,7 +81,10 @@ impl Claimer {
     /// Hellos show the owners again. Each polled vip without a claim is free since its last answer.
     pub(crate) fn stop_polling(&mut self, prober: &mut Prober) {
         prober.retain(Purpose::Poll, |_| false);
-        self.free.extend(std::mem::take(&mut self.polled).vips.into_iter().map(|(vip, (at, _))| (vip, at)));
+        let polled = std::mem::take(&mut self.polled);
+        for (vip, (answered_at, _)) in polled.vips {
+            self.free.insert(vip, answered_at);
+        }
     }
 
     /// Claims each free vip whose wait and probes have ended.
@@ -83,43 +96,66 @@ impl Claimer {
         prober: &mut Prober,
         outputs: &mut VecDeque<Output>,
     ) {
-        let (awake, lacks_hellos) = (members.awake(), members.lack_hellos());
-        // Without hellos, the answers of other nodes show the owner.
-        let is_probed = |vip| lacks_hellos || self.new.contains(&vip) && !owners.causes.contains_key(&vip);
-        let is_due = |(&vip, &since): (&IpAddr, &Duration)| {
-            let wait = self.wait_before_claim(vip, is_probed(vip), members, owners)?;
-            (awake.saturating_sub(since) >= wait).then(|| (vip, since, is_probed(vip)))
-        };
-        let due: Vec<_> = self.free.iter().filter_map(is_due).collect();
+        let due = self.due_vips(members, owners);
+
         // The candidates probe these vips again, in their order.
-        self.free.extend(self.polled.find_free(prober).into_iter().map(|vip| (vip, awake)));
+        for vip in self.polled.find_free(prober) {
+            self.free.insert(vip, members.awake());
+        }
+
         let mut claims = Vec::new();
-        for (vip, since, is_probed) in due {
-            if is_probed {
-                let is_new = self.new.contains(&vip);
-                let Some(answers) = prober.probe_before_claim(vip, is_new) else { continue };
-                // The kernel of a node can answer for every vip. So its answer counts only if there are no hellos.
-                if lacks_hellos && !answers.nodes.is_empty() {
-                    self.poll(vip, answers.nodes.first().copied(), awake);
-                    continue;
-                }
-                // Only a new vip is left to a host outside the cluster.
-                if let Some(host) = answers.hosts.difference(&answers.nodes).next().filter(|_| is_new) {
-                    self.free.remove(&vip);
-                    self.conflicts.add(vip, *host, self.rank(vip), awake);
-                    outputs.push_back(Output::Used(vip, *host));
+        for DueVip { vip, free_for, needs_probe } in due {
+            if needs_probe {
+                let may_claim = self.probe(vip, members, prober, outputs);
+                if !may_claim {
                     continue;
                 }
             }
+
             self.free.remove(&vip);
-            let (epoch, free_since) = (owners.epochs.next(vip), now - awake.saturating_sub(since));
+            let epoch = owners.epochs.next(vip);
             owners.epochs.record(vip, epoch);
             let replaced = owners.others.get(&vip).map(|(_, owner)| ClaimCause::Replaced(owner.clone()));
             let cause = replaced.or(owners.causes.remove(&vip)).unwrap_or(ClaimCause::New);
-            outputs.push_back(Output::Notice(Notice::Gained { vip, epoch, cause, free_since }));
+            outputs.push_back(Output::Notice(Notice::Gained { vip, epoch, cause, free_since: now - free_for }));
             claims.push((vip, Some(Claim { epoch, is_offered: false })));
         }
         owners.change(claims, outputs);
+    }
+
+    fn due_vips(&self, members: &Members, owners: &Owners) -> Vec<DueVip> {
+        let lacks_hellos = members.lack_hellos();
+        let mut due = Vec::new();
+        for (&vip, &since) in &self.free {
+            // Without hellos, the answers of other nodes show the owner.
+            let needs_probe = lacks_hellos || (self.new.contains(&vip) && !owners.causes.contains_key(&vip));
+            let free_for = members.awake().saturating_sub(since);
+            if self.wait_before_claim(vip, needs_probe, members, owners).is_some_and(|wait| free_for >= wait) {
+                due.push(DueVip { vip, free_for, needs_probe });
+            }
+        }
+        due
+    }
+
+    /// Continues the probes of a free vip. Returns true if they have ended and this node may claim the vip.
+    fn probe(&mut self, vip: IpAddr, members: &Members, prober: &mut Prober, outputs: &mut VecDeque<Output>) -> bool {
+        let is_new = self.new.contains(&vip);
+        let Some(answers) = prober.probe_before_claim(vip, is_new) else { return false };
+
+        // The kernel of a node can answer for every vip. So its answer counts only if there are no hellos.
+        if !answers.nodes.is_empty() && members.lack_hellos() {
+            self.poll(vip, answers.nodes.first().copied(), members.awake());
+            return false;
+        }
+
+        // Only a new vip is left to a host outside the cluster.
+        if is_new && let Some(host) = answers.hosts.difference(&answers.nodes).next() {
+            self.free.remove(&vip);
+            self.conflicts.add(vip, *host, self.rank(vip), members.awake());
+            outputs.push_back(Output::Used(vip, *host));
+            return false;
+        }
+        true
     }
 
     fn rank(&self, vip: IpAddr) -> u32 {
@@ -133,23 +169,27 @@ impl Claimer {
 
     /// For how long a vip must be free before this node claims it. `None` if this node is no candidate.
     fn wait_before_claim(&self, vip: IpAddr, is_probed: bool, members: &Members, owners: &Owners) -> Option<Duration> {
-        let (rank, last) = match *self.candidacies.as_ref()?.get(&vip)? {
+        let (rank, mut wait) = match *self.candidacies.as_ref()?.get(&vip)? {
             Candidacy::Candidate { rank } | Candidacy::Replaces { rank } => (rank, Duration::ZERO),
             Candidacy::LastResort { rank } if members.offers_of(vip).next().is_none() => (rank, LAST_RESORT_AFTER),
             Candidacy::LastResort { .. } | Candidacy::HandsOver => return None,
         };
+
         // Further candidates wait until the first one has probed a new vip. A vip that had an owner needs no such wait: each candidate
         // sends its last probe after the claim of the candidate before.
-        let probing =
-            if rank > 0 && is_probed && self.new.contains(&vip) { NEW_VIP_PROBED_AFTER } else { Duration::ZERO };
-        let (between, change) = match owners.causes.get(&vip) {
-            _ if owners.others.contains_key(&vip) => (BETWEEN_CANDIDATES_OF_OFFERED, Duration::ZERO),
-            Some(ClaimCause::Withdrawn(_)) => (BETWEEN_CANDIDATES, CHANGE_ARRIVES),
-            Some(ClaimCause::HandedOver(owner)) if members.offers(owner, vip) => {
-                (BETWEEN_CANDIDATES_OF_OFFERED, Duration::ZERO)
-            }
-            _ => (BETWEEN_CANDIDATES, Duration::ZERO),
+        if rank > 0 && is_probed && self.new.contains(&vip) {
+            wait += NEW_VIP_PROBED_AFTER;
+        }
+
+        // An owner that this node replaces still answers, like one that offers the vip.
+        if owners.others.contains_key(&vip) {
+            return Some(wait + BETWEEN_CANDIDATES_OF_OFFERED * rank);
+        }
+        wait += match owners.causes.get(&vip) {
+            Some(ClaimCause::Withdrawn(_)) => CHANGE_ARRIVES + BETWEEN_CANDIDATES * rank,
+            Some(ClaimCause::HandedOver(owner)) if members.offers(owner, vip) => BETWEEN_CANDIDATES_OF_OFFERED * rank,
+            _ => BETWEEN_CANDIDATES * rank,
         };
-        Some(between * rank + probing + change + last)
+        Some(wait)
     }
 }

@@ -38,7 +38,7 @@ pub struct Claim {
 /// Of any number of claims of different nodes, exactly one wins over all others if the epochs are less than 2^31 apart.
 #[must_use]
 pub fn wins(vip: IpAddr, (epoch, node): (Epoch, &NodeName), (other_epoch, other): (Epoch, &NodeName)) -> bool {
-    epoch.is_after(other_epoch) || !other_epoch.is_after(epoch) && compare_preference(vip, node, other).is_gt()
+    epoch.is_after(other_epoch) || (!other_epoch.is_after(epoch) && compare_preference(vip, node, other).is_gt())
 }
 
 #[cfg(test)]

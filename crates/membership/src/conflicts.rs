@@ -40,7 +40,8 @@ impl Conflicts {
     /// Adds a vip for which `host` has just answered. `rank` is that of this node among the candidates.
     pub(crate) fn add(&mut self, vip: IpAddr, host: MacAddr, rank: u32, now: Duration) {
         let urgent_until = if rank < URGENT_CANDIDATES { now + URGENT_FOR } else { now };
-        if self.all.insert(vip, Conflict { host, urgent_until, reported_at: now }).is_none() {
+        let is_new = self.all.insert(vip, Conflict { host, urgent_until, reported_at: now }).is_none();
+        if is_new {
             self.queue.insert((now, vip));
         }
     }

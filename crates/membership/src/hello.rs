@@ -193,7 +193,7 @@ impl Hello {
         bytes
     }
 
-    /// Reads a hello. Ignores bytes after the last field: later versions append fields. `None` if the bytes are no hello.
+    /// Reads a hello. Ignores bytes after the last field: later versions append fields. `None` if the bytes are not a valid hello.
     #[must_use]
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let mut bytes = Bytes(bytes.strip_prefix(&MAGIC)?);
@@ -223,8 +223,9 @@ impl Hello {
         let ipv6 = Some(Ipv6Addr::from(bytes.take::<16>()?)).filter(|address| !address.is_unspecified());
         let [length] = bytes.take()?;
         let node = NodeName::from(str::from_utf8(bytes.take_slice(length.into())?).ok()?);
-        let claims = u16::from_be_bytes(bytes.take()?);
-        let claims: Option<Vec<(IpAddr, Claim)>> = (0..claims).map(|_| bytes.take_claim()).collect();
+
+        let claim_count = u16::from_be_bytes(bytes.take()?);
+        let claims: Option<Vec<(IpAddr, Claim)>> = (0..claim_count).map(|_| bytes.take_claim()).collect();
         let stale_for = Duration::from_secs(u16::from_be_bytes(bytes.take()?).into());
         let remarks = bytes.take_remarks()?;
 

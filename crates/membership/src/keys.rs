@@ -58,11 +58,12 @@ impl Keys {
     pub fn choose(&mut self, is_needed: impl Fn(&str) -> bool) -> bool {
         let mut chosen: Vec<Key> = Vec::new();
         for key in self.offered.iter().chain(&self.used) {
-            let is_further = chosen.len() < HelloKey::MAX && chosen.iter().all(|other| other.id != key.id);
-            if chosen.is_empty() || is_further && is_needed(&key.id) {
+            let can_add = chosen.len() < HelloKey::MAX && chosen.iter().all(|other| other.id != key.id);
+            if chosen.is_empty() || (can_add && is_needed(&key.id)) {
                 chosen.push(key.clone());
             }
         }
+
         let before = std::mem::replace(&mut self.used, chosen);
         !before.iter().map(|key| &key.id).eq(self.used.iter().map(|key| &key.id))
     }
@@ -99,8 +100,14 @@ impl Keys {
     /// The message without the MACs. `None` if no MAC is valid.
     #[must_use]
     pub fn verify<'m>(&self, signed: &'m [u8]) -> Option<&'m [u8]> {
-        let (count, rest) = signed.split_last().filter(|(count, _)| usize::from(**count) <= HelloKey::MAX)?;
-        let (message, macs) = rest.split_at_checked(rest.len().checked_sub(usize::from(*count) * MAC_LENGTH)?)?;
+        let (&count, rest) = signed.split_last()?;
+        let count = usize::from(count);
+        if count > HelloKey::MAX {
+            return None;
+        }
+        let message_length = rest.len().checked_sub(count * MAC_LENGTH)?;
+        let (message, macs) = rest.split_at_checked(message_length)?;
+
         let is_valid = |key: &Key| {
             let hmac = key.hmac.clone().chain_update(message);
             // The comparison takes constant time.

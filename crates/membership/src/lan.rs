@@ -86,6 +86,7 @@ impl Lan {
         let has_changed = link.is_up != self.link.is_up;
         self.members.set_own_id(MemberId::new(&self.owners.node, link.index));
         self.link = link;
+
         if has_changed {
             self.choose_tested_vips();
         }
@@ -109,22 +110,37 @@ impl Lan {
         self.advance_time(now);
         self.is_needed = is_needed;
         self.prober.set_lan_count(lans);
-        let changes = self.owners.own.claims().filter_map(|(vip, claim)| {
-            let is_offered = |candidacy: &Candidacy| self.leaves_at.is_some() || *candidacy == Candidacy::HandsOver;
-            let wanted = candidacies.get(&vip).map(|candidacy| Claim { is_offered: is_offered(candidacy), ..claim });
-            (wanted != Some(claim)).then_some((vip, wanted))
-        });
-        self.owners.change(changes.collect(), &mut self.outputs);
+
+        self.update_own_claims(&candidacies);
         self.owners.end_offers(&self.members, &mut self.outputs);
         self.owners.causes.retain(|vip, _| candidacies.contains_key(vip));
         self.owners.epochs.retain(|vip| exists(vip) || self.owners.others.contains_key(&vip));
-        if !self.claimer.conflicts.remove_if(&mut self.prober, |vip| !in_conflict.contains(vip)).is_empty() {
+
+        let ended_conflicts = self.claimer.conflicts.remove_if(&mut self.prober, |vip| !in_conflict.contains(vip));
+        if !ended_conflicts.is_empty() {
             // The Eip may have another interface now, where the vip is free.
             self.outputs.push_back(Output::Changed);
         }
+
         self.claimer.elect(candidacies, new, &self.owners);
         self.claimer.find_free(&self.owners, &mut self.prober);
         self.run_due_steps();
+    }
+
+    /// Withdraws the claims without a candidacy, and begins or ends offers.
+    fn update_own_claims(&mut self, candidacies: &BTreeMap<IpAddr, Candidacy>) {
+        let mut changes = Vec::new();
+        for (vip, claim) in self.owners.own.claims() {
+            let Some(candidacy) = candidacies.get(&vip) else {
+                changes.push((vip, None));
+                continue;
+            };
+            let is_offered = self.leaves_at.is_some() || *candidacy == Candidacy::HandsOver;
+            if is_offered != claim.is_offered {
+                changes.push((vip, Some(Claim { is_offered, ..claim })));
+            }
+        }
+        self.owners.change(changes, &mut self.outputs);
     }
 
     /// Notes which other speakers should be on this LAN, as their Speaker objects say.
@@ -134,7 +150,8 @@ impl Lan {
 
     /// Forgets the speakers for which `is_kept` is false.
     pub fn retain(&mut self, is_kept: impl Fn(&NodeName) -> bool) {
-        if self.members.retain(|member| is_kept(&member.node)) {
+        let has_changed = self.members.retain(|member| is_kept(&member.node));
+        if has_changed {
             self.compare_claims();
         }
     }
@@ -145,6 +162,7 @@ impl Lan {
         if !is_handed_over {
             self.listens_until = now + self.members.timing().listen();
         }
+
         for (vip, epoch) in claims {
             self.owners.epochs.record(*vip, *epoch);
         }
@@ -174,7 +192,7 @@ impl Lan {
                 self.owners.yield_to(node.clone(), vip, self.members.awake(), &mut self.outputs);
                 self.claimer.poll(vip, None, self.members.awake());
                 self.claimer.find_free(&self.owners, &mut self.prober);
-            } else if is_unheard || self.members.is_deaf_node(node) && !self.is_deaf() {
+            } else if is_unheard || (self.members.is_deaf_node(node) && !self.is_deaf()) {
                 self.outputs.push_back(Output::Announce([vip].into()));
             }
         }
@@ -216,8 +234,12 @@ impl Lan {
         if self.has_backlog {
             return Some(self.now);
         }
-        let withdrawal = self.leaves_at.filter(|_| !self.owners.own.is_empty());
-        self.link.is_up.then(|| (self.now + self.sleep).min(self.hello_due()).max(self.now)).or(withdrawal)
+        if self.link.is_up {
+            let next_step = (self.now + self.sleep).min(self.hello_due());
+            return Some(next_step.max(self.now));
+        }
+        // Without a link, only the withdrawal of the remaining claims needs a call.
+        if self.owners.own.is_empty() { None } else { self.leaves_at }
     }
 
     /// The other speakers.
@@ -235,15 +257,19 @@ impl Lan {
     /// From this time on this node answers for no vip. `None` if it may not answer now.
     #[must_use]
     pub fn valid_until(&self) -> Option<Timestamp> {
-        let may_answer = self.link.is_up && self.now >= self.listens_until;
-        self.sender.last.filter(|_| may_answer).map(|sent| sent.valid_until)
+        if !self.link.is_up || self.now < self.listens_until {
+            return None;
+        }
+        self.sender.last.map(|sent| sent.valid_until)
     }
 
     /// The epoch of each claim of this node. None while it hears no host, because other nodes take its vips then.
     #[must_use]
     pub fn claims(&self) -> BTreeMap<IpAddr, Epoch> {
-        let is_deaf = self.is_deaf();
-        self.owners.own.claims().filter(|_| !is_deaf).map(|(vip, claim)| (vip, claim.epoch)).collect()
+        if self.is_deaf() {
+            return BTreeMap::new();
+        }
+        self.owners.own.claims().map(|(vip, claim)| (vip, claim.epoch)).collect()
     }
 
     /// True if another node answers for the vip: it owns or offers the vip.
@@ -281,9 +307,11 @@ impl Lan {
 impl Lan {
     fn advance_time(&mut self, now: Timestamp) {
         let ran = now.since(self.now).min(self.sleep + LONGEST_DELAY);
-        if self.members.pass(ran) {
+        let has_changed = self.members.pass(ran);
+        if has_changed {
             self.outputs.push_back(Output::Changed);
         }
+
         self.now = self.now.max(now);
         self.prober.set_time(self.members.awake());
         if self.link.is_up
@@ -404,6 +432,7 @@ impl Lan {
         } else {
             self.claimer.stop_polling(&mut self.prober);
         }
+
         let has_listened = self.now >= self.listens_until && (lacks_hellos || self.now >= self.hears_all_at);
         let is_ready = self.leaves_at.is_none() && has_listened && !self.members.is_starting() && !self.is_deaf();
         if !is_ready || self.claimer.is_idle() {
@@ -432,7 +461,11 @@ impl Lan {
         if !is_owner_running {
             // An owner that pauses during its test answers later. So the test begins again.
             self.prober.retain(Purpose::Test, |_| false);
-        } else if self.self_test.run(&mut self.prober) {
+            return;
+        }
+
+        let has_changed = self.self_test.run(&mut self.prober);
+        if has_changed {
             self.outputs.push_back(Output::Changed);
         }
     }

@@ -73,6 +73,12 @@ impl Owners {
 
     /// Finds the owner of each vip, and yields to better claims.
     pub(crate) fn compare(&mut self, members: &Members, outputs: &mut VecDeque<Output>) {
+        self.find_other_owners(members);
+        self.resolve_contested_claims(members, outputs);
+    }
+
+    /// Finds the best claim of the other speakers on each vip, and why a vip has lost its owner.
+    fn find_other_owners(&mut self, members: &Members) {
         let before = std::mem::take(&mut self.others);
         for (node, vip, claim) in members.valid_claims() {
             let best = self.others.entry(vip).or_insert_with(|| (claim.epoch, node.clone()));
@@ -80,30 +86,42 @@ impl Owners {
                 *best = (claim.epoch, node.clone());
             }
         }
+
         let awake = members.awake();
         self.yielded.retain(|_, at| awake.saturating_sub(*at) < START);
         for (vip, (_, node)) in before.into_iter().filter(|(vip, _)| !self.others.contains_key(vip)) {
             // Two nodes can yield to each other in the same moment. Then no node has withdrawn the vip.
             self.causes.insert(vip, members.cause(node, vip, self.yielded.contains_key(&vip)));
         }
-        let (mut lost, mut defended) = (Vec::new(), BTreeSet::new());
+    }
+
+    /// Gives up each vip on which another node has a better claim, and defends those with a worse one.
+    fn resolve_contested_claims(&mut self, members: &Members, outputs: &mut VecDeque<Output>) {
+        let mut lost = Vec::new();
+        let mut defended = BTreeSet::new();
         for (vip, claim) in self.own.claims() {
+            let was_contested = self.contested.contains_key(&vip);
             match self.others.get(&vip) {
                 Some((epoch, node)) if wins(vip, (*epoch, node), (claim.epoch, &self.node)) => lost.push(vip),
-                Some(_) if self.contested.contains_key(&vip) => {}
-                Some(_) => {
-                    self.contested.insert(vip, awake);
+                Some(_) if !was_contested => {
+                    self.contested.insert(vip, members.awake());
                     defended.insert(vip);
                 }
                 // The other node has stopped. Hosts may still have its MAC address.
-                None => defended.extend(self.contested.remove(&vip).map(|_| vip)),
+                None if was_contested => {
+                    self.contested.remove(&vip);
+                    defended.insert(vip);
+                }
+                _ => {}
             }
         }
+
         self.give_up(lost, members, outputs);
         self.end_offers(members, outputs);
         if !defended.is_empty() {
-            // The other speakers must hear these claims first.
-            self.change(defended.iter().filter_map(|vip| Some((*vip, Some(self.own.get(*vip)?)))).collect(), outputs);
+            // The other speakers must hear these claims first. A change moves them to the front of the table.
+            let same_claims = defended.iter().filter_map(|vip| Some((*vip, Some(self.own.get(*vip)?))));
+            self.change(same_claims.collect(), outputs);
             outputs.push_back(Output::Announce(defended));
         }
     }
@@ -134,12 +152,17 @@ impl Owners {
     /// Ends each offer that another node has taken, whatever its epoch. Of two nodes that both offer a vip, one stops too, because a
     /// third node may never take it.
     pub(crate) fn end_offers(&mut self, members: &Members, outputs: &mut VecDeque<Output>) {
-        let has_ended = |(vip, claim): &(IpAddr, Claim)| {
-            let is_better = |other| wins(*vip, other, (claim.epoch, &self.node));
-            let is_taken = self.others.get(vip).map(|(_, node)| members.is_heard(node));
-            claim.is_offered && is_taken.unwrap_or_else(|| members.offers_of(*vip).any(is_better))
-        };
-        self.give_up(self.own.claims().filter(has_ended).map(|(vip, _)| vip).collect(), members, outputs);
+        let mut ended = Vec::new();
+        for (vip, claim) in self.own.claims().filter(|(_, claim)| claim.is_offered) {
+            let has_ended = match self.others.get(&vip) {
+                Some((_, new_owner)) => members.is_heard(new_owner),
+                None => members.offers_of(vip).any(|offer| wins(vip, offer, (claim.epoch, &self.node))),
+            };
+            if has_ended {
+                ended.push(vip);
+            }
+        }
+        self.give_up(ended, members, outputs);
     }
 
     fn give_up(&mut self, lost: Vec<IpAddr>, members: &Members, outputs: &mut VecDeque<Output>) {

@@ -27,14 +27,18 @@ pub(crate) struct Polled {
 impl Polled {
     /// Continues the probes. Returns the vips for which no node answers. They are not polled any longer.
     pub(crate) fn find_free(&mut self, prober: &mut Prober) -> Vec<IpAddr> {
-        let (mut free, now) = (Vec::new(), prober.now());
+        let now = prober.now();
+        let mut free = Vec::new();
         loop {
-            self.current = self.current.filter(|vip| self.vips.contains_key(vip)).or_else(|| self.next());
+            if self.current.is_none_or(|vip| !self.vips.contains_key(&vip)) {
+                self.current = self.choose_next_vip();
+            }
             let Some(vip) = self.current else { return free };
             let Some(answers) = prober.probe(Purpose::Poll, vip, |answers| !answers.nodes.is_empty()) else {
                 return free;
             };
             self.current = None;
+
             if let Some(owner) = answers.nodes.first() {
                 self.vips.insert(vip, (now, Some(*owner)));
                 self.silent = None;
@@ -50,17 +54,28 @@ impl Polled {
     }
 
     /// The vip with the oldest answer: of a silent owner, or else in turn of the next owner and of all.
-    fn next(&mut self) -> Option<IpAddr> {
-        let owners = || self.vips.values().map(|(_, owner)| *owner);
-        self.silent = self.silent.filter(|(silent, _)| owners().any(|owner| owner == *silent));
-        let mut only = self.silent.map(|(owner, _)| owner);
+    fn choose_next_vip(&mut self) -> Option<IpAddr> {
         self.is_turn_of_owner = !self.is_turn_of_owner;
-        if only.is_none() && self.is_turn_of_owner {
-            self.last_owner = owners().min_by_key(|owner| (*owner <= self.last_owner, *owner))?;
-            only = Some(self.last_owner);
+
+        if let Some((silent, _)) = self.silent
+            && let Some(vip) = self.oldest_vip(|owner| owner == silent)
+        {
+            return Some(vip);
         }
-        let vips = self.vips.iter().filter(|(_, (_, owner))| only.is_none_or(|only| only == *owner));
-        vips.min_by_key(|(_, (at, _))| *at).map(|(vip, _)| *vip)
+        self.silent = None;
+
+        if !self.is_turn_of_owner {
+            return self.oldest_vip(|_| true);
+        }
+        // The owners after the last one sort first.
+        let owners = self.vips.values().map(|(_, owner)| *owner);
+        self.last_owner = owners.min_by_key(|owner| (*owner <= self.last_owner, *owner))?;
+        self.oldest_vip(|owner| owner == self.last_owner)
+    }
+
+    fn oldest_vip(&self, is_included: impl Fn(Owner) -> bool) -> Option<IpAddr> {
+        let vips = self.vips.iter().filter(|(_, (_, owner))| is_included(*owner));
+        vips.min_by_key(|(_, (answered_at, _))| *answered_at).map(|(vip, _)| *vip)
     }
 }
 

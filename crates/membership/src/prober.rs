@@ -82,7 +82,7 @@ struct Series {
 }
 
 impl Series {
-    fn count(&mut self, next_at: Duration) {
+    fn record_probe(&mut self, next_at: Duration) {
         *self = Self { sent: self.sent.saturating_add(1), next_at };
     }
 }
@@ -175,7 +175,9 @@ impl Prober {
 
     /// Notes that a host has answered for this address.
     pub(crate) fn hear(&mut self, address: IpAddr, host: MacAddr, is_node: bool) {
-        self.proxies.extend(NO_HOST.contains(&address).then_some(host));
+        if NO_HOST.contains(&address) {
+            self.proxies.insert(host);
+        }
 
         let test = self.vips.get(&Purpose::Test).and_then(|vips| vips.get(&address));
         let is_first_foreign_answer = !is_node && test.is_some_and(|(_, answers)| answers.hosts == answers.nodes);
@@ -185,7 +187,9 @@ impl Prober {
 
         for (_, answers) in self.vips.values_mut().filter_map(|vips| vips.get_mut(&address)) {
             answers.hosts.insert(host);
-            answers.nodes.extend(is_node.then_some(host));
+            if is_node {
+                answers.nodes.insert(host);
+            }
         }
     }
 
@@ -279,7 +283,7 @@ impl Prober {
                 self.broadcast(target.gateways.iter().copied());
             }
         }
-        probes.series.count(self.now + BETWEEN_KERNEL_PROBES);
+        probes.series.record_probe(self.now + BETWEEN_KERNEL_PROBES);
         self.outgoing.extend(target.probes());
     }
 
@@ -326,11 +330,13 @@ impl Prober {
         if self.now < series.next_at {
             return None;
         }
+
         answers.hosts.retain(|host| !self.proxies.contains(host));
-        if series.sent >= PROBES || series.sent > 0 && is_enough(answers) {
+        if series.sent >= PROBES || (series.sent > 0 && is_enough(answers)) {
             return vips.remove(&vip).map(|(_, answers)| answers);
         }
-        series.count(self.now + pause);
+
+        series.record_probe(self.now + pause);
         match purpose {
             // A claim has no time for a second step, because some proxies answer late on purpose.
             Purpose::Claim => self.broadcast([no_host(vip)]),
@@ -348,11 +354,8 @@ impl Prober {
     /// The addresses to probe now.
     pub(crate) fn take_probes(&mut self) -> Probes {
         // A host can stop doing proxy ARP. The next claim or self-test finds the proxies again.
-        if self
-            .vips
-            .iter()
-            .all(|(purpose, vips)| matches!(purpose, Purpose::Conflict | Purpose::Poll) || vips.is_empty())
-        {
+        let is_running = |purpose| self.vips.get(&purpose).is_some_and(|vips| !vips.is_empty());
+        if !is_running(Purpose::Claim) && !is_running(Purpose::Test) {
             self.proxies.clear();
         }
         std::mem::take(&mut self.outgoing)

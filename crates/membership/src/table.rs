@@ -54,20 +54,30 @@ impl OwnTable {
                 None => self.claims.remove(&vip),
             };
         }
-        let mut latest: Vec<_> = self.claims.iter().collect();
-        latest.sort_by_key(|(_, (_, changed))| Reverse(*changed));
-        self.parts = vec![Vec::new()];
-        let mut left = room;
-        for (vip, (claim, _)) in latest {
-            if left < claim_length(*vip) {
-                self.parts.push(Vec::new());
-                left = room;
-            }
-            left = left.saturating_sub(claim_length(*vip));
-            self.parts.last_mut().into_iter().for_each(|part| part.push((*vip, *claim)));
-        }
+
+        self.parts = self.split_into_parts(room);
         self.urgent = (0..self.parts.len()).collect();
         self.next = 0;
+    }
+
+    /// Each part has at most `room` bytes. An empty table has one empty part.
+    fn split_into_parts(&self, room: usize) -> Vec<Vec<(IpAddr, Claim)>> {
+        let mut latest_first: Vec<_> = self.claims.iter().collect();
+        latest_first.sort_by_key(|(_, (_, changed))| Reverse(*changed));
+
+        let mut parts = Vec::new();
+        let mut part = Vec::new();
+        let mut bytes_left = room;
+        for (vip, (claim, _)) in latest_first {
+            if bytes_left < claim_length(*vip) {
+                parts.push(std::mem::take(&mut part));
+                bytes_left = room;
+            }
+            bytes_left = bytes_left.saturating_sub(claim_length(*vip));
+            part.push((*vip, *claim));
+        }
+        parts.push(part);
+        parts
     }
 
     /// True if a part waits that the other speakers do not know yet.
@@ -122,22 +132,29 @@ impl ReceivedTable {
         if part.count > MAX_PARTS {
             return false;
         }
+
         if self.latest != (part.generation, part.count) {
-            (self.latest, self.parts) = ((part.generation, part.count), BTreeMap::new());
+            self.latest = (part.generation, part.count);
+            self.parts.clear();
         }
         if self.parts.get(&part.index) == Some(&part.claims) {
             return false;
         }
         self.parts.insert(part.index, part.claims.clone());
+
         if self.parts.len() < usize::from(part.count) {
             let is_known = part.claims.iter().all(|(vip, claim)| self.claims.get(vip) == Some(claim));
-            let is_stored = !is_known && self.claims.len() < MAX_CLAIMS;
-            self.claims.extend(part.claims.iter().copied().filter(|_| is_stored));
-            return is_stored;
+            if is_known || self.claims.len() >= MAX_CLAIMS {
+                return false;
+            }
+            self.claims.extend(part.claims.iter().copied());
+            return true;
         }
+
         self.was_complete = true;
         let claims = self.parts.values().flatten().copied().collect();
-        std::mem::replace(&mut self.claims, claims) != self.claims
+        let before = std::mem::replace(&mut self.claims, claims);
+        before != self.claims
     }
 
     pub(crate) fn is_complete(&self) -> bool {

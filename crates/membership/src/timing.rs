@@ -28,11 +28,13 @@ impl Timing {
 
     /// The timing of a hello, within the limits of valid settings. The silence is at most 25 s.
     pub(crate) fn within_limits(self) -> Self {
-        let millis = |millis: &u16| Duration::from_millis((*millis).into());
-        let (fewest, most) = (*Self::MULTIPLIERS.start(), *Self::MULTIPLIERS.end());
-        let longest = millis(Self::INTERVALS.end()) * most.into();
+        let (shortest_millis, longest_millis) = Self::INTERVALS.into_inner();
+        let (fewest, most) = Self::MULTIPLIERS.into_inner();
+        let shortest_interval = Duration::from_millis(shortest_millis.into());
+        let longest_silence = Duration::from_millis(longest_millis.into()) * most.into();
+
         let multiplier = self.multiplier.clamp(fewest, most);
-        let interval = self.interval.max(millis(Self::INTERVALS.start())).min(longest / multiplier.into());
+        let interval = self.interval.max(shortest_interval).min(longest_silence / multiplier.into());
         Self { interval, multiplier }
     }
 
