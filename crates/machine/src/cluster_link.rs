@@ -37,7 +37,8 @@ impl ClusterLink {
             self.interface = Some(interface.name.clone());
         }
         let is_up = self.interface.as_ref().is_none_or(|name| interfaces.by_name.get(name).is_some_and(|own| own.up));
-        self.down_since = (!is_up).then(|| self.down_since.unwrap_or(now));
+        self.down_since = if is_up { None } else { self.down_since.or(Some(now)) };
+
         let carrier = match (self.carrier, self.down_since) {
             (Carrier::Up, Some(since)) if !has_clients || now.since(since) < LOST_AFTER => Carrier::Up,
             (_, Some(_)) => Carrier::Lost,
@@ -45,8 +46,10 @@ impl ClusterLink {
             (Carrier::Recovering, None) if now.since(self.since) < HEALTHY_AFTER => Carrier::Recovering,
             (_, None) => Carrier::Up,
         };
-        let has_changed = std::mem::replace(&mut self.carrier, carrier) != carrier;
+
+        let has_changed = carrier != self.carrier;
         if has_changed {
+            self.carrier = carrier;
             self.since = now;
         }
         has_changed

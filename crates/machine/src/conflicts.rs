@@ -14,9 +14,10 @@ impl HeardConflicts {
     /// Records a claim. Returns true if it is new. If there are too many, the oldest is removed.
     pub(crate) fn heard(&mut self, vip: IpAddr, mac: MacAddr, time: WallTime, now: Timestamp) -> bool {
         let is_new = self.heard.insert((vip, mac), (time, now)).is_none();
-        if self.heard.len() > MAX_CONFLICTS {
-            let oldest = self.heard.iter().min_by_key(|(_, (_, at))| *at).map(|(key, _)| *key);
-            oldest.and_then(|key| self.heard.remove(&key));
+        if self.heard.len() > MAX_CONFLICTS
+            && let Some((&oldest, _)) = self.heard.iter().min_by_key(|(_, (_, at))| *at)
+        {
+            self.heard.remove(&oldest);
         }
         is_new
     }

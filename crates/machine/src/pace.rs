@@ -47,15 +47,27 @@ impl<T: PartialEq> Pace<T> {
     ///
     /// `has_drifted`: the target does not have what the last successful write sent.
     pub fn begin(&mut self, content: T, has_drifted: bool, now: Timestamp) -> Option<&T> {
-        let changed_at = self.changed_at.take().unwrap_or(now);
+        self.waits_until = None;
+        if self.writing.is_some() {
+            return None;
+        }
+
         let due = match &self.written {
-            _ if self.writing.is_some() => None,
-            Some((written, at)) if *written == content => has_drifted.then(|| *at + CORRECT_AFTER),
-            _ => Some(*self.changed_at.insert(changed_at) + self.delay),
+            Some((written, written_at)) if *written == content => {
+                self.changed_at = None;
+                if !has_drifted {
+                    return None;
+                }
+                *written_at + CORRECT_AFTER
+            }
+            _ => *self.changed_at.get_or_insert(now) + self.delay,
         };
-        let due = due.map(|due| due.max(self.not_before));
-        self.waits_until = due.filter(|due| *due > now);
-        due.filter(|due| *due <= now)?;
+        let due = due.max(self.not_before);
+        if due > now {
+            self.waits_until = Some(due);
+            return None;
+        }
+
         self.changed_at = None;
         self.not_before = now + self.interval;
         Some(self.writing.insert(content))
@@ -63,8 +75,11 @@ impl<T: PartialEq> Pace<T> {
 
     /// The write has ended. The error is the wait before the next attempt. Call [`Pace::begin`] again.
     pub fn end(&mut self, outcome: Result<(), Duration>, now: Timestamp) {
-        // A write without an answer may have had its effect.
-        self.written = self.writing.take().filter(|_| outcome.is_ok()).map(|content| (content, now));
+        self.written = match (self.writing.take(), outcome) {
+            (Some(content), Ok(())) => Some((content, now)),
+            // A write without an answer may have had its effect.
+            _ => None,
+        };
         self.not_before = self.not_before.max(now + outcome.err().unwrap_or_default());
     }
 

@@ -31,27 +31,37 @@ impl PlannedMoves {
         passed_request: Option<Timestamp>,
         now: Timestamp,
     ) {
-        self.wait.take_if(|wait| passed_request >= Some(wait.since) || now >= wait.since + PathChecks::LONGEST_WAIT);
-        // The user has undone the change.
-        self.wait.take_if(|wait| snapshot.nodes.get(own).is_none_or(|node| has_same_requests(&wait.before, node)));
+        if let Some(wait) = &self.wait {
+            let has_passed = passed_request >= Some(wait.since);
+            let has_timed_out = now >= wait.since + PathChecks::LONGEST_WAIT;
+            let is_undone = snapshot.nodes.get(own).is_none_or(|node| has_same_requests(&wait.before, node));
+            if has_passed || has_timed_out || is_undone {
+                self.wait = None;
+            }
+        }
+
         let has_blocked_paths =
             snapshot.speakers.values().any(|report| report.ready && !report.blocked_paths.is_empty());
-        for (name, before) in std::mem::replace(&mut self.nodes, snapshot.nodes.clone()) {
+        let nodes_before = std::mem::replace(&mut self.nodes, snapshot.nodes.clone());
+        for (name, before) in nodes_before {
             let Some(node) = snapshot.nodes.get(&name) else {
                 self.requests.remove(&name);
                 continue;
             };
             // With BGP, a node that returns moves connections too. An old failure would reset them although the filter is gone.
             let returns = before.is_out_of_rotation() && !node.is_out_of_rotation();
-            if !(is_request(&before, node) || (returns && has_blocked_paths)) {
+            let needs_check = is_request(&before, node) || (returns && has_blocked_paths);
+            if !needs_check {
                 continue;
             }
+
             // A second request does not extend the wait.
             if name == *own && self.wait.is_none() {
                 self.wait = Some(Wait { since: now, before });
             }
             self.requests.insert(name, now);
         }
+
         if snapshot.nodes.get(own).is_some_and(|node| is_about_to_stop(node)) {
             self.wait = None;
         }

@@ -10,9 +10,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_announce::{Boot, ExcludeLabel, Memory, step};
+use ironlb_announce::{Boot, ExcludeLabel, Memory, Step, step};
 use ironlb_membership::{Config, Keys, Lan};
-use ironlb_model::{InterfaceName, Interfaces, Snapshot, Taken, Timestamp, WallTime};
+use ironlb_model::{InterfaceName, Interfaces, Node, Snapshot, Taken, Timestamp, WallTime};
 
 use self::life::{Life, RingExit, Sessions};
 use crate::cluster_link::ClusterLink;
@@ -142,33 +142,23 @@ impl Speaker {
     pub fn handle_input(&mut self, now: Timestamp, input: Input<'_>) {
         self.now = self.now.max(now);
         match input {
-            Input::Snapshot(snapshot) => {
-                (self.has_listed, self.kept_snapshot) = (true, None);
-                let until = self.wall_time(self.now);
-                if let Some(staleness) = self.staleness.as_mut().filter(|staleness| staleness.until.is_none()) {
-                    staleness.until = Some(until);
-                    self.outputs.push_back(Output::Event(Event::KeptSnapshot(false)));
-                }
-                self.set_snapshot(snapshot);
-            }
+            Input::Snapshot(snapshot) => self.set_listed_snapshot(snapshot),
             Input::KeptSnapshot(snapshot) => {
-                self.kept_snapshot = Some(snapshot).filter(|_| self.snapshot.is_none());
+                self.kept_snapshot = if self.snapshot.is_none() { Some(snapshot) } else { None };
                 self.schedule_decision();
             }
             Input::Interfaces(interfaces) => self.set_interfaces(interfaces),
-            Input::Facts(facts) if self.facts == facts => {}
-            Input::Facts(facts) => {
-                self.current_since = self.current_since.filter(|_| facts.stale_since.is_none());
-                self.facts = facts;
-                self.set_links();
-                self.schedule_decision();
-            }
+            Input::Facts(facts) => self.set_facts(facts),
             Input::Keys(keys) => {
                 self.keys.offer(keys);
                 self.choose_keys();
             }
             Input::Hello { interface, payload } => self.hear_hello(interface, payload),
-            Input::Unsent(interface) => self.lans.get_mut(interface).into_iter().for_each(Lan::note_unsent),
+            Input::Unsent(interface) => {
+                if let Some(lan) = self.lans.get_mut(interface) {
+                    lan.note_unsent();
+                }
+            }
             Input::AnswerFailed => self.answer_again_at = Some(self.now + RETRY),
             Input::Host { interface, address, source } => self.hear_host(interface, address, source),
             Input::Claimed { interface, vip, source } => self.hear_claim(interface, vip, source),
@@ -177,6 +167,7 @@ impl Speaker {
             Input::BgpClosed => self.on_sessions_closed(),
             Input::Terminate => self.terminate(),
         }
+
         self.drain_lan_outputs();
         self.advance_lifecycle();
     }
@@ -187,13 +178,16 @@ impl Speaker {
         self.lans.values_mut().for_each(|lan| lan.handle_timeout(self.now));
         self.drain_lan_outputs();
         self.find_missing_hellos();
-        if self.decide_at.take_if(|at| *at <= self.now).is_some() {
+
+        if self.decide_at.is_some_and(|at| at <= self.now) {
+            self.decide_at = None;
             self.update_timed_state();
             let wake_at = self.decide();
             let deadlines = self.own_deadlines().chain(wake_at).chain(self.decide_at);
             self.decide_at = deadlines.filter(|at| *at > self.now).min();
         }
-        if self.answer_again_at.take_if(|at| *at <= self.now).is_some() {
+
+        if self.answer_again_at.is_some_and(|at| at <= self.now) {
             self.send_answers();
         }
         self.advance_lifecycle();
@@ -218,9 +212,11 @@ impl Speaker {
     }
 
     fn set_interfaces(&mut self, mut interfaces: Arc<Interfaces>) {
-        let down = interfaces.by_name.values().filter(|interface| !interface.up);
-        let since = |name: &InterfaceName| self.down_since.get(name).copied().unwrap_or(self.now);
-        self.down_since = down.map(|interface| (interface.name.clone(), since(&interface.name))).collect();
+        self.down_since.retain(|name, _| interfaces.by_name.get(name).is_some_and(|interface| !interface.up));
+        for interface in interfaces.by_name.values().filter(|interface| !interface.up) {
+            self.down_since.entry(interface.name.clone()).or_insert(self.now);
+        }
+
         // systemd-networkd removes the addresses when the carrier is lost. The LAN still has these subnets.
         for before in self.lans.keys().filter_map(|name| self.interfaces.by_name.get(name)) {
             if self.down_since.contains_key(&before.name)
@@ -229,9 +225,34 @@ impl Speaker {
                 interface.prefixes.clone_from(&before.prefixes);
             }
         }
+
         self.interfaces = interfaces;
         self.set_links();
         self.schedule_decision();
+    }
+
+    fn set_facts(&mut self, facts: LocalFacts) {
+        if facts == self.facts {
+            return;
+        }
+
+        if facts.stale_since.is_some() {
+            self.current_since = None;
+        }
+        self.facts = facts;
+        self.set_links();
+        self.schedule_decision();
+    }
+
+    /// Takes a snapshot from the watches, which ends the use of the kept one.
+    fn set_listed_snapshot(&mut self, snapshot: Arc<Snapshot>) {
+        self.has_listed = true;
+        self.kept_snapshot = None;
+        if let Some(Staleness { since, until: None }) = self.staleness {
+            self.staleness = Some(Staleness { since, until: Some(self.wall_time(self.now)) });
+            self.outputs.push_back(Output::Event(Event::KeptSnapshot(false)));
+        }
+        self.set_snapshot(snapshot);
     }
 
     fn set_snapshot(&mut self, snapshot: Arc<Snapshot>) {
@@ -259,24 +280,35 @@ impl Speaker {
 
     /// Updates what changes with the time alone.
     fn update_timed_state(&mut self) {
-        if self.stale_since().is_some()
-            && let Some(kept) = self.kept_snapshot.take()
-        {
-            self.staleness = Some(Staleness { since: self.wall_time(self.now), until: None });
-            self.outputs.push_back(Output::Event(Event::KeptSnapshot(true)));
-            self.set_snapshot(kept);
+        if self.stale_since().is_some() {
+            self.use_kept_snapshot();
         }
         let is_current = self.has_listed && self.stale_since().is_none();
-        self.current_since = is_current.then(|| self.current_since.unwrap_or(self.now));
-        let node = self.snapshot.as_ref().and_then(|snapshot| snapshot.nodes.get(&self.config.node));
-        let (address, has_clients) = (node.and_then(|node| node.addresses.first().copied()), self.has_clients());
-        if self.cluster_link.update(address, &self.interfaces, has_clients, self.now) {
-            let ClusterLink { interface, carrier, .. } = self.cluster_link.clone();
-            self.outputs.extend(interface.map(|interface| Output::Event(Event::Carrier(interface, carrier))));
-        }
+        self.current_since = if is_current { self.current_since.or(Some(self.now)) } else { None };
+
+        self.update_cluster_link();
         self.set_links();
         self.conflicts.forget_old(self.now);
         self.drain_lan_outputs();
+    }
+
+    fn use_kept_snapshot(&mut self) {
+        let Some(kept) = self.kept_snapshot.take() else { return };
+        self.staleness = Some(Staleness { since: self.wall_time(self.now), until: None });
+        self.outputs.push_back(Output::Event(Event::KeptSnapshot(true)));
+        self.set_snapshot(kept);
+    }
+
+    fn update_cluster_link(&mut self) {
+        let address = self.own_node().and_then(|node| node.addresses.first().copied());
+        let has_changed = self.cluster_link.update(address, &self.interfaces, self.has_clients(), self.now);
+        if has_changed && let Some(interface) = &self.cluster_link.interface {
+            self.outputs.push_back(Output::Event(Event::Carrier(interface.clone(), self.cluster_link.carrier)));
+        }
+    }
+
+    fn own_node(&self) -> Option<&Node> {
+        self.snapshot.as_ref()?.nodes.get(&self.config.node).map(Arc::as_ref)
     }
 
     /// The times at which [`Speaker::update_timed_state`] or the report changes. Some may have passed.
@@ -284,13 +316,8 @@ impl Speaker {
         let short_losses = self.down_since.values().map(|since| *since + self.config.timing.silence());
         let reports = self.missing_hellos.values().map(|since| *since + report::MISSING_HELLOS_AFTER);
         let start = (!self.has_listed).then(|| self.started + STALE_AFTER);
-        let single = [
-            start,
-            self.rules_deadline.filter(|_| self.facts.rules_pending),
-            self.cluster_link.deadline(),
-            self.conflicts.due(),
-            self.planned_moves.deadline(),
-        ];
+        let rules = if self.facts.rules_pending { self.rules_deadline } else { None };
+        let single = [start, rules, self.cluster_link.deadline(), self.conflicts.due(), self.planned_moves.deadline()];
         short_losses.chain(reports).chain(single.into_iter().flatten())
     }
 
@@ -306,40 +333,53 @@ impl Speaker {
 
     /// Decides, if this speaker announces. Returns when the decision may change without an input.
     fn decide(&mut self) -> Option<Timestamp> {
-        let snapshot = self.snapshot.clone().filter(|_| self.life.announces())?;
+        if !self.life.announces() {
+            return None;
+        }
+        let snapshot = self.snapshot.clone()?;
+
         let snapshot = self.delay_planned_move(snapshot);
         let view = self.view(&snapshot);
-        let mut step = step(&snapshot, &view, &mut self.memory, self.now);
+        let step = step(&snapshot, &view, &mut self.memory, self.now);
         self.paused_until = self.now + pause_after(&snapshot);
         self.sessions = Some(Sessions::of(&step.announcements.bgp, &self.facts));
+
         self.decide_at = None;
         self.elect(&snapshot, &step.announcements);
         self.drain_lan_outputs();
         self.update_answers();
         // The claims that follow from a decision seldom change the next one.
-        self.decide_at = self.decide_at.map(|_| self.now + DECISION_AFTER_CLAIMS);
+        if self.decide_at.is_some() {
+            self.decide_at = Some(self.now + DECISION_AFTER_CLAIMS);
+        }
+
         let wake_at = step.wake_at;
         if self.life.reports() {
-            let heard = self.heard_nodes(&snapshot);
-            let mut report = self.report(&snapshot, &heard, &mut step.announcements);
-            let kept = matches!(self.life, Life::Announcing { .. }).then(|| (self.claims(), self.keys.used()));
-            let runs_bgp = self.life.runs_bgp() && !self.waits_for_rules();
-            if !runs_bgp {
-                // This may be the last report, and the facts show the end of the sessions only later.
-                report.shared.bgp.established.clear();
-            }
-            let decision = Decision {
-                snapshot,
-                is_current: self.current_since.is_some(),
-                step,
-                heard,
-                move_requests: self.planned_moves.requests.clone(),
-                runs_bgp,
-                report,
-                kept,
-            };
-            self.outputs.push_back(Output::Decided(Box::new(decision)));
+            self.publish_decision(snapshot, step);
         }
         wake_at
+    }
+
+    fn publish_decision(&mut self, snapshot: Arc<Snapshot>, mut step: Step) {
+        let heard = self.heard_nodes(&snapshot);
+        let mut report = self.report(&snapshot, &heard, &mut step.announcements);
+        let kept = matches!(self.life, Life::Announcing { .. }).then(|| (self.claims(), self.keys.used()));
+        let runs_bgp = self.life.runs_bgp() && !self.waits_for_rules();
+        if !runs_bgp {
+            // This may be the last report, and the facts show the end of the sessions only later.
+            report.shared.bgp.established.clear();
+        }
+
+        let decision = Decision {
+            snapshot,
+            is_current: self.current_since.is_some(),
+            step,
+            heard,
+            move_requests: self.planned_moves.requests.clone(),
+            runs_bgp,
+            report,
+            kept,
+        };
+        self.outputs.push_back(Output::Decided(Box::new(decision)));
     }
 }

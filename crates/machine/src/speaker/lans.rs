@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ironlb_announce::Announcements;
+use ironlb_announce::{Announcements, WithholdCause};
 use ironlb_membership::{ClaimCause, Election, Hello, Lan, Link, Notice, Output as LanOutput};
 use ironlb_model::{Interface, InterfaceName, MacAddr, NodeName, Prefix, Snapshot, Taken};
 
@@ -25,15 +25,18 @@ impl Speaker {
         self.taken.clone_from(taken);
         for (interface, claims) in claims {
             self.add_lan(interface);
-            self.lans.get_mut(interface).into_iter().for_each(|lan| lan.adopt(self.now, claims, is_handed_over));
+            if let Some(lan) = self.lans.get_mut(interface) {
+                lan.adopt(self.now, claims, is_handed_over);
+            }
         }
     }
 
     pub(super) fn hear_hello(&mut self, interface: &InterfaceName, payload: &[u8]) {
-        let hello = self.keys.verify(payload).and_then(Hello::parse);
-        if let Some(hello) = hello.filter(|hello| hello.node != self.config.node && self.may_be_node(&hello.node))
-            && let Some(lan) = self.lans.get_mut(interface)
-        {
+        let Some(hello) = self.keys.verify(payload).and_then(Hello::parse) else { return };
+        if hello.node == self.config.node || !self.may_be_node(&hello.node) {
+            return;
+        }
+        if let Some(lan) = self.lans.get_mut(interface) {
             lan.hear(self.now, &hello);
         }
     }
@@ -56,7 +59,9 @@ impl Speaker {
 
     pub(super) fn hear_host(&mut self, interface: &InterfaceName, address: IpAddr, source: MacAddr) {
         let is_node = self.node_with(source).is_some();
-        self.lans.get_mut(interface).into_iter().for_each(|lan| lan.hear_host(self.now, address, source, is_node));
+        if let Some(lan) = self.lans.get_mut(interface) {
+            lan.hear_host(self.now, address, source, is_node);
+        }
     }
 
     /// Another host announces a vip of this node. If the host is a node, the LAN decides which node keeps the vip. Otherwise this node
@@ -64,11 +69,15 @@ impl Speaker {
     pub(super) fn hear_claim(&mut self, interface: &InterfaceName, vip: IpAddr, source: MacAddr) {
         match self.node_with(source).cloned() {
             Some(node) if node != self.config.node => {
-                return self.lans.get_mut(interface).into_iter().for_each(|lan| lan.hear_claim(self.now, vip, &node));
+                if let Some(lan) = self.lans.get_mut(interface) {
+                    lan.hear_claim(self.now, vip, &node);
+                }
+                return;
             }
             Some(_) => {}
             None => self.record_conflict(interface, vip, source),
         }
+
         let is_due = self.defended.get(&vip).is_none_or(|at| *at + BETWEEN_DEFENSES <= self.now);
         if is_due && self.memory.answering.get(&vip) == Some(interface) {
             self.defended.insert(vip, self.now);
@@ -77,7 +86,8 @@ impl Speaker {
     }
 
     fn record_conflict(&mut self, interface: &InterfaceName, vip: IpAddr, host: MacAddr) {
-        if self.conflicts.heard(vip, host, self.wall_time(self.now), self.now) {
+        let is_new = self.conflicts.heard(vip, host, self.wall_time(self.now), self.now);
+        if is_new {
             self.outputs.push_back(Output::Event(Event::Conflict(interface.clone(), vip, host)));
         }
         self.schedule_decision();
@@ -106,7 +116,9 @@ impl Speaker {
 
     pub(super) fn set_links(&mut self) {
         let links: Vec<Link> = self.lans.keys().map(|interface| self.link(interface)).collect();
-        self.lans.values_mut().zip(links).for_each(|(lan, link)| lan.set_link(self.now, link));
+        for (lan, link) in self.lans.values_mut().zip(links) {
+            lan.set_link(self.now, link);
+        }
     }
 
     fn link(&self, interface: &InterfaceName) -> Link {
@@ -148,32 +160,41 @@ impl Speaker {
     /// Passes a decision to the LANs.
     pub(super) fn elect(&mut self, snapshot: &Snapshot, decided: &Announcements) {
         let Announcements { layer2, withheld, new, interfaces, candidacies, .. } = decided;
-        interfaces.iter().for_each(|interface| self.add_lan(interface));
+        for interface in interfaces {
+            self.add_lan(interface);
+        }
         self.expect_others(snapshot);
+
         let mut elected: BTreeMap<&InterfaceName, BTreeMap<IpAddr, _>> = BTreeMap::new();
         for (vip, (interface, candidacy)) in candidacies {
             elected.entry(interface).or_default().insert(*vip, *candidacy);
         }
+
         let exists = |vip: IpAddr| layer2.contains_key(&vip) || withheld.contains_key(&vip);
-        let (lans, waits_for_rules) = (self.lans.len(), self.waits_for_rules());
+        let lans = self.lans.len();
+        let waits_for_rules = self.waits_for_rules();
         for (interface, lan) in &mut self.lans {
             let mut candidacies = elected.remove(interface).unwrap_or_default();
-            // The last owner answers until kube-proxy on this node serves the vip. A new vip has no owner.
-            let waits = |vip: &IpAddr| self.memory.waits_for_kube_proxy(*vip) && !new.contains(vip);
             candidacies.retain(|vip, _| {
-                lan.owners().is_own(*vip) || !(waits(vip) || waits_for_rules && lan.is_answered_by_other(*vip))
+                if lan.owners().is_own(*vip) {
+                    return true;
+                }
+                // The last owner answers until kube-proxy on this node serves the vip. A new vip has no owner.
+                let needs_proxy = self.memory.waits_for_kube_proxy(*vip) && !new.contains(vip);
+                let needs_rules = waits_for_rules && lan.is_answered_by_other(*vip);
+                !needs_proxy && !needs_rules
             });
             // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the vip free.
             if lan.members().lack_hellos() {
-                candidacies.retain(|vip, _| {
-                    !matches!(withheld.get(vip), Some(ironlb_announce::WithholdCause::NoLocalEndpoint { .. }))
-                });
+                candidacies.retain(|vip, _| !matches!(withheld.get(vip), Some(WithholdCause::NoLocalEndpoint { .. })));
             }
+
             let new = new.iter().filter(|vip| candidacies.contains_key(vip)).copied().collect();
             let in_conflict = decided.in_conflict.get(interface).cloned().unwrap_or_default();
             let is_needed = interfaces.contains(interface);
             lan.elect(self.now, Election { candidacies, new, in_conflict, is_needed, lans }, exists);
         }
+
         self.defended.retain(|vip, _| exists(*vip));
     }
 
@@ -181,23 +202,29 @@ impl Speaker {
     pub(super) fn drain_lan_outputs(&mut self) {
         let mut found = Vec::new();
         for (interface, lan) in &mut self.lans {
-            found.extend(std::iter::from_fn(|| lan.poll_output()).map(|output| (interface.clone(), output)));
+            while let Some(output) = lan.poll_output() {
+                found.push((interface.clone(), output));
+            }
         }
-        let mut has_changed = self.lans.extract_if(.., |_, lan| lan.has_left()).count() > 0;
+
+        let lans_before = self.lans.len();
+        self.lans.retain(|_, lan| !lan.has_left());
+        let mut has_changed = self.lans.len() < lans_before;
+
         let is_failover = is_failover(found.iter().map(|(_, output)| output));
-        let mut outputs = VecDeque::new();
+        let mut after_answers = VecDeque::new();
         for (interface, output) in found {
             match output {
                 LanOutput::Hello(hello, receivers) => {
                     // The first answer may need a new thread and a new socket. The next candidate must hear the claim meanwhile.
-                    let queue = if is_failover { &mut self.outputs } else { &mut outputs };
+                    let queue = if is_failover { &mut self.outputs } else { &mut after_answers };
                     queue.push_back(Output::Hello(interface, self.keys.sign(&hello.encode()), receivers));
                 }
-                LanOutput::Probe(addresses) => outputs.push_back(Output::Probe(interface, addresses)),
-                LanOutput::Announce(vips) => outputs.push_back(Output::Announce(interface, vips)),
+                LanOutput::Probe(addresses) => after_answers.push_back(Output::Probe(interface, addresses)),
+                LanOutput::Announce(vips) => after_answers.push_back(Output::Announce(interface, vips)),
                 LanOutput::Notice(notice) => {
                     self.record_notice(&notice);
-                    outputs.push_back(Output::Event(Event::Lan(interface, notice)));
+                    after_answers.push_back(Output::Event(Event::Lan(interface, notice)));
                 }
                 LanOutput::Used(vip, host) => self.record_conflict(&interface, vip, host),
                 LanOutput::NoLongerUsed(vip) => {
@@ -207,16 +234,18 @@ impl Speaker {
                 LanOutput::Changed => has_changed = true,
             }
         }
+
         // A node that yields is silent before it says so. A node that takes an offered vip answers before it says so.
         if has_changed {
             self.schedule_decision();
             self.update_answers();
         }
-        self.outputs.append(&mut outputs);
+        self.outputs.append(&mut after_answers);
     }
 
     fn record_notice(&mut self, notice: &Notice) {
         match notice {
+            // A failover does not wait for the pause between decisions.
             Notice::Gone { .. } => self.paused_until = self.now,
             Notice::Gained { vip, cause, .. } => {
                 self.taken.insert(*vip, Taken { since: self.wall_time(self.now), cause: Some(cause.to_string()) });
@@ -227,9 +256,9 @@ impl Speaker {
 
     /// Finds out for which vips this node answers now.
     pub(super) fn update_answers(&mut self) {
-        let waits = |vip: &IpAddr| self.memory.waits_for_kube_proxy(*vip);
-        let answers = self.lans.iter().flat_map(|(name, lan)| lan.owners().own().map(|vip| (vip, name.clone())));
-        let answering: BTreeMap<IpAddr, InterfaceName> = answers.filter(|(vip, _)| !waits(vip)).collect();
+        let owned = self.lans.iter().flat_map(|(name, lan)| lan.owners().own().map(|vip| (vip, name.clone())));
+        let answering: BTreeMap<IpAddr, InterfaceName> =
+            owned.filter(|(vip, _)| !self.memory.waits_for_kube_proxy(*vip)).collect();
         if answering != self.memory.answering {
             self.taken.retain(|vip, _| self.lans.values().any(|lan| lan.owners().is_own(*vip)));
             self.memory.answering = answering;
@@ -249,10 +278,13 @@ impl Speaker {
 
 /// True if this node claims vips of dead nodes, and neither gains nor yields another vip.
 fn is_failover<'o>(outputs: impl Iterator<Item = &'o LanOutput>) -> bool {
-    let mut changes = outputs.filter_map(|output| match output {
-        LanOutput::Notice(Notice::Gained { cause, .. }) => Some(matches!(cause, ClaimCause::Dead(_))),
-        LanOutput::Notice(Notice::Yielded { .. }) => Some(false),
-        _ => None,
-    });
-    changes.next() == Some(true) && changes.all(|is_of_dead_node| is_of_dead_node)
+    let mut has_failover = false;
+    for output in outputs {
+        match output {
+            LanOutput::Notice(Notice::Gained { cause: ClaimCause::Dead(_), .. }) => has_failover = true,
+            LanOutput::Notice(Notice::Gained { .. } | Notice::Yielded { .. }) => return false,
+            _ => {}
+        }
+    }
+    has_failover
 }

@@ -1,9 +1,9 @@
-//! The life cycle of a speaker: the lock of its node, readiness, and the end. `docs/design/upgrade.md` has the whole course.
+//! The life cycle of a speaker: the lock of its node, readiness, and the end. `docs/design/upgrade.md` describes all steps.
 
 use std::time::Duration;
 
 use ironlb_announce::{BgpPlan, Memory, SHUTDOWN_WAIT};
-use ironlb_model::Timestamp;
+use ironlb_model::{Node, Timestamp};
 
 use super::Speaker;
 use crate::planned_moves::PlannedMoves;
@@ -110,12 +110,11 @@ pub(super) struct Sessions {
 
 impl Sessions {
     pub(super) fn of(plan: &BgpPlan, facts: &LocalFacts) -> Self {
-        let routes = || plan.vips.values();
-        let withdrawn_at = routes().filter_map(|route| route.withdraw_at).max();
+        let withdrawn_at = plan.vips.values().filter_map(|route| route.withdraw_at).max();
         Self {
             are_all_up: plan.sessions.keys().all(|peer| facts.established.contains_key(peer)),
-            withdrawn_at: withdrawn_at.filter(|_| !facts.established.is_empty()),
-            keeps_routes: routes().any(|route| route.withdraw_at.is_none() && !route.has_better_node),
+            withdrawn_at: if facts.established.is_empty() { None } else { withdrawn_at },
+            keeps_routes: plan.vips.values().any(|route| route.withdraw_at.is_none() && !route.has_better_node),
         }
     }
 }
@@ -127,7 +126,8 @@ impl Speaker {
             // After a hand-over, the rules of the old speaker stay until this one is ready.
             self.rules_deadline = (!is_handed_over).then(|| self.now + RULES_WITHIN);
             self.adopt_claims(claims, is_handed_over);
-            (self.decide_at, self.paused_until) = (Some(self.now), self.now);
+            self.decide_at = Some(self.now);
+            self.paused_until = self.now;
         }
     }
 
@@ -154,26 +154,35 @@ impl Speaker {
         match &mut self.life {
             Life::Starting | Life::Asking(_) | Life::Standby(_) => self.exit(),
             Life::HandingOver { is_terminated, .. } => *is_terminated = true,
-            Life::Announcing { .. } => {
-                // The steps below need the routes of the drained node.
-                if self.planned_moves.end_wait() {
-                    self.decide();
-                    self.schedule_decision();
-                }
-                let node = self.snapshot.as_ref().and_then(|snapshot| snapshot.nodes.get(&self.config.node));
-                let is_drained = node.is_some_and(|node| node.drain.is_some());
-                // The speaker of any other node exits at once, because clients may wait for its successor.
-                if node.is_some_and(|node| node.is_out_of_rotation()) && self.is_in_rings() {
-                    self.ring_exit = Some(RingExit::Until(self.now + REPORTED_WITHIN));
-                    self.schedule_decision();
-                }
-                // A drained node first withdraws the routes that other nodes take over. A restart changes no route.
-                let withdrawn_at = self.sessions.and_then(|sessions| sessions.withdrawn_at).filter(|_| is_drained);
-                let at = withdrawn_at.map_or(self.now, |at| at.min(self.now + SHUTDOWN_WAIT) + WITHDRAWAL);
-                self.life = Life::Leaving { is_drained, bgp: Closing::At(at) };
-                self.lans.values_mut().for_each(|lan| lan.leave(self.now));
-            }
+            Life::Announcing { .. } => self.begin_leaving(),
             Life::Leaving { .. } | Life::Ended => {}
+        }
+    }
+
+    fn begin_leaving(&mut self) {
+        // The steps below need the routes of the drained node.
+        let was_waiting = self.planned_moves.end_wait();
+        if was_waiting {
+            self.decide();
+            self.schedule_decision();
+        }
+
+        // The speaker of a node that still takes traffic exits at once, because clients may wait for its successor.
+        if self.own_node().is_some_and(Node::is_out_of_rotation) && self.is_in_rings() {
+            self.ring_exit = Some(RingExit::Until(self.now + REPORTED_WITHIN));
+            self.schedule_decision();
+        }
+
+        // A drained node first withdraws the routes that other nodes take over. A restart changes no route.
+        let is_drained = self.own_node().is_some_and(|node| node.drain.is_some());
+        let close_at = match self.sessions.and_then(|sessions| sessions.withdrawn_at) {
+            Some(withdrawn_at) if is_drained => withdrawn_at.min(self.now + SHUTDOWN_WAIT) + WITHDRAWAL,
+            _ => self.now,
+        };
+
+        self.life = Life::Leaving { is_drained, bgp: Closing::At(close_at) };
+        for lan in self.lans.values_mut() {
+            lan.leave(self.now);
         }
     }
 
@@ -215,6 +224,7 @@ impl Speaker {
     pub(super) fn advance_lifecycle(&mut self) {
         let is_due = self.life_deadline().is_some_and(|at| at <= self.now);
         let is_complete = !self.facts.rules_pending && self.sessions.is_some_and(|sessions| sessions.are_all_up);
+
         match self.life {
             Life::Starting if self.snapshot.is_some() => {
                 self.life = Life::Asking(Some(self.now + TAKE_WITHIN));
@@ -236,7 +246,8 @@ impl Speaker {
     }
 
     fn become_ready(&mut self) {
-        if !std::mem::replace(&mut self.is_ready, true) {
+        if !self.is_ready {
+            self.is_ready = true;
             self.outputs.push_back(Output::Ready);
         }
     }
@@ -247,8 +258,10 @@ impl Speaker {
         self.update_answers();
         self.memory = Memory { follows_another: true, ..Memory::default() };
         self.planned_moves = PlannedMoves::default();
+
         self.life = Life::Standby(Some(self.now + LEFT_TO_OTHER));
         self.outputs.push_back(Output::GiveLock(claims));
+
         // The container of the old pod may have restarted and asked. Kubernetes stops that pod only when this one is ready.
         self.become_ready();
         if is_terminated {
@@ -268,6 +281,7 @@ impl Speaker {
             waiting => waiting,
         };
         self.life = Life::Leaving { is_drained, bgp };
+
         self.advance_ring_exit();
         if bgp == Closing::Done && self.lans.is_empty() && self.keeps_tables_until().is_none() {
             self.exit();

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use ironlb_announce::{Announcements, MAX_OWNED, drain};
 use ironlb_model::{
-    Carrier, InterfaceName, LanReport, MacAddr, NodeName, ReportedInterface, Snapshot, SpeakerReport, Timestamp,
-    WallTime,
+    Carrier, InterfaceName, LanReport, MacAddr, NodeName, ReportedInterface, Snapshot, SpeakerReport, WallTime,
 };
 
 use super::{Life, Speaker};
@@ -17,7 +16,7 @@ use crate::Report;
 pub(super) const MISSING_HELLOS_AFTER: Duration = Duration::from_secs(10);
 
 /// The owned vips that fit into the report. New vips come first, because a vip stays new until the controller finds it in a report.
-fn listed(mut owned: Vec<(&IpAddr, &InterfaceName)>, snapshot: &Snapshot) -> BTreeMap<IpAddr, InterfaceName> {
+fn vips_to_list(mut owned: Vec<(&IpAddr, &InterfaceName)>, snapshot: &Snapshot) -> BTreeMap<IpAddr, InterfaceName> {
     if owned.len() > MAX_OWNED {
         let new: BTreeSet<&IpAddr> =
             snapshot.services.values().flat_map(|service| &service.record.unannounced).collect();
@@ -37,7 +36,8 @@ impl Speaker {
     ) -> Report {
         let answered = self.answered_with_carrier();
         let owned_count = u64::try_from(answered.len()).unwrap_or(u64::MAX);
-        let owned = listed(answered, snapshot);
+        let owned = vips_to_list(answered, snapshot);
+
         let taken = owned.keys().filter_map(|vip| Some((*vip, self.taken.get(vip)?.clone()))).collect();
         let services = owned.keys().filter_map(|vip| Some((*vip, decided.layer2.get(vip)?.service.clone()))).collect();
         let claims = self.claims().claims;
@@ -55,6 +55,7 @@ impl Speaker {
             conflicts: self.conflicts.counted(),
             ..std::mem::take(&mut decided.report)
         };
+
         let mut members: BTreeSet<NodeName> = self.members().map(|(node, _)| node.clone()).collect();
         members.insert(self.config.node.clone());
         Report {
@@ -93,6 +94,7 @@ impl Speaker {
                 }
             }
         }
+
         for (name, lan) in &self.lans {
             hears.insert(name.clone(), lan.members().heard().cloned().collect());
         }
@@ -130,11 +132,17 @@ impl Speaker {
 
     /// Finds the LANs on which no hello arrives, although the report of another speaker says that it sends hellos there.
     pub(super) fn find_missing_hellos(&mut self) {
-        let has_sender = |name| self.snapshot.as_ref().is_some_and(|snapshot| self.has_sender_on(name, snapshot));
-        let missing = self.lans.iter().filter(|(name, lan)| lan.members().are_hellos_dropped() && has_sender(*name));
-        let since = |name: &InterfaceName| self.missing_hellos.get(name).copied().unwrap_or(self.now);
-        let missing: BTreeMap<InterfaceName, Timestamp> =
-            missing.map(|(name, _)| (name.clone(), since(name))).collect();
+        let mut missing = BTreeMap::new();
+        for (name, lan) in &self.lans {
+            if lan.members().are_hellos_dropped()
+                && let Some(snapshot) = &self.snapshot
+                && self.has_sender_on(name, snapshot)
+            {
+                let since = self.missing_hellos.get(name).copied().unwrap_or(self.now);
+                missing.insert(name.clone(), since);
+            }
+        }
+
         if self.missing_hellos != missing {
             self.missing_hellos = missing;
             self.schedule_decision();

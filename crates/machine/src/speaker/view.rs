@@ -1,11 +1,14 @@
 //! What a speaker knows when it decides: the state of its node, and which other nodes are alive.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_announce::LocalView;
 use ironlb_membership::{Expected, Lan};
-use ironlb_model::{Health, InterfaceName, NodeName, Prefix, Snapshot, SpeakerReport, is_same_lan, subnets};
+use ironlb_model::{
+    Health, InterfaceName, Interfaces, NodeName, Prefix, Snapshot, SpeakerReport, is_same_lan, subnets,
+};
 
 use super::Speaker;
 use crate::LocalFacts;
@@ -13,6 +16,39 @@ use crate::LocalFacts;
 impl Speaker {
     pub(super) fn view(&self, snapshot: &Snapshot) -> LocalView {
         let LocalFacts { can_reach, gateways, established, looping, proxy_serves, kube_proxy, .. } = self.facts.clone();
+        let wrong_answers = self.lans.values().flat_map(Lan::wrong_answers);
+
+        // Other nodes must not remove this one from their rings during an upgrade.
+        let last_report = if self.facts.rules_pending { snapshot.speakers.get(&self.config.node) } else { None };
+        let forwards = last_report.map_or(&self.facts.forwards, |report| &report.forwards);
+
+        LocalView {
+            forwards: if self.ring_exit.is_some() { BTreeSet::new() } else { forwards.clone() },
+            blocked_paths: last_report.map_or(&self.facts.blocked_paths, |report| &report.blocked_paths).clone(),
+            is_returning: self.planned_moves.is_returning(),
+            receives_forwarded: self.facts.receives_forwarded,
+            interfaces: self.debounced_interfaces(),
+            can_reach,
+            gateways,
+            default_next_hops: self.facts.default_next_hops.clone(),
+            candidates: self.candidates(snapshot),
+            faults: self.unhealthy_nodes(),
+            current_since: self.current_since,
+            lans: self.lans.values().map(|lan| lan.addresses().collect()).collect(),
+            owners: self.owners(),
+            used: self.lans.values().flat_map(Lan::used).collect(),
+            wrong_answers: wrong_answers.map(|(vip, hosts)| (*vip, hosts.clone())).collect(),
+            established,
+            looping,
+            proxy_serves,
+            kube_proxy,
+            exclude_label: self.exclude_label,
+            ..LocalView::new(self.config.node.clone())
+        }
+    }
+
+    /// An interface that has only just lost its carrier is still up, so that a short loss changes no owner.
+    fn debounced_interfaces(&self) -> Interfaces {
         let mut interfaces = self.interfaces.as_ref().clone();
         for (name, since) in &self.down_since {
             if self.now.since(*since) < self.config.timing.silence()
@@ -21,45 +57,24 @@ impl Speaker {
                 interface.up = true;
             }
         }
-        // A claim on another LAN says nothing against the claim of this node.
+        interfaces
+    }
+
+    fn owners(&self) -> BTreeMap<IpAddr, NodeName> {
+        let claimed = self.lans.values().flat_map(|lan| lan.owners().all());
+        // These come last and win, because a claim on another LAN says nothing against the claim of this node.
         let own = self.memory.answering.keys().map(|vip| (*vip, &self.config.node));
-        let owners =
-            self.lans.values().flat_map(|lan| lan.owners().all()).chain(own).map(|(vip, node)| (vip, node.clone()));
+        claimed.chain(own).map(|(vip, node)| (vip, node.clone())).collect()
+    }
+
+    fn unhealthy_nodes(&self) -> BTreeMap<NodeName, Health> {
         let stale_for = self.stale_since().map(|since| self.now.since(since)).unwrap_or_default();
-        let health =
-            self.members().chain([(&self.config.node, Health { carrier: self.cluster_link.carrier, stale_for })]);
-        let faults = health.filter(|(_, health)| *health != Health::default());
-        // Other nodes must not remove this one from their rings during an upgrade.
-        let last_report = snapshot.speakers.get(&self.config.node).filter(|_| self.facts.rules_pending);
-        let forwards = last_report.map_or(&self.facts.forwards, |report| &report.forwards);
-        LocalView {
-            forwards: if self.ring_exit.is_some() { BTreeSet::new() } else { forwards.clone() },
-            blocked_paths: last_report.map_or(&self.facts.blocked_paths, |report| &report.blocked_paths).clone(),
-            is_returning: self.planned_moves.is_returning(),
-            receives_forwarded: self.facts.receives_forwarded,
-            interfaces,
-            can_reach,
-            gateways,
-            default_next_hops: self.facts.default_next_hops.clone(),
-            candidates: self.candidates(snapshot),
-            faults: faults.map(|(node, health)| (node.clone(), health)).collect(),
-            current_since: self.current_since,
-            lans: self.lans.values().map(|lan| lan.addresses().collect()).collect(),
-            owners: owners.collect(),
-            used: self.lans.values().flat_map(Lan::used).collect(),
-            wrong_answers: self
-                .lans
-                .values()
-                .flat_map(Lan::wrong_answers)
-                .map(|(vip, hosts)| (*vip, hosts.clone()))
-                .collect(),
-            established,
-            looping,
-            proxy_serves,
-            kube_proxy,
-            exclude_label: self.exclude_label,
-            ..LocalView::new(self.config.node.clone())
-        }
+        let own_health = Health { carrier: self.cluster_link.carrier, stale_for };
+        self.members()
+            .chain([(&self.config.node, own_health)])
+            .filter(|(_, health)| *health != Health::default())
+            .map(|(node, health)| (node.clone(), health))
+            .collect()
     }
 
     /// The other nodes whose speakers are ready on a LAN of this node. A node may appear for each LAN.
@@ -80,22 +95,26 @@ impl Speaker {
 
     /// Sets for each LAN which other speakers may be there.
     pub(super) fn expect_others(&mut self, snapshot: &Snapshot) {
-        let on = |name| {
-            let own = self.subnets(name);
-            let expected = |other: &SpeakerReport| {
-                let mut prefixes = other.interfaces.iter().flat_map(|interface| &interface.prefixes);
-                Expected {
-                    node: other.node.clone(),
-                    address: prefixes.find(|prefix| own.contains(&prefix.trunc())).map(Prefix::addr),
-                    is_alive: snapshot.is_electable(&other.node),
-                    has_key: other.key_id.as_ref().is_some_and(|id| self.keys.has(id)),
-                    sends_hellos: sends_on(other, &own),
-                }
-            };
-            self.others_on(name, snapshot).map(expected).collect()
-        };
-        let found: Vec<Vec<Expected>> = self.lans.keys().map(on).collect();
-        self.lans.values_mut().zip(found).for_each(|(lan, others)| lan.expect(others));
+        let expected: Vec<_> = self.lans.keys().map(|interface| self.expected_on(interface, snapshot)).collect();
+        for (lan, others) in self.lans.values_mut().zip(expected) {
+            lan.expect(others);
+        }
+    }
+
+    fn expected_on(&self, interface: &InterfaceName, snapshot: &Snapshot) -> Vec<Expected> {
+        let own = self.subnets(interface);
+        let mut expected = Vec::new();
+        for other in self.others_on(interface, snapshot) {
+            let mut prefixes = other.interfaces.iter().flat_map(|interface| &interface.prefixes);
+            expected.push(Expected {
+                node: other.node.clone(),
+                address: prefixes.find(|prefix| own.contains(&prefix.trunc())).map(Prefix::addr),
+                is_alive: snapshot.is_electable(&other.node),
+                has_key: other.key_id.as_ref().is_some_and(|id| self.keys.has(id)),
+                sends_hellos: sends_on(other, &own),
+            });
+        }
+        expected
     }
 
     /// The other nodes whose current reports show hellos on the LAN of this interface.
@@ -135,7 +154,9 @@ impl Speaker {
             Some(snapshot) => snapshot.speakers.values().any(|report| report.key_id.as_deref() == Some(id)),
             None => before.newest_id().is_none() || before.has(id),
         };
-        if self.keys.choose(is_needed) {
+        let has_changed = self.keys.choose(is_needed);
+
+        if has_changed {
             self.schedule_decision();
         }
         if self.keys.newest_id() != before.newest_id() {
