@@ -180,15 +180,15 @@ fn the_error_names_the_wrong_field_of_an_arp_frame() {
         Packet::parse_frame(&frame)
     };
     let rows = [
-        (with(13, 0x00), DropReason::NotArp),
-        (with(15, 6), DropReason::NotIpv4OverEthernet),
-        (with(18, 20), DropReason::NotIpv4OverEthernet),
-        (with(16, 0x86), DropReason::NotIpv4OverEthernet),
-        (with(19, 16), DropReason::NotIpv4OverEthernet),
-        (with(21, 3), DropReason::UnknownOperation),
+        ("EtherType", with(13, 0x00), DropReason::NotArp),
+        ("hardware type", with(15, 6), DropReason::NotIpv4OverEthernet),
+        ("hardware address length", with(18, 20), DropReason::NotIpv4OverEthernet),
+        ("protocol type", with(16, 0x86), DropReason::NotIpv4OverEthernet),
+        ("protocol address length", with(19, 16), DropReason::NotIpv4OverEthernet),
+        ("operation", with(21, 3), DropReason::UnknownOperation),
     ];
-    for (parsed, expected) in rows {
-        assert_eq!(parsed, Err(expected));
+    for (field, parsed, expected) in rows {
+        assert_eq!(parsed, Err(expected), "{field}");
     }
     for length in 0..ARP_REQUEST.len() {
         assert_eq!(Packet::parse_frame(&ARP_REQUEST[..length]), Err(DropReason::Truncated), "{length} bytes");

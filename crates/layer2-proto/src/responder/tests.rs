@@ -274,18 +274,22 @@ fn each_drop_reason_has_a_frame() {
         let bytes = |packet: &Packet| packet.frame_to(MacAddr::BROADCAST).as_bytes().to_vec();
         let group = MacAddr([0x33, 0x33, 0xff, 0, 0, 1]);
         let rows = [
-            (bytes(&request(CLIENT, client, client)), DropReason::NotOurs),
-            (sent_to(OTHER_HOST, &packet), DropReason::OtherHost),
-            (sent_to(group, &packet), DropReason::OtherHost),
-            (bytes(&packet)[..41].to_vec(), DropReason::Truncated),
-            (Vec::new(), DropReason::Truncated),
-            (bytes(&Packet::probe(CLIENT, client).answer(CLIENT)), DropReason::Reply),
-            (bytes(&request(MacAddr::BROADCAST, client, vip)), DropReason::SenderNotUnicast),
-            (bytes(&request(MacAddr::ZERO, client, vip)), DropReason::SenderNotUnicast),
+            ("not a vip", bytes(&request(CLIENT, client, client)), DropReason::NotOurs),
+            ("to another host", sent_to(OTHER_HOST, &packet), DropReason::OtherHost),
+            ("to another group", sent_to(group, &packet), DropReason::OtherHost),
+            ("cut short", bytes(&packet)[..41].to_vec(), DropReason::Truncated),
+            ("empty", Vec::new(), DropReason::Truncated),
+            ("a reply", bytes(&Packet::probe(CLIENT, client).answer(CLIENT)), DropReason::Reply),
+            ("broadcast sender", bytes(&request(MacAddr::BROADCAST, client, vip)), DropReason::SenderNotUnicast),
+            ("zero sender", bytes(&request(MacAddr::ZERO, client, vip)), DropReason::SenderNotUnicast),
         ];
-        for (bytes, reason) in rows {
+        for (name, bytes, reason) in rows {
             let mut responder = ready(Config::default());
-            assert_eq!(receive_frame(&mut responder, at(1), &bytes, PacketType::Broadcast), ignored(reason));
+            assert_eq!(
+                receive_frame(&mut responder, at(1), &bytes, PacketType::Broadcast),
+                ignored(reason),
+                "{name}, {vip}"
+            );
         }
         let mut responder = ready(Config::default());
         let frame = bytes(&packet);
