@@ -158,8 +158,8 @@ impl Driver {
 
     fn raise_priority(&self) {
         match thread::request_precedence() {
-            Ok(()) => debug!(iface = %self.interface, "answering with precedence over other threads"),
-            Err(error) => debug!(iface = %self.interface, %error, "answering at ordinary priority"),
+            Ok(()) => debug!(iface = %self.interface, "answering at real-time priority"),
+            Err(error) => debug!(iface = %self.interface, %error, "answering at normal priority"),
         }
     }
 
@@ -167,7 +167,7 @@ impl Driver {
         let hosts = self.floods.flooders();
         if !hosts.is_empty() {
             let hosts = hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
-            warn!(iface = %self.interface, hosts, "hosts flood the interface; ignoring most of their frames");
+            warn!(iface = %self.interface, hosts, "hosts are flooding the interface; ignoring most of their frames");
         }
     }
 

@@ -34,7 +34,7 @@ impl Default for Config {
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    #[error("cannot open a packet socket, for which CAP_NET_RAW is needed")]
+    #[error("cannot open a packet socket (requires CAP_NET_RAW)")]
     PacketSocket(#[source] std::io::Error),
     #[error("cannot read the network interfaces")]
     Interfaces(#[from] ReadError),

@@ -30,10 +30,10 @@ impl fmt::Display for ClaimCause {
         match self {
             Self::New => write!(f, "no node answered for it"),
             Self::Dead(node) => write!(f, "node {node} did not answer any more"),
-            Self::Ended(node) => write!(f, "the speaker of node {node} ended"),
+            Self::Ended(node) => write!(f, "the speaker of node {node} exited"),
             Self::HandedOver(node) => write!(f, "node {node} handed it over"),
             Self::Withdrawn(node) => write!(f, "node {node} withdrew it"),
-            Self::Replaced(node) => write!(f, "node {node} had no API server"),
+            Self::Replaced(node) => write!(f, "node {node} could not reach the API server"),
         }
     }
 }

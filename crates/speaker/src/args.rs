@@ -79,13 +79,13 @@ pub struct Args {
     #[arg(value_parser = clap::value_parser!(u8).range(widened(Timing::MULTIPLIERS)))]
     pub hello_multiplier: u8,
 
-    /// The highest number of addresses that this speaker announces in a second on each interface, in Layer 2. A switch that limits ARP may need a
+    /// The maximum number of addresses that this speaker announces per second on each interface, in Layer 2. A switch that limits ARP may need a
     /// lower number.
     #[arg(long, default_value_t = 500, value_name = "ADDRESSES")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub announce_rate: u32,
 
-    /// Announces each address again after this time, for routers that forget the address. 0s is never.
+    /// Repeats the announcement of each address at this interval, for routers that forget it. 0s disables this.
     #[arg(long, default_value = "0s", value_name = "TIME", value_parser = announce_refresh)]
     pub announce_refresh: Duration,
 
@@ -148,7 +148,7 @@ fn mark_mask(text: &str) -> Result<u32, String> {
     let shifted = mask.unbounded_shr(mask.trailing_zeros());
     let is_contiguous = shifted.trailing_ones() == mask.count_ones();
     if shifted < ReturnPath::MAX.into() || !is_contiguous {
-        return Err("write five or more adjacent bits in hexadecimal, such as 0xff or 0x1f00".to_owned());
+        return Err("expected five or more adjacent bits in hexadecimal, such as 0xff or 0x1f00".to_owned());
     }
     Ok(mask)
 }

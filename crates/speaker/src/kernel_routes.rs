@@ -89,7 +89,7 @@ impl Routes {
                 }
                 // Logged once: when the route is lost, or when the target is new.
                 Err(error) if self.interfaces.contains_key(target) || !self.targets.contains(target) => {
-                    info!({ fields::ADDRESS } = %target, { fields::ERROR } = %error, "no route to the address of a can_reach");
+                    info!({ fields::ADDRESS } = %target, { fields::ERROR } = %error, "no route to the can_reach address");
                 }
                 Err(_) => (),
             }

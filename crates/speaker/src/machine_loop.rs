@@ -150,7 +150,7 @@ impl Loop {
                 self.lock = Lock::Taking(Box::pin(NodeLock::take(self.context.state.clone(), asks)));
             }
             Output::SkipLock => {
-                warn!("the other speaker of this node does not hand over: announcing beside it");
+                warn!("the other speaker of this node did not hand over; announcing without the lock");
                 self.adopt(None);
             }
             Output::GiveLock(claims) => {
@@ -179,7 +179,7 @@ impl Loop {
             }
             (LockChange::Taken(None), _) => self.adopt(None),
             (LockChange::Asked(request), Lock::Held(lock)) => {
-                info!("another speaker of this node takes over");
+                info!("another speaker of this node is taking over");
                 self.lock = Lock::Asked(lock, request);
                 self.input(Input::LockAsked);
             }
@@ -263,7 +263,7 @@ impl Loop {
                 "the interface with the InternalIP of this node has no carrier: other nodes take the traffic for pods on other nodes"
             ),
             Event::Carrier(interface, Carrier::Recovering) => {
-                info!({ fields::IFACE } = %interface, "the carrier is back: this node counts as healthy after 30 s");
+                info!({ fields::IFACE } = %interface, "the carrier is back: this node is considered healthy after 30 s");
             }
             Event::Carrier(interface, Carrier::Up) => {
                 info!({ fields::IFACE } = %interface, "this node is healthy again")
@@ -289,7 +289,7 @@ fn log_notice(interface: &InterfaceName, notice: &Notice) {
             info!({ fields::NODE } = %node, { fields::IFACE } = %interface, "another speaker has exited")
         }
         Notice::Gone { node, silent } => {
-            warn!({ fields::NODE } = %node, { fields::IFACE } = %interface, ?silent, "a node sends no hellos any more: other nodes take its vips");
+            warn!({ fields::NODE } = %node, { fields::IFACE } = %interface, ?silent, "a node stopped sending hellos; other nodes take over its vips");
         }
         Notice::Gained { vip, epoch, cause, .. } => {
             info!({ fields::VIP } = %vip, { fields::IFACE } = %interface, epoch = epoch.0, %cause, "this node owns the vip");

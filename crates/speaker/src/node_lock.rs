@@ -89,7 +89,7 @@ impl NodeLock {
             match self.requests.accept().await {
                 Ok((stream, _)) => return Request(stream),
                 Err(error) => {
-                    warn!({ fields::ERROR } = %error, "cannot take a request for the hand-over; trying again");
+                    warn!({ fields::ERROR } = %error, "cannot accept a hand-over request; trying again");
                     sleep(Duration::from_secs(1)).await;
                 }
             }

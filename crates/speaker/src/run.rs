@@ -57,7 +57,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     let incarnation = incarnation()?;
     let version = env!("CARGO_PKG_VERSION");
     // Before all steps that can log a warning, so that it is the first line.
-    info!(version, commit, node = node_name, incarnation, namespace = cluster.namespace, "speaker starts");
+    info!(version, commit, node = node_name, incarnation, namespace = cluster.namespace, "starting speaker");
 
     let state = StateDirectory::open(&state_directory);
     let restarted = state.as_ref().is_some_and(StateDirectory::was_here_before);
@@ -171,7 +171,7 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
             info!("shutdown complete");
         }
         // Watches and servers end with the process. If one ends earlier, it has a fault that needs a restart.
-        ended = ended_early(&mut tasks, &shutdown) => anyhow::bail!("the task of {ended} has ended"),
+        ended = ended_early(&mut tasks, &shutdown) => anyhow::bail!("task exited unexpectedly: {ended}"),
     }
     Ok(())
 }

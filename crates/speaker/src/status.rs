@@ -231,7 +231,7 @@ fn missing_hellos(missing: &BTreeMap<InterfaceName, WallTime>) -> Option<Conditi
     let since = missing.values().min()?;
     let interfaces: Vec<&str> = missing.keys().map(InterfaceName::as_str).collect();
     let message = format!(
-        "no hello of another speaker arrives on {}, although other nodes are on this LAN; until hellos arrive, a failover takes up \
+        "no hellos from other speakers arrive on {}, although other nodes are on this LAN; until hellos arrive, a failover takes up \
          to 3 s, plus 0.5 s for each node on the LAN; let the switch pass unicast and broadcast to UDP port 1021",
         interfaces.join(", ")
     );
@@ -242,7 +242,7 @@ fn unstable_hellos((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition
     let named: Vec<&str> = nodes.iter().take(3).map(NodeName::as_str).collect();
     let more = if nodes.len() > named.len() { " and others" } else { "" };
     let message = format!(
-        "the hellos of {}{more} have stopped three times or more in five minutes, so addresses move again and again",
+        "the hellos of {}{more} have stopped three times or more in five minutes, so addresses keep moving",
         named.join(", ")
     );
     problem(Reason::UnstableHellos, message, since)
@@ -250,7 +250,7 @@ fn unstable_hellos((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition
 
 fn missing_key((cause, since): &(NoKey, WallTime)) -> Condition {
     let message = format!(
-        "the key for hellos is missing, so this speaker hears no other one, and a failover in Layer 2 needs some seconds: {cause}"
+        "the key for hellos is missing, so this speaker cannot hear other speakers, and a failover in Layer 2 takes several seconds: {cause}"
     );
     problem(Reason::MissingHelloKey, message, since)
 }

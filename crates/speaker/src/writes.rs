@@ -184,7 +184,7 @@ impl Places {
         let Some(state) = self.state.clone() else { return Ok(None) };
         let written = tokio::task::spawn_blocking(move || state.write(name, content)).await;
         if let Err(error) = written.map_err(io::Error::other).flatten() {
-            warn!(name, { fields::ERROR } = %error, "cannot keep a file that a restart needs; trying again later");
+            warn!(name, { fields::ERROR } = %error, "cannot write a file that a restart needs; trying again later");
             return Err(REFUSED_RETRY);
         }
         Ok(None)
@@ -196,7 +196,7 @@ fn check_outcome(kind: &str, outcome: Outcome) -> Result<(), Duration> {
     match outcome {
         Outcome::Written { .. } | Outcome::Unchanged { .. } => Ok(()),
         Outcome::Refused { code, message } => {
-            warn!(kind, code, message, "the API server refuses this node's status; trying again later");
+            warn!(kind, code, message, "the API server rejected this node's status; trying again later");
             Err(REFUSED_RETRY)
         }
         failed => {

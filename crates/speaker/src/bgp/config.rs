@@ -146,7 +146,7 @@ fn bfd_setup(settings: &BfdSettings) -> Result<ironlb_bgp::bfd::Setup, String> {
         None => bfd::Hops::Single,
         Some(minimum_ttl) => bfd::Hops::Multi { minimum_ttl },
     };
-    let multiplier = NonZeroU8::new(settings.detect_multiplier).ok_or("BFD: a detection multiplier of 0")?;
+    let multiplier = NonZeroU8::new(settings.detect_multiplier).ok_or("BFD: the detection multiplier must not be 0")?;
 
     let mut config = bfd::Config::single_hop(interval(settings.transmit_interval)?, multiplier);
     config.required_min_rx = interval(settings.receive_interval)?;

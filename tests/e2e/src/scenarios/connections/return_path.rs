@@ -115,7 +115,7 @@ async fn other_traffic(clients: &Clients<'_>) -> Result<()> {
 async fn no_rule_was_deleted(ns: &TestNamespace<'_>) -> Result<()> {
     let logs = ["-n", release::NAMESPACE, "logs", "--selector=app.kubernetes.io/component=speaker", "--tail=-1"];
     let logs = ns.cluster().site.kubectl(&logs).await?;
-    ensure!(logs.contains("speaker starts") && !logs.contains("deleted the routing rule"), "{logs}");
+    ensure!(logs.contains("starting speaker") && !logs.contains("deleted the routing rule"), "{logs}");
     Ok(())
 }
 
