@@ -123,7 +123,10 @@ pub(crate) async fn follow(
         let Ok((kept, outcome)) = setting.await else { return };
         groups = kept;
         if let Err(error) = &outcome {
-            warn!(%error, retry = ?RETRY, "cannot join all multicast groups; clients behind some switches cannot reach IPv6 vips");
+            warn!(
+                %error, retry = ?RETRY,
+                "cannot join all multicast groups; clients behind some switches cannot reach IPv6 vips"
+            );
         }
 
         let changed = tokio::select! {

@@ -89,7 +89,10 @@ impl Routes {
                 }
                 // Logged once: when the route is lost, or when the target is new.
                 Err(error) if self.interfaces.contains_key(target) || !self.targets.contains(target) => {
-                    info!({ fields::ADDRESS } = %target, { fields::ERROR } = %error, "no route to the can_reach address");
+                    info!(
+                        { fields::ADDRESS } = %target, { fields::ERROR } = %error,
+                        "no route to the can_reach address"
+                    );
                 }
                 Err(_) => (),
             }
@@ -169,7 +172,10 @@ impl Aggregates {
         }
 
         for aggregate in looping.difference(&self.looping) {
-            info!(%aggregate, "no discard route for this aggregate: packets to unused addresses loop between node and router");
+            info!(
+                %aggregate,
+                "no discard route for this aggregate: packets to unused addresses loop between node and router"
+            );
         }
         self.looping = looping;
         self.asked_at = Some(now);

@@ -256,14 +256,19 @@ impl Loop {
             }
             Event::Conflict(interface, vip, mac) => warn!(
                 { fields::VIP } = %vip, { fields::MAC } = %mac, { fields::IFACE } = %interface,
-                "a host outside the cluster uses this vip: find the host by its MAC address, or run ironlb doctor to see how the Service gets another address"
+                "a host outside the cluster uses this vip: find the host by its MAC address, or run ironlb doctor to \
+                 see how the Service gets another address"
             ),
             Event::Carrier(interface, Carrier::Lost) => warn!(
                 { fields::IFACE } = %interface,
-                "the interface with the InternalIP of this node has no carrier: other nodes take the traffic for pods on other nodes"
+                "the interface with the InternalIP of this node has no carrier: other nodes take the traffic for pods \
+                 on other nodes"
             ),
             Event::Carrier(interface, Carrier::Recovering) => {
-                info!({ fields::IFACE } = %interface, "the carrier is back: this node is considered healthy after 30 s");
+                info!(
+                    { fields::IFACE } = %interface,
+                    "the carrier is back: this node is considered healthy after 30 s"
+                );
             }
             Event::Carrier(interface, Carrier::Up) => {
                 info!({ fields::IFACE } = %interface, "this node is healthy again")
@@ -289,16 +294,28 @@ fn log_notice(interface: &InterfaceName, notice: &Notice) {
             info!({ fields::NODE } = %node, { fields::IFACE } = %interface, "another speaker has exited")
         }
         Notice::Gone { node, silent } => {
-            warn!({ fields::NODE } = %node, { fields::IFACE } = %interface, ?silent, "a node stopped sending hellos; other nodes take over its vips");
+            warn!(
+                { fields::NODE } = %node, { fields::IFACE } = %interface, ?silent,
+                "a node stopped sending hellos; other nodes take over its vips"
+            );
         }
         Notice::Gained { vip, epoch, cause, .. } => {
-            info!({ fields::VIP } = %vip, { fields::IFACE } = %interface, epoch = epoch.0, %cause, "this node owns the vip");
+            info!(
+                { fields::VIP } = %vip, { fields::IFACE } = %interface, epoch = epoch.0, %cause,
+                "this node owns the vip"
+            );
         }
         Notice::Yielded { vip, to, epoch } => {
-            info!({ fields::VIP } = %vip, { fields::IFACE } = %interface, to = %to, epoch = epoch.0, "another node owns the vip");
+            info!(
+                { fields::VIP } = %vip, { fields::IFACE } = %interface, to = %to, epoch = epoch.0,
+                "another node owns the vip"
+            );
         }
         Notice::Late { silent } => {
-            warn!({ fields::IFACE } = %interface, ?silent, "this speaker sent no hello for too long; the node is short of CPU time, or its link was down");
+            warn!(
+                { fields::IFACE } = %interface, ?silent,
+                "this speaker sent no hello for too long; the node is short of CPU time, or its link was down"
+            );
         }
     }
 }

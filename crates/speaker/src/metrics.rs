@@ -110,7 +110,8 @@ static WORKER: &[Metric<OfWorker>] = &[
     Metric::gauge(
         "ironlb_speaker_addresses_withheld",
         &["reason"],
-        "Addresses that this node does not announce. Most reasons are normal, such as `OtherNodePreferred`. With `bgp.enabled`, only Layer 2 counts.",
+        "Addresses that this node does not announce. Most reasons are normal, such as `OtherNodePreferred`. With \
+         `bgp.enabled`, only Layer 2 counts.",
         |own, series| own.withheld.iter().for_each(|(reason, count)| series.add(&[reason], *count)),
     ),
 ];
@@ -118,8 +119,8 @@ static WORKER: &[Metric<OfWorker>] = &[
 static RULES: &[Metric<Packets>] = &[Metric::counter(
     "ironlb_speaker_forwarded_packets_total",
     &["direction"],
-    "Connection draining: packets of unknown connections that this node has `sent` to another node, and packets of its own connections \
-     that it has `received` from other nodes.",
+    "Connection draining: packets of unknown connections that this node has `sent` to another node, and packets of its \
+     own connections that it has `received` from other nodes.",
     |packets, series| {
         series.add(&[&"sent"], packets.sent);
         series.add(&[&"received"], packets.received);

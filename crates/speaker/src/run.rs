@@ -186,7 +186,11 @@ fn spawn_machine_thread(
     let (ended, end) = oneshot::channel();
     std::thread::Builder::new().name("speaker".to_owned()).spawn(move || {
         if let Err(error) = ironlb_host::thread::request_precedence() {
-            warn!(%error, "no real-time priority; on a busy node, answers and BFD packets can be late (docs/performance.md#busy-nodes)");
+            warn!(
+                %error,
+                "no real-time priority; on a busy node, answers and BFD packets can be late \
+                 (docs/performance.md#busy-nodes)"
+            );
         }
         runtime.block_on(machine_loop::run(context, shutdown));
         // The receiver is gone if the process ends.

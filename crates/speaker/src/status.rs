@@ -215,8 +215,9 @@ fn stale(Staleness { since, until }: Staleness) -> Condition {
 
 fn answered_by_kernel((KernelAnswers { bound_to, on }, since): &(KernelAnswers, WallTime)) -> Condition {
     let message = format!(
-        "kube-proxy has bound addresses of Services to {bound_to}, and the kernel of this node answers ARP for them on {on}, so clients \
-             may reach the wrong node; set ipvs.strictARP: true in the configuration of kube-proxy, and restart its pods"
+        "kube-proxy has bound addresses of Services to {bound_to}, and the kernel of this node answers ARP for them on \
+         {on}, so clients may reach the wrong node; set ipvs.strictARP: true in the configuration of kube-proxy, and \
+         restart its pods"
     );
     problem(Reason::StrictArpDisabled, message, since)
 }
@@ -231,8 +232,9 @@ fn missing_hellos(missing: &BTreeMap<InterfaceName, WallTime>) -> Option<Conditi
     let since = missing.values().min()?;
     let interfaces: Vec<&str> = missing.keys().map(InterfaceName::as_str).collect();
     let message = format!(
-        "no hellos from other speakers arrive on {}, although other nodes are on this LAN; until hellos arrive, a failover takes up \
-         to 3 s, plus 0.5 s for each node on the LAN; let the switch pass unicast and broadcast to UDP port 1021",
+        "no hellos from other speakers arrive on {}, although other nodes are on this LAN; until hellos arrive, a \
+         failover takes up to 3 s, plus 0.5 s for each node on the LAN; let the switch pass unicast and broadcast to \
+         UDP port 1021",
         interfaces.join(", ")
     );
     Some(problem(Reason::MissingHellos, message, since))
@@ -250,7 +252,8 @@ fn unstable_hellos((nodes, since): &(BTreeSet<NodeName>, WallTime)) -> Condition
 
 fn missing_key((cause, since): &(NoKey, WallTime)) -> Condition {
     let message = format!(
-        "the key for hellos is missing, so this speaker cannot hear other speakers, and a failover in Layer 2 takes several seconds: {cause}"
+        "the key for hellos is missing, so this speaker cannot hear other speakers, and a failover in Layer 2 takes \
+         several seconds: {cause}"
     );
     problem(Reason::MissingHelloKey, message, since)
 }
@@ -258,8 +261,8 @@ fn missing_key((cause, since): &(NoKey, WallTime)) -> Condition {
 fn missing_carrier((interface, carrier, since): &(InterfaceName, Carrier, WallTime)) -> Condition {
     let state = if *carrier == Carrier::Lost { "has no carrier" } else { "has had its carrier for less than 30 s" };
     let message = format!(
-        "interface {interface} with the InternalIP of this node {state}, so other nodes take the traffic for pods on other nodes; \
-             check the cable and the switch port"
+        "interface {interface} with the InternalIP of this node {state}, so other nodes take the traffic for pods on \
+         other nodes; check the cable and the switch port"
     );
     problem(Reason::InterfaceDown, message, since)
 }

@@ -245,7 +245,10 @@ impl Worker {
         }
 
         if let Some(KernelAnswers { bound_to, on }) = &found {
-            warn!({ fields::IFACE } = %on, bound_to = %bound_to, "the kernel of this node answers for vips: set ipvs.strictARP in the configuration of kube-proxy");
+            warn!(
+                { fields::IFACE } = %on, bound_to = %bound_to,
+                "the kernel of this node answers for vips: set ipvs.strictARP in the configuration of kube-proxy"
+            );
         }
         self.kernel_answers = found.map(|found| (found, clock::wall_time()));
         true

@@ -63,7 +63,8 @@ pub(crate) static BGP_METRICS: &[Metric<Sessions>] = &[
     Metric::gauge(
         "ironlb_speaker_bgp_session_up",
         &["peer"],
-        "1 if the session is established, otherwise 0. Each BgpPeer that selects the node has a series, unless it has `spec.conf.adminDown`.",
+        "1 if the session is established, otherwise 0. Each BgpPeer that selects the node has a series, unless it has \
+         `spec.conf.adminDown`.",
         |all, series| {
             for (peer, session) in all.wanted() {
                 series.add(&[peer], session.is_some_and(|session| session.state == State::Established));

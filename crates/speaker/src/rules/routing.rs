@@ -123,7 +123,10 @@ impl Routing {
                 Ok(()) => self.applied.push(*route),
                 Err(error) => {
                     if !refused_before.contains_key(&gateway) {
-                        warn!(%gateway, { fields::ERROR } = %error, "the kernel refuses the route for a gateway; trying again");
+                        warn!(
+                            %gateway, { fields::ERROR } = %error,
+                            "the kernel refuses the route for a gateway; trying again"
+                        );
                     }
                     self.refused.insert(gateway, error.to_string());
                 }
@@ -145,7 +148,10 @@ async fn add(netlink: &Netlink, route: &Route, has_rule: bool, was_applied: bool
         return Ok(());
     }
     if was_applied {
-        info!(gateway = %route.hop.gateway, "another process has deleted the routing rule for this gateway; adding it again");
+        info!(
+            gateway = %route.hop.gateway,
+            "another process has deleted the routing rule for this gateway; adding it again"
+        );
     }
     netlink.add_rule(route.rule).await
 }
