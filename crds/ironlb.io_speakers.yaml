@@ -65,11 +65,11 @@ spec:
     schema:
       openAPIV3Schema:
         description: >-
-          What the ironlb speaker of one node sees and does; written by that speaker,
-          named after the node.
+          The state of the ironlb speaker on one node. The speaker writes this object,
+          which has the node's name.
         properties:
           status:
-            description: What a speaker reports, on change and at most every few seconds.
+            description: The speaker's report. It is updated after a change, at most every few seconds.
             properties:
               bgp:
                 description: The sessions and routes of the node.
@@ -85,32 +85,32 @@ spec:
                     format: int64
                     type: integer
                   as:
-                    description: Its AS number.
+                    description: The node's AS number.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
                     type: integer
                   booting:
-                    description: >-
-                      True if the node has just booted. It then advertises only the vips that its
-                      routers do not have from other nodes.
+                    description: |-
+                      True if the node has just booted. It then advertises only the vips that its routers do not have from other
+                      nodes.
                     type: boolean
                   established:
-                    description: "How many of its sessions are established, of how many: `2/2`."
+                    description: The number of established sessions and of all sessions, such as `2/2`.
                     type: string
                   listeners:
-                    description: Where routers can connect to.
+                    description: The addresses on which the speaker accepts connections from routers.
                     items:
                       description: An address that routers can connect to.
                       properties:
                         address:
-                          description: The address; `0.0.0.0` and `::` are all of a family.
+                          description: The local address. `0.0.0.0` and `::` mean all addresses of the family.
                           type: string
                         message:
                           description: Why the speaker does not listen on this address.
                           type: string
                         port:
-                          description: The TCP port; absent where it does not listen.
+                          description: The TCP port. Absent if the speaker does not listen on this address.
                           format: int64
                           type: integer
                       required:
@@ -120,48 +120,48 @@ spec:
                     type: array
                   loopingAggregates:
                     description: |-
-                      The first 100 aggregates for which the node lacks a discard route. Packets for their unused addresses loop between the node and a
-                      router.
+                      The first 100 aggregates for which the node lacks a discard route. Packets for their unused addresses loop
+                      between the node and a router.
                     items:
                       type: string
                     maxItems: 100
                     type: array
                   message:
-                    description: Why it has no sessions at all.
+                    description: Why the node has no sessions.
                     type: string
                   routerId:
-                    description: Its BGP identifier.
+                    description: The node's router ID.
                     type: string
                   sessions:
-                    description: Its sessions.
+                    description: The node's BGP sessions.
                     items:
                       description: A BGP session of this node.
                       properties:
                         bfd:
-                          description: BFD beside it, where there is any.
+                          description: The BFD session. Absent if BFD is disabled.
                           properties:
                             detectionMilliseconds:
-                              description: The session ends after this time without a packet of the router.
+                              description: The session goes down after this time without a packet from the router.
                               format: int64
                               type: integer
                             diagnostic:
-                              description: Why the own state last changed.
+                              description: Why the local state last changed.
                               type: string
                             downs:
-                              description: How many times it went down after it had been up.
+                              description: The number of times that the session went down.
                               format: int64
                               type: integer
                             message:
-                              description: Why no packet goes out, if none does.
+                              description: Why the node cannot send BFD packets. Absent if it can.
                               type: string
                             remoteDiagnostic:
-                              description: Why the router's state last changed, as it tells.
+                              description: The reason that the router reports for its last state change.
                               type: string
                             remoteState:
-                              description: The router's state, as it tells.
+                              description: The state that the router reports.
                               type: string
                             state:
-                              description: "`AdminDown`, `Down`, `Init` or `Up`."
+                              description: "The local state: `AdminDown`, `Down`, `Init` or `Up`."
                               type: string
                             transmitMilliseconds:
                               description: The interval at which packets are sent.
@@ -169,25 +169,25 @@ spec:
                               type: integer
                           type: object
                         establishedTime:
-                          description: Since when it is established, if it is.
+                          description: When the session was established. Absent while it is down.
                           format: date-time
                           type: string
                         families:
-                          description: The families spoken, while it is established.
+                          description: The negotiated address families, while the session is established.
                           items:
-                            description: One family of addresses in a session.
+                            description: One address family of a session.
                             properties:
                               advertised:
-                                description: How many prefixes the router was told.
+                                description: The number of prefixes that are advertised to the router.
                                 format: int64
                                 type: integer
                               family:
-                                description: "`ipv4-unicast` or `ipv6-unicast`."
+                                description: "The address family: `ipv4-unicast` or `ipv6-unicast`."
                                 type: string
                               received:
                                 description: >-
-                                  How many prefixes the router has announced and not withdrawn; they are counted,
-                                  up to 10000, and not used.
+                                  The number of prefixes that the router advertises, capped at 10000. ironlb does
+                                  not use them.
                                 format: int64
                                 type: integer
                             required:
@@ -196,11 +196,11 @@ spec:
                           maxItems: 2
                           type: array
                         flaps:
-                          description: How many times it went down after it had been established.
+                          description: The number of times that the established session went down.
                           format: int64
                           type: integer
                         gracefulRestart:
-                          description: The router keeps the routes while this speaker restarts.
+                          description: True if the router keeps the routes while this speaker restarts.
                           type: boolean
                         holdSeconds:
                           description: >-
@@ -216,26 +216,30 @@ spec:
                           format: int64
                           type: integer
                         lastEnd:
-                          description: |-
-                            Why the last session that was established ended: what the router said, and what was said to it. Attempts since then leave it as
-                            it is.
+                          description: >-
+                            Why the last established session went down. Later connection attempts do not
+                            change this field.
                           type: string
                         lastEndTime:
                           description: The time of `lastEnd`.
                           format: date-time
                           type: string
                         lastError:
-                          description: "Why it last went down, or does not come up: what the router said, and what was said to it."
+                          description: >-
+                            Why the session last went down or does not come up, including any NOTIFICATION
+                            that was sent or received.
                           type: string
                         lastErrorCode:
-                          description: "The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `BadPeerAs`, `BadRouterId`, `HoldTimerExpired` or `Other`."
+                          description: |-
+                            The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `BadPeerAs`, `BadRouterId`, `HoldTimerExpired` or
+                            `Other`.
                           type: string
                         lastErrorTime:
                           description: The time of `lastError`.
                           format: date-time
                           type: string
                         localAddress:
-                          description: This end of the connection, `192.0.2.1:179`.
+                          description: The local address and port, such as `192.0.2.1:179`.
                           type: string
                         localAs:
                           description: The node's AS number in this session.
@@ -258,22 +262,22 @@ spec:
                           minimum: 0.0
                           type: integer
                         peerRouterId:
-                          description: The router's BGP identifier in this session, or else in the last one.
+                          description: The router's router ID in this session, or else in the last one.
                           type: string
                         reason:
                           description: >-
-                            Why there can be no session although the BgpPeer selects this node; a reason
-                            from a closed list.
+                            A machine-readable reason why no session is possible, although the BgpPeer
+                            selects this node.
                           type: string
                         remoteAddress:
-                          description: The router's end of the connection, or the address that is tried.
+                          description: The router's address and port in the current connection or connection attempt.
                           type: string
                         since:
-                          description: Since when it is in this state.
+                          description: When the session entered this state.
                           format: date-time
                           type: string
                         state:
-                          description: "`IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`."
+                          description: "The BGP state: `IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`."
                           type: string
                       required:
                       - peer
@@ -334,12 +338,12 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               conflicts:
-                description: Vips that another host was seen to use.
+                description: The vips that another host also uses.
                 items:
-                  description: A vip that another host was seen to use.
+                  description: A vip that another host also uses.
                   properties:
                     lastSeen:
-                      description: When it was last seen.
+                      description: When the other host was last seen.
                       format: date-time
                       type: string
                     mac:
@@ -354,21 +358,21 @@ spec:
                 maxItems: 100
                 type: array
               drain:
-                description: Why the node is drained, while it is.
+                description: Why the node is drained. Absent if it is not drained.
                 type: string
               expiredTime:
-                description: >-
-                  When the controller found that the speaker no longer renews its Lease. The
-                  speaker has exited, or cannot reach the API server.
+                description: |-
+                  When the controller found that the speaker no longer renews its Lease. The speaker has exited, or cannot reach
+                  the API server.
                 format: date-time
                 type: string
               forwarding:
                 description: "Connection draining: nodes forward packets to the node that has their connection."
                 properties:
                   blockedPaths:
-                    description: >-
-                      The nodes whose forwarded packets did not reach this node in the last check.
-                      They reset moved connections instead of forwarding them.
+                    description: |-
+                      The nodes whose forwarded packets did not reach this node in the last check. They reset moved connections
+                      instead of forwarding them.
                     items:
                       description: A node that cannot forward the packets of an Eip.
                       properties:
@@ -395,9 +399,9 @@ spec:
                     maxItems: 2
                     type: array
                   receiving:
-                    description: >-
-                      True if other nodes have forwarded packets of this node's connections in the
-                      last 30 seconds. A reboot ends these connections.
+                    description: |-
+                      True if other nodes have forwarded packets of this node's connections in the last 30 seconds. A reboot ends
+                      these connections.
                     type: boolean
                 type: object
               gateways:
@@ -407,7 +411,7 @@ spec:
                 maxItems: 32
                 type: array
               incarnation:
-                description: An ID of this run of the process. A restarted speaker has another.
+                description: An ID that changes each time the speaker restarts.
                 type: string
               interfaces:
                 description: The node's network interfaces.
@@ -415,53 +419,55 @@ spec:
                   description: A network interface of the node.
                   properties:
                     alternativeNames:
-                      description: Its alternative names (`ip link property`).
+                      description: The alternative names of the interface (`ip link property`).
                       items:
                         type: string
                       maxItems: 8
                       type: array
                     hellos:
-                      description: The other speakers on this LAN. Absent if no vip can be answered here.
+                      description: >-
+                        The other speakers on this LAN. Absent if no vip can be announced on this
+                        interface.
                       properties:
                         heardCount:
                           description: The number of other nodes whose hellos arrive.
                           format: int64
                           type: integer
                         missing:
-                          description: Up to 8 of the nodes that are not heard.
+                          description: Up to 8 nodes whose hellos do not arrive.
                           items:
                             type: string
                           maxItems: 8
                           type: array
                         missingCount:
                           description: >-
-                            The number of nodes that report hellos in a subnet of this interface, and are
-                            not heard.
+                            The number of nodes that send hellos in a subnet of this interface, but whose
+                            hellos do not arrive.
                           format: int64
                           type: integer
                         unexpected:
                           description: >-
-                            Up to 8 nodes that are heard, although they have another subnet or no current
-                            report.
+                            Up to 8 nodes whose hellos arrive, although they are in another subnet or have
+                            no current report.
                           items:
                             type: string
                           maxItems: 8
                           type: array
                       type: object
                     mac:
-                      description: Its MAC address, `02:00:00:00:00:01`.
+                      description: The MAC address, such as `02:00:00:00:00:01`.
                       type: string
                     name:
-                      description: Its name.
+                      description: The name of the interface.
                       type: string
                     prefixes:
-                      description: Its addresses with prefix length, `192.0.2.1/24`.
+                      description: The addresses of the interface with their prefix length, such as `192.0.2.1/24`.
                       items:
                         type: string
                       maxItems: 256
                       type: array
                     up:
-                      description: It is up and has carrier.
+                      description: True if the interface is up and has a carrier.
                       type: boolean
                   required:
                   - name
@@ -478,17 +484,17 @@ spec:
                 maxLength: 16
                 type: string
               kubeProxyAnswers:
-                description: >-
-                  True if kube-proxy on the node answers. Other nodes are preferred as owners of
-                  vips in Layer 2 if it does not.
+                description: |-
+                  True if kube-proxy on the node responds to health checks. Otherwise, other nodes are preferred as Layer 2
+                  owners.
                 type: boolean
               layer2:
                 description: The vips for which the node answers in Layer 2.
                 properties:
                   draining:
-                    description: >-
-                      The first 1000 other vips that the node has owned recently. Other nodes forward
-                      packets of open connections to it.
+                    description: |-
+                      The first 1000 other vips that the node has owned recently. Other nodes forward packets of open connections to
+                      it.
                     items:
                       type: string
                     maxItems: 1000
@@ -499,22 +505,22 @@ spec:
                       description: A vip this node owns.
                       properties:
                         cause:
-                          description: Why the node took the vip, such as `node n1 did not answer any more`.
+                          description: Why the node became the owner, such as the failure of another node.
                           type: string
                         epoch:
                           description: >-
-                            Grows by one with each move of the vip. Of two owners on one LAN, the one with
-                            the higher epoch is the newer.
+                            Increases by one each time the vip moves. Of two owners on one LAN, the one
+                            with the higher epoch is newer.
                           format: int64
                           type: integer
                         interface:
-                          description: The network interface it is answered on.
+                          description: The network interface that answers for the vip.
                           type: string
                         service:
-                          description: A Service that holds it, `namespace/name`.
+                          description: A Service that uses the vip, as `namespace/name`.
                           type: string
                         since:
-                          description: Since when the node owns the vip.
+                          description: When the node became the owner.
                           format: date-time
                           type: string
                         vip:
@@ -531,23 +537,25 @@ spec:
                     type: integer
                 type: object
               membersCount:
-                description: The number of nodes whose speakers this one hears, including itself.
+                description: >-
+                  The number of nodes from which this speaker receives hellos, including its own
+                  node.
                 format: int64
                 type: integer
               observedTime:
-                description: When this was written.
+                description: When the speaker wrote this report.
                 format: date-time
                 type: string
               otherAddresses:
-                description: >-
-                  The node's addresses on interfaces that cannot answer ARP, such as `lo` or a
-                  tunnel. The addresses of `kube-ipvs0` are left out.
+                description: |-
+                  The node's addresses on interfaces that cannot answer ARP, such as `lo` or a tunnel. The addresses of
+                  `kube-ipvs0` are left out.
                 items:
                   type: string
                 maxItems: 100
                 type: array
               ready:
-                description: "True while this report counts: the speaker has started, and its report has not expired."
+                description: True if the speaker has started and its report has not expired.
                 type: boolean
               unusableGateways:
                 description: The Eips whose `spec.gateways` the node cannot use.
@@ -577,7 +585,7 @@ spec:
                   description: A vip this node could announce and does not.
                   properties:
                     message:
-                      description: The reason as a sentence.
+                      description: A human-readable explanation of the reason.
                       type: string
                     reason:
                       description: The reason, as in the condition `ironlb.io/Announced` of a Service.

@@ -27,14 +27,16 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: The cluster's own BGP settings; only the object named default is used.
+        description: The cluster's BGP settings. Only the object named default is used.
         properties:
           spec:
             default: {}
             description: The cluster's own BGP settings.
             properties:
               as:
-                description: The cluster's AS number, up to 4294967295. If absent or 0, BGP is off.
+                description: |-
+                  The cluster's AS number, up to 4294967295. Default: 0, which disables BGP on all nodes that `asPerRack` does not
+                  cover.
                 format: int64
                 maximum: 4294967295.0
                 minimum: 0.0
@@ -45,82 +47,82 @@ spec:
                   maximum: 4294967295.0
                   minimum: 0.0
                   type: integer
-                description: >-
-                  An AS number for each value of the node label `openelb.kubesphere.io/rack`.
-                  Other nodes use `as`.
+                description: "An AS number for each value of the node label `openelb.kubesphere.io/rack`. Other nodes use `as`. Default: none."
                 type: object
               families:
-                description: "The address families: 0 is IPv4 unicast, 1 is IPv6 unicast. Default: both."
+                description: "The address families that sessions may use: 0 is IPv4 unicast, 1 is IPv6 unicast. Default: both."
                 items:
                   format: int64
                   type: integer
                 type: array
               gracefulRestart:
-                description: "Graceful restart (RFC 4724) for all sessions: routers keep the routes while a speaker restarts."
+                description: |-
+                  Graceful restart (RFC 4724) for all sessions: routers keep the routes while a speaker restarts. Default:
+                  disabled.
                 properties:
                   deferralTime:
-                    description: "Accepted and without effect: ironlb uses no routes of the router."
+                    description: "Has no effect: ironlb does not use received routes."
                     format: int64
                     type: integer
                   enabled:
-                    description: "True: offer graceful restart to the router."
+                    description: "If true, speakers offer graceful restart to the router. The other fields apply only then. Default: false."
                     type: boolean
                   helperOnly:
-                    description: "True: do not ask the router to keep the routes."
+                    description: "If true, speakers do not ask the router to keep their routes. Default: false."
                     type: boolean
                   localRestarting:
-                    description: "Accepted and without effect: a state, not a setting."
+                    description: "Has no effect: this is a state, not a setting."
                     type: boolean
                   longlivedEnabled:
-                    description: "Accepted and without effect: long-lived graceful restart (RFC 9494) is not served."
+                    description: "Has no effect: long-lived graceful restart (RFC 9494) is not supported."
                     type: boolean
                   mode:
-                    description: Accepted and without effect.
+                    description: Has no effect.
                     type: string
                   notificationEnabled:
-                    description: "True: the router also keeps the routes after a NOTIFICATION (RFC 8538)."
+                    description: "If true, the router also keeps the routes after a NOTIFICATION (RFC 8538). Default: false."
                     type: boolean
                   peerRestartTime:
-                    description: "Accepted and without effect: the peer's restart time is what the peer says."
+                    description: "Has no effect: the router sends its own restart time."
                     format: int64
                     type: integer
                   peerRestarting:
-                    description: "Accepted and without effect: a state, not a setting."
+                    description: "Has no effect: this is a state, not a setting."
                     type: boolean
                   restartTime:
                     description: "How long the router keeps the routes after the session is lost, in seconds. Default: 30."
                     format: int64
                     type: integer
                   staleRoutesTime:
-                    description: "Accepted and without effect: ironlb uses no routes of the router."
+                    description: "Has no effect: ironlb does not use received routes."
                     format: int64
                     type: integer
                 type: object
               listenAddresses:
-                description: "The addresses that routers connect to. Default: all."
+                description: "The local addresses on which speakers accept connections from routers. Default: all."
                 items:
                   type: string
                 type: array
               listenPort:
-                description: "The TCP port that routers connect to. With a negative number, speakers do not listen. Default: 179."
+                description: |-
+                  The TCP port on which speakers accept connections from routers. A negative number disables listening. Default:
+                  179.
                 format: int64
                 type: integer
               policy:
-                description: >-
-                  The name of a ConfigMap in ironlb's namespace whose key `gobgp.conf` holds an
-                  export policy.
+                description: "The name of a ConfigMap in ironlb's namespace whose key `gobgp.conf` holds an export policy. Default: no policy."
                 type: string
               port:
-                description: The spelling of `listenPort` in v1alpha1.
+                description: The name of `listenPort` in v1alpha1.
                 format: int64
                 type: integer
               routerID:
-                description: The spelling of `routerId` in v1alpha1.
+                description: The name of `routerId` in v1alpha1.
                 type: string
               routerId:
                 description: |-
-                  The BGP identifier, an IPv4 address. Set it only in a cluster with one node: two nodes must not have the same. Default: each node's
-                  first IPv4 InternalIP.
+                  The BGP router ID, as an IPv4 address. Set it only in a cluster with one node, because each node needs a unique
+                  ID. Default: each node's first IPv4 InternalIP.
                 type: string
                 x-kubernetes-validations:
                 - message: "invalid router id: spec.routerId must be an IPv4 address (192.0.2.1), or empty for each node's own address"
@@ -129,14 +131,14 @@ spec:
                     (oldSelf.hasValue() && oldSelf.value() == self) || (self == '' || (isIP(self)
                     && ip(self).family() == 4))
               useMultiplePaths:
-                description: "Accepted and without effect: ironlb uses no routes of the router."
+                description: "Has no effect: ironlb does not use received routes."
                 type: boolean
             type: object
           status:
-            description: What each node runs BGP with.
+            description: The BGP settings that are in effect on the nodes.
             properties:
               conditions:
-                description: Conditions; OpenELB writes none.
+                description: The current state of the BgpConf, with the reason for each problem.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -188,7 +190,7 @@ spec:
                 x-kubernetes-list-type: map
               nodesConfStatus:
                 additionalProperties:
-                  description: What one node runs BGP with.
+                  description: The BGP settings that are in effect on one node.
                   properties:
                     as:
                       description: The node's AS number.
@@ -197,10 +199,10 @@ spec:
                       minimum: 0.0
                       type: integer
                     routerId:
-                      description: The node's BGP identifier.
+                      description: The node's router ID.
                       type: string
                   type: object
-                description: Up to 16 of these nodes, by name. The Speakers show all nodes.
+                description: The settings of up to 16 nodes, by node name. The Speakers show all nodes.
                 type: object
                 x-kubernetes-map-type: atomic
               nodesCount:
@@ -227,14 +229,16 @@ spec:
     name: v1alpha2
     schema:
       openAPIV3Schema:
-        description: The cluster's own BGP settings; only the object named default is used.
+        description: The cluster's BGP settings. Only the object named default is used.
         properties:
           spec:
             default: {}
             description: The cluster's own BGP settings.
             properties:
               as:
-                description: The cluster's AS number, up to 4294967295. If absent or 0, BGP is off.
+                description: |-
+                  The cluster's AS number, up to 4294967295. Default: 0, which disables BGP on all nodes that `asPerRack` does not
+                  cover.
                 format: int64
                 maximum: 4294967295.0
                 minimum: 0.0
@@ -245,82 +249,82 @@ spec:
                   maximum: 4294967295.0
                   minimum: 0.0
                   type: integer
-                description: >-
-                  An AS number for each value of the node label `openelb.kubesphere.io/rack`.
-                  Other nodes use `as`.
+                description: "An AS number for each value of the node label `openelb.kubesphere.io/rack`. Other nodes use `as`. Default: none."
                 type: object
               families:
-                description: "The address families: 0 is IPv4 unicast, 1 is IPv6 unicast. Default: both."
+                description: "The address families that sessions may use: 0 is IPv4 unicast, 1 is IPv6 unicast. Default: both."
                 items:
                   format: int64
                   type: integer
                 type: array
               gracefulRestart:
-                description: "Graceful restart (RFC 4724) for all sessions: routers keep the routes while a speaker restarts."
+                description: |-
+                  Graceful restart (RFC 4724) for all sessions: routers keep the routes while a speaker restarts. Default:
+                  disabled.
                 properties:
                   deferralTime:
-                    description: "Accepted and without effect: ironlb uses no routes of the router."
+                    description: "Has no effect: ironlb does not use received routes."
                     format: int64
                     type: integer
                   enabled:
-                    description: "True: offer graceful restart to the router."
+                    description: "If true, speakers offer graceful restart to the router. The other fields apply only then. Default: false."
                     type: boolean
                   helperOnly:
-                    description: "True: do not ask the router to keep the routes."
+                    description: "If true, speakers do not ask the router to keep their routes. Default: false."
                     type: boolean
                   localRestarting:
-                    description: "Accepted and without effect: a state, not a setting."
+                    description: "Has no effect: this is a state, not a setting."
                     type: boolean
                   longlivedEnabled:
-                    description: "Accepted and without effect: long-lived graceful restart (RFC 9494) is not served."
+                    description: "Has no effect: long-lived graceful restart (RFC 9494) is not supported."
                     type: boolean
                   mode:
-                    description: Accepted and without effect.
+                    description: Has no effect.
                     type: string
                   notificationEnabled:
-                    description: "True: the router also keeps the routes after a NOTIFICATION (RFC 8538)."
+                    description: "If true, the router also keeps the routes after a NOTIFICATION (RFC 8538). Default: false."
                     type: boolean
                   peerRestartTime:
-                    description: "Accepted and without effect: the peer's restart time is what the peer says."
+                    description: "Has no effect: the router sends its own restart time."
                     format: int64
                     type: integer
                   peerRestarting:
-                    description: "Accepted and without effect: a state, not a setting."
+                    description: "Has no effect: this is a state, not a setting."
                     type: boolean
                   restartTime:
                     description: "How long the router keeps the routes after the session is lost, in seconds. Default: 30."
                     format: int64
                     type: integer
                   staleRoutesTime:
-                    description: "Accepted and without effect: ironlb uses no routes of the router."
+                    description: "Has no effect: ironlb does not use received routes."
                     format: int64
                     type: integer
                 type: object
               listenAddresses:
-                description: "The addresses that routers connect to. Default: all."
+                description: "The local addresses on which speakers accept connections from routers. Default: all."
                 items:
                   type: string
                 type: array
               listenPort:
-                description: "The TCP port that routers connect to. With a negative number, speakers do not listen. Default: 179."
+                description: |-
+                  The TCP port on which speakers accept connections from routers. A negative number disables listening. Default:
+                  179.
                 format: int64
                 type: integer
               policy:
-                description: >-
-                  The name of a ConfigMap in ironlb's namespace whose key `gobgp.conf` holds an
-                  export policy.
+                description: "The name of a ConfigMap in ironlb's namespace whose key `gobgp.conf` holds an export policy. Default: no policy."
                 type: string
               port:
-                description: The spelling of `listenPort` in v1alpha1.
+                description: The name of `listenPort` in v1alpha1.
                 format: int64
                 type: integer
               routerID:
-                description: The spelling of `routerId` in v1alpha1.
+                description: The name of `routerId` in v1alpha1.
                 type: string
               routerId:
                 description: |-
-                  The BGP identifier, an IPv4 address. Set it only in a cluster with one node: two nodes must not have the same. Default: each node's
-                  first IPv4 InternalIP.
+                  The BGP router ID, as an IPv4 address. Set it only in a cluster with one node, because each node needs a unique
+                  ID. Default: each node's first IPv4 InternalIP.
                 type: string
                 x-kubernetes-validations:
                 - message: "invalid router id: spec.routerId must be an IPv4 address (192.0.2.1), or empty for each node's own address"
@@ -329,14 +333,14 @@ spec:
                     (oldSelf.hasValue() && oldSelf.value() == self) || (self == '' || (isIP(self)
                     && ip(self).family() == 4))
               useMultiplePaths:
-                description: "Accepted and without effect: ironlb uses no routes of the router."
+                description: "Has no effect: ironlb does not use received routes."
                 type: boolean
             type: object
           status:
-            description: What each node runs BGP with.
+            description: The BGP settings that are in effect on the nodes.
             properties:
               conditions:
-                description: Conditions; OpenELB writes none.
+                description: The current state of the BgpConf, with the reason for each problem.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -388,7 +392,7 @@ spec:
                 x-kubernetes-list-type: map
               nodesConfStatus:
                 additionalProperties:
-                  description: What one node runs BGP with.
+                  description: The BGP settings that are in effect on one node.
                   properties:
                     as:
                       description: The node's AS number.
@@ -397,10 +401,10 @@ spec:
                       minimum: 0.0
                       type: integer
                     routerId:
-                      description: The node's BGP identifier.
+                      description: The node's router ID.
                       type: string
                   type: object
-                description: Up to 16 of these nodes, by name. The Speakers show all nodes.
+                description: The settings of up to 16 nodes, by node name. The Speakers show all nodes.
                 type: object
                 x-kubernetes-map-type: atomic
               nodesCount:

@@ -41,131 +41,143 @@ spec:
             description: A BGP peer and which nodes have a session with it.
             properties:
               addPaths:
-                description: ADD-PATH as v1alpha1 spells it; in v1alpha2 it stands under `afiSafis`.
+                description: The ADD-PATH settings of v1alpha1. They apply only if `afiSafis` is empty.
                 properties:
                   sendMax:
-                    description: "The number of paths for one prefix in v1alpha1. Default: 1."
+                    description: "The maximum number of paths to send for one prefix, in v1alpha1. Default: 1."
                     format: int64
                     type: integer
                 type: object
               afiSafis:
-                description: "The address families. Default: the family of the router's address."
+                description: |-
+                  The address families of the session. Default: the family of the router's address, or both families for an
+                  unnumbered session.
                 items:
                   description: One address family of a session.
                   properties:
                     addPaths:
-                      description: ADD-PATH (RFC 7911) in this family.
+                      description: "ADD-PATH (RFC 7911) for this family, which sends several next hops for one prefix. Default: disabled."
                       properties:
                         config:
                           description: The settings of ADD-PATH.
                           properties:
                             receive:
-                              description: "Accepted and without effect: no routes of the peer's are used."
+                              description: "Has no effect: ironlb does not use received routes."
                               type: boolean
                             sendMax:
-                              description: "How many paths to send for one prefix. Above 1, a node also advertises nodes outside `nodeSelector` as next hops. Default: 1."
+                              description: |-
+                                The maximum number of paths to send for one prefix. If greater than 1, a node also advertises nodes outside
+                                `nodeSelector` as next hops. Default: 1.
                               format: int64
                               type: integer
                           type: object
                       type: object
                     config:
-                      description: The family of this entry.
+                      description: Selects the address family of this entry.
                       properties:
                         enabled:
-                          description: "Accepted and without effect: a family that is listed is enabled."
+                          description: "Has no effect: a family that is listed is enabled."
                           type: boolean
                         family:
-                          description: "The family. Default: unicast of the neighbour address' own family."
+                          description: "The address family. Default: the family of the router's address, or both families for an unnumbered session."
                           properties:
                             afi:
-                              description: "`AFI_IP` or `AFI_IP6`; others are accepted and reported."
+                              description: |-
+                                `AFI_IP` for IPv4, or `AFI_IP6` for IPv6. An entry with another value is ignored and reported. Default: the same
+                                as without `family`.
                               type: string
                             safi:
-                              description: "`SAFI_UNICAST`; others are accepted and reported."
+                              description: |-
+                                The subsequent address family. Only unicast is supported; other entries are ignored and reported. Default:
+                                `SAFI_UNICAST`.
                               type: string
                           type: object
                       type: object
                     mpGracefulRestart:
-                      description: Graceful restart in this family, where the session has it.
+                      description: "Graceful restart for this family. Default: enabled if the session uses graceful restart."
                       properties:
                         config:
                           description: The settings of graceful restart.
                           properties:
                             enabled:
-                              description: "Ask the peer to keep this family's routes over a restart. Default: true."
+                              description: "If false, the router does not keep the routes of this family during a graceful restart. Default: true."
                               type: boolean
                           type: object
                       type: object
                   type: object
                 type: array
               bfd:
-                description: Bidirectional forwarding detection (RFC 5880) beside the session.
+                description: |-
+                  Bidirectional Forwarding Detection (BFD, RFC 5880), which detects a failure faster than the hold timer. Default:
+                  disabled.
                 properties:
                   detectMultiplier:
-                    description: "The number of missing packets that ends the session (`DetectMult`). Default: 3."
+                    description: "The number of missed packets after which the router declares the session down (`DetectMult`). Default: 3."
                     format: int64
                     maximum: 255.0
                     minimum: 1.0
                     type: integer
                   enabled:
-                    description: "True: use BFD."
+                    description: "If true, each node runs a BFD session with the router. The other fields apply only then. Default: false."
                     type: boolean
                   minimumTtl:
-                    description: "The smallest TTL a packet of a multihop session may arrive with. Default: 254."
+                    description: "With `multihop`, packets that arrive with a lower TTL are dropped. Default: 254."
                     format: int64
                     maximum: 255.0
                     minimum: 1.0
                     type: integer
                   multihop:
-                    description: The peer is not directly connected (RFC 5883).
+                    description: "If true, the node uses multihop BFD (RFC 5883), for a router that is not directly connected. Default: false."
                     type: boolean
                   receiveIntervalMilliseconds:
-                    description: "The shortest interval between packets of the router (`RequiredMinRxInterval`). Default: 300."
+                    description: "The minimum interval between packets from the router (`RequiredMinRxInterval`). Default: 300."
                     format: int64
                     maximum: 60000.0
                     minimum: 1.0
                     type: integer
                   strict:
-                    description: "True: no BGP session before BFD is up."
+                    description: "If true, the BGP session starts only after BFD is up. Default: false."
                     type: boolean
                   transmitIntervalMilliseconds:
-                    description: "The shortest interval between packets of the node (`DesiredMinTxInterval`). Default: 300."
+                    description: "The minimum interval between packets to the router (`DesiredMinTxInterval`). Default: 300."
                     format: int64
                     maximum: 60000.0
                     minimum: 1.0
                     type: integer
                 type: object
               conf:
-                description: The router.
+                description: The router's address and AS number, and the basic settings of the session.
                 properties:
                   adminDown:
-                    description: "True: no session."
+                    description: "If true, the session is shut down. Default: false."
                     type: boolean
                   allowOwnAs:
-                    description: "Accepted and without effect: no routes of the peer's are used."
+                    description: "Has no effect: ironlb does not use received routes."
                     format: int64
                     type: integer
                   authPassword:
-                    description: >-
-                      TCP MD5 password (RFC 2385) in clear text; `passwordSecretRef` is the better
-                      place.
+                    description: "The TCP MD5 password (RFC 2385) in plain text. Prefer `passwordSecretRef`. Default: none."
                     type: string
                   description:
-                    description: A note. It appears in the status.
+                    description: "A free-form note, which ironlb does not use. Default: none."
                     type: string
                   dynamicAs:
-                    description: "Instead of `peerAs`: `External` accepts any AS number except the node's own."
+                    description: |-
+                      With `External`, the router may have any AS number except the local one. `peerAs` overrides this field. Default:
+                      `peerAs` is required.
                     enum:
                     - External
                     type: string
                   localAs:
-                    description: "ironlb's AS number towards this peer. Default: that of the BgpConf."
+                    description: "The local AS number for this session. Default: the AS number from the BgpConf."
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
                     type: integer
                   neighborAddress:
-                    description: "The router's address, IPv4 or IPv6. Default: the router at the other end of `neighborInterface`."
+                    description: >-
+                      The router's IPv4 or IPv6 address. Required, unless `neighborDiscovery` or
+                      `neighborInterface` is set.
                     type: string
                     x-kubernetes-validations:
                     - message: "invalid neighbor address: spec.conf.neighborAddress must be an IPv4 or IPv6 address (192.0.2.1, 2001:db8::1, fe80::1%eth0)"
@@ -175,15 +187,17 @@ spec:
                         (self.contains('%') && isIP(self.split('%', 2)[0]) && self.split('%',
                         2)[1].matches('^[^%/\\s]+$')))
                   neighborDiscovery:
-                    description: "Instead of `neighborAddress`: each node peers with its default gateway, of IPv4 (`DefaultGateway`) or IPv6 (`DefaultGatewayV6`)."
+                    description: |-
+                      Makes each node peer with its IPv4 (`DefaultGateway`) or IPv6 (`DefaultGatewayV6`) default gateway.
+                      `neighborAddress` overrides this field. Default: no discovery.
                     enum:
                     - DefaultGateway
                     - DefaultGatewayV6
                     type: string
                   neighborInterface:
                     description: |-
-                      The node's interface to the router, for a link-local address or without an address (unnumbered). With `neighborDiscovery`, it
-                      selects one of several default gateways.
+                      The node's interface to the router, for a link-local address or without an address (unnumbered). With
+                      `neighborDiscovery`, it selects one of several default gateways. Default: none.
                     type: string
                   peerAs:
                     description: The router's AS number. Required, unless `dynamicAs` is set.
@@ -192,98 +206,107 @@ spec:
                     minimum: 0.0
                     type: integer
                   peerGroup:
-                    description: "Accepted and without effect: there are no peer groups."
+                    description: "Has no effect: peer groups are not supported."
                     type: string
                   peerType:
-                    description: "Accepted and without effect: equal AS numbers make an internal peer."
+                    description: "Has no effect: a peer is internal if it has the local AS number."
                     format: int64
                     type: integer
                   removePrivateAs:
                     description: |-
-                      Private AS numbers (RFC 6996) that a policy has added to paths to an external peer: `NONE` keeps them, `ALL` removes them, `REPLACE`
-                      puts ironlb's AS number in their place. ironlb's own AS number always stays.
+                      What happens to private AS numbers (RFC 6996) that a policy adds to the AS path for an external peer. `NONE`
+                      keeps them, `ALL` removes them, and `REPLACE` replaces them with the local AS number. The local AS number is
+                      never removed. Default: `NONE`.
                     type: string
                   replacePeerAs:
-                    description: "For an external peer: replace the peer's AS number in paths by ironlb's AS number."
+                    description: |-
+                      If true, the local AS number replaces the AS number of an external peer in the AS paths that this peer gets.
+                      Default: false.
                     type: boolean
                   routeFlapDamping:
-                    description: "Accepted and without effect: no routes of the peer's are used."
+                    description: "Has no effect: ironlb does not use received routes."
                     type: boolean
                   sendCommunity:
-                    description: "Accepted and without effect: communities are always sent."
+                    description: "Has no effect: communities are always sent."
                     format: int64
                     type: integer
                   vrf:
-                    description: "Accepted and without effect: there are no VRFs."
+                    description: "Has no effect: VRFs are not supported."
                     type: string
                 type: object
               config:
-                description: The spelling of `conf` in v1alpha1.
+                description: The name of `conf` in v1alpha1.
                 properties:
                   neighborAddress:
-                    description: The spelling of `conf.neighborAddress` in v1alpha1.
+                    description: The name of `conf.neighborAddress` in v1alpha1.
                     type: string
                   peerAs:
-                    description: The spelling of `conf.peerAs` in v1alpha1.
+                    description: The name of `conf.peerAs` in v1alpha1.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
                     type: integer
                 type: object
               ebgpMultihop:
-                description: For a router that is several hops away.
+                description: "Allows a session with an external router that is not directly connected. Default: disabled."
                 properties:
                   enabled:
-                    description: "True: allow several hops. Otherwise packets to an external peer have the TTL 1."
+                    description: |-
+                      If true, the router may be several hops away. Otherwise, packets to an external peer have a TTL of 1. Default:
+                      false.
                     type: boolean
                   multihopTtl:
-                    description: "The TTL. Default: 255."
+                    description: "The TTL of packets to the router, if `enabled` is true. Default: 255."
                     format: int64
                     type: integer
                 type: object
               gracefulRestart:
-                description: "Graceful restart (RFC 4724) for this session. Default: that of the BgpConf."
+                description: |-
+                  Graceful restart (RFC 4724) for this session. It overrides the BgpConf only if `enabled` is true. Default: the
+                  settings of the BgpConf.
                 properties:
                   deferralTime:
-                    description: "Accepted and without effect: ironlb uses no routes of the router."
+                    description: "Has no effect: ironlb does not use received routes."
                     format: int64
                     type: integer
                   enabled:
-                    description: "True: offer graceful restart to the router."
+                    description: "If true, speakers offer graceful restart to the router. The other fields apply only then. Default: false."
                     type: boolean
                   helperOnly:
-                    description: "True: do not ask the router to keep the routes."
+                    description: "If true, speakers do not ask the router to keep their routes. Default: false."
                     type: boolean
                   localRestarting:
-                    description: "Accepted and without effect: a state, not a setting."
+                    description: "Has no effect: this is a state, not a setting."
                     type: boolean
                   longlivedEnabled:
-                    description: "Accepted and without effect: long-lived graceful restart (RFC 9494) is not served."
+                    description: "Has no effect: long-lived graceful restart (RFC 9494) is not supported."
                     type: boolean
                   mode:
-                    description: Accepted and without effect.
+                    description: Has no effect.
                     type: string
                   notificationEnabled:
-                    description: "True: the router also keeps the routes after a NOTIFICATION (RFC 8538)."
+                    description: "If true, the router also keeps the routes after a NOTIFICATION (RFC 8538). Default: false."
                     type: boolean
                   peerRestartTime:
-                    description: "Accepted and without effect: the peer's restart time is what the peer says."
+                    description: "Has no effect: the router sends its own restart time."
                     format: int64
                     type: integer
                   peerRestarting:
-                    description: "Accepted and without effect: a state, not a setting."
+                    description: "Has no effect: this is a state, not a setting."
                     type: boolean
                   restartTime:
                     description: "How long the router keeps the routes after the session is lost, in seconds. Default: 30."
                     format: int64
                     type: integer
                   staleRoutesTime:
-                    description: "Accepted and without effect: ironlb uses no routes of the router."
+                    description: "Has no effect: ironlb does not use received routes."
                     format: int64
                     type: integer
                 type: object
               nodeSelector:
-                description: "The nodes that have this session. Only they get traffic from the router, unless `sendMax` is above 1. Default: all."
+                description: |-
+                  The nodes that peer with the router. Only these nodes get traffic from it, unless `sendMax` is greater than 1.
+                  Default: all.
                 properties:
                   matchExpressions:
                     description: >-
@@ -327,12 +350,10 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               passwordSecretRef:
-                description: >-
-                  A Secret in ironlb's namespace with the password (TCP MD5). With it,
-                  `conf.authPassword` has no effect.
+                description: "A Secret in ironlb's namespace that contains the TCP MD5 password. Overrides `conf.authPassword`. Default: none."
                 properties:
                   key:
-                    description: "The key. Default: `password`."
+                    description: "The key in the Secret that contains the password. Default: `password`."
                     pattern: ^[-._a-zA-Z0-9]{1,253}$
                     type: string
                   name:
@@ -343,62 +364,66 @@ spec:
                 - name
                 type: object
               sourceAddress:
-                description: "The node's address for the connection. Default: the kernel chooses."
+                description: "The local address from which the node connects. Overrides `sourceInterface`. Default: chosen by the kernel."
                 pattern: >-
                   ^(((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))$
                 type: string
               sourceInterface:
-                description: >-
-                  Each node connects from its address on this interface. An alternative to
-                  `sourceAddress`.
+                description: "Each node connects from its address on this interface. Default: the kernel chooses the address."
                 pattern: ^[^:/\s]{1,127}$
                 type: string
               timers:
                 description: The timers of the session.
                 properties:
                   config:
-                    description: Whole seconds as strings, such as `"9"`.
+                    description: >-
+                      The timer values. Each is a string with a whole number of seconds, such as
+                      `"9"`.
                     properties:
                       connectRetry:
-                        description: "The time between two attempts to connect. Default: `\"5\"`."
+                        description: "The time between connection attempts, in seconds. Default: `\"5\"`."
                         type: string
                       holdTime:
-                        description: "The session ends after this time without a message of the router. Default: `\"90\"`."
+                        description: |-
+                          The session goes down after this many seconds without a message from the router. The lower value of both sides
+                          applies. Must be at least 3, or 0 for no timeout. Default: `"90"`.
                         type: string
                       keepaliveInterval:
-                        description: "The time between two KEEPALIVEs. Default: a third of `holdTime`."
+                        description: "The time between KEEPALIVE messages, in seconds. Default and maximum: a third of the negotiated hold time."
                         type: string
                       minimumAdvertisementInterval:
-                        description: "Accepted and without effect: the peer hears of a change at once."
+                        description: "Has no effect: ironlb sends each change immediately."
                         type: string
                     type: object
                 type: object
               transport:
-                description: The TCP connection.
+                description: Settings for the TCP connection.
                 properties:
                   mtuDiscovery:
-                    description: Accepted and without effect, as in OpenELB.
+                    description: Has no effect, as in OpenELB.
                     type: boolean
                   passiveMode:
-                    description: "True: the speaker waits until the router connects."
+                    description: "If true, the speaker does not connect, and waits for the router to connect. Default: false."
                     type: boolean
                   remoteAddress:
-                    description: Accepted and without effect, as in OpenELB.
+                    description: Has no effect, as in OpenELB.
                     type: string
                   remotePort:
-                    description: "The peer's port. Default: 179."
+                    description: "The TCP port of the router. Default: 179."
                     format: int64
                     type: integer
                   tcpMss:
-                    description: Accepted and without effect, as in OpenELB.
+                    description: Has no effect, as in OpenELB.
                     format: int64
                     type: integer
                 type: object
               ttlSecurity:
-                description: "TTL security (GTSM, RFC 5082): refuse packets from hosts that are further away than the router."
+                description: |-
+                  TTL security (GTSM, RFC 5082), which drops packets from hosts that are farther away than the router. Overrides
+                  `ebgpMultihop`. Default: disabled.
                 properties:
                   hops:
-                    description: The distance to the router. 1 is a directly connected router.
+                    description: The maximum number of hops to the router. Use 1 for a directly connected router.
                     format: int64
                     maximum: 254.0
                     minimum: 1.0
@@ -407,14 +432,14 @@ spec:
                 - hops
                 type: object
               usingPortForward:
-                description: Accepted and without effect, as in OpenELB since 0.4 (a field of v1alpha1).
+                description: Has no effect, as in OpenELB since 0.4 (a field of v1alpha1).
                 type: boolean
             type: object
           status:
             description: The sessions with a peer, by node.
             properties:
               conditions:
-                description: Conditions; OpenELB writes none.
+                description: The current state of the BgpPeer, with the reason for each problem.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -477,90 +502,90 @@ spec:
                   description: One node's session.
                   properties:
                     peerState:
-                      description: The session.
+                      description: The state of the session.
                       properties:
                         adminState:
-                          description: Present only when the session is not administratively up.
+                          description: "`DOWN` if `spec.conf.adminDown` is true, otherwise absent."
                           type: string
                         authPassword:
-                          description: Never written; in the form because OpenELB's has it.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           type: string
                         description:
-                          description: The description.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           type: string
                         flops:
-                          description: How often the session went down.
+                          description: The number of times that the session went down.
                           format: int64
                           type: integer
                         localAs:
-                          description: The own AS number.
+                          description: The local AS number.
                           format: int64
                           maximum: 4294967295.0
                           minimum: 0.0
                           type: integer
                         messages:
-                          description: Messages by type and direction.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           properties:
                             received:
-                              description: From the peer.
+                              description: Never set. The field exists for compatibility with OpenELB.
                               properties:
                                 discarded:
-                                  description: Not understood.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 keepalive:
-                                  description: KEEPALIVE.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 notification:
-                                  description: NOTIFICATION.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 open:
-                                  description: OPEN.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 refresh:
-                                  description: ROUTE-REFRESH.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 total:
-                                  description: All types.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 update:
-                                  description: UPDATE.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 withdrawPrefix:
-                                  description: Prefixes withdrawn.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 withdrawUpdate:
-                                  description: UPDATEs that withdraw.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                               type: object
                             sent:
-                              description: To the peer.
+                              description: Never set. The field exists for compatibility with OpenELB.
                               properties:
                                 discarded:
-                                  description: Not understood.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 keepalive:
-                                  description: KEEPALIVE.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 notification:
-                                  description: NOTIFICATION.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 open:
-                                  description: OPEN.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 refresh:
-                                  description: ROUTE-REFRESH.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 total:
-                                  description: All types.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 update:
-                                  description: UPDATE.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 withdrawPrefix:
-                                  description: Prefixes withdrawn.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 withdrawUpdate:
-                                  description: UPDATEs that withdraw.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                               type: object
                           type: object
@@ -568,7 +593,7 @@ spec:
                           description: The peer's address.
                           type: string
                         outQ:
-                          description: Messages that wait to be sent.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           format: int64
                           type: integer
                         peerAs:
@@ -578,62 +603,62 @@ spec:
                           minimum: 0.0
                           type: integer
                         peerGroup:
-                          description: The peer group.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           type: string
                         peerType:
                           description: 1 for an external peer, absent for an internal one.
                           format: int64
                           type: integer
                         queues:
-                          description: Lengths of the queues.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           properties:
                             input:
-                              description: Received and not yet handled.
+                              description: Never set. The field exists for compatibility with OpenELB.
                               format: int64
                               type: integer
                             output:
-                              description: Waiting to be sent.
+                              description: Never set. The field exists for compatibility with OpenELB.
                               format: int64
                               type: integer
                           type: object
                         removePrivateAs:
-                          description: GoBGP's number for `removePrivateAs`.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           format: int64
                           type: integer
                         routeFlapDamping:
-                          description: Route flap damping is on.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           type: boolean
                         routerId:
-                          description: The peer's BGP identifier.
+                          description: The peer's router ID.
                           type: string
                         sendCommunity:
-                          description: GoBGP's number for `sendCommunity`.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           format: int64
                           type: integer
                         sessionState:
-                          description: "`IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`."
+                          description: "The BGP state: `IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`."
                           type: string
                       type: object
                     timersState:
-                      description: Its timers.
+                      description: The timers of the session.
                       properties:
                         connectRetry:
-                          description: Between attempts to connect.
+                          description: The time between connection attempts, in seconds.
                           type: string
                         downtime:
                           description: When the session went down.
                           type: string
                         holdTime:
-                          description: The configured hold time.
+                          description: The configured hold time, in seconds.
                           type: string
                         keepaliveInterval:
-                          description: Between KEEPALIVEs.
+                          description: The time between KEEPALIVE messages, in seconds.
                           type: string
                         minimumAdvertisementInterval:
-                          description: Between two advertisements of one prefix.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           type: string
                         negotiatedHoldTime:
-                          description: The hold time both sides agreed on.
+                          description: The negotiated hold time, in seconds.
                           type: string
                         uptime:
                           description: When the session came up.
@@ -679,131 +704,143 @@ spec:
             description: A BGP peer and which nodes have a session with it.
             properties:
               addPaths:
-                description: ADD-PATH as v1alpha1 spells it; in v1alpha2 it stands under `afiSafis`.
+                description: The ADD-PATH settings of v1alpha1. They apply only if `afiSafis` is empty.
                 properties:
                   sendMax:
-                    description: "The number of paths for one prefix in v1alpha1. Default: 1."
+                    description: "The maximum number of paths to send for one prefix, in v1alpha1. Default: 1."
                     format: int64
                     type: integer
                 type: object
               afiSafis:
-                description: "The address families. Default: the family of the router's address."
+                description: |-
+                  The address families of the session. Default: the family of the router's address, or both families for an
+                  unnumbered session.
                 items:
                   description: One address family of a session.
                   properties:
                     addPaths:
-                      description: ADD-PATH (RFC 7911) in this family.
+                      description: "ADD-PATH (RFC 7911) for this family, which sends several next hops for one prefix. Default: disabled."
                       properties:
                         config:
                           description: The settings of ADD-PATH.
                           properties:
                             receive:
-                              description: "Accepted and without effect: no routes of the peer's are used."
+                              description: "Has no effect: ironlb does not use received routes."
                               type: boolean
                             sendMax:
-                              description: "How many paths to send for one prefix. Above 1, a node also advertises nodes outside `nodeSelector` as next hops. Default: 1."
+                              description: |-
+                                The maximum number of paths to send for one prefix. If greater than 1, a node also advertises nodes outside
+                                `nodeSelector` as next hops. Default: 1.
                               format: int64
                               type: integer
                           type: object
                       type: object
                     config:
-                      description: The family of this entry.
+                      description: Selects the address family of this entry.
                       properties:
                         enabled:
-                          description: "Accepted and without effect: a family that is listed is enabled."
+                          description: "Has no effect: a family that is listed is enabled."
                           type: boolean
                         family:
-                          description: "The family. Default: unicast of the neighbour address' own family."
+                          description: "The address family. Default: the family of the router's address, or both families for an unnumbered session."
                           properties:
                             afi:
-                              description: "`AFI_IP` or `AFI_IP6`; others are accepted and reported."
+                              description: |-
+                                `AFI_IP` for IPv4, or `AFI_IP6` for IPv6. An entry with another value is ignored and reported. Default: the same
+                                as without `family`.
                               type: string
                             safi:
-                              description: "`SAFI_UNICAST`; others are accepted and reported."
+                              description: |-
+                                The subsequent address family. Only unicast is supported; other entries are ignored and reported. Default:
+                                `SAFI_UNICAST`.
                               type: string
                           type: object
                       type: object
                     mpGracefulRestart:
-                      description: Graceful restart in this family, where the session has it.
+                      description: "Graceful restart for this family. Default: enabled if the session uses graceful restart."
                       properties:
                         config:
                           description: The settings of graceful restart.
                           properties:
                             enabled:
-                              description: "Ask the peer to keep this family's routes over a restart. Default: true."
+                              description: "If false, the router does not keep the routes of this family during a graceful restart. Default: true."
                               type: boolean
                           type: object
                       type: object
                   type: object
                 type: array
               bfd:
-                description: Bidirectional forwarding detection (RFC 5880) beside the session.
+                description: |-
+                  Bidirectional Forwarding Detection (BFD, RFC 5880), which detects a failure faster than the hold timer. Default:
+                  disabled.
                 properties:
                   detectMultiplier:
-                    description: "The number of missing packets that ends the session (`DetectMult`). Default: 3."
+                    description: "The number of missed packets after which the router declares the session down (`DetectMult`). Default: 3."
                     format: int64
                     maximum: 255.0
                     minimum: 1.0
                     type: integer
                   enabled:
-                    description: "True: use BFD."
+                    description: "If true, each node runs a BFD session with the router. The other fields apply only then. Default: false."
                     type: boolean
                   minimumTtl:
-                    description: "The smallest TTL a packet of a multihop session may arrive with. Default: 254."
+                    description: "With `multihop`, packets that arrive with a lower TTL are dropped. Default: 254."
                     format: int64
                     maximum: 255.0
                     minimum: 1.0
                     type: integer
                   multihop:
-                    description: The peer is not directly connected (RFC 5883).
+                    description: "If true, the node uses multihop BFD (RFC 5883), for a router that is not directly connected. Default: false."
                     type: boolean
                   receiveIntervalMilliseconds:
-                    description: "The shortest interval between packets of the router (`RequiredMinRxInterval`). Default: 300."
+                    description: "The minimum interval between packets from the router (`RequiredMinRxInterval`). Default: 300."
                     format: int64
                     maximum: 60000.0
                     minimum: 1.0
                     type: integer
                   strict:
-                    description: "True: no BGP session before BFD is up."
+                    description: "If true, the BGP session starts only after BFD is up. Default: false."
                     type: boolean
                   transmitIntervalMilliseconds:
-                    description: "The shortest interval between packets of the node (`DesiredMinTxInterval`). Default: 300."
+                    description: "The minimum interval between packets to the router (`DesiredMinTxInterval`). Default: 300."
                     format: int64
                     maximum: 60000.0
                     minimum: 1.0
                     type: integer
                 type: object
               conf:
-                description: The router.
+                description: The router's address and AS number, and the basic settings of the session.
                 properties:
                   adminDown:
-                    description: "True: no session."
+                    description: "If true, the session is shut down. Default: false."
                     type: boolean
                   allowOwnAs:
-                    description: "Accepted and without effect: no routes of the peer's are used."
+                    description: "Has no effect: ironlb does not use received routes."
                     format: int64
                     type: integer
                   authPassword:
-                    description: >-
-                      TCP MD5 password (RFC 2385) in clear text; `passwordSecretRef` is the better
-                      place.
+                    description: "The TCP MD5 password (RFC 2385) in plain text. Prefer `passwordSecretRef`. Default: none."
                     type: string
                   description:
-                    description: A note. It appears in the status.
+                    description: "A free-form note, which ironlb does not use. Default: none."
                     type: string
                   dynamicAs:
-                    description: "Instead of `peerAs`: `External` accepts any AS number except the node's own."
+                    description: |-
+                      With `External`, the router may have any AS number except the local one. `peerAs` overrides this field. Default:
+                      `peerAs` is required.
                     enum:
                     - External
                     type: string
                   localAs:
-                    description: "ironlb's AS number towards this peer. Default: that of the BgpConf."
+                    description: "The local AS number for this session. Default: the AS number from the BgpConf."
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
                     type: integer
                   neighborAddress:
-                    description: "The router's address, IPv4 or IPv6. Default: the router at the other end of `neighborInterface`."
+                    description: >-
+                      The router's IPv4 or IPv6 address. Required, unless `neighborDiscovery` or
+                      `neighborInterface` is set.
                     type: string
                     x-kubernetes-validations:
                     - message: "invalid neighbor address: spec.conf.neighborAddress must be an IPv4 or IPv6 address (192.0.2.1, 2001:db8::1, fe80::1%eth0)"
@@ -813,15 +850,17 @@ spec:
                         (self.contains('%') && isIP(self.split('%', 2)[0]) && self.split('%',
                         2)[1].matches('^[^%/\\s]+$')))
                   neighborDiscovery:
-                    description: "Instead of `neighborAddress`: each node peers with its default gateway, of IPv4 (`DefaultGateway`) or IPv6 (`DefaultGatewayV6`)."
+                    description: |-
+                      Makes each node peer with its IPv4 (`DefaultGateway`) or IPv6 (`DefaultGatewayV6`) default gateway.
+                      `neighborAddress` overrides this field. Default: no discovery.
                     enum:
                     - DefaultGateway
                     - DefaultGatewayV6
                     type: string
                   neighborInterface:
                     description: |-
-                      The node's interface to the router, for a link-local address or without an address (unnumbered). With `neighborDiscovery`, it
-                      selects one of several default gateways.
+                      The node's interface to the router, for a link-local address or without an address (unnumbered). With
+                      `neighborDiscovery`, it selects one of several default gateways. Default: none.
                     type: string
                   peerAs:
                     description: The router's AS number. Required, unless `dynamicAs` is set.
@@ -830,98 +869,107 @@ spec:
                     minimum: 0.0
                     type: integer
                   peerGroup:
-                    description: "Accepted and without effect: there are no peer groups."
+                    description: "Has no effect: peer groups are not supported."
                     type: string
                   peerType:
-                    description: "Accepted and without effect: equal AS numbers make an internal peer."
+                    description: "Has no effect: a peer is internal if it has the local AS number."
                     format: int64
                     type: integer
                   removePrivateAs:
                     description: |-
-                      Private AS numbers (RFC 6996) that a policy has added to paths to an external peer: `NONE` keeps them, `ALL` removes them, `REPLACE`
-                      puts ironlb's AS number in their place. ironlb's own AS number always stays.
+                      What happens to private AS numbers (RFC 6996) that a policy adds to the AS path for an external peer. `NONE`
+                      keeps them, `ALL` removes them, and `REPLACE` replaces them with the local AS number. The local AS number is
+                      never removed. Default: `NONE`.
                     type: string
                   replacePeerAs:
-                    description: "For an external peer: replace the peer's AS number in paths by ironlb's AS number."
+                    description: |-
+                      If true, the local AS number replaces the AS number of an external peer in the AS paths that this peer gets.
+                      Default: false.
                     type: boolean
                   routeFlapDamping:
-                    description: "Accepted and without effect: no routes of the peer's are used."
+                    description: "Has no effect: ironlb does not use received routes."
                     type: boolean
                   sendCommunity:
-                    description: "Accepted and without effect: communities are always sent."
+                    description: "Has no effect: communities are always sent."
                     format: int64
                     type: integer
                   vrf:
-                    description: "Accepted and without effect: there are no VRFs."
+                    description: "Has no effect: VRFs are not supported."
                     type: string
                 type: object
               config:
-                description: The spelling of `conf` in v1alpha1.
+                description: The name of `conf` in v1alpha1.
                 properties:
                   neighborAddress:
-                    description: The spelling of `conf.neighborAddress` in v1alpha1.
+                    description: The name of `conf.neighborAddress` in v1alpha1.
                     type: string
                   peerAs:
-                    description: The spelling of `conf.peerAs` in v1alpha1.
+                    description: The name of `conf.peerAs` in v1alpha1.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
                     type: integer
                 type: object
               ebgpMultihop:
-                description: For a router that is several hops away.
+                description: "Allows a session with an external router that is not directly connected. Default: disabled."
                 properties:
                   enabled:
-                    description: "True: allow several hops. Otherwise packets to an external peer have the TTL 1."
+                    description: |-
+                      If true, the router may be several hops away. Otherwise, packets to an external peer have a TTL of 1. Default:
+                      false.
                     type: boolean
                   multihopTtl:
-                    description: "The TTL. Default: 255."
+                    description: "The TTL of packets to the router, if `enabled` is true. Default: 255."
                     format: int64
                     type: integer
                 type: object
               gracefulRestart:
-                description: "Graceful restart (RFC 4724) for this session. Default: that of the BgpConf."
+                description: |-
+                  Graceful restart (RFC 4724) for this session. It overrides the BgpConf only if `enabled` is true. Default: the
+                  settings of the BgpConf.
                 properties:
                   deferralTime:
-                    description: "Accepted and without effect: ironlb uses no routes of the router."
+                    description: "Has no effect: ironlb does not use received routes."
                     format: int64
                     type: integer
                   enabled:
-                    description: "True: offer graceful restart to the router."
+                    description: "If true, speakers offer graceful restart to the router. The other fields apply only then. Default: false."
                     type: boolean
                   helperOnly:
-                    description: "True: do not ask the router to keep the routes."
+                    description: "If true, speakers do not ask the router to keep their routes. Default: false."
                     type: boolean
                   localRestarting:
-                    description: "Accepted and without effect: a state, not a setting."
+                    description: "Has no effect: this is a state, not a setting."
                     type: boolean
                   longlivedEnabled:
-                    description: "Accepted and without effect: long-lived graceful restart (RFC 9494) is not served."
+                    description: "Has no effect: long-lived graceful restart (RFC 9494) is not supported."
                     type: boolean
                   mode:
-                    description: Accepted and without effect.
+                    description: Has no effect.
                     type: string
                   notificationEnabled:
-                    description: "True: the router also keeps the routes after a NOTIFICATION (RFC 8538)."
+                    description: "If true, the router also keeps the routes after a NOTIFICATION (RFC 8538). Default: false."
                     type: boolean
                   peerRestartTime:
-                    description: "Accepted and without effect: the peer's restart time is what the peer says."
+                    description: "Has no effect: the router sends its own restart time."
                     format: int64
                     type: integer
                   peerRestarting:
-                    description: "Accepted and without effect: a state, not a setting."
+                    description: "Has no effect: this is a state, not a setting."
                     type: boolean
                   restartTime:
                     description: "How long the router keeps the routes after the session is lost, in seconds. Default: 30."
                     format: int64
                     type: integer
                   staleRoutesTime:
-                    description: "Accepted and without effect: ironlb uses no routes of the router."
+                    description: "Has no effect: ironlb does not use received routes."
                     format: int64
                     type: integer
                 type: object
               nodeSelector:
-                description: "The nodes that have this session. Only they get traffic from the router, unless `sendMax` is above 1. Default: all."
+                description: |-
+                  The nodes that peer with the router. Only these nodes get traffic from it, unless `sendMax` is greater than 1.
+                  Default: all.
                 properties:
                   matchExpressions:
                     description: >-
@@ -965,12 +1013,10 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               passwordSecretRef:
-                description: >-
-                  A Secret in ironlb's namespace with the password (TCP MD5). With it,
-                  `conf.authPassword` has no effect.
+                description: "A Secret in ironlb's namespace that contains the TCP MD5 password. Overrides `conf.authPassword`. Default: none."
                 properties:
                   key:
-                    description: "The key. Default: `password`."
+                    description: "The key in the Secret that contains the password. Default: `password`."
                     pattern: ^[-._a-zA-Z0-9]{1,253}$
                     type: string
                   name:
@@ -981,62 +1027,66 @@ spec:
                 - name
                 type: object
               sourceAddress:
-                description: "The node's address for the connection. Default: the kernel chooses."
+                description: "The local address from which the node connects. Overrides `sourceInterface`. Default: chosen by the kernel."
                 pattern: >-
                   ^(((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))$
                 type: string
               sourceInterface:
-                description: >-
-                  Each node connects from its address on this interface. An alternative to
-                  `sourceAddress`.
+                description: "Each node connects from its address on this interface. Default: the kernel chooses the address."
                 pattern: ^[^:/\s]{1,127}$
                 type: string
               timers:
                 description: The timers of the session.
                 properties:
                   config:
-                    description: Whole seconds as strings, such as `"9"`.
+                    description: >-
+                      The timer values. Each is a string with a whole number of seconds, such as
+                      `"9"`.
                     properties:
                       connectRetry:
-                        description: "The time between two attempts to connect. Default: `\"5\"`."
+                        description: "The time between connection attempts, in seconds. Default: `\"5\"`."
                         type: string
                       holdTime:
-                        description: "The session ends after this time without a message of the router. Default: `\"90\"`."
+                        description: |-
+                          The session goes down after this many seconds without a message from the router. The lower value of both sides
+                          applies. Must be at least 3, or 0 for no timeout. Default: `"90"`.
                         type: string
                       keepaliveInterval:
-                        description: "The time between two KEEPALIVEs. Default: a third of `holdTime`."
+                        description: "The time between KEEPALIVE messages, in seconds. Default and maximum: a third of the negotiated hold time."
                         type: string
                       minimumAdvertisementInterval:
-                        description: "Accepted and without effect: the peer hears of a change at once."
+                        description: "Has no effect: ironlb sends each change immediately."
                         type: string
                     type: object
                 type: object
               transport:
-                description: The TCP connection.
+                description: Settings for the TCP connection.
                 properties:
                   mtuDiscovery:
-                    description: Accepted and without effect, as in OpenELB.
+                    description: Has no effect, as in OpenELB.
                     type: boolean
                   passiveMode:
-                    description: "True: the speaker waits until the router connects."
+                    description: "If true, the speaker does not connect, and waits for the router to connect. Default: false."
                     type: boolean
                   remoteAddress:
-                    description: Accepted and without effect, as in OpenELB.
+                    description: Has no effect, as in OpenELB.
                     type: string
                   remotePort:
-                    description: "The peer's port. Default: 179."
+                    description: "The TCP port of the router. Default: 179."
                     format: int64
                     type: integer
                   tcpMss:
-                    description: Accepted and without effect, as in OpenELB.
+                    description: Has no effect, as in OpenELB.
                     format: int64
                     type: integer
                 type: object
               ttlSecurity:
-                description: "TTL security (GTSM, RFC 5082): refuse packets from hosts that are further away than the router."
+                description: |-
+                  TTL security (GTSM, RFC 5082), which drops packets from hosts that are farther away than the router. Overrides
+                  `ebgpMultihop`. Default: disabled.
                 properties:
                   hops:
-                    description: The distance to the router. 1 is a directly connected router.
+                    description: The maximum number of hops to the router. Use 1 for a directly connected router.
                     format: int64
                     maximum: 254.0
                     minimum: 1.0
@@ -1045,14 +1095,14 @@ spec:
                 - hops
                 type: object
               usingPortForward:
-                description: Accepted and without effect, as in OpenELB since 0.4 (a field of v1alpha1).
+                description: Has no effect, as in OpenELB since 0.4 (a field of v1alpha1).
                 type: boolean
             type: object
           status:
             description: The sessions with a peer, by node.
             properties:
               conditions:
-                description: Conditions; OpenELB writes none.
+                description: The current state of the BgpPeer, with the reason for each problem.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1115,90 +1165,90 @@ spec:
                   description: One node's session.
                   properties:
                     peerState:
-                      description: The session.
+                      description: The state of the session.
                       properties:
                         adminState:
-                          description: Present only when the session is not administratively up.
+                          description: "`DOWN` if `spec.conf.adminDown` is true, otherwise absent."
                           type: string
                         authPassword:
-                          description: Never written; in the form because OpenELB's has it.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           type: string
                         description:
-                          description: The description.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           type: string
                         flops:
-                          description: How often the session went down.
+                          description: The number of times that the session went down.
                           format: int64
                           type: integer
                         localAs:
-                          description: The own AS number.
+                          description: The local AS number.
                           format: int64
                           maximum: 4294967295.0
                           minimum: 0.0
                           type: integer
                         messages:
-                          description: Messages by type and direction.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           properties:
                             received:
-                              description: From the peer.
+                              description: Never set. The field exists for compatibility with OpenELB.
                               properties:
                                 discarded:
-                                  description: Not understood.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 keepalive:
-                                  description: KEEPALIVE.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 notification:
-                                  description: NOTIFICATION.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 open:
-                                  description: OPEN.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 refresh:
-                                  description: ROUTE-REFRESH.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 total:
-                                  description: All types.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 update:
-                                  description: UPDATE.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 withdrawPrefix:
-                                  description: Prefixes withdrawn.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 withdrawUpdate:
-                                  description: UPDATEs that withdraw.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                               type: object
                             sent:
-                              description: To the peer.
+                              description: Never set. The field exists for compatibility with OpenELB.
                               properties:
                                 discarded:
-                                  description: Not understood.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 keepalive:
-                                  description: KEEPALIVE.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 notification:
-                                  description: NOTIFICATION.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 open:
-                                  description: OPEN.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 refresh:
-                                  description: ROUTE-REFRESH.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 total:
-                                  description: All types.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 update:
-                                  description: UPDATE.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 withdrawPrefix:
-                                  description: Prefixes withdrawn.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                                 withdrawUpdate:
-                                  description: UPDATEs that withdraw.
+                                  description: Never set. The field exists for compatibility with OpenELB.
                                   type: string
                               type: object
                           type: object
@@ -1206,7 +1256,7 @@ spec:
                           description: The peer's address.
                           type: string
                         outQ:
-                          description: Messages that wait to be sent.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           format: int64
                           type: integer
                         peerAs:
@@ -1216,62 +1266,62 @@ spec:
                           minimum: 0.0
                           type: integer
                         peerGroup:
-                          description: The peer group.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           type: string
                         peerType:
                           description: 1 for an external peer, absent for an internal one.
                           format: int64
                           type: integer
                         queues:
-                          description: Lengths of the queues.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           properties:
                             input:
-                              description: Received and not yet handled.
+                              description: Never set. The field exists for compatibility with OpenELB.
                               format: int64
                               type: integer
                             output:
-                              description: Waiting to be sent.
+                              description: Never set. The field exists for compatibility with OpenELB.
                               format: int64
                               type: integer
                           type: object
                         removePrivateAs:
-                          description: GoBGP's number for `removePrivateAs`.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           format: int64
                           type: integer
                         routeFlapDamping:
-                          description: Route flap damping is on.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           type: boolean
                         routerId:
-                          description: The peer's BGP identifier.
+                          description: The peer's router ID.
                           type: string
                         sendCommunity:
-                          description: GoBGP's number for `sendCommunity`.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           format: int64
                           type: integer
                         sessionState:
-                          description: "`IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`."
+                          description: "The BGP state: `IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`."
                           type: string
                       type: object
                     timersState:
-                      description: Its timers.
+                      description: The timers of the session.
                       properties:
                         connectRetry:
-                          description: Between attempts to connect.
+                          description: The time between connection attempts, in seconds.
                           type: string
                         downtime:
                           description: When the session went down.
                           type: string
                         holdTime:
-                          description: The configured hold time.
+                          description: The configured hold time, in seconds.
                           type: string
                         keepaliveInterval:
-                          description: Between KEEPALIVEs.
+                          description: The time between KEEPALIVE messages, in seconds.
                           type: string
                         minimumAdvertisementInterval:
-                          description: Between two advertisements of one prefix.
+                          description: Never set. The field exists for compatibility with OpenELB.
                           type: string
                         negotiatedHoldTime:
-                          description: The hold time both sides agreed on.
+                          description: The negotiated hold time, in seconds.
                           type: string
                         uptime:
                           description: When the session came up.

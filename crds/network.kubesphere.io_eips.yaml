@@ -43,12 +43,14 @@ spec:
           announced.
         properties:
           spec:
-            description: What the user wants of a pool of addresses.
+            description: >-
+              The addresses of the pool, the Services that may use them, and how they are
+              announced.
             properties:
               address:
                 description: |-
-                  An address, a CIDR, a range `first-last`, or a comma-separated list of these, IPv4 or IPv6. You may change it: Services keep their
-                  addresses.
+                  The IPv4 and IPv6 addresses of the pool: an address, a CIDR, a range `first-last`, or a comma-separated list of
+                  these. You can change this field: Services keep their addresses.
                 maxLength: 4096
                 type: string
                 x-kubernetes-validations:
@@ -59,38 +61,45 @@ spec:
                     isCIDR(p.trim()) || p.trim().split('-', 2).all(q, isIP(q.trim()))))
               allowNodeAddresses:
                 description: |-
-                  True: a Service can get an address that is on a node, if `address` lists it singly and not only in a range. ironlb does not announce
-                  such an address, so there is no failover. The Service can take a port of the node, such as SSH. Default: false.
+                  If true, a Service can get the address of a node, provided that `address` lists it individually and not only in
+                  a range. ironlb does not announce such an address, so there is no failover. The Service can take over a port of
+                  the node, such as SSH. Default: false.
                 type: boolean
               autoAssign:
-                description: "False: only for Services that name this Eip, request one of its addresses, or have a reservation. Default: true."
+                description: |-
+                  If false, a Service gets an address only if it requests this Eip or one of its addresses, or has a reservation.
+                  Default: true.
                 type: boolean
               avoidBuggyIPs:
-                description: "True: no Service gets an IPv4 address that ends in .0 or .255."
+                description: "If true, no Service gets an IPv4 address that ends in .0 or .255. Default: false."
                 type: boolean
               bgp:
-                description: Settings for BGP.
+                description: Settings for the BGP routes to the addresses.
                 properties:
                   aggregationLength:
-                    description: "Prefix length of the IPv4 routes. Default: 32."
+                    description: "The prefix length of the IPv4 routes. With a shorter prefix, one route covers several addresses. Default: 32."
                     format: int64
                     maximum: 32.0
                     minimum: 1.0
                     type: integer
                   aggregationLengthV6:
-                    description: "Prefix length of the IPv6 routes. Default: 128."
+                    description: "The prefix length of the IPv6 routes. With a shorter prefix, one route covers several addresses. Default: 128."
                     format: int64
                     maximum: 128.0
                     minimum: 1.0
                     type: integer
                   asPathPrepend:
-                    description: How many more times the cluster's AS number is put before the path.
+                    description: |-
+                      How many extra times the local AS number is prepended to the AS path for external (eBGP) peers. Routers prefer
+                      the shorter path. Default: 0.
                     format: int64
                     maximum: 32.0
                     minimum: 0.0
                     type: integer
                   communities:
-                    description: Communities, `65000:1` or a well-known name such as `no-export`.
+                    description: |-
+                      The communities (RFC 1997) of the routes, such as `65000:1` or a well-known name like `no-export`. Default:
+                      none.
                     items:
                       pattern: >-
                         ^(no-export|no-advertise|no-export-subconfed|no-peer|graceful-shutdown|blackhole|accept-own|llgr-stale|no-llgr|((6553[0-5]|655[0-2]\d|65[0-4]\d\d|6[0-4]\d{3}|[1-5]?\d{1,4}):?\b){2})$
@@ -99,11 +108,12 @@ spec:
                     type: array
                   enabled:
                     description: |-
-                      True: the nodes advertise the addresses by BGP, also with protocol `layer2` or `vip`. False with protocol `bgp`: ironlb only allocates,
-                      and other software announces. Default: true only with protocol `bgp`.
+                      If true, the nodes advertise the addresses by BGP, even with protocol `layer2` or `vip`. If false with protocol
+                      `bgp`, ironlb only allocates the addresses, and other software must announce them. Default: true with protocol
+                      `bgp`, otherwise false.
                     type: boolean
                   largeCommunities:
-                    description: Large communities, `64496:1:2`.
+                    description: "The large communities (RFC 8092) of the routes, such as `64496:1:2`. Default: none."
                     items:
                       pattern: >-
                         ^((429496729[0-5]|42949672[0-8]\d|4294967[01]\d\d|429496[0-6]\d{3}|42949[0-5]\d{4}|4294[0-8]\d{5}|429[0-3]\d{6}|42[0-8]\d{7}|4[01]\d{8}|[1-3]?\d{1,9}):?\b){3}$
@@ -111,13 +121,15 @@ spec:
                     maxItems: 128
                     type: array
                   localPref:
-                    description: "`LOCAL_PREF` towards internal peers."
+                    description: |-
+                      The local preference of the routes. Routers prefer the higher value. It is sent only to internal (iBGP) peers.
+                      Default: 100.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
                     type: integer
                   med:
-                    description: "`MULTI_EXIT_DISC`."
+                    description: "The multi-exit discriminator (MED) of the routes. Routers prefer the lower value. Default: not sent."
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -131,18 +143,20 @@ spec:
                     type: array
                   weighted:
                     description: |-
-                      True: routes of Services with `externalTrafficPolicy: Local` carry how many endpoints the node has, as a
-                      link-bandwidth community.
+                      If true, the routes of Services with `externalTrafficPolicy: Local` carry the node's number of endpoints in a
+                      link bandwidth community, so that routers can weight the nodes. Default: false.
                     type: boolean
                 type: object
               disable:
-                description: "True: no Service gets a new address. Services keep the addresses that they have."
+                description: "If true, no Service gets a new address. Services keep the addresses that they have. Default: false."
                 type: boolean
               enforceSelectors:
-                description: "True: a Service outside `namespaces` and the selectors gets no address, even if it names this Eip or requests one of its addresses."
+                description: |-
+                  If true, a Service that does not match `namespaces` and the selectors gets no address, even if it requests this
+                  Eip or one of its addresses. Default: false.
                 type: boolean
               exclude:
-                description: Addresses that no Service gets, in the format of `address`.
+                description: "Addresses that are not allocated, in the format of `address`. Default: none."
                 items:
                   maxLength: 4096
                   pattern: >-
@@ -162,8 +176,9 @@ spec:
                       items:
                         pattern: ":"
                 description: |-
-                  The router through which replies return, at most one for each IP family. It applies to connections that arrive on the node's interface
-                  to this router, except from the subnet of the Service's address. Default: replies follow the routes of the node.
+                  The router through which replies return, at most one for each IP family. It applies to connections that arrive
+                  on the node's interface to this router, except from the subnet of the Service's address. Default: replies follow
+                  the routes of the node.
                 items:
                   pattern: >-
                     ^(((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))$
@@ -172,26 +187,26 @@ spec:
                 type: array
               interface:
                 description: |-
-                  The network interface that answers for the addresses. When absent: the one whose subnet contains the address.
-                  A name or alternative name, or `can_reach:<address>` for the interface of each node's route to that address. For
-                  `layer2` and `vip` only.
+                  The network interface that answers for the addresses, with `layer2` and `vip`. Use a name, an alternative name,
+                  or `can_reach:<address>` for the interface of each node's route to that address. Default: the interface whose
+                  subnet contains the address.
                 type: string
               layer2:
-                description: Settings for `layer2` and `vip`.
+                description: Settings for the protocols `layer2` and `vip`.
                 properties:
                   conflictDetection:
                     description: |-
-                      What happens if another host uses an address. `Enforce` (default): no further Service gets the address. `Warn`: ironlb only reports
-                      the conflict. `Disabled`: ironlb does not report it.
+                      What happens if another host uses an address. With `Enforce`, no further Service gets the address. With `Warn`,
+                      ironlb only reports the conflict. With `Disabled`, ironlb does not report it. Default: `Enforce`.
                     enum:
                     - Enforce
                     - Warn
                     - Disabled
                     type: string
                   interfaces:
-                    description: >-
-                      Names or alternative names of network interfaces, for nodes with different
-                      names. With this list, `interface` has no effect.
+                    description: |-
+                      Names or alternative names of the interfaces that answer for the addresses, for nodes whose interface names
+                      differ. Overrides `spec.interface`. Default: `spec.interface` applies.
                     items:
                       pattern: ^[^:/\s]{1,127}$
                       type: string
@@ -199,8 +214,8 @@ spec:
                     type: array
                   preferredNodeSelectors:
                     description: |-
-                      The preferred owners of the addresses, best first. A healthy node comes before any preference. An address returns to a preferred node
-                      only with `ironlb rebalance`. Default: all nodes are equal.
+                      The nodes that should own the addresses, most preferred first. A healthy node takes precedence over any
+                      preference. An address returns to a preferred node only with `ironlb rebalance`. Default: all nodes are equal.
                     items:
                       description: >-
                         A label selector is a label query over a set of resources. The result of
@@ -271,10 +286,12 @@ spec:
               namespaceSelector:
                 additionalProperties:
                   type: string
-                description: As `namespaces`, for namespaces that have all these labels.
+                description: "Like `namespaces`, for the namespaces that have all of these labels. Default: no selector."
                 type: object
               namespaces:
-                description: Services of these namespaces get an address of this Eip if they name no Eip.
+                description: |-
+                  Services in these namespaces get an address from this Eip, unless they request another Eip. Default: all
+                  namespaces, unless `namespaceSelector` is set.
                 items:
                   type: string
                 type: array
@@ -341,33 +358,35 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               priority:
-                description: "If several Eips fit a Service, the smaller number comes first. Default: 0."
+                description: "If several Eips match a Service, the Eip with the lowest number is used first. Default: 0."
                 format: int64
                 type: integer
               protocol:
                 default: bgp
-                description: >-
-                  How the addresses of an Eip are announced. The default is `bgp`. ironlb serves
-                  `vip` as `layer2`.
+                description: |-
+                  How the addresses are announced: by BGP (`bgp`), or by ARP and NDP (`layer2`). `vip` is treated as `layer2`.
+                  Default: `bgp`.
                 enum:
                 - bgp
                 - layer2
                 - vip
                 type: string
               quota:
-                description: How many addresses a namespace may hold.
+                description: "Limits the number of addresses per namespace. Default: no limit."
                 properties:
                   addressesPerNamespace:
-                    description: "The limit for each namespace. An address that Services of one namespace share counts once. Default: no limit."
+                    description: |-
+                      The maximum number of addresses that each namespace gets from this Eip. A shared address counts once. Default:
+                      no limit.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
                     type: integer
                 type: object
               reservations:
-                description: Addresses for certain Services, also while these Services do not exist.
+                description: "Addresses that are reserved for specific Services, even while these Services do not exist. Default: none."
                 items:
-                  description: An address, or several, kept for a Service by name, or for Services by label.
+                  description: Addresses that are reserved for one Service by name, or for Services by label.
                   oneOf:
                   - required:
                     - name
@@ -383,17 +402,15 @@ spec:
                         *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?) *(, *\b|$))+$
                       type: string
                     name:
-                      description: The name of the Service.
+                      description: The name of the Service. Set either `name` or `serviceSelector`.
                       pattern: ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$
                       type: string
                     namespace:
-                      description: >-
-                        The namespace of the Service. With `serviceSelector`, the default is any
-                        namespace.
+                      description: "The namespace of the Service. Required with `name`. Default with `serviceSelector`: all namespaces."
                       pattern: ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$
                       type: string
                     serviceSelector:
-                      description: The labels of the Services, instead of a name.
+                      description: Selects the Services by label. Set either `name` or `serviceSelector`.
                       properties:
                         matchExpressions:
                           description: >-
@@ -460,7 +477,7 @@ spec:
                 maxItems: 10000
                 type: array
               serviceSelector:
-                description: Services with these labels get an address of this Eip if they name no Eip.
+                description: "Services with these labels get an address from this Eip, unless they request another Eip. Default: all Services."
                 properties:
                   matchExpressions:
                     description: >-
@@ -523,24 +540,25 @@ spec:
                 x-kubernetes-map-type: atomic
               sharing:
                 description: |-
-                  Which Services may share an address: those of one namespace (`Namespace`, also when absent), of all namespaces (`Cluster`), or none
-                  (`Never`). They request the address or have the same sharing key, and no two use the same port.
+                  Which Services may share an address: those in the same namespace (`Namespace`), those in any namespace
+                  (`Cluster`), or none (`Never`). The Services must request the address or have the same sharing key, and must use
+                  different ports. Default: `Namespace`.
                 enum:
                 - Namespace
                 - Cluster
                 - Never
                 type: string
               usingKnownIPs:
-                description: Accepted and without effect, as in OpenELB.
+                description: Has no effect, as in OpenELB.
                 type: boolean
             required:
             - address
             type: object
           status:
-            description: What is in use of a pool, in OpenELB's form, and conditions.
+            description: The usage of the pool, in OpenELB's format, and its conditions.
             properties:
               conditions:
-                description: Conditions; OpenELB writes none.
+                description: The current state of the Eip, with the reason for each problem.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -591,33 +609,35 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               firstIP:
-                description: The first address.
+                description: The first address of the pool.
                 type: string
               lastIP:
-                description: The last address.
+                description: The last address of the pool.
                 type: string
               occupied:
-                description: Every address is in use.
+                description: True if all addresses are in use.
                 type: boolean
               poolSize:
-                description: How many addresses the pool has; a larger pool shows 9223372036854775807.
+                description: The number of addresses in the pool, capped at 9223372036854775807.
                 format: int64
                 type: integer
               ready:
-                description: OpenELB 0.5 set it; newer versions do not.
+                description: |-
+                  True if ironlb has accepted the Eip. The field exists for compatibility with OpenELB 0.5; use `conditions`
+                  instead.
                 type: boolean
               usage:
-                description: How many addresses are in use.
+                description: The number of addresses in use.
                 format: int64
                 type: integer
               used:
                 additionalProperties:
                   type: string
-                description: "Which Service holds an address: `namespace/name`, several joined by `;`."
+                description: The Services that use each address, as `namespace/name`, separated by `;`.
                 type: object
                 x-kubernetes-map-type: atomic
               v4:
-                description: The pool is of IPv4 addresses.
+                description: True if the first address of the pool is an IPv4 address.
                 type: boolean
             type: object
         required:
@@ -655,12 +675,14 @@ spec:
           announced.
         properties:
           spec:
-            description: What the user wants of a pool of addresses.
+            description: >-
+              The addresses of the pool, the Services that may use them, and how they are
+              announced.
             properties:
               address:
                 description: |-
-                  An address, a CIDR, a range `first-last`, or a comma-separated list of these, IPv4 or IPv6. You may change it: Services keep their
-                  addresses.
+                  The IPv4 and IPv6 addresses of the pool: an address, a CIDR, a range `first-last`, or a comma-separated list of
+                  these. You can change this field: Services keep their addresses.
                 maxLength: 4096
                 type: string
                 x-kubernetes-validations:
@@ -671,38 +693,45 @@ spec:
                     isCIDR(p.trim()) || p.trim().split('-', 2).all(q, isIP(q.trim()))))
               allowNodeAddresses:
                 description: |-
-                  True: a Service can get an address that is on a node, if `address` lists it singly and not only in a range. ironlb does not announce
-                  such an address, so there is no failover. The Service can take a port of the node, such as SSH. Default: false.
+                  If true, a Service can get the address of a node, provided that `address` lists it individually and not only in
+                  a range. ironlb does not announce such an address, so there is no failover. The Service can take over a port of
+                  the node, such as SSH. Default: false.
                 type: boolean
               autoAssign:
-                description: "False: only for Services that name this Eip, request one of its addresses, or have a reservation. Default: true."
+                description: |-
+                  If false, a Service gets an address only if it requests this Eip or one of its addresses, or has a reservation.
+                  Default: true.
                 type: boolean
               avoidBuggyIPs:
-                description: "True: no Service gets an IPv4 address that ends in .0 or .255."
+                description: "If true, no Service gets an IPv4 address that ends in .0 or .255. Default: false."
                 type: boolean
               bgp:
-                description: Settings for BGP.
+                description: Settings for the BGP routes to the addresses.
                 properties:
                   aggregationLength:
-                    description: "Prefix length of the IPv4 routes. Default: 32."
+                    description: "The prefix length of the IPv4 routes. With a shorter prefix, one route covers several addresses. Default: 32."
                     format: int64
                     maximum: 32.0
                     minimum: 1.0
                     type: integer
                   aggregationLengthV6:
-                    description: "Prefix length of the IPv6 routes. Default: 128."
+                    description: "The prefix length of the IPv6 routes. With a shorter prefix, one route covers several addresses. Default: 128."
                     format: int64
                     maximum: 128.0
                     minimum: 1.0
                     type: integer
                   asPathPrepend:
-                    description: How many more times the cluster's AS number is put before the path.
+                    description: |-
+                      How many extra times the local AS number is prepended to the AS path for external (eBGP) peers. Routers prefer
+                      the shorter path. Default: 0.
                     format: int64
                     maximum: 32.0
                     minimum: 0.0
                     type: integer
                   communities:
-                    description: Communities, `65000:1` or a well-known name such as `no-export`.
+                    description: |-
+                      The communities (RFC 1997) of the routes, such as `65000:1` or a well-known name like `no-export`. Default:
+                      none.
                     items:
                       pattern: >-
                         ^(no-export|no-advertise|no-export-subconfed|no-peer|graceful-shutdown|blackhole|accept-own|llgr-stale|no-llgr|((6553[0-5]|655[0-2]\d|65[0-4]\d\d|6[0-4]\d{3}|[1-5]?\d{1,4}):?\b){2})$
@@ -711,11 +740,12 @@ spec:
                     type: array
                   enabled:
                     description: |-
-                      True: the nodes advertise the addresses by BGP, also with protocol `layer2` or `vip`. False with protocol `bgp`: ironlb only allocates,
-                      and other software announces. Default: true only with protocol `bgp`.
+                      If true, the nodes advertise the addresses by BGP, even with protocol `layer2` or `vip`. If false with protocol
+                      `bgp`, ironlb only allocates the addresses, and other software must announce them. Default: true with protocol
+                      `bgp`, otherwise false.
                     type: boolean
                   largeCommunities:
-                    description: Large communities, `64496:1:2`.
+                    description: "The large communities (RFC 8092) of the routes, such as `64496:1:2`. Default: none."
                     items:
                       pattern: >-
                         ^((429496729[0-5]|42949672[0-8]\d|4294967[01]\d\d|429496[0-6]\d{3}|42949[0-5]\d{4}|4294[0-8]\d{5}|429[0-3]\d{6}|42[0-8]\d{7}|4[01]\d{8}|[1-3]?\d{1,9}):?\b){3}$
@@ -723,13 +753,15 @@ spec:
                     maxItems: 128
                     type: array
                   localPref:
-                    description: "`LOCAL_PREF` towards internal peers."
+                    description: |-
+                      The local preference of the routes. Routers prefer the higher value. It is sent only to internal (iBGP) peers.
+                      Default: 100.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
                     type: integer
                   med:
-                    description: "`MULTI_EXIT_DISC`."
+                    description: "The multi-exit discriminator (MED) of the routes. Routers prefer the lower value. Default: not sent."
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -743,18 +775,20 @@ spec:
                     type: array
                   weighted:
                     description: |-
-                      True: routes of Services with `externalTrafficPolicy: Local` carry how many endpoints the node has, as a
-                      link-bandwidth community.
+                      If true, the routes of Services with `externalTrafficPolicy: Local` carry the node's number of endpoints in a
+                      link bandwidth community, so that routers can weight the nodes. Default: false.
                     type: boolean
                 type: object
               disable:
-                description: "True: no Service gets a new address. Services keep the addresses that they have."
+                description: "If true, no Service gets a new address. Services keep the addresses that they have. Default: false."
                 type: boolean
               enforceSelectors:
-                description: "True: a Service outside `namespaces` and the selectors gets no address, even if it names this Eip or requests one of its addresses."
+                description: |-
+                  If true, a Service that does not match `namespaces` and the selectors gets no address, even if it requests this
+                  Eip or one of its addresses. Default: false.
                 type: boolean
               exclude:
-                description: Addresses that no Service gets, in the format of `address`.
+                description: "Addresses that are not allocated, in the format of `address`. Default: none."
                 items:
                   maxLength: 4096
                   pattern: >-
@@ -774,8 +808,9 @@ spec:
                       items:
                         pattern: ":"
                 description: |-
-                  The router through which replies return, at most one for each IP family. It applies to connections that arrive on the node's interface
-                  to this router, except from the subnet of the Service's address. Default: replies follow the routes of the node.
+                  The router through which replies return, at most one for each IP family. It applies to connections that arrive
+                  on the node's interface to this router, except from the subnet of the Service's address. Default: replies follow
+                  the routes of the node.
                 items:
                   pattern: >-
                     ^(((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))$
@@ -784,26 +819,26 @@ spec:
                 type: array
               interface:
                 description: |-
-                  The network interface that answers for the addresses. When absent: the one whose subnet contains the address.
-                  A name or alternative name, or `can_reach:<address>` for the interface of each node's route to that address. For
-                  `layer2` and `vip` only.
+                  The network interface that answers for the addresses, with `layer2` and `vip`. Use a name, an alternative name,
+                  or `can_reach:<address>` for the interface of each node's route to that address. Default: the interface whose
+                  subnet contains the address.
                 type: string
               layer2:
-                description: Settings for `layer2` and `vip`.
+                description: Settings for the protocols `layer2` and `vip`.
                 properties:
                   conflictDetection:
                     description: |-
-                      What happens if another host uses an address. `Enforce` (default): no further Service gets the address. `Warn`: ironlb only reports
-                      the conflict. `Disabled`: ironlb does not report it.
+                      What happens if another host uses an address. With `Enforce`, no further Service gets the address. With `Warn`,
+                      ironlb only reports the conflict. With `Disabled`, ironlb does not report it. Default: `Enforce`.
                     enum:
                     - Enforce
                     - Warn
                     - Disabled
                     type: string
                   interfaces:
-                    description: >-
-                      Names or alternative names of network interfaces, for nodes with different
-                      names. With this list, `interface` has no effect.
+                    description: |-
+                      Names or alternative names of the interfaces that answer for the addresses, for nodes whose interface names
+                      differ. Overrides `spec.interface`. Default: `spec.interface` applies.
                     items:
                       pattern: ^[^:/\s]{1,127}$
                       type: string
@@ -811,8 +846,8 @@ spec:
                     type: array
                   preferredNodeSelectors:
                     description: |-
-                      The preferred owners of the addresses, best first. A healthy node comes before any preference. An address returns to a preferred node
-                      only with `ironlb rebalance`. Default: all nodes are equal.
+                      The nodes that should own the addresses, most preferred first. A healthy node takes precedence over any
+                      preference. An address returns to a preferred node only with `ironlb rebalance`. Default: all nodes are equal.
                     items:
                       description: >-
                         A label selector is a label query over a set of resources. The result of
@@ -883,10 +918,12 @@ spec:
               namespaceSelector:
                 additionalProperties:
                   type: string
-                description: As `namespaces`, for namespaces that have all these labels.
+                description: "Like `namespaces`, for the namespaces that have all of these labels. Default: no selector."
                 type: object
               namespaces:
-                description: Services of these namespaces get an address of this Eip if they name no Eip.
+                description: |-
+                  Services in these namespaces get an address from this Eip, unless they request another Eip. Default: all
+                  namespaces, unless `namespaceSelector` is set.
                 items:
                   type: string
                 type: array
@@ -953,33 +990,35 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               priority:
-                description: "If several Eips fit a Service, the smaller number comes first. Default: 0."
+                description: "If several Eips match a Service, the Eip with the lowest number is used first. Default: 0."
                 format: int64
                 type: integer
               protocol:
                 default: bgp
-                description: >-
-                  How the addresses of an Eip are announced. The default is `bgp`. ironlb serves
-                  `vip` as `layer2`.
+                description: |-
+                  How the addresses are announced: by BGP (`bgp`), or by ARP and NDP (`layer2`). `vip` is treated as `layer2`.
+                  Default: `bgp`.
                 enum:
                 - bgp
                 - layer2
                 - vip
                 type: string
               quota:
-                description: How many addresses a namespace may hold.
+                description: "Limits the number of addresses per namespace. Default: no limit."
                 properties:
                   addressesPerNamespace:
-                    description: "The limit for each namespace. An address that Services of one namespace share counts once. Default: no limit."
+                    description: |-
+                      The maximum number of addresses that each namespace gets from this Eip. A shared address counts once. Default:
+                      no limit.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
                     type: integer
                 type: object
               reservations:
-                description: Addresses for certain Services, also while these Services do not exist.
+                description: "Addresses that are reserved for specific Services, even while these Services do not exist. Default: none."
                 items:
-                  description: An address, or several, kept for a Service by name, or for Services by label.
+                  description: Addresses that are reserved for one Service by name, or for Services by label.
                   oneOf:
                   - required:
                     - name
@@ -995,17 +1034,15 @@ spec:
                         *((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4})?|(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})(/(12[0-8]|1[01]\d|\d?\d)| *- *(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7}))?) *(, *\b|$))+$
                       type: string
                     name:
-                      description: The name of the Service.
+                      description: The name of the Service. Set either `name` or `serviceSelector`.
                       pattern: ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$
                       type: string
                     namespace:
-                      description: >-
-                        The namespace of the Service. With `serviceSelector`, the default is any
-                        namespace.
+                      description: "The namespace of the Service. Required with `name`. Default with `serviceSelector`: all namespaces."
                       pattern: ^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$
                       type: string
                     serviceSelector:
-                      description: The labels of the Services, instead of a name.
+                      description: Selects the Services by label. Set either `name` or `serviceSelector`.
                       properties:
                         matchExpressions:
                           description: >-
@@ -1072,7 +1109,7 @@ spec:
                 maxItems: 10000
                 type: array
               serviceSelector:
-                description: Services with these labels get an address of this Eip if they name no Eip.
+                description: "Services with these labels get an address from this Eip, unless they request another Eip. Default: all Services."
                 properties:
                   matchExpressions:
                     description: >-
@@ -1135,15 +1172,16 @@ spec:
                 x-kubernetes-map-type: atomic
               sharing:
                 description: |-
-                  Which Services may share an address: those of one namespace (`Namespace`, also when absent), of all namespaces (`Cluster`), or none
-                  (`Never`). They request the address or have the same sharing key, and no two use the same port.
+                  Which Services may share an address: those in the same namespace (`Namespace`), those in any namespace
+                  (`Cluster`), or none (`Never`). The Services must request the address or have the same sharing key, and must use
+                  different ports. Default: `Namespace`.
                 enum:
                 - Namespace
                 - Cluster
                 - Never
                 type: string
               usingKnownIPs:
-                description: Accepted and without effect, as in OpenELB.
+                description: Has no effect, as in OpenELB.
                 type: boolean
             required:
             - address
@@ -1154,10 +1192,10 @@ spec:
               optionalOldSelf: true
               rule: "(oldSelf.hasValue() && oldSelf.value() == self) || (!has(self.protocol) || !(self.protocol in ['layer2', 'vip']) || !has(self.interface) || self.interface == '' || (self.interface.startsWith('can_reach:') ? isIP(self.interface.substring(10)) : self.interface.matches('^[^:/\\\\s]+$')))"
           status:
-            description: What is in use of a pool, in OpenELB's form, and conditions.
+            description: The usage of the pool, in OpenELB's format, and its conditions.
             properties:
               conditions:
-                description: Conditions; OpenELB writes none.
+                description: The current state of the Eip, with the reason for each problem.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1208,33 +1246,35 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               firstIP:
-                description: The first address.
+                description: The first address of the pool.
                 type: string
               lastIP:
-                description: The last address.
+                description: The last address of the pool.
                 type: string
               occupied:
-                description: Every address is in use.
+                description: True if all addresses are in use.
                 type: boolean
               poolSize:
-                description: How many addresses the pool has; a larger pool shows 9223372036854775807.
+                description: The number of addresses in the pool, capped at 9223372036854775807.
                 format: int64
                 type: integer
               ready:
-                description: OpenELB 0.5 set it; newer versions do not.
+                description: |-
+                  True if ironlb has accepted the Eip. The field exists for compatibility with OpenELB 0.5; use `conditions`
+                  instead.
                 type: boolean
               usage:
-                description: How many addresses are in use.
+                description: The number of addresses in use.
                 format: int64
                 type: integer
               used:
                 additionalProperties:
                   type: string
-                description: "Which Service holds an address: `namespace/name`, several joined by `;`."
+                description: The Services that use each address, as `namespace/name`, separated by `;`.
                 type: object
                 x-kubernetes-map-type: atomic
               v4:
-                description: The pool is of IPv4 addresses.
+                description: True if the first address of the pool is an IPv4 address.
                 type: boolean
             type: object
         required:

@@ -28,38 +28,43 @@ use crate::{Asn, GracefulRestart, limits};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct BgpPeerSpec {
-    /// The router.
+    /// The router's address and AS number, and the basic settings of the session.
     pub conf: Option<PeerConf>,
-    /// The spelling of `conf` in v1alpha1.
+    /// The name of `conf` in v1alpha1.
     pub config: Option<PeerConfigV1alpha1>,
-    /// ADD-PATH as v1alpha1 spells it; in v1alpha2 it stands under `afiSafis`.
+    /// The ADD-PATH settings of v1alpha1. They apply only if `afiSafis` is empty.
     pub add_paths: Option<AddPathsV1alpha1>,
-    /// Accepted and without effect, as in OpenELB since 0.4 (a field of v1alpha1).
+    /// Has no effect, as in OpenELB since 0.4 (a field of v1alpha1).
     pub using_port_forward: Option<bool>,
-    /// For a router that is several hops away.
+    /// Allows a session with an external router that is not directly connected. Default: disabled.
     pub ebgp_multihop: Option<EbgpMultihop>,
     /// The timers of the session.
     pub timers: Option<Timers>,
-    /// The TCP connection.
+    /// Settings for the TCP connection.
     pub transport: Option<Transport>,
-    /// Graceful restart (RFC 4724) for this session. Default: that of the BgpConf.
+    /// Graceful restart (RFC 4724) for this session. It overrides the BgpConf only if `enabled` is true. Default: the
+    /// settings of the BgpConf.
     pub graceful_restart: Option<GracefulRestart>,
-    /// The address families. Default: the family of the router's address.
+    /// The address families of the session. Default: the family of the router's address, or both families for an
+    /// unnumbered session.
     pub afi_safis: Option<Vec<AfiSafi>>,
-    /// The nodes that have this session. Only they get traffic from the router, unless `sendMax` is above 1. Default: all.
+    /// The nodes that peer with the router. Only these nodes get traffic from it, unless `sendMax` is greater than 1.
+    /// Default: all.
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub node_selector: Option<LabelSelector>,
 
-    /// Bidirectional forwarding detection (RFC 5880) beside the session.
+    /// Bidirectional Forwarding Detection (BFD, RFC 5880), which detects a failure faster than the hold timer. Default:
+    /// disabled.
     pub bfd: Option<Bfd>,
-    /// A Secret in ironlb's namespace with the password (TCP MD5). With it, `conf.authPassword` has no effect.
+    /// A Secret in ironlb's namespace that contains the TCP MD5 password. Overrides `conf.authPassword`. Default: none.
     pub password_secret_ref: Option<PasswordSecretRef>,
-    /// TTL security (GTSM, RFC 5082): refuse packets from hosts that are further away than the router.
+    /// TTL security (GTSM, RFC 5082), which drops packets from hosts that are farther away than the router. Overrides
+    /// `ebgpMultihop`. Default: disabled.
     pub ttl_security: Option<TtlSecurity>,
-    /// The node's address for the connection. Default: the kernel chooses.
+    /// The local address from which the node connects. Overrides `sourceInterface`. Default: chosen by the kernel.
     #[schemars(pattern(limits::address()))]
     pub source_address: Option<String>,
-    /// Each node connects from its address on this interface. An alternative to `sourceAddress`.
+    /// Each node connects from its address on this interface. Default: the kernel chooses the address.
     #[schemars(pattern(limits::INTERFACE))]
     pub source_interface: Option<String>,
 }
@@ -69,42 +74,46 @@ pub struct BgpPeerSpec {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PeerConf {
-    /// The router's address, IPv4 or IPv6. Default: the router at the other end of `neighborInterface`.
+    /// The router's IPv4 or IPv6 address. Required, unless `neighborDiscovery` or `neighborInterface` is set.
     pub neighbor_address: Option<String>,
     /// The router's AS number. Required, unless `dynamicAs` is set.
     pub peer_as: Option<Asn>,
-    /// ironlb's AS number towards this peer. Default: that of the BgpConf.
+    /// The local AS number for this session. Default: the AS number from the BgpConf.
     pub local_as: Option<Asn>,
-    /// TCP MD5 password (RFC 2385) in clear text; `passwordSecretRef` is the better place.
+    /// The TCP MD5 password (RFC 2385) in plain text. Prefer `passwordSecretRef`. Default: none.
     pub auth_password: Option<String>,
-    /// A note. It appears in the status.
+    /// A free-form note, which ironlb does not use. Default: none.
     pub description: Option<String>,
-    /// Accepted and without effect: there are no peer groups.
+    /// Has no effect: peer groups are not supported.
     pub peer_group: Option<String>,
-    /// Accepted and without effect: equal AS numbers make an internal peer.
+    /// Has no effect: a peer is internal if it has the local AS number.
     pub peer_type: Option<i64>,
-    /// Private AS numbers (RFC 6996) that a policy has added to paths to an external peer: `NONE` keeps them, `ALL` removes them, `REPLACE`
-    /// puts ironlb's AS number in their place. ironlb's own AS number always stays.
+    /// What happens to private AS numbers (RFC 6996) that a policy adds to the AS path for an external peer. `NONE`
+    /// keeps them, `ALL` removes them, and `REPLACE` replaces them with the local AS number. The local AS number is
+    /// never removed. Default: `NONE`.
     pub remove_private_as: Option<String>,
-    /// Accepted and without effect: no routes of the peer's are used.
+    /// Has no effect: ironlb does not use received routes.
     pub route_flap_damping: Option<bool>,
-    /// Accepted and without effect: communities are always sent.
+    /// Has no effect: communities are always sent.
     pub send_community: Option<i64>,
-    /// The node's interface to the router, for a link-local address or without an address (unnumbered). With `neighborDiscovery`, it
-    /// selects one of several default gateways.
+    /// The node's interface to the router, for a link-local address or without an address (unnumbered). With
+    /// `neighborDiscovery`, it selects one of several default gateways. Default: none.
     pub neighbor_interface: Option<String>,
-    /// Accepted and without effect: there are no VRFs.
+    /// Has no effect: VRFs are not supported.
     pub vrf: Option<String>,
-    /// Accepted and without effect: no routes of the peer's are used.
+    /// Has no effect: ironlb does not use received routes.
     pub allow_own_as: Option<i64>,
-    /// For an external peer: replace the peer's AS number in paths by ironlb's AS number.
+    /// If true, the local AS number replaces the AS number of an external peer in the AS paths that this peer gets.
+    /// Default: false.
     pub replace_peer_as: Option<bool>,
-    /// True: no session.
+    /// If true, the session is shut down. Default: false.
     pub admin_down: Option<bool>,
-    /// Instead of `neighborAddress`: each node peers with its default gateway, of IPv4 (`DefaultGateway`) or IPv6 (`DefaultGatewayV6`).
+    /// Makes each node peer with its IPv4 (`DefaultGateway`) or IPv6 (`DefaultGatewayV6`) default gateway.
+    /// `neighborAddress` overrides this field. Default: no discovery.
     #[schemars(extend("enum" = ["DefaultGateway", "DefaultGatewayV6"]))]
     pub neighbor_discovery: Option<String>,
-    /// Instead of `peerAs`: `External` accepts any AS number except the node's own.
+    /// With `External`, the router may have any AS number except the local one. `peerAs` overrides this field. Default:
+    /// `peerAs` is required.
     #[schemars(extend("enum" = ["External"]))]
     pub dynamic_as: Option<String>,
 }
@@ -114,9 +123,9 @@ pub struct PeerConf {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PeerConfigV1alpha1 {
-    /// The spelling of `conf.neighborAddress` in v1alpha1.
+    /// The name of `conf.neighborAddress` in v1alpha1.
     pub neighbor_address: Option<String>,
-    /// The spelling of `conf.peerAs` in v1alpha1.
+    /// The name of `conf.peerAs` in v1alpha1.
     pub peer_as: Option<Asn>,
 }
 
@@ -125,7 +134,7 @@ pub struct PeerConfigV1alpha1 {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AddPathsV1alpha1 {
-    /// The number of paths for one prefix in v1alpha1. Default: 1.
+    /// The maximum number of paths to send for one prefix, in v1alpha1. Default: 1.
     pub send_max: Option<i64>,
 }
 
@@ -134,9 +143,10 @@ pub struct AddPathsV1alpha1 {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EbgpMultihop {
-    /// True: allow several hops. Otherwise packets to an external peer have the TTL 1.
+    /// If true, the router may be several hops away. Otherwise, packets to an external peer have a TTL of 1. Default:
+    /// false.
     pub enabled: Option<bool>,
-    /// The TTL. Default: 255.
+    /// The TTL of packets to the router, if `enabled` is true. Default: 255.
     pub multihop_ttl: Option<i64>,
 }
 
@@ -146,32 +156,33 @@ pub struct EbgpMultihop {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("required" = ["hops"]))]
 pub struct TtlSecurity {
-    /// The distance to the router. 1 is a directly connected router.
+    /// The maximum number of hops to the router. Use 1 for a directly connected router.
     #[schemars(range(min = 1, max = 254))]
     pub hops: Option<i64>,
 }
 
-/// Timers, one level up from the values.
+/// GoBGP's wrapper around [`TimersConfig`].
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Timers {
-    /// Whole seconds as strings, such as `"9"`.
+    /// The timer values. Each is a string with a whole number of seconds, such as `"9"`.
     pub config: Option<TimersConfig>,
 }
 
-/// Timers, each a text that holds whole seconds.
+/// Each timer is a string with a whole number of seconds.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TimersConfig {
-    /// The time between two attempts to connect. Default: `"5"`.
+    /// The time between connection attempts, in seconds. Default: `"5"`.
     pub connect_retry: Option<String>,
-    /// The session ends after this time without a message of the router. Default: `"90"`.
+    /// The session goes down after this many seconds without a message from the router. The lower value of both sides
+    /// applies. Must be at least 3, or 0 for no timeout. Default: `"90"`.
     pub hold_time: Option<String>,
-    /// The time between two KEEPALIVEs. Default: a third of `holdTime`.
+    /// The time between KEEPALIVE messages, in seconds. Default and maximum: a third of the negotiated hold time.
     pub keepalive_interval: Option<String>,
-    /// Accepted and without effect: the peer hears of a change at once.
+    /// Has no effect: ironlb sends each change immediately.
     pub minimum_advertisement_interval: Option<String>,
 }
 
@@ -180,15 +191,15 @@ pub struct TimersConfig {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Transport {
-    /// True: the speaker waits until the router connects.
+    /// If true, the speaker does not connect, and waits for the router to connect. Default: false.
     pub passive_mode: Option<bool>,
-    /// The peer's port. Default: 179.
+    /// The TCP port of the router. Default: 179.
     pub remote_port: Option<i64>,
-    /// Accepted and without effect, as in OpenELB.
+    /// Has no effect, as in OpenELB.
     pub mtu_discovery: Option<bool>,
-    /// Accepted and without effect, as in OpenELB.
+    /// Has no effect, as in OpenELB.
     pub remote_address: Option<String>,
-    /// Accepted and without effect, as in OpenELB.
+    /// Has no effect, as in OpenELB.
     pub tcp_mss: Option<i64>,
 }
 
@@ -197,11 +208,11 @@ pub struct Transport {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AfiSafi {
-    /// The family of this entry.
+    /// Selects the address family of this entry.
     pub config: Option<AfiSafiConfig>,
-    /// ADD-PATH (RFC 7911) in this family.
+    /// ADD-PATH (RFC 7911) for this family, which sends several next hops for one prefix. Default: disabled.
     pub add_paths: Option<AddPaths>,
-    /// Graceful restart in this family, where the session has it.
+    /// Graceful restart for this family. Default: enabled if the session uses graceful restart.
     pub mp_graceful_restart: Option<MpGracefulRestart>,
 }
 
@@ -210,9 +221,9 @@ pub struct AfiSafi {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AfiSafiConfig {
-    /// The family. Default: unicast of the neighbour address' own family.
+    /// The address family. Default: the family of the router's address, or both families for an unnumbered session.
     pub family: Option<Family>,
-    /// Accepted and without effect: a family that is listed is enabled.
+    /// Has no effect: a family that is listed is enabled.
     pub enabled: Option<bool>,
 }
 
@@ -221,13 +232,15 @@ pub struct AfiSafiConfig {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Family {
-    /// `AFI_IP` or `AFI_IP6`; others are accepted and reported.
+    /// `AFI_IP` for IPv4, or `AFI_IP6` for IPv6. An entry with another value is ignored and reported. Default: the same
+    /// as without `family`.
     pub afi: Option<String>,
-    /// `SAFI_UNICAST`; others are accepted and reported.
+    /// The subsequent address family. Only unicast is supported; other entries are ignored and reported. Default:
+    /// `SAFI_UNICAST`.
     pub safi: Option<String>,
 }
 
-/// ADD-PATH, one level up from the values.
+/// GoBGP's wrapper around [`AddPathsConfig`].
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -241,13 +254,14 @@ pub struct AddPaths {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AddPathsConfig {
-    /// How many paths to send for one prefix. Above 1, a node also advertises nodes outside `nodeSelector` as next hops. Default: 1.
+    /// The maximum number of paths to send for one prefix. If greater than 1, a node also advertises nodes outside
+    /// `nodeSelector` as next hops. Default: 1.
     pub send_max: Option<i64>,
-    /// Accepted and without effect: no routes of the peer's are used.
+    /// Has no effect: ironlb does not use received routes.
     pub receive: Option<bool>,
 }
 
-/// Graceful restart in one family, one level up from the values.
+/// GoBGP's wrapper around [`MpGracefulRestartConfig`].
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -261,7 +275,7 @@ pub struct MpGracefulRestart {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MpGracefulRestartConfig {
-    /// Ask the peer to keep this family's routes over a restart. Default: true.
+    /// If false, the router does not keep the routes of this family during a graceful restart. Default: true.
     pub enabled: Option<bool>,
 }
 
@@ -270,23 +284,23 @@ pub struct MpGracefulRestartConfig {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Bfd {
-    /// True: use BFD.
+    /// If true, each node runs a BFD session with the router. The other fields apply only then. Default: false.
     pub enabled: Option<bool>,
-    /// The shortest interval between packets of the router (`RequiredMinRxInterval`). Default: 300.
+    /// The minimum interval between packets from the router (`RequiredMinRxInterval`). Default: 300.
     #[schemars(range(min = 1, max = 60_000))]
     pub receive_interval_milliseconds: Option<i64>,
-    /// The shortest interval between packets of the node (`DesiredMinTxInterval`). Default: 300.
+    /// The minimum interval between packets to the router (`DesiredMinTxInterval`). Default: 300.
     #[schemars(range(min = 1, max = 60_000))]
     pub transmit_interval_milliseconds: Option<i64>,
-    /// The number of missing packets that ends the session (`DetectMult`). Default: 3.
+    /// The number of missed packets after which the router declares the session down (`DetectMult`). Default: 3.
     #[schemars(range(min = 1, max = 255))]
     pub detect_multiplier: Option<i64>,
-    /// The peer is not directly connected (RFC 5883).
+    /// If true, the node uses multihop BFD (RFC 5883), for a router that is not directly connected. Default: false.
     pub multihop: Option<bool>,
-    /// The smallest TTL a packet of a multihop session may arrive with. Default: 254.
+    /// With `multihop`, packets that arrive with a lower TTL are dropped. Default: 254.
     #[schemars(range(min = 1, max = 255))]
     pub minimum_ttl: Option<i64>,
-    /// True: no BGP session before BFD is up.
+    /// If true, the BGP session starts only after BFD is up. Default: false.
     pub strict: Option<bool>,
 }
 
@@ -299,7 +313,7 @@ pub struct PasswordSecretRef {
     /// The Secret's name.
     #[schemars(pattern(limits::DNS_SUBDOMAIN))]
     pub name: Option<String>,
-    /// The key. Default: `password`.
+    /// The key in the Secret that contains the password. Default: `password`.
     #[schemars(pattern("^[-._a-zA-Z0-9]{1,253}$"))]
     pub key: Option<String>,
 }

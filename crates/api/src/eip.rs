@@ -17,7 +17,8 @@ const MAX_COMMUNITIES: usize = 128;
 /// Chosen: one entry for each Service of the largest tested cluster.
 const MAX_ENTRIES: usize = 10_000;
 
-/// How the addresses of an Eip are announced. The default is `bgp`. ironlb serves `vip` as `layer2`.
+/// How the addresses are announced: by BGP (`bgp`), or by ARP and NDP (`layer2`). `vip` is treated as `layer2`.
+/// Default: `bgp`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Protocol {
@@ -29,7 +30,7 @@ pub enum Protocol {
     Vip,
 }
 
-/// What the user wants of a pool of addresses.
+/// The addresses of the pool, the Services that may use them, and how they are announced.
 #[skip_serializing_none]
 #[derive(CustomResource, Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[kube(
@@ -45,68 +46,75 @@ pub enum Protocol {
 )]
 #[serde(rename_all = "camelCase")]
 pub struct EipSpec {
-    /// An address, a CIDR, a range `first-last`, or a comma-separated list of these, IPv4 or IPv6. You may change it: Services keep their
-    /// addresses.
+    /// The IPv4 and IPv6 addresses of the pool: an address, a CIDR, a range `first-last`, or a comma-separated list of
+    /// these. You can change this field: Services keep their addresses.
     #[schemars(length(max = MAX_ADDRESS_CHARACTERS))]
     pub address: String,
-    /// How the addresses are announced: `bgp` (when absent), `layer2` or `vip`.
+    /// How the addresses are announced: by BGP (`bgp`), or by ARP and NDP (`layer2`). `vip` is treated as `layer2`.
+    /// Default: `bgp`.
     #[schemars(extend("default" = "bgp"))]
     pub protocol: Option<Protocol>,
-    /// The network interface that answers for the addresses. When absent: the one whose subnet contains the address.
-    /// A name or alternative name, or `can_reach:<address>` for the interface of each node's route to that address. For
-    /// `layer2` and `vip` only.
+    /// The network interface that answers for the addresses, with `layer2` and `vip`. Use a name, an alternative name,
+    /// or `can_reach:<address>` for the interface of each node's route to that address. Default: the interface whose
+    /// subnet contains the address.
     pub interface: Option<String>,
-    /// True: no Service gets a new address. Services keep the addresses that they have.
+    /// If true, no Service gets a new address. Services keep the addresses that they have. Default: false.
     pub disable: Option<bool>,
-    /// Accepted and without effect, as in OpenELB.
+    /// Has no effect, as in OpenELB.
     #[serde(rename = "usingKnownIPs")]
     pub using_known_ips: Option<bool>,
-    /// If several Eips fit a Service, the smaller number comes first. Default: 0.
+    /// If several Eips match a Service, the Eip with the lowest number is used first. Default: 0.
     pub priority: Option<i64>,
-    /// Services of these namespaces get an address of this Eip if they name no Eip.
+    /// Services in these namespaces get an address from this Eip, unless they request another Eip. Default: all
+    /// namespaces, unless `namespaceSelector` is set.
     pub namespaces: Option<Vec<String>>,
-    /// As `namespaces`, for namespaces that have all these labels.
+    /// Like `namespaces`, for the namespaces that have all of these labels. Default: no selector.
     pub namespace_selector: Option<BTreeMap<String, String>>,
 
-    /// Addresses that no Service gets, in the format of `address`.
+    /// Addresses that are not allocated, in the format of `address`. Default: none.
     #[schemars(length(max = MAX_ENTRIES), inner(length(max = MAX_ADDRESS_CHARACTERS), pattern(limits::address_list())))]
     pub exclude: Option<Vec<String>>,
-    /// False: only for Services that name this Eip, request one of its addresses, or have a reservation. Default: true.
+    /// If false, a Service gets an address only if it requests this Eip or one of its addresses, or has a reservation.
+    /// Default: true.
     pub auto_assign: Option<bool>,
-    /// True: no Service gets an IPv4 address that ends in .0 or .255.
+    /// If true, no Service gets an IPv4 address that ends in .0 or .255. Default: false.
     #[serde(rename = "avoidBuggyIPs")]
     pub avoid_buggy_ips: Option<bool>,
-    /// True: a Service can get an address that is on a node, if `address` lists it singly and not only in a range. ironlb does not announce
-    /// such an address, so there is no failover. The Service can take a port of the node, such as SSH. Default: false.
+    /// If true, a Service can get the address of a node, provided that `address` lists it individually and not only in
+    /// a range. ironlb does not announce such an address, so there is no failover. The Service can take over a port of
+    /// the node, such as SSH. Default: false.
     pub allow_node_addresses: Option<bool>,
-    /// Services with these labels get an address of this Eip if they name no Eip.
+    /// Services with these labels get an address from this Eip, unless they request another Eip. Default: all Services.
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub service_selector: Option<LabelSelector>,
     /// The nodes that may announce the addresses. Default: all.
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub node_selector: Option<LabelSelector>,
-    /// True: a Service outside `namespaces` and the selectors gets no address, even if it names this Eip or requests one of its addresses.
+    /// If true, a Service that does not match `namespaces` and the selectors gets no address, even if it requests this
+    /// Eip or one of its addresses. Default: false.
     pub enforce_selectors: Option<bool>,
-    /// Which Services may share an address: those of one namespace (`Namespace`, also when absent), of all namespaces (`Cluster`), or none
-    /// (`Never`). They request the address or have the same sharing key, and no two use the same port.
+    /// Which Services may share an address: those in the same namespace (`Namespace`), those in any namespace
+    /// (`Cluster`), or none (`Never`). The Services must request the address or have the same sharing key, and must use
+    /// different ports. Default: `Namespace`.
     #[schemars(extend("enum" = ["Namespace", "Cluster", "Never"]))]
     pub sharing: Option<String>,
-    /// Addresses for certain Services, also while these Services do not exist.
+    /// Addresses that are reserved for specific Services, even while these Services do not exist. Default: none.
     #[schemars(length(max = MAX_ENTRIES))]
     pub reservations: Option<Vec<Reservation>>,
-    /// How many addresses a namespace may hold.
+    /// Limits the number of addresses per namespace. Default: no limit.
     pub quota: Option<Quota>,
-    /// The router through which replies return, at most one for each IP family. It applies to connections that arrive on the node's interface
-    /// to this router, except from the subnet of the Service's address. Default: replies follow the routes of the node.
+    /// The router through which replies return, at most one for each IP family. It applies to connections that arrive
+    /// on the node's interface to this router, except from the subnet of the Service's address. Default: replies follow
+    /// the routes of the node.
     #[schemars(length(max = 2), inner(pattern(limits::address())), extend("anyOf" = limits::one_of_each_family()))]
     pub gateways: Option<Vec<String>>,
-    /// Settings for `layer2` and `vip`.
+    /// Settings for the protocols `layer2` and `vip`.
     pub layer2: Option<EipLayer2>,
-    /// Settings for BGP.
+    /// Settings for the BGP routes to the addresses.
     pub bgp: Option<EipBgp>,
 }
 
-/// An address, or several, kept for a Service by name, or for Services by label.
+/// Addresses that are reserved for one Service by name, or for Services by label.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -116,13 +124,13 @@ pub struct Reservation {
     /// The reserved addresses, in the format of the Eip's `address`.
     #[schemars(length(max = MAX_ADDRESS_CHARACTERS), pattern(limits::address_list()))]
     pub address: Option<String>,
-    /// The namespace of the Service. With `serviceSelector`, the default is any namespace.
+    /// The namespace of the Service. Required with `name`. Default with `serviceSelector`: all namespaces.
     #[schemars(pattern(limits::DNS_LABEL))]
     pub namespace: Option<String>,
-    /// The name of the Service.
+    /// The name of the Service. Set either `name` or `serviceSelector`.
     #[schemars(pattern(limits::DNS_LABEL))]
     pub name: Option<String>,
-    /// The labels of the Services, instead of a name.
+    /// Selects the Services by label. Set either `name` or `serviceSelector`.
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub service_selector: Option<LabelSelector>,
 }
@@ -132,7 +140,8 @@ pub struct Reservation {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Quota {
-    /// The limit for each namespace. An address that Services of one namespace share counts once. Default: no limit.
+    /// The maximum number of addresses that each namespace gets from this Eip. A shared address counts once. Default:
+    /// no limit.
     #[schemars(range(min = 0, max = u32::MAX))]
     pub addresses_per_namespace: Option<i64>,
 }
@@ -142,15 +151,16 @@ pub struct Quota {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EipLayer2 {
-    /// Names or alternative names of network interfaces, for nodes with different names. With this list, `interface` has no effect.
+    /// Names or alternative names of the interfaces that answer for the addresses, for nodes whose interface names
+    /// differ. Overrides `spec.interface`. Default: `spec.interface` applies.
     #[schemars(length(max = 256), inner(pattern(limits::INTERFACE)))]
     pub interfaces: Option<Vec<String>>,
-    /// The preferred owners of the addresses, best first. A healthy node comes before any preference. An address returns to a preferred node
-    /// only with `ironlb rebalance`. Default: all nodes are equal.
+    /// The nodes that should own the addresses, most preferred first. A healthy node takes precedence over any
+    /// preference. An address returns to a preferred node only with `ironlb rebalance`. Default: all nodes are equal.
     #[schemars(length(max = 64))]
     pub preferred_node_selectors: Option<Vec<LabelSelector>>,
-    /// What happens if another host uses an address. `Enforce` (default): no further Service gets the address. `Warn`: ironlb only reports
-    /// the conflict. `Disabled`: ironlb does not report it.
+    /// What happens if another host uses an address. With `Enforce`, no further Service gets the address. With `Warn`,
+    /// ironlb only reports the conflict. With `Disabled`, ironlb does not report it. Default: `Enforce`.
     #[schemars(extend("enum" = ["Enforce", "Warn", "Disabled"]))]
     pub conflict_detection: Option<String>,
 }
@@ -160,64 +170,69 @@ pub struct EipLayer2 {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EipBgp {
-    /// True: the nodes advertise the addresses by BGP, also with protocol `layer2` or `vip`. False with protocol `bgp`: ironlb only allocates,
-    /// and other software announces. Default: true only with protocol `bgp`.
+    /// If true, the nodes advertise the addresses by BGP, even with protocol `layer2` or `vip`. If false with protocol
+    /// `bgp`, ironlb only allocates the addresses, and other software must announce them. Default: true with protocol
+    /// `bgp`, otherwise false.
     pub enabled: Option<bool>,
-    /// Prefix length of the IPv4 routes. Default: 32.
+    /// The prefix length of the IPv4 routes. With a shorter prefix, one route covers several addresses. Default: 32.
     #[schemars(range(min = 1, max = 32))]
     pub aggregation_length: Option<i64>,
-    /// Prefix length of the IPv6 routes. Default: 128.
+    /// The prefix length of the IPv6 routes. With a shorter prefix, one route covers several addresses. Default: 128.
     #[schemars(range(min = 1, max = 128))]
     pub aggregation_length_v6: Option<i64>,
-    /// `LOCAL_PREF` towards internal peers.
+    /// The local preference of the routes. Routers prefer the higher value. It is sent only to internal (iBGP) peers.
+    /// Default: 100.
     #[schemars(range(min = 0, max = u32::MAX))]
     pub local_pref: Option<i64>,
-    /// `MULTI_EXIT_DISC`.
+    /// The multi-exit discriminator (MED) of the routes. Routers prefer the lower value. Default: not sent.
     #[schemars(range(min = 0, max = u32::MAX))]
     pub med: Option<i64>,
-    /// Communities, `65000:1` or a well-known name such as `no-export`.
+    /// The communities (RFC 1997) of the routes, such as `65000:1` or a well-known name like `no-export`. Default:
+    /// none.
     #[schemars(length(max = MAX_COMMUNITIES), inner(pattern(limits::community())))]
     pub communities: Option<Vec<String>>,
-    /// Large communities, `64496:1:2`.
+    /// The large communities (RFC 8092) of the routes, such as `64496:1:2`. Default: none.
     #[schemars(length(max = MAX_COMMUNITIES), inner(pattern(limits::large_community())))]
     pub large_communities: Option<Vec<String>>,
-    /// How many more times the cluster's AS number is put before the path.
+    /// How many extra times the local AS number is prepended to the AS path for external (eBGP) peers. Routers prefer
+    /// the shorter path. Default: 0.
     #[schemars(range(min = 0, max = 32))]
     pub as_path_prepend: Option<i64>,
     /// The names of the BgpPeers that get the routes. Default: all.
     #[schemars(length(max = MAX_ENTRIES), inner(pattern(limits::DNS_SUBDOMAIN)))]
     pub peers: Option<Vec<String>>,
-    /// True: routes of Services with `externalTrafficPolicy: Local` carry how many endpoints the node has, as a
-    /// link-bandwidth community.
+    /// If true, the routes of Services with `externalTrafficPolicy: Local` carry the node's number of endpoints in a
+    /// link bandwidth community, so that routers can weight the nodes. Default: false.
     pub weighted: Option<bool>,
 }
 
-/// What is in use of a pool, in OpenELB's form, and conditions.
+/// The usage of the pool, in OpenELB's format, and its conditions.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EipStatus {
-    /// Every address is in use.
+    /// True if all addresses are in use.
     pub occupied: Option<bool>,
-    /// How many addresses are in use.
+    /// The number of addresses in use.
     pub usage: Option<i64>,
-    /// How many addresses the pool has; a larger pool shows 9223372036854775807.
+    /// The number of addresses in the pool, capped at 9223372036854775807.
     pub pool_size: Option<i64>,
-    /// Which Service holds an address: `namespace/name`, several joined by `;`.
+    /// The Services that use each address, as `namespace/name`, separated by `;`.
     // Atomic: the controller alone writes it, and `managedFields` would name each of up to 20,000 addresses once more.
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub used: Option<BTreeMap<String, String>>,
-    /// The first address.
+    /// The first address of the pool.
     #[serde(rename = "firstIP")]
     pub first_ip: Option<String>,
-    /// The last address.
+    /// The last address of the pool.
     #[serde(rename = "lastIP")]
     pub last_ip: Option<String>,
-    /// OpenELB 0.5 set it; newer versions do not.
+    /// True if ironlb has accepted the Eip. The field exists for compatibility with OpenELB 0.5; use `conditions`
+    /// instead.
     pub ready: Option<bool>,
-    /// The pool is of IPv4 addresses.
+    /// True if the first address of the pool is an IPv4 address.
     pub v4: Option<bool>,
-    /// Conditions; OpenELB writes none.
+    /// The current state of the Eip, with the reason for each problem.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Option<Vec<Condition>>,
 }

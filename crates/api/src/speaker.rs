@@ -12,11 +12,13 @@ use serde_with::skip_serializing_none;
 
 use crate::Asn;
 
-/// The highest number of entries in `layer2.owned`. The count beside the list is exact. Chosen: an entry has about 150 bytes, so the list
+/// The highest number of entries in `layer2.owned`. The count beside the list is exact. Chosen: an entry has about 150
+/// bytes, so the list
 /// needs a tenth of the largest object in etcd.
 pub const MAX_OWNED: usize = 1000;
 
-/// The highest number of entries in `withheld`. The count beside the list is exact. Chosen: each entry has a whole sentence.
+/// The highest number of entries in `withheld`. The count beside the list is exact. Chosen: each entry has a whole
+/// sentence.
 pub const MAX_WITHHELD: usize = 100;
 
 // The limits of the other lists. Chosen: more than a large node has.
@@ -35,10 +37,11 @@ const MAX_CONDITIONS: usize = 16;
 /// The largest status in JSON, in bytes. etcd takes 1.5 MiB for an object by default.
 const MAX_BYTES: usize = 1024 * 1024;
 
-/// An interface keeps this many prefixes in a status that is too large. The most interfaces with the longest names then need 700 KiB.
+/// An interface keeps this many prefixes in a status that is too large. The most interfaces with the longest names then
+/// need 700 KiB.
 const KEPT_PREFIXES: usize = ironlb_model::SpeakerReport::KEPT_PREFIXES;
 
-/// Nothing: a Speaker has a status only, there is nothing to want of it.
+/// A Speaker has only a status.
 #[derive(CustomResource, Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[kube(
     group = "ironlb.io",
@@ -50,7 +53,7 @@ const KEPT_PREFIXES: usize = ironlb_model::SpeakerReport::KEPT_PREFIXES;
     status = "SpeakerStatus",
     derive = "PartialEq",
     derive = "Default",
-    doc = "What the ironlb speaker of one node sees and does; written by that speaker, named after the node."
+    doc = "The state of the ironlb speaker on one node. The speaker writes this object, which has the node's name."
 )]
 pub struct SpeakerSpec {}
 
@@ -70,7 +73,7 @@ pub struct SpeakerSpec {}
 )]
 pub struct SpeakerSummarySpec {}
 
-/// What a speaker reports, on change and at most every few seconds.
+/// The speaker's report. It is updated after a change, at most every few seconds.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -79,16 +82,18 @@ pub struct SpeakerSummarySpec {}
 pub struct SpeakerStatus {
     /// The speaker's version of ironlb.
     pub version: Option<String>,
-    /// An ID of this run of the process. A restarted speaker has another.
+    /// An ID that changes each time the speaker restarts.
     pub incarnation: Option<String>,
-    /// True while this report counts: the speaker has started, and its report has not expired.
+    /// True if the speaker has started and its report has not expired.
     pub ready: Option<bool>,
-    /// When the controller found that the speaker no longer renews its Lease. The speaker has exited, or cannot reach the API server.
+    /// When the controller found that the speaker no longer renews its Lease. The speaker has exited, or cannot reach
+    /// the API server.
     pub expired_time: Option<Time>,
     /// The node's network interfaces.
     #[schemars(extend("maxItems" = MAX_INTERFACES))]
     pub interfaces: Option<Vec<SpeakerInterface>>,
-    /// The node's addresses on interfaces that cannot answer ARP, such as `lo` or a tunnel. The addresses of `kube-ipvs0` are left out.
+    /// The node's addresses on interfaces that cannot answer ARP, such as `lo` or a tunnel. The addresses of
+    /// `kube-ipvs0` are left out.
     #[schemars(extend("maxItems" = ironlb_model::SpeakerReport::MAX_OTHER_ADDRESSES))]
     pub other_addresses: Option<Vec<String>>,
     /// True if kube-proxy has bound addresses to `kube-ipvs0`, as it does in IPVS mode.
@@ -99,9 +104,10 @@ pub struct SpeakerStatus {
     /// The Eips whose `spec.gateways` the node cannot use.
     #[schemars(extend("maxItems" = MAX_GATEWAYS))]
     pub unusable_gateways: Option<Vec<UnusableGateway>>,
-    /// True if kube-proxy on the node answers. Other nodes are preferred as owners of vips in Layer 2 if it does not.
+    /// True if kube-proxy on the node responds to health checks. Otherwise, other nodes are preferred as Layer 2
+    /// owners.
     pub kube_proxy_answers: Option<bool>,
-    /// The number of nodes whose speakers this one hears, including itself.
+    /// The number of nodes from which this speaker receives hellos, including its own node.
     pub members_count: Option<i64>,
     /// The ID of the newest key with which this speaker authenticates its hellos. The ID is not secret.
     #[schemars(length(max = 16))]
@@ -117,12 +123,12 @@ pub struct SpeakerStatus {
     /// Up to 100 vips that the node could announce and does not, with the reason. Each namespace gets an equal share.
     #[schemars(extend("maxItems" = MAX_WITHHELD))]
     pub withheld: Option<Vec<WithheldVip>>,
-    /// Vips that another host was seen to use.
+    /// The vips that another host also uses.
     #[schemars(extend("maxItems" = MAX_CONFLICTS))]
     pub conflicts: Option<Vec<VipConflict>>,
-    /// Why the node is drained, while it is.
+    /// Why the node is drained. Absent if it is not drained.
     pub drain: Option<String>,
-    /// When this was written.
+    /// When the speaker wrote this report.
     pub observed_time: Option<Time>,
     /// `Ready`, and a condition for each problem of the node.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
@@ -131,7 +137,8 @@ pub struct SpeakerStatus {
 }
 
 impl SpeakerStatus {
-    /// Cuts the lists, so that the API server accepts the status: to the limits of the schema, and further if the object is too large.
+    /// Cuts the lists, so that the API server accepts the status: to the limits of the schema, and further if the
+    /// object is too large.
     #[must_use]
     pub fn within_limits(mut self) -> Self {
         // Other nodes decide by the interfaces on which vips can be answered, and by their subnets. So these are cut last.
@@ -195,19 +202,19 @@ impl SpeakerStatus {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerInterface {
-    /// Its name.
+    /// The name of the interface.
     pub name: String,
-    /// Its alternative names (`ip link property`).
+    /// The alternative names of the interface (`ip link property`).
     #[schemars(extend("maxItems" = MAX_ALTERNATIVE_NAMES))]
     pub alternative_names: Option<Vec<String>>,
-    /// Its MAC address, `02:00:00:00:00:01`.
+    /// The MAC address, such as `02:00:00:00:00:01`.
     pub mac: Option<String>,
-    /// It is up and has carrier.
+    /// True if the interface is up and has a carrier.
     pub up: Option<bool>,
-    /// Its addresses with prefix length, `192.0.2.1/24`.
+    /// The addresses of the interface with their prefix length, such as `192.0.2.1/24`.
     #[schemars(extend("maxItems" = MAX_PREFIXES))]
     pub prefixes: Option<Vec<String>>,
-    /// The other speakers on this LAN. Absent if no vip can be answered here.
+    /// The other speakers on this LAN. Absent if no vip can be announced on this interface.
     pub hellos: Option<SpeakerHellos>,
 }
 
@@ -218,12 +225,12 @@ pub struct SpeakerInterface {
 pub struct SpeakerHellos {
     /// The number of other nodes whose hellos arrive.
     pub heard_count: Option<i64>,
-    /// The number of nodes that report hellos in a subnet of this interface, and are not heard.
+    /// The number of nodes that send hellos in a subnet of this interface, but whose hellos do not arrive.
     pub missing_count: Option<i64>,
-    /// Up to 8 of the nodes that are not heard.
+    /// Up to 8 nodes whose hellos do not arrive.
     #[schemars(extend("maxItems" = MAX_NAMED))]
     pub missing: Option<Vec<String>>,
-    /// Up to 8 nodes that are heard, although they have another subnet or no current report.
+    /// Up to 8 nodes whose hellos arrive, although they are in another subnet or have no current report.
     #[schemars(extend("maxItems" = MAX_NAMED))]
     pub unexpected: Option<Vec<String>>,
 }
@@ -238,7 +245,8 @@ pub struct SpeakerLayer2 {
     /// The first 1000 vips that the node owns.
     #[schemars(extend("maxItems" = MAX_OWNED))]
     pub owned: Option<Vec<OwnedVip>>,
-    /// The first 1000 other vips that the node has owned recently. Other nodes forward packets of open connections to it.
+    /// The first 1000 other vips that the node has owned recently. Other nodes forward packets of open connections to
+    /// it.
     #[schemars(extend("maxItems" = MAX_OWNED))]
     pub draining: Option<Vec<String>>,
 }
@@ -251,9 +259,11 @@ pub struct SpeakerForwarding {
     /// The families in which the node forwards packets of connections that it does not know: `IPv4`, `IPv6`.
     #[schemars(extend("maxItems" = MAX_FAMILIES))]
     pub families: Option<Vec<String>>,
-    /// True if other nodes have forwarded packets of this node's connections in the last 30 seconds. A reboot ends these connections.
+    /// True if other nodes have forwarded packets of this node's connections in the last 30 seconds. A reboot ends
+    /// these connections.
     pub receiving: Option<bool>,
-    /// The nodes whose forwarded packets did not reach this node in the last check. They reset moved connections instead of forwarding them.
+    /// The nodes whose forwarded packets did not reach this node in the last check. They reset moved connections
+    /// instead of forwarding them.
     #[schemars(extend("maxItems" = MAX_PATHS))]
     pub blocked_paths: Option<Vec<BlockedPath>>,
 }
@@ -287,15 +297,15 @@ pub struct UnusableGateway {
 pub struct OwnedVip {
     /// The address.
     pub vip: String,
-    /// The network interface it is answered on.
+    /// The network interface that answers for the vip.
     pub interface: Option<String>,
-    /// A Service that holds it, `namespace/name`.
+    /// A Service that uses the vip, as `namespace/name`.
     pub service: Option<String>,
-    /// Grows by one with each move of the vip. Of two owners on one LAN, the one with the higher epoch is the newer.
+    /// Increases by one each time the vip moves. Of two owners on one LAN, the one with the higher epoch is newer.
     pub epoch: Option<i64>,
-    /// Since when the node owns the vip.
+    /// When the node became the owner.
     pub since: Option<Time>,
-    /// Why the node took the vip, such as `node n1 did not answer any more`.
+    /// Why the node became the owner, such as the failure of another node.
     pub cause: Option<String>,
 }
 
@@ -304,16 +314,17 @@ pub struct OwnedVip {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerBgp {
-    /// Its AS number.
+    /// The node's AS number.
     #[serde(rename = "as")]
     pub asn: Option<Asn>,
-    /// Its BGP identifier.
+    /// The node's router ID.
     pub router_id: Option<String>,
-    /// Why it has no sessions at all.
+    /// Why the node has no sessions.
     pub message: Option<String>,
-    /// True if the node has just booted. It then advertises only the vips that its routers do not have from other nodes.
+    /// True if the node has just booted. It then advertises only the vips that its routers do not have from other
+    /// nodes.
     pub booting: Option<bool>,
-    /// Where routers can connect to.
+    /// The addresses on which the speaker accepts connections from routers.
     #[schemars(extend("maxItems" = MAX_LISTENERS))]
     pub listeners: Option<Vec<SpeakerListener>>,
     /// The number of vips that the node advertises in an established session.
@@ -321,13 +332,13 @@ pub struct SpeakerBgp {
     /// The first 1000 vips that the node advertises.
     #[schemars(extend("maxItems" = MAX_OWNED))]
     pub advertised: Option<Vec<String>>,
-    /// The first 100 aggregates for which the node lacks a discard route. Packets for their unused addresses loop between the node and a
-    /// router.
+    /// The first 100 aggregates for which the node lacks a discard route. Packets for their unused addresses loop
+    /// between the node and a router.
     #[schemars(extend("maxItems" = MAX_LOOPING))]
     pub looping_aggregates: Option<Vec<String>>,
-    /// How many of its sessions are established, of how many: `2/2`.
+    /// The number of established sessions and of all sessions, such as `2/2`.
     pub established: Option<String>,
-    /// Its sessions.
+    /// The node's BGP sessions.
     #[schemars(extend("maxItems" = MAX_SESSIONS))]
     pub sessions: Option<Vec<SpeakerSession>>,
 }
@@ -337,9 +348,9 @@ pub struct SpeakerBgp {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerListener {
-    /// The address; `0.0.0.0` and `::` are all of a family.
+    /// The local address. `0.0.0.0` and `::` mean all addresses of the family.
     pub address: String,
-    /// The TCP port; absent where it does not listen.
+    /// The TCP port. Absent if the speaker does not listen on this address.
     pub port: Option<i64>,
     /// Why the speaker does not listen on this address.
     pub message: Option<String>,
@@ -352,13 +363,13 @@ pub struct SpeakerListener {
 pub struct SpeakerSession {
     /// The name of the BgpPeer.
     pub peer: String,
-    /// `IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`.
+    /// The BGP state: `IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`.
     pub state: Option<String>,
-    /// Why there can be no session although the BgpPeer selects this node; a reason from a closed list.
+    /// A machine-readable reason why no session is possible, although the BgpPeer selects this node.
     pub reason: Option<String>,
-    /// Since when it is in this state.
+    /// When the session entered this state.
     pub since: Option<Time>,
-    /// Since when it is established, if it is.
+    /// When the session was established. Absent while it is down.
     pub established_time: Option<Time>,
     /// The router's address or interface, from the BgpPeer or from the node's default route.
     pub neighbor: Option<String>,
@@ -368,71 +379,71 @@ pub struct SpeakerSession {
     pub hold_seconds: Option<i64>,
     /// The time between two KEEPALIVE messages, while the session is established.
     pub keepalive_seconds: Option<i64>,
-    /// This end of the connection, `192.0.2.1:179`.
+    /// The local address and port, such as `192.0.2.1:179`.
     pub local_address: Option<String>,
-    /// The router's end of the connection, or the address that is tried.
+    /// The router's address and port in the current connection or connection attempt.
     pub remote_address: Option<String>,
     /// The router's AS number in this session, or else in the last one.
     pub peer_as: Option<Asn>,
-    /// The router's BGP identifier in this session, or else in the last one.
+    /// The router's router ID in this session, or else in the last one.
     pub peer_router_id: Option<String>,
     /// The interface through which the router is reached.
     pub interface: Option<String>,
-    /// How many times it went down after it had been established.
+    /// The number of times that the established session went down.
     pub flaps: Option<i64>,
-    /// The families spoken, while it is established.
+    /// The negotiated address families, while the session is established.
     #[schemars(extend("maxItems" = MAX_FAMILIES))]
     pub families: Option<Vec<SpeakerSessionFamily>>,
-    /// The router keeps the routes while this speaker restarts.
+    /// True if the router keeps the routes while this speaker restarts.
     pub graceful_restart: Option<bool>,
-    /// BFD beside it, where there is any.
+    /// The BFD session. Absent if BFD is disabled.
     pub bfd: Option<SpeakerBfd>,
-    /// Why it last went down, or does not come up: what the router said, and what was said to it.
+    /// Why the session last went down or does not come up, including any NOTIFICATION that was sent or received.
     pub last_error: Option<String>,
-    /// The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `BadPeerAs`, `BadRouterId`, `HoldTimerExpired` or `Other`.
+    /// The kind of `lastError`: `SpeakerExited`, `ConnectionRefused`, `BadPeerAs`, `BadRouterId`, `HoldTimerExpired` or
+    /// `Other`.
     pub last_error_code: Option<String>,
     /// The time of `lastError`.
     pub last_error_time: Option<Time>,
-    /// Why the last session that was established ended: what the router said, and what was said to it. Attempts since then leave it as
-    /// it is.
+    /// Why the last established session went down. Later connection attempts do not change this field.
     pub last_end: Option<String>,
     /// The time of `lastEnd`.
     pub last_end_time: Option<Time>,
 }
 
-/// One family of addresses in a session.
+/// One address family of a session.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerSessionFamily {
-    /// `ipv4-unicast` or `ipv6-unicast`.
+    /// The address family: `ipv4-unicast` or `ipv6-unicast`.
     pub family: String,
-    /// How many prefixes the router was told.
+    /// The number of prefixes that are advertised to the router.
     pub advertised: Option<i64>,
-    /// How many prefixes the router has announced and not withdrawn; they are counted, up to 10000, and not used.
+    /// The number of prefixes that the router advertises, capped at 10000. ironlb does not use them.
     pub received: Option<i64>,
 }
 
-/// BFD beside a session.
+/// The BFD session with a router.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpeakerBfd {
-    /// `AdminDown`, `Down`, `Init` or `Up`.
+    /// The local state: `AdminDown`, `Down`, `Init` or `Up`.
     pub state: Option<String>,
-    /// The router's state, as it tells.
+    /// The state that the router reports.
     pub remote_state: Option<String>,
-    /// Why the own state last changed.
+    /// Why the local state last changed.
     pub diagnostic: Option<String>,
-    /// Why the router's state last changed, as it tells.
+    /// The reason that the router reports for its last state change.
     pub remote_diagnostic: Option<String>,
-    /// The session ends after this time without a packet of the router.
+    /// The session goes down after this time without a packet from the router.
     pub detection_milliseconds: Option<i64>,
     /// The interval at which packets are sent.
     pub transmit_milliseconds: Option<i64>,
-    /// How many times it went down after it had been up.
+    /// The number of times that the session went down.
     pub downs: Option<i64>,
-    /// Why no packet goes out, if none does.
+    /// Why the node cannot send BFD packets. Absent if it can.
     pub message: Option<String>,
 }
 
@@ -445,11 +456,11 @@ pub struct WithheldVip {
     pub vip: String,
     /// The reason, as in the condition `ironlb.io/Announced` of a Service.
     pub reason: Option<String>,
-    /// The reason as a sentence.
+    /// A human-readable explanation of the reason.
     pub message: Option<String>,
 }
 
-/// A vip that another host was seen to use.
+/// A vip that another host also uses.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -458,6 +469,6 @@ pub struct VipConflict {
     pub vip: String,
     /// The other host's MAC address.
     pub mac: Option<String>,
-    /// When it was last seen.
+    /// When the other host was last seen.
     pub last_seen: Option<Time>,
 }

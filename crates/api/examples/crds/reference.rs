@@ -16,7 +16,7 @@ A `label selector` and `conditions` have the usual fields of Kubernetes. [Concep
 ";
 
 /// The beginning of the description of a field that exists only for OpenELB's manifests.
-const NO_EFFECT: &str = "Accepted and without effect";
+const NO_EFFECT: &str = "Has no effect";
 
 struct Field {
     path: String,

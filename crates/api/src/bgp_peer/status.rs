@@ -21,7 +21,7 @@ pub struct BgpPeerStatus {
     /// The sessions of up to 16 nodes, by name. Failed sessions take precedence. `ironlb bgp` shows all sessions.
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub nodes_peer_status: Option<BTreeMap<String, NodePeerStatus>>,
-    /// Conditions; OpenELB writes none.
+    /// The current state of the BgpPeer, with the reason for each problem.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Option<Vec<Condition>>,
 }
@@ -31,9 +31,9 @@ pub struct BgpPeerStatus {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodePeerStatus {
-    /// The session.
+    /// The state of the session.
     pub peer_state: Option<PeerState>,
-    /// Its timers.
+    /// The timers of the session.
     pub timers_state: Option<TimersState>,
 }
 
@@ -42,39 +42,39 @@ pub struct NodePeerStatus {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PeerState {
-    /// Never written; in the form because OpenELB's has it.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub auth_password: Option<String>,
-    /// The description.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub description: Option<String>,
-    /// The peer group.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub peer_group: Option<String>,
     /// The peer's address.
     pub neighbor_address: Option<String>,
-    /// `IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`.
+    /// The BGP state: `IDLE`, `CONNECT`, `ACTIVE`, `OPENSENT`, `OPENCONFIRM` or `ESTABLISHED`.
     pub session_state: Option<String>,
-    /// Present only when the session is not administratively up.
+    /// `DOWN` if `spec.conf.adminDown` is true, otherwise absent.
     pub admin_state: Option<String>,
-    /// The peer's BGP identifier.
+    /// The peer's router ID.
     pub router_id: Option<String>,
-    /// The own AS number.
+    /// The local AS number.
     pub local_as: Option<Asn>,
     /// The peer's AS number.
     pub peer_as: Option<Asn>,
     /// 1 for an external peer, absent for an internal one.
     pub peer_type: Option<i64>,
-    /// GoBGP's number for `removePrivateAs`.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub remove_private_as: Option<i64>,
-    /// GoBGP's number for `sendCommunity`.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub send_community: Option<i64>,
-    /// Messages that wait to be sent.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub out_q: Option<i64>,
-    /// How often the session went down.
+    /// The number of times that the session went down.
     pub flops: Option<i64>,
-    /// Route flap damping is on.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub route_flap_damping: Option<bool>,
-    /// Messages by type and direction.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub messages: Option<Messages>,
-    /// Lengths of the queues.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub queues: Option<Queues>,
 }
 
@@ -83,9 +83,9 @@ pub struct PeerState {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Messages {
-    /// From the peer.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub received: Option<MessageCounts>,
-    /// To the peer.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub sent: Option<MessageCounts>,
 }
 
@@ -94,23 +94,23 @@ pub struct Messages {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MessageCounts {
-    /// NOTIFICATION.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub notification: Option<String>,
-    /// UPDATE.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub update: Option<String>,
-    /// OPEN.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub open: Option<String>,
-    /// KEEPALIVE.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub keepalive: Option<String>,
-    /// ROUTE-REFRESH.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub refresh: Option<String>,
-    /// Not understood.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub discarded: Option<String>,
-    /// All types.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub total: Option<String>,
-    /// UPDATEs that withdraw.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub withdraw_update: Option<String>,
-    /// Prefixes withdrawn.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub withdraw_prefix: Option<String>,
 }
 
@@ -119,26 +119,26 @@ pub struct MessageCounts {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Queues {
-    /// Received and not yet handled.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub input: Option<i64>,
-    /// Waiting to be sent.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub output: Option<i64>,
 }
 
-/// The timers of a session: intervals as text in seconds, moments in the form of RFC 3339.
+/// The timers of a session. Intervals are strings with seconds, and times use RFC 3339.
 #[skip_serializing_none]
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TimersState {
-    /// Between attempts to connect.
+    /// The time between connection attempts, in seconds.
     pub connect_retry: Option<String>,
-    /// The configured hold time.
+    /// The configured hold time, in seconds.
     pub hold_time: Option<String>,
-    /// Between KEEPALIVEs.
+    /// The time between KEEPALIVE messages, in seconds.
     pub keepalive_interval: Option<String>,
-    /// Between two advertisements of one prefix.
+    /// Never set. The field exists for compatibility with OpenELB.
     pub minimum_advertisement_interval: Option<String>,
-    /// The hold time both sides agreed on.
+    /// The negotiated hold time, in seconds.
     pub negotiated_hold_time: Option<String>,
     /// When the session came up.
     pub uptime: Option<String>,
