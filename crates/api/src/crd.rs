@@ -1,7 +1,7 @@
 //! The CRDs, made from the types and the [rules](crate::rules).
 //!
 //! This module adds [`CRD_VERSION`] and the columns to each derived CRD. It also makes four changes:
-//! - It removes every `nullable`, so that `null` counts as absent. Templates write `null` for an empty value.
+//! - It removes every `nullable`, so that `null` is treated as absent. Templates write `null` for an empty value.
 //! - It adds the rules, and the limits of label selectors.
 //! - It adds `v1alpha1` to OpenELB's kinds, with the same schema and status subresource. With a smaller schema, each write in `v1alpha1`
 //!   would remove the newer fields.
@@ -78,33 +78,40 @@ pub fn is_newer_than_ours(installed: &CustomResourceDefinition) -> bool {
     crd_version(installed).is_some_and(|installed| installed > CRD_VERSION)
 }
 
-/// Stamps, cleans, and adds columns, limits and rules.
+/// Adds [`CRD_VERSION`], the columns and the rules to a derived CRD.
 fn finish(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     crd.metadata
         .annotations
         .get_or_insert_default()
         .insert(annotation::CRD_VERSION.to_owned(), CRD_VERSION.to_string());
+
     let names = &mut crd.spec.names;
     names.list_kind = Some(format!("{}List", names.kind));
     names.categories.take_if(|list| list.is_empty());
     names.short_names.take_if(|list| list.is_empty());
+
     let kind = names.kind.clone();
     for version in &mut crd.spec.versions {
         version.additional_printer_columns = Some(columns::of(&kind));
         if let Some(root) = root_schema(version) {
-            visit_schemas(root, |schema| schema.nullable = None);
-            // The selector of a BgpPeer is a field of OpenELB, so it has no limits.
-            if kind == "Eip" {
-                visit_schemas(root, limits::limit_label_selector);
-            }
-            for rule in RULES.iter().filter(|rule| rule.kind == kind) {
-                if let Some(property) = property_at(root, rule.path) {
-                    property.x_kubernetes_validations.get_or_insert_default().push(rule.to_validation());
-                }
-            }
+            finish_schema(root, &kind);
         }
     }
     crd
+}
+
+fn finish_schema(root: &mut JSONSchemaProps, kind: &str) {
+    visit_schemas(root, |schema| schema.nullable = None);
+    // The selector of a BgpPeer is a field of OpenELB, so it has no limits.
+    if kind == "Eip" {
+        visit_schemas(root, limits::limit_label_selector);
+    }
+
+    for rule in RULES.iter().filter(|rule| rule.kind == kind) {
+        if let Some(property) = property_at(root, rule.path) {
+            property.x_kubernetes_validations.get_or_insert_default().push(rule.to_validation());
+        }
+    }
 }
 
 /// Adds `v1alpha1` with the same schema, without the rules that only `v1alpha2` has.
@@ -113,6 +120,7 @@ fn with_old_version(mut crd: CustomResourceDefinition) -> CustomResourceDefiniti
     let mut old = stored.clone();
     old.name = OLD_VERSION.to_owned();
     old.storage = false;
+
     if let Some(root) = root_schema(&mut old) {
         for rule in RULES.iter().filter(|rule| rule.kind == crd.spec.names.kind && rule.versions == Versions::V1alpha2)
         {
@@ -123,6 +131,7 @@ fn with_old_version(mut crd: CustomResourceDefinition) -> CustomResourceDefiniti
             }
         }
     }
+
     crd.spec.versions.insert(0, old);
     crd
 }
@@ -131,7 +140,7 @@ fn with_old_version(mut crd: CustomResourceDefinition) -> CustomResourceDefiniti
 fn with_optional_spec(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
     for version in &mut crd.spec.versions {
         if let Some(root) = root_schema(version) {
-            root.required.take();
+            root.required = None;
             if let Some(spec) = property_at(root, &["spec"]) {
                 spec.default = Some(JSON(serde_json::json!({})));
             }

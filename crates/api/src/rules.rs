@@ -51,7 +51,7 @@ impl CrdRule {
 /// The longest `spec.address` of an Eip, in characters; `maxLength` in the schema.
 pub const MAX_ADDRESS_CHARACTERS: usize = 4096;
 
-/// The highest number of parts in `spec.address`. So many of the shortest IPv4 addresses fit into 4096 characters.
+/// The highest number of parts in `spec.address`. This many of the shortest IPv4 addresses fit into 4096 characters.
 pub const MAX_ADDRESS_PARTS: usize = 512;
 
 /// Every rule.

@@ -145,6 +145,7 @@ impl SpeakerStatus {
         if let Some(interfaces) = self.interfaces.as_mut().filter(|all| all.len() > MAX_INTERFACES) {
             interfaces.sort_by_key(|interface| interface.hellos.is_none());
         }
+
         let mut longest = MAX_OWNED;
         loop {
             self.cut_lists(longest);
@@ -158,12 +159,16 @@ impl SpeakerStatus {
     /// Cuts each list to its limit, and those that can be large to `longest`.
     fn cut_lists(&mut self, longest: usize) {
         fn cut<T>(list: &mut Option<Vec<T>>, limit: usize) {
-            list.iter_mut().for_each(|list| list.truncate(limit));
+            if let Some(list) = list {
+                list.truncate(limit);
+            }
         }
+
         cut(&mut self.interfaces, MAX_INTERFACES);
         for interface in self.interfaces.iter_mut().flatten() {
             let limit = longest.clamp(KEPT_PREFIXES, MAX_PREFIXES);
             if let Some(prefixes) = interface.prefixes.as_mut().filter(|all| all.len() > limit) {
+                // Host prefixes are cut first, because they name no subnet.
                 prefixes.sort_by_key(|prefix| prefix.ends_with(if prefix.contains(':') { "/128" } else { "/32" }));
                 prefixes.truncate(limit);
             }
@@ -173,12 +178,14 @@ impl SpeakerStatus {
                 cut(&mut hellos.unexpected, MAX_NAMED.min(longest));
             }
         }
+
         cut(&mut self.other_addresses, ironlb_model::SpeakerReport::MAX_OTHER_ADDRESSES);
         cut(&mut self.gateways, MAX_GATEWAYS);
         cut(&mut self.unusable_gateways, MAX_GATEWAYS);
         cut(&mut self.withheld, MAX_WITHHELD.min(longest));
         cut(&mut self.conflicts, MAX_CONFLICTS);
         cut(&mut self.conditions, MAX_CONDITIONS);
+
         if let Some(layer2) = &mut self.layer2 {
             cut(&mut layer2.draining, MAX_OWNED.min(longest));
             cut(&mut layer2.owned, MAX_OWNED.min(longest));
@@ -192,7 +199,9 @@ impl SpeakerStatus {
             cut(&mut bgp.advertised, MAX_OWNED.min(longest));
             cut(&mut bgp.looping_aggregates, MAX_LOOPING);
             cut(&mut bgp.sessions, MAX_SESSIONS.min(longest));
-            bgp.sessions.iter_mut().flatten().for_each(|session| cut(&mut session.families, MAX_FAMILIES));
+            for session in bgp.sessions.iter_mut().flatten() {
+                cut(&mut session.families, MAX_FAMILIES);
+            }
         }
     }
 }

@@ -35,7 +35,9 @@ pub(crate) fn page() -> Result<String> {
             // It has the fields of a Speaker.
             continue;
         }
-        let (mut spec, mut status) = (Vec::new(), Vec::new());
+
+        let mut spec = Vec::new();
+        let mut status = Vec::new();
         fields("spec", &schema["properties"]["spec"], &mut spec)?;
         fields("status", &schema["properties"]["status"], &mut status)?;
         // Users write no status, and its nested fields would be half of the page.
@@ -72,7 +74,8 @@ fn fields(path: &str, schema: &Value, found: &mut Vec<Field>) -> Result<()> {
         return fields(&format!("{path}.*"), values, found);
     }
     for (name, field) in schema["properties"].as_object().into_iter().flatten() {
-        let (path, meaning) = (format!("{path}.{name}"), description(field));
+        let path = format!("{path}.{name}");
+        let meaning = description(field);
         ensure!(!meaning.is_empty(), "{path} has no comment");
         let is_required = schema["required"].as_array().is_some_and(|names| names.iter().any(|one| one == name));
         let kind = type_of(field) + if is_required { ", required" } else { "" };
