@@ -61,7 +61,9 @@ pub(crate) fn parse_list(text: &str) -> (Vec<AddressRange>, Vec<AddressError>) {
     if parts > MAX_PARTS {
         return (Vec::new(), vec![AddressError::TooManyParts(parts)]);
     }
-    let (mut ranges, mut problems) = (Vec::new(), Vec::new());
+
+    let mut ranges = Vec::new();
+    let mut problems = Vec::new();
     for (index, part) in text.split(',').enumerate() {
         let read =
             if part.trim().is_empty() { Err(AddressError::EmptyPart(index + 1)) } else { parse_part(part.trim()) };
@@ -88,7 +90,8 @@ fn parse_part(text: &str) -> Result<AddressRange, AddressError> {
         None => parse_address(text).map(AddressRange::single),
         Some((_, rest)) if rest.contains('-') => Err(AddressError::ManyDashes(text.to_owned())),
         Some((first, last)) => {
-            let (first, last) = (parse_address(first.trim())?, parse_address(last.trim())?);
+            let first = parse_address(first.trim())?;
+            let last = parse_address(last.trim())?;
             if IpFamily::of(first) != IpFamily::of(last) {
                 return Err(AddressError::MixedFamilies(text.to_owned()));
             }
@@ -105,21 +108,27 @@ fn parse_prefix(text: &str) -> Result<Prefix, AddressError> {
         IpFamily::V4 => 32,
         IpFamily::V6 => 128,
     };
+
     // Rust also reads `+8` as a number, OpenELB does not.
     if length.is_empty() || !length.bytes().all(|b| b.is_ascii_digit()) {
-        return Err(mask(text, address, length).unwrap_or(AddressError::PrefixLength { text: text.to_owned(), most }));
+        return Err(
+            mask_error(text, address, length).unwrap_or(AddressError::PrefixLength { text: text.to_owned(), most })
+        );
     }
     let prefix = length.parse().ok().and_then(|length| Prefix::new(address, length).ok());
     prefix.ok_or(AddressError::PrefixLength { text: text.to_owned(), most })
 }
 
-/// The error for a dotted mask in place of the length. `None` if the text is no dotted mask.
-fn mask(text: &str, address: IpAddr, length: &str) -> Option<AddressError> {
+/// The error for a dotted mask in place of the length. `None` if the text is not a dotted mask.
+fn mask_error(text: &str, address: IpAddr, length: &str) -> Option<AddressError> {
     let bits = u32::from(length.parse::<Ipv4Addr>().ok()?);
     let ones = u8::try_from(bits.leading_ones()).ok()?;
-    let prefix =
-        Prefix::new(address, ones).ok().filter(|_| bits.leading_ones() + bits.trailing_zeros() == 32 || bits == 0)?;
-    address.is_ipv4().then(|| AddressError::Mask { text: text.to_owned(), prefix: prefix.trunc() })
+    let is_contiguous = bits.leading_ones() + bits.trailing_zeros() == 32;
+    if !is_contiguous || !address.is_ipv4() {
+        return None;
+    }
+    let prefix = Prefix::new(address, ones).ok()?.trunc();
+    Some(AddressError::Mask { text: text.to_owned(), prefix })
 }
 
 /// Reads one address. Accepts the same forms as the rule in the CRD.

@@ -19,13 +19,16 @@ pub fn bgp_conf(object: &api::BgpConf) -> (BgpConf, Vec<Issue>) {
     let meta = &object.metadata;
     let name = meta.name.clone().unwrap_or_default();
     let mut problems = Problems::of(ObjectRef::BgpConf(name.clone()));
+
     let is_default = name == names::BGP_CONF_NAME;
     if !is_default {
         let message = format!("only the BgpConf named {} is used: rename this one or delete it", names::BGP_CONF_NAME);
         problems.add("metadata.name", IssueReason::Ignored, message);
     }
-    let is_ours = !belongs_to_cni(meta, &mut problems) && is_default;
+    let is_of_cni = check_cni_label(meta, &mut problems);
+    let is_ours = is_default && !is_of_cni;
     let local_config = local_config::local_config(&object.spec, &mut problems);
+
     let conditions = object.status.as_ref().and_then(|s| s.conditions.as_deref());
     let read = BgpConf {
         name,
@@ -47,8 +50,10 @@ pub fn bgp_peer(object: &api::BgpPeer) -> (BgpPeer, Vec<Issue>) {
     let meta = &object.metadata;
     let name = meta.name.clone().unwrap_or_default();
     let mut problems = Problems::of(ObjectRef::BgpPeer(name.clone()));
-    let is_ours = !belongs_to_cni(meta, &mut problems);
+
+    let is_ours = !check_cni_label(meta, &mut problems);
     let peering = peering::peering(&object.spec, &mut problems);
+
     let conditions = object.status.as_ref().and_then(|s| s.conditions.as_deref());
     let read = BgpPeer {
         name,
@@ -56,7 +61,7 @@ pub fn bgp_peer(object: &api::BgpPeer) -> (BgpPeer, Vec<Issue>) {
         version: metadata::version(meta),
         generation: meta.generation.unwrap_or(0),
         has_openelb_finalizer: metadata::has_finalizer(meta, names::finalizer::BGP),
-        peering: peering.filter(|_| is_ours),
+        peering: if is_ours { peering } else { None },
         nodes: object.status.as_ref().map(nodes::of_peer).unwrap_or_default(),
         conditions: metadata::conditions(conditions, |_| true),
         condition_times: metadata::condition_times(conditions),
@@ -66,7 +71,7 @@ pub fn bgp_peer(object: &api::BgpPeer) -> (BgpPeer, Vec<Issue>) {
 }
 
 /// True if the object belongs to a CNI plugin (OpenELB's label). Then an issue reports it.
-fn belongs_to_cni(meta: &ObjectMeta, problems: &mut Problems) -> bool {
+fn check_cni_label(meta: &ObjectMeta, problems: &mut Problems) -> bool {
     let label = names::label::CNI;
     let is_theirs = meta.labels.as_ref().is_some_and(|labels| labels.contains_key(label));
     if is_theirs {

@@ -133,6 +133,7 @@ fn read_gateways(texts: &[String], span: &Pool, is_announced: bool, problems: &m
         let Some(gateway) = problems.address(&field, Some(text), "replies follow the routes of the node") else {
             continue;
         };
+
         let family = IpFamily::of(gateway);
         if gateway.is_unspecified() || gateway.is_loopback() || gateway.is_multicast() {
             problems.invalid(&field, format!("{gateway} is not the address of a router"));
@@ -176,11 +177,12 @@ fn bgp_enabled(bgp: Option<&api::EipBgp>, is_layer2: bool, problems: &mut Proble
     bgp.enabled
 }
 
-/// A range may contain the address of a node by accident, so only single addresses count.
+/// A range may contain the address of a node by accident, so only single addresses qualify.
 fn node_addresses(is_allowed: Option<bool>, include: &[AddressRange], problems: &mut Problems) -> BTreeSet<IpAddr> {
     if is_allowed != Some(true) {
         return BTreeSet::new();
     }
+
     let single: BTreeSet<IpAddr> = include.iter().filter(|range| range.size() == 1).map(AddressRange::first).collect();
     if single.is_empty() {
         let message = "it has no effect on ranges: list the address of the node singly in spec.address";
@@ -198,6 +200,7 @@ fn read_exclude(exclude: &[String], problems: &mut Problems) -> (Vec<AddressRang
         let (ranges, bad) = address::parse_list(text);
         excluded.extend(ranges);
         unreadable |= !bad.is_empty();
+
         let field = format!("spec.exclude[{index}]");
         report_host_bits(&field, text, problems);
         for problem in bad {
@@ -207,7 +210,7 @@ fn read_exclude(exclude: &[String], problems: &mut Problems) -> (Vec<AddressRang
     (excluded, unreadable)
 }
 
-/// The number of addresses that a namespace may have. A negative number counts as 0, because an allocated address cannot be taken back.
+/// The number of addresses that a namespace may have. A negative number is treated as 0, because an allocated address cannot be taken back.
 fn read_quota(given: Option<&api::Quota>, problems: &mut Problems) -> Option<u64> {
     let api::Quota { addresses_per_namespace } = *given?;
     let limit = addresses_per_namespace?;
@@ -241,7 +244,7 @@ fn interface_names(texts: &[String], problems: &mut Problems) -> Vec<ironlb_mode
     names
 }
 
-/// Only `true` counts, as in OpenELB's allocator. OpenELB's admission accepted `True` as well, so an issue reports other values.
+/// Only `true` is accepted, as in OpenELB's allocator. OpenELB's admission accepted `True` as well, so an issue reports other values.
 fn is_default(text: Option<&str>, problems: &mut Problems) -> bool {
     match text {
         Some("true") => true,
@@ -255,7 +258,7 @@ fn is_default(text: Option<&str>, problems: &mut Problems) -> bool {
     }
 }
 
-/// An unknown word counts as `Never`, because a shared address cannot be taken back. Only `Cluster` lets namespaces share.
+/// An unknown word is treated as `Never`, because a shared address cannot be taken back. Only `Cluster` lets namespaces share.
 fn read_sharing(text: Option<&str>, problems: &mut Problems) -> Sharing {
     match text {
         None | Some("" | "Namespace") => Sharing::Namespace,
@@ -271,7 +274,7 @@ fn read_sharing(text: Option<&str>, problems: &mut Problems) -> Sharing {
     }
 }
 
-/// An unknown word counts as `Enforce`, the default: a Service cannot use an address that another host has.
+/// An unknown word is treated as `Enforce`, the default: a Service cannot use an address that another host has.
 fn read_conflict_detection(text: Option<&str>, problems: &mut Problems) -> ConflictDetection {
     match text {
         None | Some("" | "Enforce") => ConflictDetection::Enforce,
@@ -294,6 +297,7 @@ fn sorted(mut holders: Vec<ServiceId>) -> Box<[ServiceId]> {
 
 fn status(object: &api::Eip) -> EipStatus {
     let Some(given) = &object.status else { return EipStatus::default() };
+
     let mut used: BTreeMap<IpAddr, Vec<ServiceId>> = BTreeMap::new();
     let mut has_unreadable_used = false;
     for (address, holders) in given.used.iter().flatten() {
@@ -310,6 +314,7 @@ fn status(object: &api::Eip) -> EipStatus {
             }
         }
     }
+
     EipStatus {
         occupied: given.occupied.unwrap_or(false),
         usage: given.usage.and_then(|usage| u64::try_from(usage).ok()).unwrap_or(0),

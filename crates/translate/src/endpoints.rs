@@ -21,13 +21,14 @@ pub fn endpoint_slice(object: &discovery::EndpointSlice) -> Option<Slice> {
         "IPv6" => IpFamily::V6,
         _ => return None,
     };
+
     let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
     let mut endpoints: Vec<Endpoint> = object.endpoints.iter().map(|given| endpoint(given, family)).collect();
     endpoints.sort_unstable();
     Some(Slice { service: ServiceId::new(namespace, service), endpoints })
 }
 
-/// If `ready` is absent, the endpoint is ready. If `serving` is absent, `ready` counts. These are the API's defaults.
+/// If `ready` is absent, the endpoint is ready. If `serving` is absent, `ready` applies. These are the API's defaults.
 ///
 /// The pod's uid identifies the endpoint. An endpoint without a pod is identified by its first address, the only one that
 /// kube-proxy reads.

@@ -15,6 +15,7 @@ pub fn node(object: &core::Node) -> (Node, Vec<Issue>) {
     let meta = &object.metadata;
     let name = NodeName::from(meta.name.clone().unwrap_or_default());
     let mut problems = Problems::of(ObjectRef::Node(name.clone()));
+
     let read = Node {
         labels: metadata::labels(meta),
         addresses: addresses(object, "InternalIP"),
@@ -58,7 +59,7 @@ fn is_drain_requested(object: &core::Node, problems: &mut Problems) -> bool {
         None | Some("false" | "") => false,
         Some("true") => true,
         Some(other) => {
-            // The user probably wants to drain the node, so an unknown value counts as true.
+            // The user probably wants to drain the node, so an unknown value is treated as true.
             let field = metadata::annotation_path(annotation::DRAIN);
             problems.invalid(&field, format!("{} is treated as true: write true or false", quoted(other)));
             true
@@ -78,6 +79,7 @@ fn layer2_interface(object: &core::Node, problems: &mut Problems) -> Option<Pref
     if let Ok(subnet) = text.parse() {
         return Some(subnet);
     }
+
     let field = metadata::annotation_path(annotation::LAYER2_INTERFACE);
     problems.invalid(&field, format!("{} is ignored: write an address of the node or its subnet", quoted(text)));
     None

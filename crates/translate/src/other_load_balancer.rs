@@ -1,4 +1,4 @@
-//! Recognises other load balancers by the objects of their official manifests and Helm charts.
+//! Recognizes other load balancers by the objects of their official manifests and Helm charts.
 //!
 //! Objects with another purpose, or of a removed installation, must not stop ironlb. So each function returns `None` unless the
 //! object shows that the product serves Services.
@@ -27,23 +27,25 @@ pub const KUBE_VIP_LEASE: &str = "plndr-svcs-lock";
 
 /// Age in seconds from which the Lease belongs to a removed kube-vip. Chosen: kube-vip renews it every few seconds, and clocks
 /// differ by less.
-const LEASE_IS_OVER: i64 = 600;
+const MAX_LEASE_AGE: i64 = 600;
 
-/// Recognises MetalLB, kube-vip and PureLB, if this DaemonSet serves Services.
+/// Recognizes MetalLB, kube-vip and PureLB, if this DaemonSet serves Services.
 #[must_use]
 pub fn daemon_set(object: &DaemonSet) -> Option<OtherLoadBalancer> {
     let meta = &object.metadata;
     let containers = object.spec.as_ref()?.template.spec.as_ref()?.containers.as_slice();
+
     let (product, serves_classless) = match meta.name.as_deref()? {
-        "speaker" | "metallb-speaker" if is_labelled(meta, "metallb") => {
+        "speaker" | "metallb-speaker" if is_labeled(meta, "metallb") => {
             (Product::MetalLb, !containers.iter().any(|container| has_flag(container, "lb-class")))
         }
         "kube-vip-ds" | "kube-vip" => {
-            let is = |name: &str, value: bool| containers.iter().any(|c| setting(c, name) == Some(value));
-            if !is("svc_enable", true) {
+            if !has_setting(containers, "svc_enable", true) {
                 return None;
             }
-            (Product::KubeVip, !is("lb_class_only", true) && !is("lb_class_legacy_handling", false))
+            let needs_class = has_setting(containers, "lb_class_only", true)
+                || has_setting(containers, "lb_class_legacy_handling", false);
+            (Product::KubeVip, !needs_class)
         }
         "lbnodeagent" => {
             (Product::PureLb, containers.iter().any(|c| variable(c, "DEFAULT_ANNOUNCER") == Some("PureLB")))
@@ -53,11 +55,11 @@ pub fn daemon_set(object: &DaemonSet) -> Option<OtherLoadBalancer> {
     Some(OtherLoadBalancer { product, object: path("DaemonSet", meta), serves_classless })
 }
 
-/// Recognises kube-vip, if it renewed this Lease recently.
+/// Recognizes kube-vip, if it renewed this Lease recently.
 #[must_use]
 pub fn kube_vip_lease(object: &Lease, now: WallTime) -> Option<OtherLoadBalancer> {
     let renewed = object.spec.as_ref()?.renew_time.as_ref()?.0.as_second();
-    (now.0.saturating_sub(renewed) < LEASE_IS_OVER).then(|| OtherLoadBalancer {
+    (now.0.saturating_sub(renewed) < MAX_LEASE_AGE).then(|| OtherLoadBalancer {
         product: Product::KubeVip,
         object: path("Lease", &object.metadata),
         // The Lease does not show `lb_class_only`, which is off by default.
@@ -73,26 +75,35 @@ pub struct CiliumPool {
     service_selector: Option<LabelSelector>,
 }
 
-/// Recognises Cilium, if it gives addresses to Services: by LB-IPAM, which needs a pool, or by Node IPAM.
+impl CiliumPool {
+    fn serves_all_services(&self) -> bool {
+        !self.disabled && self.service_selector.as_ref().is_none_or(|selector| *selector == LabelSelector::default())
+    }
+}
+
+/// Recognizes Cilium, if it gives addresses to Services: by LB-IPAM, which needs a pool, or by Node IPAM.
 #[must_use]
 pub fn cilium(
     agents: &ObjectMeta,
     config: &BTreeMap<String, String>,
     pools: &[CiliumPool],
 ) -> Option<OtherLoadBalancer> {
-    let is = |key: &str, value: &str| config.get(key).is_some_and(|set| set == value);
-    let mut pools = pools.iter().filter(|pool| !pool.disabled).peekable();
-    let has_pools = pools.peek().is_some() && !is("enable-lb-ipam", "false");
-    let by_node = is("enable-node-ipam", "true") && is("default-lb-service-ipam", "nodeipam");
-    let needs_class = is("default-lb-service-ipam", "none")
-        || is("default-lb-service-ipam", "nodeipam")
-        || is("lbipam-require-lb-class", "true");
+    let option = |key: &str| config.get(key).map(String::as_str);
+    let default_ipam = option("default-lb-service-ipam");
+    let uses_lb_ipam = pools.iter().any(|pool| !pool.disabled) && option("enable-lb-ipam") != Some("false");
+    let uses_node_ipam = option("enable-node-ipam") == Some("true") && default_ipam == Some("nodeipam");
+    if !uses_lb_ipam && !uses_node_ipam {
+        return None;
+    }
+
+    let needs_class =
+        matches!(default_ipam, Some("none" | "nodeipam")) || option("lbipam-require-lb-class") == Some("true");
     // A pool with a selector serves only some Services. They get their address from Cilium, and ironlb does not change it.
-    let is_for_all = |pool: &CiliumPool| pool.service_selector.as_ref().is_none_or(|s| *s == LabelSelector::default());
-    (has_pools || by_node).then(|| OtherLoadBalancer {
+    let has_pool_for_all = pools.iter().any(CiliumPool::serves_all_services);
+    Some(OtherLoadBalancer {
         product: Product::Cilium,
         object: path("DaemonSet", agents),
-        serves_classless: by_node || !needs_class && pools.any(is_for_all),
+        serves_classless: uses_node_ipam || (has_pool_for_all && !needs_class),
     })
 }
 
@@ -108,12 +119,13 @@ pub(crate) fn runs_service_lb(arguments: &str) -> bool {
 }
 
 fn path(kind: &str, meta: &ObjectMeta) -> String {
-    let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    format!("{kind} {}/{}", text(&meta.namespace), text(&meta.name))
+    let namespace = meta.namespace.as_deref().unwrap_or_default();
+    let name = meta.name.as_deref().unwrap_or_default();
+    format!("{kind} {namespace}/{name}")
 }
 
 /// True if a label assigns the object to this application.
-fn is_labelled(meta: &ObjectMeta, application: &str) -> bool {
+fn is_labeled(meta: &ObjectMeta, application: &str) -> bool {
     let labels = meta.labels.iter().flatten();
     labels.filter(|(key, _)| ["app", "app.kubernetes.io/name"].contains(&key.as_str())).any(|(_, v)| v == application)
 }
@@ -134,6 +146,10 @@ fn has_flag(container: &Container, flag: &str) -> bool {
 
 fn variable<'c>(container: &'c Container, name: &str) -> Option<&'c str> {
     container.env.iter().flatten().find(|variable| variable.name == name)?.value.as_deref()
+}
+
+fn has_setting(containers: &[Container], name: &str, value: bool) -> bool {
+    containers.iter().any(|container| setting(container, name) == Some(value))
 }
 
 /// A boolean variable. Accepts the same texts as Go's `ParseBool`.

@@ -3,7 +3,7 @@
 //! ironlb reads the tables that OpenELB used: `global.apply-policy.config`, `defined-sets` and `policy-definitions`. GoBGP's
 //! other tables do not affect advertised routes. An issue names each of them.
 //!
-//! An error makes the whole file invalid. Without a broken statement or a misspelt condition, speakers might advertise routes
+//! An error makes the whole file invalid. Without a broken statement or a misspelled condition, speakers might advertise routes
 //! that the file should stop. GoBGP does not start with such a file either.
 
 mod definitions;
@@ -54,58 +54,65 @@ fn syntax_error(text: &str, error: &toml::de::Error) -> String {
 #[must_use]
 pub fn policy(config_map: &str, text: &str) -> (Option<Policy>, Vec<Issue>) {
     let mut problems = Problems { config_map: config_map.to_owned(), is_unreadable: false, issues: Vec::new() };
-    let mut unknown = Vec::new();
-    let parsed = toml::Deserializer::parse(text).map_err(|error| syntax_error(text, &error)).and_then(|input| {
-        serde_ignored::deserialize(input, |path| unknown.push(path.to_string()))
-            .map_err(|error: toml::de::Error| error.message().to_owned())
-    });
-    let file: File = match parsed {
-        Ok(file) => file,
+    let (file, unknown_keys) = match parse_file(text) {
+        Ok(parsed) => parsed,
         Err(problem) => {
             problems.add("", IssueReason::InvalidField, &problem.trim().replace('\n', " "));
             return (None, problems.issues);
         }
     };
-    for key in unknown {
-        let is_in =
-            |table: &&str| key.strip_prefix(*table).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'));
-        if NOT_OF_POLICIES.iter().any(is_in) {
+
+    for key in unknown_keys {
+        if NOT_OF_POLICIES.iter().any(|table| is_in_table(&key, table)) {
             problems.add(&key, IssueReason::Ignored, "ironlb does not support this key and ignores it");
         } else {
             problems.add(&key, IssueReason::InvalidField, "there is no such key");
         }
     }
+
     let sets = Sets::read(&file.defined_sets, &mut problems);
     let config = &file.global.apply_policy.config;
-    let chain = |list: &str, names: &[String], default: Option<&str>, problems: &mut Problems| Chain {
-        statements: statements(list, names, &file, &sets, problems),
-        default: default.and_then(|word| disposition(word, list, problems)).unwrap_or(Disposition::Accept),
+    let import = Chain {
+        statements: statements("import", &config.import_policy_list, &file, &sets, &mut problems),
+        default: default_disposition("import", config.default_import_policy.as_deref(), &mut problems),
     };
-    let import = chain("import", &config.import_policy_list, config.default_import_policy.as_deref(), &mut problems);
-    let export = chain("export", &config.export_policy_list, config.default_export_policy.as_deref(), &mut problems);
+    let export = Chain {
+        statements: statements("export", &config.export_policy_list, &file, &sets, &mut problems),
+        default: default_disposition("export", config.default_export_policy.as_deref(), &mut problems),
+    };
+
     let policy = (!problems.is_unreadable).then_some(Policy { import, export });
     (policy, problems.issues)
+}
+
+/// Returns the file and the paths of its unknown keys. Fails on a syntax error or a value of the wrong type.
+fn parse_file(text: &str) -> Result<(File, Vec<String>), String> {
+    let input = toml::Deserializer::parse(text).map_err(|error| syntax_error(text, &error))?;
+    let mut unknown_keys = Vec::new();
+    let file = serde_ignored::deserialize(input, |path| unknown_keys.push(path.to_string()))
+        .map_err(|error: toml::de::Error| error.message().to_owned())?;
+    Ok((file, unknown_keys))
+}
+
+fn is_in_table(key: &str, table: &str) -> bool {
+    key.strip_prefix(table).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+}
+
+fn default_disposition(list: &str, word: Option<&str>, problems: &mut Problems) -> Disposition {
+    disposition(word.unwrap_or_default(), list, problems).unwrap_or(Disposition::Accept)
 }
 
 /// The statements of the named policies.
 fn statements(list: &str, names: &[String], file: &File, sets: &Sets, problems: &mut Problems) -> Vec<Statement> {
     let mut statements = Vec::new();
     for name in names {
-        match file.policy_definitions.iter().find(|policy| policy.name == *name) {
-            Some(policy) => {
-                statements.extend(
-                    policy.statements.iter().filter_map(|given| statement(given, &policy.name, sets, problems)),
-                );
-            }
-            None => {
-                let problem = format!("there is no policy {} among policy-definitions", quoted(name));
-                problems.add(
-                    &format!("global.apply-policy.config.{list}-policy-list"),
-                    IssueReason::InvalidField,
-                    &problem,
-                );
-            }
-        }
+        let Some(policy) = file.policy_definitions.iter().find(|policy| policy.name == *name) else {
+            let place = format!("global.apply-policy.config.{list}-policy-list");
+            let problem = format!("there is no policy {} among policy-definitions", quoted(name));
+            problems.add(&place, IssueReason::InvalidField, &problem);
+            continue;
+        };
+        statements.extend(policy.statements.iter().filter_map(|given| statement(given, &policy.name, sets, problems)));
     }
     statements
 }
@@ -137,6 +144,7 @@ impl Problems {
         let file = format!("key {POLICY_KEY} of ConfigMap {}", self.config_map);
         let message =
             if place.is_empty() { format!("{file}: {problem}") } else { format!("{file}, {place}: {problem}") };
+
         // The number of issues is limited, because the file can have any size.
         const MOST: usize = 20;
         if self.issues.len() < MOST {

@@ -63,13 +63,13 @@ impl Problems {
         let given = given?;
         let read = T::try_from(given).ok().filter(|number| bounds.contains(number));
         if read.is_none() {
-            let (least, most) = (bounds.start(), bounds.end());
+            let (least, most) = bounds.into_inner();
             self.invalid(field, format!("{given} is not in {least} to {most}; until this is corrected, {instead}"));
         }
         read
     }
 
-    /// Reads an address. An empty text counts as absent.
+    /// Reads an address. An empty text is treated as absent.
     pub(crate) fn address(&mut self, field: &str, given: Option<&str>, instead: &str) -> Option<IpAddr> {
         let text = non_blank(given)?;
         address::parse_address(text)
@@ -96,22 +96,20 @@ impl Problems {
         default: Duration,
     ) -> Duration {
         let Some(text) = non_blank(given) else { return default };
-        let read = text.parse().ok().filter(|seconds| bounds.contains(seconds));
-        read.map_or_else(
-            || {
-                let (least, most) = (bounds.start(), bounds.end());
-                let default = default.as_secs();
-                self.invalid(
-                    field,
-                    format!(
-                        "{} is not a whole number of seconds from {least} to {most}; until this is corrected, ironlb uses {default}",
-                        quoted(text)
-                    ),
-                );
-                Duration::from_secs(default)
-            },
-            Duration::from_secs,
-        )
+        if let Ok(seconds) = text.parse()
+            && bounds.contains(&seconds)
+        {
+            return Duration::from_secs(seconds);
+        }
+
+        let (least, most) = bounds.into_inner();
+        let message = format!(
+            "{} is not a whole number of seconds from {least} to {most}; until this is corrected, ironlb uses {}",
+            quoted(text),
+            default.as_secs()
+        );
+        self.invalid(field, message);
+        default
     }
 
     /// Adds an issue if the user set a field that has no effect.

@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::service::MAX_REQUEST;
 
-/// A longer text counts as no record, because each decision reads the record. Two requests fit, even if JSON escapes each byte with six.
+/// A longer text is treated as no record, because each decision reads the record. Two requests fit, even if JSON escapes each byte with six.
 const MAX_TEXT: usize = 16 * MAX_REQUEST;
 
 /// ironlb reads this many unannounced addresses: the newest. Chosen: twice as many as conflicts can cause.
 const MAX_UNANNOUNCED: usize = 16;
 
-/// ironlb reads this many overridden values: all annotations for addresses and Eips, except the two that count.
+/// ironlb reads this many overridden values: all annotations for addresses and Eips, except the two that take precedence.
 const MAX_OVERRIDDEN: usize = 9;
 
 /// True if the record has room for this overridden value. Each address and each name of an Eip fits, and JSON escapes none of its bytes.
@@ -47,11 +47,14 @@ struct Address {
     requested_eip: Option<EipName>,
 }
 
-/// Reads the annotation. A text that ironlb cannot have written counts as no record, so it moves no address.
+/// Reads the annotation. A text that ironlb cannot have written is treated as no record, so it moves no address.
 #[must_use]
 pub fn record(text: &str) -> Record {
-    let text = Some(text).filter(|text| text.len() <= MAX_TEXT);
-    let read: Text = text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+    if text.len() > MAX_TEXT {
+        return Record::default();
+    }
+
+    let read: Text = serde_json::from_str(text).unwrap_or_default();
     let addresses = read.addresses.into_iter().map(|Address { ip, requested_eip }| Allocated { ip, requested_eip });
     let addresses =
         addresses.filter(|one| one.requested_eip.as_ref().is_none_or(|eip| eip.as_str().len() <= MAX_REQUEST));

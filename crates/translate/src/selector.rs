@@ -20,10 +20,10 @@ fn requirement(given: &LabelSelectorRequirement) -> Result<Requirement, String> 
         "DoesNotExist" => Operator::DoesNotExist,
         other => return Err(format!("{} is no operator: write In, NotIn, Exists or DoesNotExist", quoted(other))),
     };
-    match (operator, given.values.as_ref().is_none_or(Vec::is_empty)) {
-        (Operator::In | Operator::NotIn, true) => {
-            Err(format!("operator {} of key {} has no values", given.operator, quoted(&given.key)))
-        }
-        _ => Ok(Requirement { key: given.key.clone(), operator, values }),
+
+    let needs_values = matches!(operator, Operator::In | Operator::NotIn);
+    if needs_values && given.values.as_ref().is_none_or(Vec::is_empty) {
+        return Err(format!("operator {} of key {} has no values", given.operator, quoted(&given.key)));
     }
+    Ok(Requirement { key: given.key.clone(), operator, values })
 }

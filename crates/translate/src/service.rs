@@ -27,6 +27,9 @@ const MAX_SOURCE_RANGES: usize = 128;
 /// The names of ironlb and OpenELB. OpenELB was called Porter, and then PorterLB.
 const OWN_NAMES: [&str; 5] = ["openelb", "ironlb", LOAD_BALANCER_CLASS, "porter", "porterlb"];
 
+const OWN_CONDITIONS: [&str; 4] =
+    [condition::ADDRESS_ASSIGNED, condition::ANNOUNCED, condition::OPTED_IN, condition::REQUEST_IGNORED];
+
 #[must_use]
 pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
     let meta = &object.metadata;
@@ -37,18 +40,7 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
 
     let status = object.status.as_ref();
     let shown = status.and_then(|s| s.load_balancer.as_ref()?.ingress.as_deref()).unwrap_or_default();
-    let wanted_protocol = match metadata::annotation(meta, annotation::PROTOCOL).map(str::trim) {
-        None | Some("") => None,
-        Some("bgp") => Some(Announcement::Bgp),
-        Some("layer2") => Some(Announcement::Layer2),
-        Some("vip") => Some(Announcement::Vip),
-        Some(other) => {
-            let field = metadata::annotation_path(annotation::PROTOCOL);
-            problems
-                .invalid(&field, format!("{} is no protocol and is ignored: write bgp, layer2 or vip", quoted(other)));
-            None
-        }
-    };
+    let conditions = status.and_then(|status| status.conditions.as_deref());
 
     let mut read = Service {
         uid: meta.uid.clone().unwrap_or_default(),
@@ -57,16 +49,9 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         deleting: meta.deletion_timestamp.is_some(),
         is_load_balancer: spec.type_.as_deref() == Some("LoadBalancer"),
         load_balancer_class: spec.load_balancer_class.clone(),
-        opt_in: match metadata::annotation(meta, annotation::OPT_IN) {
-            // Charts write an empty text for a value that is not set.
-            None | Some("") => OptIn::Absent,
-            Some(annotation::OPT_IN_IRONLB) => OptIn::Ours,
-            Some(annotation::OPT_IN_VALUE) => OptIn::OpenElb,
-            Some(value) if OWN_NAMES.iter().any(|name| value.trim().eq_ignore_ascii_case(name)) => OptIn::Mistaken,
-            Some(_) => OptIn::Other,
-        },
+        opt_in: opt_in(meta),
         wanted_eip: None,
-        wanted_protocol,
+        wanted_protocol: wanted_protocol(meta, &mut problems),
         overruled_request: None,
         requested: Vec::new(),
         request_source: None,
@@ -95,19 +80,40 @@ pub fn service(object: &core::Service) -> (Service, Vec<Issue>) {
         eip_label: eip_name(meta.labels.as_ref().and_then(|l| l.get(label::EIP)).map(String::as_str)),
         has_openelb_finalizer: finalizer::OF_SERVICES.iter().any(|finalizer| metadata::has_finalizer(meta, finalizer)),
         ingress: shown.iter().map(ingress).collect(),
-        conditions: metadata::conditions(status.and_then(|s| s.conditions.as_deref()), |kind| {
-            [condition::ADDRESS_ASSIGNED, condition::ANNOUNCED, condition::OPTED_IN, condition::REQUEST_IGNORED]
-                .contains(&kind)
-        }),
+        conditions: metadata::conditions(conditions, |kind| OWN_CONDITIONS.contains(&kind)),
         status_writer: status_writer(meta),
-        assigned_at: metadata::condition_times(status.and_then(|s| s.conditions.as_deref()))
-            .get(condition::ADDRESS_ASSIGNED)
-            .copied(),
+        assigned_at: metadata::condition_times(conditions).get(condition::ADDRESS_ASSIGNED).copied(),
         id,
     };
+
     report_unknown_annotation(meta, &mut problems);
     requests::read(meta, spec, &mut read, &mut problems);
     (read, problems.issues)
+}
+
+fn opt_in(meta: &ObjectMeta) -> OptIn {
+    match metadata::annotation(meta, annotation::OPT_IN) {
+        // Charts write an empty text for a value that is not set.
+        None | Some("") => OptIn::Absent,
+        Some(annotation::OPT_IN_IRONLB) => OptIn::Ours,
+        Some(annotation::OPT_IN_VALUE) => OptIn::OpenElb,
+        Some(value) if OWN_NAMES.iter().any(|name| value.trim().eq_ignore_ascii_case(name)) => OptIn::Mistaken,
+        Some(_) => OptIn::Other,
+    }
+}
+
+fn wanted_protocol(meta: &ObjectMeta, problems: &mut Problems) -> Option<Announcement> {
+    match metadata::annotation(meta, annotation::PROTOCOL)?.trim() {
+        "" => None,
+        "bgp" => Some(Announcement::Bgp),
+        "layer2" => Some(Announcement::Layer2),
+        "vip" => Some(Announcement::Vip),
+        other => {
+            let message = format!("{} is no protocol and is ignored: write bgp, layer2 or vip", quoted(other));
+            problems.invalid(&metadata::annotation_path(annotation::PROTOCOL), message);
+            None
+        }
+    }
 }
 
 /// Reports only the first one, because a tenant chooses their number.
@@ -193,14 +199,16 @@ fn ingress(given: &core::LoadBalancerIngress) -> IngressAddress {
 /// Reads an address from a status. Accepts every form that API servers have ever accepted: leading zeros in IPv4, IPv4 in IPv6
 /// form. Such an address is in use, too.
 pub(crate) fn parse_stored(text: &str) -> Option<IpAddr> {
-    let canonical = |address: IpAddr| address.to_canonical();
-    text.parse().ok().map(canonical).or_else(|| {
-        let octets: Vec<&str> = text.split('.').map(|part| part.trim_start_matches('0')).collect();
-        let octets: Vec<&str> = octets.into_iter().map(|part| if part.is_empty() { "0" } else { part }).collect();
-        // An empty part would have become a zero here.
-        let empty = text.split('.').any(str::is_empty);
-        octets.join(".").parse::<IpAddr>().ok().filter(|address| address.is_ipv4() && !empty)
-    })
+    if let Ok(address) = text.parse::<IpAddr>() {
+        return Some(address.to_canonical());
+    }
+
+    // Unlike the parser for addresses, the one for numbers accepts leading zeros. It also accepts a plus sign.
+    if text.contains('+') {
+        return None;
+    }
+    let octets: Vec<u8> = text.split('.').map(|part| part.parse().ok()).collect::<Option<_>>()?;
+    <[u8; 4]>::try_from(octets).ok().map(IpAddr::from)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_api as api;
 use ironlb_model::{
-    Asn, BgpReport, BlockedPath, InterfaceName, IpFamily, Issue, LanReport, NodeName, NodeSession, ObjectRef,
+    Asn, BgpReport, BlockedPath, InterfaceName, IpFamily, Issue, LanReport, MacAddr, NodeName, NodeSession, ObjectRef,
     ReportedConflict, ReportedInterface, RouterIdentity, SpeakerReport, Taken, WallTime, WithheldVip,
 };
 
@@ -25,78 +25,15 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
     let default_status = api::SpeakerStatus::default();
     let status = object.status.as_ref().unwrap_or(&default_status);
     let mut problems = Problems::of(ObjectRef::Speaker(node.clone()));
-    let mut unreadable =
-        |field: &str, text: &str| problems.invalid(field, format!("{} cannot be read and is ignored", quoted(text)));
 
-    let mut macs = Vec::new();
-    for text in status.interfaces.iter().flatten().filter_map(|interface| interface.mac.as_deref()) {
-        match text.parse() {
-            Ok(mac) => macs.push(mac),
-            Err(_) => unreadable("status.interfaces", text),
-        }
-    }
-    let (mut interfaces, mut lans) = (Vec::new(), BTreeMap::new());
-    for interface in status.interfaces.iter().flatten() {
-        let mut prefixes = Vec::new();
-        for text in interface.prefixes.iter().flatten() {
-            match text.parse() {
-                Ok(prefix) => prefixes.push(prefix),
-                Err(_) => unreadable("status.interfaces", text),
-            }
-        }
-        let name = InterfaceName::from(interface.name.clone());
-        if let Some(hellos) = &interface.hellos {
-            lans.insert(name.clone(), lan(hellos));
-        }
-        let alternative_names = interface.alternative_names.iter().flatten().map(|name| name.as_str().into()).collect();
-        interfaces.push(ReportedInterface { name, alternative_names, up: interface.up.unwrap_or(false), prefixes });
-    }
-    let mut gateways = BTreeSet::new();
-    for text in status.gateways.iter().flatten() {
-        match parse_stored(text) {
-            Some(gateway) => _ = gateways.insert(gateway),
-            None => unreadable("status.gateways", text),
-        }
-    }
     let layer2 = status.layer2.as_ref();
-    let (mut owned, mut taken) = (BTreeMap::new(), BTreeMap::new());
-    let mut epochs = BTreeMap::new();
-    for entry in layer2.and_then(|l| l.owned.as_deref()).unwrap_or_default() {
-        match parse_stored(&entry.vip) {
-            Some(vip) => {
-                owned.insert(vip, InterfaceName::from(entry.interface.clone().unwrap_or_default()));
-                if let Some(Ok(epoch)) = entry.epoch.map(u32::try_from) {
-                    epochs.insert(vip, epoch);
-                }
-                if let Some(since) = &entry.since {
-                    taken.insert(vip, Taken { since: WallTime(since.0.as_second()), cause: entry.cause.clone() });
-                }
-            }
-            None => unreadable("status.layer2.owned", &entry.vip),
-        }
-    }
-    let mut withheld = Vec::new();
-    for entry in status.withheld.iter().flatten() {
-        match parse_stored(&entry.vip) {
-            Some(vip) => withheld.push(WithheldVip {
-                vip,
-                reason: entry.reason.clone().unwrap_or_default(),
-                message: entry.message.clone().unwrap_or_default(),
-            }),
-            None => unreadable("status.withheld", &entry.vip),
-        }
-    }
-    withheld.sort_unstable();
-
-    let mut conflicts = Vec::new();
-    for entry in status.conflicts.iter().flatten() {
-        let last_heard = WallTime(entry.last_seen.as_ref().map_or(0, |time| time.0.as_second()));
-        match (parse_stored(&entry.vip), entry.mac.as_deref().unwrap_or_default().parse()) {
-            (Some(vip), Ok(mac)) => conflicts.push(ReportedConflict { vip, mac, last_heard }),
-            _ => unreadable("status.conflicts", &entry.vip),
-        }
-    }
-    conflicts.sort_unstable();
+    let macs = read_macs(status, &mut problems);
+    let interfaces = status.interfaces.iter().flatten().map(|given| read_interface(given, &mut problems)).collect();
+    let gateways = status.gateways.iter().flatten();
+    let gateways = gateways.filter_map(|text| read_address("status.gateways", text, &mut problems)).collect();
+    let Ownership { owned, taken, epochs } = read_ownership(layer2, &mut problems);
+    let withheld = read_withheld(status, &mut problems);
+    let conflicts = read_conflicts(status, &mut problems);
 
     let listed = u64::try_from(owned.len()).unwrap_or(u64::MAX);
     let owned_count = layer2.and_then(|l| l.owned_count).and_then(|count| u64::try_from(count).ok()).unwrap_or(listed);
@@ -104,6 +41,7 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
     let forwards = status.forwarding.iter().flat_map(|forwarding| forwarding.families.iter().flatten());
     let blocked_paths = status.forwarding.iter().flat_map(|forwarding| forwarding.blocked_paths.iter().flatten());
     let unusable_gateways = status.unusable_gateways.iter().flatten();
+
     let read = SpeakerReport {
         blocked_paths: blocked_paths.filter_map(blocked_path).collect(),
         recently_owned: owned.keys().copied().chain(draining).collect(),
@@ -121,7 +59,7 @@ pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
         owned_count,
         taken,
         epochs,
-        lans,
+        lans: lans(status),
         key_id: status.key_id.clone(),
         bgp: bgp(status),
         withheld,
@@ -137,6 +75,106 @@ pub fn speaker_summary(object: &api::SpeakerSummary) -> SpeakerReport {
     let object =
         api::Speaker { metadata: object.metadata.clone(), status: object.status.clone(), ..Default::default() };
     speaker(&object).0.trimmed()
+}
+
+fn report_unreadable(field: &str, text: &str, problems: &mut Problems) {
+    problems.invalid(field, format!("{} cannot be read and is ignored", quoted(text)));
+}
+
+fn read_address(field: &str, text: &str, problems: &mut Problems) -> Option<IpAddr> {
+    let address = parse_stored(text);
+    if address.is_none() {
+        report_unreadable(field, text, problems);
+    }
+    address
+}
+
+fn read_macs(status: &api::SpeakerStatus, problems: &mut Problems) -> Vec<MacAddr> {
+    let mut macs = Vec::new();
+    for text in status.interfaces.iter().flatten().filter_map(|interface| interface.mac.as_deref()) {
+        match text.parse() {
+            Ok(mac) => macs.push(mac),
+            Err(_) => report_unreadable("status.interfaces", text, problems),
+        }
+    }
+    macs
+}
+
+fn read_interface(given: &api::SpeakerInterface, problems: &mut Problems) -> ReportedInterface {
+    let mut prefixes = Vec::new();
+    for text in given.prefixes.iter().flatten() {
+        match text.parse() {
+            Ok(prefix) => prefixes.push(prefix),
+            Err(_) => report_unreadable("status.interfaces", text, problems),
+        }
+    }
+
+    ReportedInterface {
+        name: given.name.as_str().into(),
+        alternative_names: given.alternative_names.iter().flatten().map(|name| name.as_str().into()).collect(),
+        up: given.up.unwrap_or(false),
+        prefixes,
+    }
+}
+
+/// The fields of a [`SpeakerReport`] that come from `status.layer2.owned`.
+#[derive(Default)]
+struct Ownership {
+    owned: BTreeMap<IpAddr, InterfaceName>,
+    taken: BTreeMap<IpAddr, Taken>,
+    epochs: BTreeMap<IpAddr, u32>,
+}
+
+fn read_ownership(layer2: Option<&api::SpeakerLayer2>, problems: &mut Problems) -> Ownership {
+    let mut read = Ownership::default();
+    for entry in layer2.and_then(|layer2| layer2.owned.as_deref()).unwrap_or_default() {
+        let Some(vip) = read_address("status.layer2.owned", &entry.vip, problems) else { continue };
+        read.owned.insert(vip, InterfaceName::from(entry.interface.clone().unwrap_or_default()));
+        if let Some(Ok(epoch)) = entry.epoch.map(u32::try_from) {
+            read.epochs.insert(vip, epoch);
+        }
+        if let Some(since) = &entry.since {
+            read.taken.insert(vip, Taken { since: WallTime(since.0.as_second()), cause: entry.cause.clone() });
+        }
+    }
+    read
+}
+
+fn read_withheld(status: &api::SpeakerStatus, problems: &mut Problems) -> Vec<WithheldVip> {
+    let mut withheld = Vec::new();
+    for entry in status.withheld.iter().flatten() {
+        let Some(vip) = read_address("status.withheld", &entry.vip, problems) else { continue };
+        withheld.push(WithheldVip {
+            vip,
+            reason: entry.reason.clone().unwrap_or_default(),
+            message: entry.message.clone().unwrap_or_default(),
+        });
+    }
+    withheld.sort_unstable();
+    withheld
+}
+
+fn read_conflicts(status: &api::SpeakerStatus, problems: &mut Problems) -> Vec<ReportedConflict> {
+    let mut conflicts = Vec::new();
+    for entry in status.conflicts.iter().flatten() {
+        let last_heard = WallTime(entry.last_seen.as_ref().map_or(0, |time| time.0.as_second()));
+        match (parse_stored(&entry.vip), entry.mac.as_deref().unwrap_or_default().parse()) {
+            (Some(vip), Ok(mac)) => conflicts.push(ReportedConflict { vip, mac, last_heard }),
+            _ => report_unreadable("status.conflicts", &entry.vip, problems),
+        }
+    }
+    conflicts.sort_unstable();
+    conflicts
+}
+
+fn lans(status: &api::SpeakerStatus) -> BTreeMap<InterfaceName, LanReport> {
+    let mut lans = BTreeMap::new();
+    for interface in status.interfaces.iter().flatten() {
+        if let Some(hellos) = &interface.hellos {
+            lans.insert(interface.name.as_str().into(), lan(hellos));
+        }
+    }
+    lans
 }
 
 fn lan(hellos: &api::SpeakerHellos) -> LanReport {
@@ -167,24 +205,17 @@ fn bgp(status: &api::SpeakerStatus) -> BgpReport {
     let Some(given) = &status.bgp else { return BgpReport::default() };
     let advertised: BTreeSet<IpAddr> = given.advertised.iter().flatten().filter_map(|vip| parse_stored(vip)).collect();
     let listed = u64::try_from(advertised.len()).unwrap_or(u64::MAX);
-    let is_established = |session: &&api::SpeakerSession| session.state.as_deref() == Some("ESTABLISHED");
-    let (established, down): (Vec<_>, Vec<_>) = given.sessions.iter().flatten().partition(is_established);
+
+    let sessions = given.sessions.as_deref().unwrap_or_default();
+    let (established, down): (Vec<_>, Vec<_>) =
+        sessions.iter().partition(|session| session.state.as_deref() == Some("ESTABLISHED"));
     let refused = down.iter().filter_map(|session| Some((session.peer.clone(), session.reason.clone()?))).collect();
+
     BgpReport {
         identity: identity(given.asn, given.router_id.as_deref()),
-        sessions: given
-            .sessions
-            .iter()
-            .flatten()
-            .map(|session| (session.peer.clone(), node_session(session)))
-            .collect(),
+        sessions: sessions.iter().map(|session| (session.peer.clone(), node_session(session))).collect(),
         refused,
-        routers: given
-            .sessions
-            .iter()
-            .flatten()
-            .filter_map(|session| Some((session.peer.clone(), router(session)?)))
-            .collect(),
+        routers: sessions.iter().filter_map(|session| Some((session.peer.clone(), router(session)?))).collect(),
         booting: given.booting.unwrap_or(false),
         established: established.into_iter().map(|session| (session.peer.clone(), families(session))).collect(),
         down: down.into_iter().map(|session| (session.peer.clone(), why_down(session))).collect(),

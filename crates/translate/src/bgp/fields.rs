@@ -6,7 +6,7 @@ use ironlb_api as api;
 use ironlb_api::bgp_peer::{PeerConf, Transport};
 use ironlb_model::{Asn, GracefulRestart};
 
-use crate::problems::Problems;
+use crate::problems::{Problems, non_blank};
 
 /// Reads `gracefulRestart`. `None` if it is not enabled.
 pub(super) fn read_graceful_restart(
@@ -22,7 +22,7 @@ pub(super) fn read_graceful_restart(
         restart_time,
         helper_only,
         notification_enabled,
-        // `ignored_in_graceful_restart` reports these.
+        // `report_ignored_in_graceful_restart` reports these.
         deferral_time: _,
         stale_routes_time: _,
         peer_restart_time: _,
@@ -34,7 +34,7 @@ pub(super) fn read_graceful_restart(
     if enabled != Some(true) {
         return None;
     }
-    ignored_in_graceful_restart(field, given, problems);
+    report_ignored_in_graceful_restart(field, given, problems);
 
     let path = format!("{field}.restartTime");
     let time = restart_time.filter(|time| *time != 0);
@@ -59,19 +59,21 @@ pub(crate) fn asn(given: Option<api::Asn>) -> Option<Asn> {
 pub(super) const NOTHING_IS_IMPORTED: &str = "ironlb counts the routes that it receives, but does not use them";
 
 /// Reports the fields of a BgpPeer that have no effect.
-pub(super) fn ignored_in_peer(spec: &api::BgpPeerSpec, problems: &mut Problems) {
+pub(super) fn report_ignored_in_peer(spec: &api::BgpPeerSpec, problems: &mut Problems) {
     let is_set = spec.using_port_forward == Some(true);
     problems.without_effect(
         "spec.usingPortForward",
         is_set,
         "set spec.listenPort of the BgpConf to the port that routers know",
     );
+
     if let Some(conf) = &spec.conf {
-        ignored_in_peer_conf(conf, problems);
+        report_ignored_in_peer_conf(conf, problems);
     }
     if let Some(transport) = &spec.transport {
-        ignored_in_transport(transport, problems);
+        report_ignored_in_transport(transport, problems);
     }
+
     let timers = spec.timers.as_ref().and_then(|timers| timers.config.as_ref());
     let interval = timers.and_then(|timers| timers.minimum_advertisement_interval.as_deref()).map(str::trim);
     problems.without_effect(
@@ -79,68 +81,65 @@ pub(super) fn ignored_in_peer(spec: &api::BgpPeerSpec, problems: &mut Problems) 
         interval.is_some_and(|text| !matches!(text, "" | "0")),
         "ironlb sends each change at once, because most changes are nodes that can no longer take traffic",
     );
+
     for (index, entry) in spec.afi_safis.iter().flatten().enumerate() {
         let path = format!("spec.afiSafis[{index}]");
         let is_off = entry.config.as_ref().is_some_and(|config| config.enabled == Some(false));
         let why = "every listed family is enabled: remove the family from the list";
         problems.without_effect(&format!("{path}.config.enabled"), is_off, why);
+
         let receives = entry.add_paths.as_ref().and_then(|paths| paths.config.as_ref()).and_then(|c| c.receive);
         let field = format!("{path}.addPaths.config.receive");
         problems.without_effect(&field, receives == Some(true), NOTHING_IS_IMPORTED);
     }
 }
 
-fn ignored_in_peer_conf(conf: &PeerConf, problems: &mut Problems) {
-    let is_text = |text: Option<&str>| text.is_some_and(|text| !text.trim().is_empty());
-    let is_number = |number: Option<i64>| number.is_some_and(|number| number != 0);
+fn report_ignored_in_peer_conf(conf: &PeerConf, problems: &mut Problems) {
     for (field, is_set, why) in [
         (
             "peerGroup",
-            is_text(conf.peer_group.as_deref()),
+            has_text(conf.peer_group.as_deref()),
             "ironlb has no peer groups: set the fields of the group in this BgpPeer",
         ),
-        ("vrf", is_text(conf.vrf.as_deref()), "there are no VRFs: the session is in the node's own network"),
-        ("peerType", is_number(conf.peer_type), "equal AS numbers make an internal peer, others an external one"),
+        ("vrf", has_text(conf.vrf.as_deref()), "there are no VRFs: the session is in the node's own network"),
+        ("peerType", is_nonzero(conf.peer_type), "equal AS numbers make an internal peer, others an external one"),
         ("routeFlapDamping", conf.route_flap_damping == Some(true), NOTHING_IS_IMPORTED),
-        ("sendCommunity", is_number(conf.send_community), "communities are always sent"),
-        ("allowOwnAs", is_number(conf.allow_own_as), NOTHING_IS_IMPORTED),
+        ("sendCommunity", is_nonzero(conf.send_community), "communities are always sent"),
+        ("allowOwnAs", is_nonzero(conf.allow_own_as), NOTHING_IS_IMPORTED),
     ] {
         problems.without_effect(&format!("spec.conf.{field}"), is_set, why);
     }
 }
 
-fn ignored_in_transport(transport: &Transport, problems: &mut Problems) {
-    let given = transport.remote_address.as_deref().is_some_and(|text| !text.trim().is_empty());
+fn report_ignored_in_transport(transport: &Transport, problems: &mut Problems) {
     for (field, is_set, why) in [
         (
             "mtuDiscovery",
             transport.mtu_discovery == Some(true),
             "the kernel setting net.ipv4.ip_no_pmtu_disc decides this",
         ),
-        ("remoteAddress", given, "ironlb uses spec.conf.neighborAddress"),
-        ("tcpMss", transport.tcp_mss.is_some_and(|mss| mss != 0), "the kernel finds the MSS of the path itself"),
+        ("remoteAddress", has_text(transport.remote_address.as_deref()), "ironlb uses spec.conf.neighborAddress"),
+        ("tcpMss", is_nonzero(transport.tcp_mss), "the kernel finds the MSS of the path itself"),
     ] {
         problems.without_effect(&format!("spec.transport.{field}"), is_set, why);
     }
 }
 
 /// Reports the fields of an enabled `gracefulRestart` that have no effect.
-pub(super) fn ignored_in_graceful_restart(field: &str, given: &api::GracefulRestart, problems: &mut Problems) {
+pub(super) fn report_ignored_in_graceful_restart(field: &str, given: &api::GracefulRestart, problems: &mut Problems) {
     const A_STATE: &str = "it is a state, not a setting";
-    let is_number = |number: Option<i64>| number.is_some_and(|number| number != 0);
-    let has_mode = given.mode.as_deref().is_some_and(|mode| !mode.trim().is_empty());
     for (name, is_set, why) in [
         (
             "deferralTime",
-            is_number(given.deferral_time),
+            is_nonzero(given.deferral_time),
             "ironlb uses no received routes, so it does not wait for them",
         ),
         (
             "staleRoutesTime",
-            is_number(given.stale_routes_time),
+            is_nonzero(given.stale_routes_time),
             "ironlb keeps no received routes; restartTime sets how long the router keeps ours",
         ),
-        ("peerRestartTime", is_number(given.peer_restart_time), "the router sends this value"),
+        ("peerRestartTime", is_nonzero(given.peer_restart_time), "the router sends this value"),
         (
             "longlivedEnabled",
             given.longlived_enabled == Some(true),
@@ -148,8 +147,16 @@ pub(super) fn ignored_in_graceful_restart(field: &str, given: &api::GracefulRest
         ),
         ("peerRestarting", given.peer_restarting == Some(true), A_STATE),
         ("localRestarting", given.local_restarting == Some(true), A_STATE),
-        ("mode", has_mode, "set helperOnly and notificationEnabled instead"),
+        ("mode", has_text(given.mode.as_deref()), "set helperOnly and notificationEnabled instead"),
     ] {
         problems.without_effect(&format!("{field}.{name}"), is_set, why);
     }
+}
+
+fn has_text(text: Option<&str>) -> bool {
+    non_blank(text).is_some()
+}
+
+fn is_nonzero(number: Option<i64>) -> bool {
+    number.is_some_and(|number| number != 0)
 }

@@ -10,7 +10,7 @@ use super::fields::{NOTHING_IS_IMPORTED, asn, read_graceful_restart};
 use crate::address;
 use crate::problems::Problems;
 
-/// Reads the spec. A field that cannot be read counts as absent, and an issue reports it.
+/// Reads the spec. A field that cannot be read is treated as absent, and an issue reports it.
 pub(super) fn local_config(spec: &api::BgpConfSpec, problems: &mut Problems) -> LocalBgpConfig {
     let api::BgpConfSpec {
         asn: cluster_asn,
@@ -59,7 +59,7 @@ fn read_router_id(text: Option<&str>, problems: &mut Problems) -> Option<Ipv4Add
     }
 }
 
-/// If the port is absent or 0, the port of BGP counts. If it is negative, the speakers do not listen.
+/// If the port is absent or 0, the port of BGP applies. If it is negative, the speakers do not listen.
 fn read_listen_port(given: Option<i64>, problems: &mut Problems) -> Option<u16> {
     match given {
         None | Some(0) => Some(BGP_PORT),
@@ -81,6 +81,7 @@ fn read_listen_addresses(texts: &[String], problems: &mut Problems) -> Vec<IpAdd
             Err(problem) => problems.invalid(&format!("spec.listenAddresses[{index}]"), problem.to_string()),
         }
     }
+
     if addresses.is_empty() && !texts.is_empty() {
         // Not all addresses: the user wanted to close the others.
         addresses.push(IpAddr::V4(Ipv4Addr::LOCALHOST));
@@ -93,6 +94,7 @@ fn read_families(numbers: &[i64], problems: &mut Problems) -> BTreeSet<IpFamily>
     if numbers.is_empty() {
         return [IpFamily::V4, IpFamily::V6].into();
     }
+
     let mut families = BTreeSet::new();
     for (index, number) in numbers.iter().enumerate() {
         match number {

@@ -1,6 +1,6 @@
 //! The spec of a BgpPeer.
 //!
-//! The patterns here skip the fields that have no effect. [`ignored_in_peer`] reports them.
+//! The patterns here skip the fields that have no effect. [`report_ignored_in_peer`] reports them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -17,7 +17,7 @@ use ironlb_model::{
     Neighbor, Password, PeerAs, Peering, PrivateAs, SessionTimers,
 };
 
-use super::fields::{asn, ignored_in_peer, read_graceful_restart};
+use super::fields::{asn, read_graceful_restart, report_ignored_in_peer};
 use crate::interface;
 use crate::problems::{Problems, non_blank};
 use crate::quote::quoted;
@@ -69,7 +69,7 @@ pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Optio
     let graceful_restart = read_graceful_restart("spec.gracefulRestart", graceful_restart.as_ref(), problems);
     let bfd = read_bfd(bfd.as_ref(), problems);
     let private = read_private_as(conf.remove_private_as.as_deref(), problems);
-    ignored_in_peer(spec, problems);
+    report_ignored_in_peer(spec, problems);
 
     Some(Peering {
         neighbor: conf.neighbor?,
@@ -164,6 +164,7 @@ fn read_peer_as(number: Option<Asn>, dynamic: Option<&str>, problems: &mut Probl
         problems.without_effect(DYNAMIC, dynamic.is_some(), "spec.conf.peerAs overrides it; remove one of them");
         return Some(PeerAs::Number(number));
     }
+
     let Some(word) = dynamic else {
         problems
             .invalid("spec.conf.peerAs", "the peer's AS number is missing; without it there is no session".to_owned());
@@ -198,7 +199,7 @@ fn read_neighbor(
     problems: &mut Problems,
 ) -> Option<Neighbor> {
     const ADDRESS: &str = "spec.conf.neighborAddress";
-    let interface = match interface.map(str::trim).filter(|name| !name.is_empty()).map(interface::parse_short_name) {
+    let interface = match non_blank(interface).map(interface::parse_short_name) {
         None => None,
         Some(Ok(name)) => Some(name),
         Some(Err(problem)) => {
@@ -206,8 +207,11 @@ fn read_neighbor(
             return None;
         }
     };
-    let given = address.is_some_and(|text| !text.trim().is_empty());
-    if !given && let Some(word) = discovery {
+
+    let address = non_blank(address);
+    if address.is_none()
+        && let Some(word) = discovery
+    {
         return default_gateway(word, interface, problems);
     }
     problems.without_effect(
@@ -215,27 +219,29 @@ fn read_neighbor(
         discovery.is_some(),
         "spec.conf.neighborAddress overrides it; remove one of them",
     );
-    match (problems.address(ADDRESS, address, "there is no session"), interface) {
-        (Some(IpAddr::V6(address)), Some(interface)) if address.is_unicast_link_local() => {
-            Some(Neighbor::LinkLocal { address, interface })
+
+    if address.is_none() {
+        if interface.is_none() {
+            problems.invalid(ADDRESS, "the peer's address is missing; without it there is no session".to_owned());
         }
-        (Some(IpAddr::V6(address)), None) if address.is_unicast_link_local() => {
-            let message = format!("{address} is link-local: name its interface in spec.conf.neighborInterface");
-            problems.invalid(ADDRESS, message);
-            None
-        }
-        (Some(address), _) if address.is_unspecified() || address.is_multicast() => {
-            problems.invalid(ADDRESS, format!("{address} is not the address of a host: write the address of the peer"));
-            None
-        }
-        (Some(address), _) => Some(Neighbor::Address(address)),
-        (None, Some(interface)) if !given => Some(Neighbor::Interface(interface)),
-        (None, _) => {
-            if !given {
-                problems.invalid(ADDRESS, "the peer's address is missing; without it there is no session".to_owned());
-            }
-            None
-        }
+        return interface.map(Neighbor::Interface);
+    }
+
+    let address = problems.address(ADDRESS, address, "there is no session")?;
+    neighbor_at(address, interface).map_err(|message| problems.invalid(ADDRESS, message)).ok()
+}
+
+/// Fails if the address is not unicast, or if it is link-local and has no interface.
+fn neighbor_at(address: IpAddr, interface: Option<InterfaceName>) -> Result<Neighbor, String> {
+    if address.is_unspecified() || address.is_multicast() {
+        return Err(format!("{address} is not the address of a host: write the address of the peer"));
+    }
+    match address {
+        IpAddr::V6(address) if address.is_unicast_link_local() => match interface {
+            Some(interface) => Ok(Neighbor::LinkLocal { address, interface }),
+            None => Err(format!("{address} is link-local: name its interface in spec.conf.neighborInterface")),
+        },
+        _ => Ok(Neighbor::Address(address)),
     }
 }
 
@@ -259,6 +265,7 @@ fn read_password(
         let key = key.clone().filter(|key| !key.is_empty());
         return Ok(Some(Password::Secret { name, key: key.unwrap_or_else(|| PASSWORD_KEY.to_owned()) }));
     }
+
     match plain {
         Some(text) if text.len() > MAX_PASSWORD => {
             let message = format!(
@@ -284,18 +291,18 @@ fn read_source_address(
     problems: &mut Problems,
 ) -> Result<Option<IpAddr>, Reported> {
     const FIELD: &str = "spec.sourceAddress";
-    let given = text.is_some_and(|text| !text.trim().is_empty());
-    let address = problems.address(FIELD, text, "there is no session");
-    if given && address.is_none() {
-        return Err(Reported);
+    if non_blank(text).is_none() {
+        return Ok(None);
     }
-    if let (Some(own), Some(peer @ (Neighbor::Address(_) | Neighbor::DefaultGateway { .. }))) = (address, neighbor)
+
+    let own = problems.address(FIELD, text, "there is no session").ok_or(Reported)?;
+    if let Some(peer @ (Neighbor::Address(_) | Neighbor::DefaultGateway { .. })) = neighbor
         && own.is_ipv4() != peer.is_ipv4()
     {
         problems.invalid(FIELD, format!("{own} cannot reach {peer}, which is of the other family"));
         return Err(Reported);
     }
-    Ok(address)
+    Ok(Some(own))
 }
 
 fn read_source_interface(
@@ -314,6 +321,7 @@ fn read_source_interface(
         problems.without_effect(FIELD, true, "a link-local session uses spec.conf.neighborInterface; remove it");
         return Ok(None);
     }
+
     match interface::parse_name(text) {
         Ok(name) => Ok(Some(name)),
         // No packet of a LAN arrives on `lo`, but it is the usual place for a routed address.
@@ -339,6 +347,7 @@ fn read_distance(multihop: Option<&EbgpMultihop>, security: Option<&TtlSecurity>
     let Some(&TtlSecurity { hops }) = security else {
         return ttl.map_or(Distance::Default, Distance::Ttl);
     };
+
     if ttl.is_some() {
         let message = "ironlb uses spec.ttlSecurity, which also sets the TTL: remove one of them".to_owned();
         problems.add("spec.ebgpMultihop", IssueReason::Ignored, message);
@@ -362,6 +371,7 @@ fn read_timers(given: Option<&Timers>, problems: &mut Problems) -> SessionTimers
         problems.invalid(&format!("{PATH}.holdTime"), message);
         hold_time = Duration::from_secs(3);
     }
+
     let field = format!("{PATH}.keepaliveInterval");
     let keepalive = problems.seconds(&field, keepalive_interval.as_deref(), 0..=longest, Duration::ZERO);
     SessionTimers {

@@ -30,14 +30,17 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Probl
         for problem in bad {
             problems.invalid(&field, format!("{problem}; until this is corrected the Eip gives out no address"));
         }
+
+        let outside_pool = Pool::new(&ranges, pool.ranges());
         if !pool.is_empty()
-            && let [outside, ..] = Pool::new(&ranges, pool.ranges()).ranges()
+            && let Some(outside) = outside_pool.ranges().first()
         {
             problems.invalid(
                 &field,
                 format!("this Eip does not give out {outside}: add the address to spec.address, remove it from spec.exclude, or remove it here"),
             );
         }
+
         let mut addresses = Vec::new();
         for range in Pool::new(&ranges, &[]).ranges() {
             if let Some((shared, first)) = reserved.overlapping(*range).first().copied() {

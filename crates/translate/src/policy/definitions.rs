@@ -20,16 +20,14 @@ pub(super) fn statement(
     problems: &mut Problems,
 ) -> Option<Statement> {
     let place = format!("policy {}, statement {}", quoted(policy), quoted(&given.name));
-    let read = conditions(&given.conditions, sets)
-        .and_then(|conditions| Ok((conditions, actions(&given.actions.bgp_actions)?)));
-    match read {
-        Ok((conditions, actions)) => Some(Statement {
+    match (conditions(&given.conditions, sets), actions(&given.actions.bgp_actions)) {
+        (Ok(conditions), Ok(actions)) => Some(Statement {
             name: given.name.clone(),
             conditions,
             actions,
             disposition: disposition(&given.actions.route_disposition, &place, problems),
         }),
-        Err(message) => {
+        (Err(message), _) | (_, Err(message)) => {
             problems.add(&place, IssueReason::InvalidField, &message);
             None
         }
@@ -39,27 +37,38 @@ pub(super) fn statement(
 fn conditions(given: &Conditions, sets: &Sets) -> Result<Vec<RouteCondition>, String> {
     let mut all = Vec::new();
     if let Some(set) = &given.match_prefix_set {
-        all.push(RouteCondition::Prefix(option(&set.match_set_options)?, named(&sets.prefixes, &set.prefix_set)?));
+        all.push(RouteCondition::Prefix(
+            match_option(&set.match_set_options)?,
+            find_set(&sets.prefixes, &set.prefix_set)?,
+        ));
     }
     if let Some(set) = &given.match_neighbor_set {
-        all.push(RouteCondition::Neighbor(option(&set.match_set_options)?, named(&sets.neighbors, &set.neighbor_set)?));
+        all.push(RouteCondition::Neighbor(
+            match_option(&set.match_set_options)?,
+            find_set(&sets.neighbors, &set.neighbor_set)?,
+        ));
     }
+
     let given = &given.bgp_conditions;
     if let Some(set) = &given.match_community_set {
-        let members = named(&sets.communities, &set.community_set)?;
-        all.push(RouteCondition::Community(option(&set.match_set_options)?, members));
+        let members = find_set(&sets.communities, &set.community_set)?;
+        all.push(RouteCondition::Community(match_option(&set.match_set_options)?, members));
     }
     if let Some(set) = &given.match_ext_community_set {
-        let members = named(&sets.ext_communities, &set.ext_community_set)?;
-        all.push(RouteCondition::ExtCommunity(option(&set.match_set_options)?, members));
+        let members = find_set(&sets.ext_communities, &set.ext_community_set)?;
+        all.push(RouteCondition::ExtCommunity(match_option(&set.match_set_options)?, members));
     }
     if let Some(set) = &given.match_large_community_set {
-        let members = named(&sets.large_communities, &set.large_community_set)?;
-        all.push(RouteCondition::LargeCommunity(option(&set.match_set_options)?, members));
+        let members = find_set(&sets.large_communities, &set.large_community_set)?;
+        all.push(RouteCondition::LargeCommunity(match_option(&set.match_set_options)?, members));
     }
     if let Some(set) = &given.match_as_path_set {
-        all.push(RouteCondition::AsPath(option(&set.match_set_options)?, named(&sets.as_paths, &set.as_path_set)?));
+        all.push(RouteCondition::AsPath(
+            match_option(&set.match_set_options)?,
+            find_set(&sets.as_paths, &set.as_path_set)?,
+        ));
     }
+
     if let Some(length) = &given.as_path_length {
         let comparison = match length.operator.as_str() {
             "eq" => Comparison::Equal,
@@ -69,12 +78,14 @@ fn conditions(given: &Conditions, sets: &Sets) -> Result<Vec<RouteCondition>, St
         };
         all.push(RouteCondition::AsPathLength(comparison, length.value));
     }
+
     match given.route_type.as_str() {
         "" | "none" => (),
         "local" => all.push(RouteCondition::IsLocal(true)),
         "internal" | "external" => all.push(RouteCondition::IsLocal(false)),
         other => return Err(format!("{} is none of local, internal, external", quoted(other))),
     }
+
     if !given.next_hop_in_list.is_empty() {
         let hops: Result<Vec<_>, _> = given.next_hop_in_list.iter().map(|text| prefix(text)).collect();
         all.push(RouteCondition::NextHop(hops?));
@@ -91,7 +102,7 @@ fn conditions(given: &Conditions, sets: &Sets) -> Result<Vec<RouteCondition>, St
     Ok(all)
 }
 
-fn option(word: &str) -> Result<MatchOption, String> {
+fn match_option(word: &str) -> Result<MatchOption, String> {
     match word.to_ascii_lowercase().as_str() {
         "" | "any" => Ok(MatchOption::Any),
         "all" => Ok(MatchOption::All),
@@ -100,7 +111,7 @@ fn option(word: &str) -> Result<MatchOption, String> {
     }
 }
 
-fn named<T: Clone>(sets: &BTreeMap<String, T>, name: &str) -> Result<T, String> {
+fn find_set<T: Clone>(sets: &BTreeMap<String, T>, name: &str) -> Result<T, String> {
     sets.get(name).cloned().ok_or_else(|| format!("set {} is missing or has an error", quoted(name)))
 }
 
@@ -118,6 +129,7 @@ fn actions(given: &BgpActions) -> Result<Vec<RouteAction>, String> {
         let members = members(&set.set_large_community_method.communities_list, large_community)?;
         all.push(RouteAction::LargeCommunities(set_option(&set.options)?, members));
     }
+
     all.extend(med(&given.set_med)?);
     all.extend(given.set_local_pref.map(RouteAction::LocalPref));
     if let Some(set) = &given.set_as_path_prepend {
@@ -129,6 +141,7 @@ fn actions(given: &BgpActions) -> Result<Vec<RouteAction>, String> {
         };
         all.push(RouteAction::Prepend(number, set.repeat_n));
     }
+
     match given.set_next_hop.as_str() {
         "" => (),
         "self" => all.push(RouteAction::NextHop(None)),
@@ -142,15 +155,17 @@ fn actions(given: &BgpActions) -> Result<Vec<RouteAction>, String> {
 
 /// `100` sets the MED, `+10` and `-10` change it.
 fn med(text: &str) -> Result<Option<RouteAction>, String> {
-    let wrong = || format!("{} is no MED: write a number such as 100, +10 or -10", quoted(text));
-    let bounded = |number: &i64| number.unsigned_abs() <= u64::from(u32::MAX);
-    match text.as_bytes().first() {
-        None => Ok(None),
-        Some(b'+' | b'-') => {
-            text.parse().ok().filter(bounded).map(|number| Some(RouteAction::MedBy(number))).ok_or_else(wrong)
-        }
-        Some(_) => text.parse().map(|number| Some(RouteAction::Med(number))).map_err(|_| wrong()),
+    if text.is_empty() {
+        return Ok(None);
     }
+
+    let action = if text.starts_with(['+', '-']) {
+        let change = text.parse::<i64>().ok();
+        change.filter(|change| change.unsigned_abs() <= u64::from(u32::MAX)).map(RouteAction::MedBy)
+    } else {
+        text.parse().ok().map(RouteAction::Med)
+    };
+    action.map(Some).ok_or_else(|| format!("{} is no MED: write a number such as 100, +10 or -10", quoted(text)))
 }
 
 fn set_option(word: &str) -> Result<SetOption, String> {
@@ -169,36 +184,32 @@ fn members<T: Ord>(given: &[String], read: fn(&str) -> Result<T, String>) -> Res
 /// `rt:65000:1` and `soo:65000:1` with an AS number of two octets (RFC 4360) or four (RFC 5668). `lb:65000:1250000` with the
 /// bandwidth in bytes per second.
 fn ext_community(text: &str) -> Result<[u8; 8], String> {
-    let wrong = || {
-        format!(
-            "{} is no extended community: write for example rt:65000:1, soo:65000:1 or lb:65000:1250000",
-            quoted(text)
-        )
-    };
-    let mut parts = text.split(':');
-    let (Some(kind), Some(asn), Some(value), None) = (parts.next(), parts.next(), parts.next(), parts.next()) else {
-        return Err(wrong());
-    };
-    let asn: u32 = asn.parse().map_err(|_| wrong())?;
-    let kind = kind.to_ascii_lowercase();
-    if kind == "lb" {
-        // draft-ietf-idr-link-bandwidth: non-transitive, two octets of AS number, a float.
-        let asn = u16::try_from(asn).map_err(|_| wrong())?.to_be_bytes();
-        let bandwidth: f32 = value.parse().map_err(|_| wrong())?;
-        let [a, b] = asn;
-        let [c, d, e, f] = bandwidth.to_be_bytes();
-        return Ok([0x40, 0x04, a, b, c, d, e, f]);
+    const EXAMPLES: &str = "rt:65000:1, soo:65000:1 or lb:65000:1250000";
+    encode_ext_community(text)
+        .ok_or_else(|| format!("{} is no extended community: write for example {EXAMPLES}", quoted(text)))
+}
+
+fn encode_ext_community(text: &str) -> Option<[u8; 8]> {
+    let parts: Vec<&str> = text.split(':').collect();
+    let [kind, asn, value] = parts[..] else { return None };
+    match kind.to_ascii_lowercase().as_str() {
+        "rt" => encode_as_specific(0x02, asn.parse().ok()?, value.parse().ok()?),
+        "soo" => encode_as_specific(0x03, asn.parse().ok()?, value.parse().ok()?),
+        "lb" => {
+            // draft-ietf-idr-link-bandwidth: non-transitive, two octets of AS number, a float.
+            let [a, b] = asn.parse::<u16>().ok()?.to_be_bytes();
+            let [c, d, e, f] = value.parse::<f32>().ok()?.to_be_bytes();
+            Some([0x40, 0x04, a, b, c, d, e, f])
+        }
+        _ => None,
     }
-    let subtype = match kind.as_str() {
-        "rt" => 0x02,
-        "soo" => 0x03,
-        _ => return Err(wrong()),
-    };
-    let number: u32 = value.parse().map_err(|_| wrong())?;
-    if let Ok(asn) = u16::try_from(asn) {
-        let ([a, b], [c, d, e, f]) = (asn.to_be_bytes(), number.to_be_bytes());
-        return Ok([0x00, subtype, a, b, c, d, e, f]);
+}
+
+/// The AS number and the value share six octets. `None` if both need four.
+fn encode_as_specific(subtype: u8, asn: u32, value: u32) -> Option<[u8; 8]> {
+    match (asn.to_be_bytes(), value.to_be_bytes()) {
+        ([0, 0, a, b], [c, d, e, f]) => Some([0x00, subtype, a, b, c, d, e, f]),
+        ([a, b, c, d], [0, 0, e, f]) => Some([0x02, subtype, a, b, c, d, e, f]),
+        _ => None,
     }
-    let ([a, b, c, d], [e, f]) = (asn.to_be_bytes(), u16::try_from(number).map_err(|_| wrong())?.to_be_bytes());
-    Ok([0x02, subtype, a, b, c, d, e, f])
 }

@@ -25,40 +25,49 @@ impl Sets {
         let mut sets = Self::default();
         for set in &given.prefix_sets {
             let place = format!("defined-sets.prefix-sets {}", quoted(&set.prefix_set_name));
-            let read = all(&place, &set.prefix_list, problems, prefix_range);
-            sets.prefixes.extend(read.map(|read| (set.prefix_set_name.clone(), read)));
+            if let Some(members) = read_members(&place, &set.prefix_list, problems, prefix_range) {
+                sets.prefixes.insert(set.prefix_set_name.clone(), members);
+            }
         }
         for set in &given.neighbor_sets {
             let place = format!("defined-sets.neighbor-sets {}", quoted(&set.neighbor_set_name));
-            let read = all(&place, &set.neighbor_info_list, problems, |text| prefix(text));
-            sets.neighbors.extend(read.map(|read| (set.neighbor_set_name.clone(), read)));
+            if let Some(members) = read_members(&place, &set.neighbor_info_list, problems, |text| prefix(text)) {
+                sets.neighbors.insert(set.neighbor_set_name.clone(), members);
+            }
         }
+
         let given = &given.bgp_defined_sets;
         for set in &given.community_sets {
             let place = format!("community-sets {}", quoted(&set.community_set_name));
-            let read = all(&place, &set.community_list, problems, |text| community(text));
-            sets.communities.extend(read.map(|read| (set.community_set_name.clone(), read)));
+            if let Some(members) = read_members(&place, &set.community_list, problems, |text| community(text)) {
+                sets.communities.insert(set.community_set_name.clone(), members);
+            }
         }
         for set in &given.ext_community_sets {
             let place = format!("ext-community-sets {}", quoted(&set.ext_community_set_name));
-            let read = all(&place, &set.ext_community_list, problems, |text| ext_community(text));
-            sets.ext_communities.extend(read.map(|read| (set.ext_community_set_name.clone(), read)));
+            if let Some(members) = read_members(&place, &set.ext_community_list, problems, |text| ext_community(text)) {
+                sets.ext_communities.insert(set.ext_community_set_name.clone(), members);
+            }
         }
         for set in &given.as_path_sets {
             let place = format!("as-path-sets {}", quoted(&set.as_path_set_name));
-            let read = all(&place, &set.as_path_list, problems, |text| as_path(text));
-            sets.as_paths.extend(read.map(|read| (set.as_path_set_name.clone(), read)));
+            if let Some(members) = read_members(&place, &set.as_path_list, problems, |text| as_path(text)) {
+                sets.as_paths.insert(set.as_path_set_name.clone(), members);
+            }
         }
         for set in &given.large_community_sets {
             let place = format!("large-community-sets {}", quoted(&set.large_community_set_name));
-            let read = all(&place, &set.large_community_list, problems, |text| exact_or_pattern(text, 2));
-            sets.large_communities.extend(read.map(|read| (set.large_community_set_name.clone(), read)));
+            if let Some(members) =
+                read_members(&place, &set.large_community_list, problems, |text| exact_or_pattern(text, 2))
+            {
+                sets.large_communities.insert(set.large_community_set_name.clone(), members);
+            }
         }
         sets
     }
 }
 
-fn all<G, T>(
+fn read_members<G, T>(
     place: &str,
     given: &[G],
     problems: &mut Problems,
@@ -68,10 +77,12 @@ fn all<G, T>(
     members.inspect_err(|message| problems.add(place, IssueReason::InvalidField, message)).ok()
 }
 
-/// Reads a prefix. An address counts as a prefix of full length.
+/// Reads a prefix. An address is treated as a prefix of full length.
 pub(super) fn prefix(text: &str) -> Result<Prefix, String> {
-    let read = text.parse().ok().or_else(|| text.parse().ok().map(|address: std::net::IpAddr| Prefix::from(address)));
-    read.map(|prefix: Prefix| prefix.trunc()).ok_or_else(|| format!("{} is no prefix", quoted(text)))
+    if let Ok(address) = text.parse::<std::net::IpAddr>() {
+        return Ok(address.into());
+    }
+    text.parse::<Prefix>().map(|prefix| prefix.trunc()).map_err(|_| format!("{} is no prefix", quoted(text)))
 }
 
 /// Reads a prefix and its `masklength-range`, written as `least..most`. Without a range only the prefix itself matches.
@@ -81,6 +92,7 @@ fn prefix_range(given: &ListedPrefix) -> Result<PrefixRange, String> {
     if range.is_empty() {
         return Ok(PrefixRange { prefix, least: prefix.prefix_len(), most: prefix.prefix_len() });
     }
+
     let ends = range.split_once("..").and_then(|(least, most)| Some((least.parse().ok()?, most.parse().ok()?)));
     match ends {
         Some((least, most)) if least <= most && most <= prefix.max_prefix_len() => {

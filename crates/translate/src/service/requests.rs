@@ -1,4 +1,4 @@
-//! Which of the annotations of a Service count for its addresses, its Eip and its sharing key.
+//! Which annotation of a Service takes precedence for its addresses, its Eip and its sharing key.
 
 use std::net::IpAddr;
 
@@ -12,15 +12,16 @@ use crate::problems::Problems;
 use crate::record::has_room_for;
 use crate::{metadata, requested};
 
+/// A field or an annotation, and its value.
 type Written<'o> = (RequestSource, &'o str);
 
 /// Sets the requests of a Service whose other fields are read.
 pub(super) fn read(meta: &ObjectMeta, spec: &ServiceSpec, service: &mut Service, problems: &mut Problems) {
     let mut details = RequestDetails::default();
-    addresses(meta, spec, service, &mut details, problems);
+    read_addresses(meta, spec, service, &mut details, problems);
 
-    let eips = ranked(meta, Request::Eip, &service.record, &mut details);
-    if let Some((source, text)) = first(&eips, Request::Eip, &mut details) {
+    let eips = rank_annotations(meta, Request::Eip, &service.record, &mut details);
+    if let Some((source, text)) = pick_winner(&eips, Request::Eip, &mut details) {
         if text.len() > MAX_REQUEST {
             problems.invalid(&field(source), format!("only the first {MAX_REQUEST} bytes are read: name fewer Eips"));
         }
@@ -29,42 +30,48 @@ pub(super) fn read(meta: &ObjectMeta, spec: &ServiceSpec, service: &mut Service,
     }
 
     // A new key moves no address, so the record does not matter here.
-    let key = first(&written(meta, Request::SharingKey), Request::SharingKey, &mut details);
+    let key = pick_winner(&find_annotations(meta, Request::SharingKey), Request::SharingKey, &mut details);
     details.sharing_key = key.map(|(source, text)| (source, cut(text, MAX_REQUEST).into()));
-    service.details = (details != RequestDetails::default()).then(|| Box::new(details));
+
+    if details != RequestDetails::default() {
+        service.details = Some(Box::new(details));
+    }
 }
 
-/// The annotations for this request. An empty one of OpenELB counts and means "any", as in OpenELB since 0.6: otherwise the address of an
-/// adopted Service would change. Other empty ones do not count, because charts write them for values that are not set.
-fn written(meta: &ObjectMeta, request: Request) -> Vec<Written<'_>> {
+/// The annotations for this request. An empty one of OpenELB is kept and means "any", as in OpenELB since 0.6: otherwise the address of an
+/// adopted Service would change. Other empty ones are ignored, because charts write them for values that are not set.
+fn find_annotations(meta: &ObjectMeta, request: Request) -> Vec<Written<'_>> {
     let all =
         request.annotations().filter_map(|(source, name)| Some((source, metadata::annotation(meta, name)?.trim())));
     all.filter(|(source, text)| !text.is_empty() || source.is_read_by_openelb()).collect()
 }
 
-/// The annotations for this request, beginning with the one that counts. Notes the values for [`Record::overridden`].
-fn ranked<'o>(
+/// The annotations for this request, beginning with the one that takes precedence. Records the values for [`Record::overridden`].
+fn rank_annotations<'o>(
     meta: &'o ObjectMeta,
     request: Request,
     record: &Record,
     details: &mut RequestDetails,
 ) -> Vec<Written<'o>> {
-    let mut all = written(meta, request);
+    let mut all = find_annotations(meta, request);
+
+    // ironlb's annotation loses its precedence if it only copies a value that was overridden before.
     if let [(source, own), (_, next), ..] = all[..]
         && source.is_own()
     {
         let is_copy = record.overridden.iter().any(|value| agree(request, value, own));
-        // If the next value was overridden too, the user has removed the annotation that counted.
+        // If the next value was overridden too, the user has removed the annotation that took precedence.
         if is_copy && record.overridden.iter().all(|value| value != next) {
             all.swap(0, 1);
         }
     }
-    // While ironlb's annotation counts, each change of its value is a new request.
-    if let [(source, counts), others @ ..] = &all[..]
+
+    // While ironlb's annotation takes precedence, each change of its value is a new request.
+    if let [(source, winner), others @ ..] = &all[..]
         && !source.is_own()
     {
         for (_, other) in others {
-            if !agree(request, counts, other) && has_room_for(other) {
+            if !agree(request, winner, other) && has_room_for(other) {
                 details.overridden.push((*other).to_owned());
             }
         }
@@ -72,19 +79,19 @@ fn ranked<'o>(
     all
 }
 
-/// True if `other` requests nothing else than `counts`.
-fn agree(request: Request, counts: &str, other: &str) -> bool {
+/// True if `other` requests nothing beyond `winner`.
+fn agree(request: Request, winner: &str, other: &str) -> bool {
     if request == Request::Addresses
-        && let (Ok(counts), Ok(other)) = (requested::parse(counts), requested::parse(other))
+        && let (Ok(winner), Ok(other)) = (requested::parse(winner), requested::parse(other))
     {
         // `spec.loadBalancerIP` has room for only one of two addresses.
-        return other.iter().all(|address| counts.contains(address));
+        return other.iter().all(|address| winner.contains(address));
     }
-    other.is_empty() || counts == other
+    other.is_empty() || winner == other
 }
 
-/// The field that counts. Notes the first one that disagrees with it, unless OpenELB accepted both without a warning.
-fn first<'o>(all: &[Written<'o>], request: Request, details: &mut RequestDetails) -> Option<Written<'o>> {
+/// The field that takes precedence. Records the first one that disagrees with it, unless OpenELB accepted both without a warning.
+fn pick_winner<'o>(all: &[Written<'o>], request: Request, details: &mut RequestDetails) -> Option<Written<'o>> {
     let (&(source, text), others) = all.split_first()?;
     for &(other, other_text) in others {
         let is_accepted = source.is_read_by_openelb() && other.is_read_by_openelb();
@@ -95,7 +102,7 @@ fn first<'o>(all: &[Written<'o>], request: Request, details: &mut RequestDetails
     Some((source, text))
 }
 
-fn addresses(
+fn read_addresses(
     meta: &ObjectMeta,
     spec: &ServiceSpec,
     service: &mut Service,
@@ -103,9 +110,10 @@ fn addresses(
     problems: &mut Problems,
 ) {
     let in_spec = spec.load_balancer_ip.as_deref().map(|text| (RequestSource::LoadBalancerIp, text));
-    let mut all = ranked(meta, Request::Addresses, &service.record, details);
+    let mut all = rank_annotations(meta, Request::Addresses, &service.record, details);
     all.extend(in_spec);
-    let Some((source, text)) = first(&all, Request::Addresses, details) else { return };
+    let Some((source, text)) = pick_winner(&all, Request::Addresses, details) else { return };
+
     service.request_source = Some(source);
     match requested::parse(text) {
         Ok(requested) => service.requested = requested,
@@ -114,13 +122,14 @@ fn addresses(
             service.requested_unreadable = Some(cut(text, MAX_REQUEST).to_owned());
         }
     }
-    let in_spec = in_spec.and_then(|(_, text)| requested::parse(text).ok()?.first().copied());
+
+    let spec_address = in_spec.and_then(|(_, text)| requested::parse(text).ok()?.first().copied());
     // ironlb's annotation can replace any other one. So both of the following rules keep an address for it.
     if !source.is_read_by_openelb() {
-        ignore_old_requests(source, in_spec, service, details);
+        ignore_old_requests(source, spec_address, service, details);
     }
     if source.is_read_by_openelb() || source.is_own() {
-        service.overruled_request = in_spec.filter(|address| !service.requested.contains(address));
+        service.overruled_request = spec_address.filter(|address| !service.requested.contains(address));
     }
 }
 
@@ -135,10 +144,12 @@ fn ignore_old_requests(
     if ignored.is_empty() {
         return;
     }
+
     service.requested.retain(|address| !ignored.contains(address));
     if service.requested.is_empty() {
         service.request_source = None;
     }
+
     // `spec.loadBalancerIP` takes the place of the ignored request. Beside ironlb's annotation it moves no address, because
     // OpenELB's annotation may have overridden it until now.
     if let Some(address) = in_spec
@@ -148,7 +159,10 @@ fn ignore_old_requests(
         service.request_source.get_or_insert(RequestSource::LoadBalancerIp);
         service.requested.push(address);
     }
-    details.disagreement.take_if(|(_, other)| *other == RequestSource::LoadBalancerIp);
+
+    if matches!(details.disagreement, Some((_, RequestSource::LoadBalancerIp))) {
+        details.disagreement = None;
+    }
     details.ignored = Some((source, ignored));
 }
 
