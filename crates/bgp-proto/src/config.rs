@@ -9,8 +9,11 @@ use std::time::Duration;
 use ironlb_model::{Asn, IpFamily, PeerAs};
 
 use crate::codec::attribute::two_octets;
-use crate::codec::iana::afi_safi;
+use crate::codec::iana::{IPV4_VIA_IPV6, afi_safi};
 use crate::codec::{Capability, GracefulRestart, Open};
+
+/// The mode "send" of the ADD-PATH capability (RFC 7911 §4).
+const ADD_PATH_SEND: u8 = 2;
 
 /// A hold time: zero, or at least three seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -210,42 +213,52 @@ impl Config {
 
     /// True if a change to `new` ends the session. Only changes that need a new negotiation do.
     pub(crate) fn needs_reset(&self, new: &Self) -> bool {
-        let paths = |config: &Self| -> Vec<_> {
-            config.families.iter().map(|(family, settings)| (*family, settings.add_path)).collect()
-        };
-        self.peer_as != new.peer_as || self.open(false) != new.open(false) || paths(self) != paths(new)
+        self.peer_as != new.peer_as || self.open(false) != new.open(false) || self.path_limits() != new.path_limits()
+    }
+
+    /// The negotiation uses these limits, but the OPEN does not show them.
+    fn path_limits(&self) -> Vec<(IpFamily, Option<NonZeroU8>)> {
+        self.families.iter().map(|(family, settings)| (*family, settings.add_path)).collect()
     }
 
     /// Returns our OPEN. `restarted` is the R bit of graceful restart.
     #[must_use]
     pub fn open(&self, restarted: bool) -> Open {
         let mut capabilities = Vec::new();
-        for (afi, safi) in self.families.keys().copied().map(afi_safi) {
+        let mut add_path_families = Vec::new();
+        let mut restart_families = Vec::new();
+        for (family, settings) in &self.families {
+            let (afi, safi) = afi_safi(*family);
             capabilities.push(Capability::Multiprotocol { afi, safi });
+            if settings.add_path.is_some() {
+                add_path_families.push((afi, safi, ADD_PATH_SEND));
+            }
+            if !settings.without_restart {
+                // The F bit is set, because kube-proxy continues to forward packets while a speaker restarts.
+                restart_families.push((afi, safi, true));
+            }
         }
+
         capabilities.push(Capability::RouteRefresh);
         capabilities.push(Capability::EnhancedRouteRefresh);
         capabilities.push(Capability::FourOctetAs(self.local_as.get()));
         capabilities.push(Capability::ExtendedMessage);
+
         if self.extended_next_hop && self.families.contains_key(&IpFamily::V4) {
-            capabilities.push(Capability::ExtendedNextHop(vec![(1, 1, 2)]));
+            capabilities.push(Capability::ExtendedNextHop(vec![IPV4_VIA_IPV6]));
         }
-        let several = self.families.iter().filter(|(_, config)| config.add_path.is_some());
-        let several: Vec<_> = several.map(|(family, _)| afi_safi(*family)).map(|(afi, safi)| (afi, safi, 2)).collect();
-        if !several.is_empty() {
-            capabilities.push(Capability::AddPath(several));
+        if !add_path_families.is_empty() {
+            capabilities.push(Capability::AddPath(add_path_families));
         }
         if let Some(restart) = self.graceful_restart {
-            // The F bit is set, because kube-proxy continues to forward packets while a speaker restarts.
-            let kept = self.families.iter().filter(|(_, config)| !config.without_restart);
-            let families = kept.map(|(family, _)| afi_safi(*family));
             capabilities.push(Capability::GracefulRestart(GracefulRestart {
                 restarted,
                 notification: restart.notification,
                 restart_time: restart.time,
-                families: families.map(|(afi, safi)| (afi, safi, true)).collect(),
+                families: restart_families,
             }));
         }
+
         Open {
             my_as: two_octets(self.local_as),
             hold_time: self.timing.hold.seconds(),

@@ -66,13 +66,16 @@ pub(crate) fn encode_attributes(
         link_bandwidth: bandwidth,
     } = attributes;
     let session = export.session;
-    let next_hop = next_hop(*wanted_next_hop, family, export)?;
-    let path = path(as_path, session);
+    let next_hop = choose_next_hop(*wanted_next_hop, family, export)?;
+    let path = path_to_send(as_path, session);
 
+    // The attributes are sorted by type (RFC 4271 §5).
     let mut writer = AttributeWriter::default();
     writer.origin();
     writer.as_path(&path, session.four_octet_as);
-    if let (WireNextHop::V4(address), true) = (next_hop, next_hop.is_classic(family)) {
+    if let WireNextHop::V4(address) = next_hop
+        && next_hop.is_classic(family)
+    {
         writer.next_hop(address);
     }
     if let Some(med) = *med {
@@ -87,10 +90,14 @@ pub(crate) fn encode_attributes(
         //# messages that a given BGP speaker sends to other internal peers.
         writer.local_pref(local_pref.unwrap_or(DEFAULT_LOCAL_PREF));
     }
+
     writer.communities(communities.iter().copied());
     let mut extended = ext_communities.clone();
-    extended.extend(bandwidth.map(|bytes| link_bandwidth(bytes, export)));
+    if let Some(bytes_per_second) = *bandwidth {
+        extended.insert(link_bandwidth(bytes_per_second, export));
+    }
     writer.extended_communities(extended.into_iter());
+
     //= https://www.rfc-editor.org/rfc/rfc6793#section-4.2.2
     //# The NEW BGP speaker MUST also send the AS path information in the
     //# AS4_PATH attribute (encoded with four-octet AS numbers), except for
@@ -103,43 +110,49 @@ pub(crate) fn encode_attributes(
         writer.as4_path(&path);
     }
     writer.large_communities(large_communities.iter().copied());
+
     Ok(EncodedAttributes { next_hop, attributes: writer.finish() })
 }
 
-fn path(as_path: &[Asn], session: &Negotiated) -> Vec<Asn> {
+fn path_to_send(as_path: &[Asn], session: &Negotiated) -> Vec<Asn> {
     //= https://www.rfc-editor.org/rfc/rfc4271#section-5.1.2
     //# the originating speaker includes its own AS number in a path segment, of
     //# type AS_SEQUENCE, in the AS_PATH attribute of all UPDATE messages sent
     //# to an external peer.
-    let own = (!session.is_internal()).then_some(session.local_as);
-    own.into_iter().chain(as_path.iter().copied()).collect()
+    if session.is_internal() { as_path.to_vec() } else { [&[session.local_as], as_path].concat() }
 }
 
-fn next_hop(wanted: NextHop, family: IpFamily, export: Export<'_>) -> Result<WireNextHop, Withheld> {
-    let own_ipv6 = match (export.own.ipv6.filter(|own| is_next_hop((*own).into())), export.own.link_local) {
-        (Some(global), link_local) => Some(WireNextHop::V6(global, link_local)),
-        (None, Some(link_local)) => Some(WireNextHop::V6(link_local, None)),
-        (None, None) => None,
-    };
+fn choose_next_hop(wanted: NextHop, family: IpFamily, export: Export<'_>) -> Result<WireNextHop, Withheld> {
     //= https://www.rfc-editor.org/rfc/rfc8950#section-4
     //# A BGP speaker MUST only advertise the IPv4 or VPN-IPv4 NLRI with an IPv6
     //# next hop to a BGP peer if the BGP speaker has first ascertained via the BGP
     //# Capability Advertisement that the BGP peer supports the Extended Next Hop
     //# Encoding capability
-    let allows_ipv6 = family == IpFamily::V4 && export.session.extended_next_hop;
-    let found = match (wanted, family) {
-        (NextHop::Own, IpFamily::V4) => {
-            let ipv4 = export.own.ipv4.filter(|own| is_next_hop((*own).into())).map(WireNextHop::V4);
-            ipv4.or(own_ipv6.filter(|_| allows_ipv6)).ok_or(Withheld::NoNextHop)?
+    let allows_ipv6 = family == IpFamily::V6 || export.session.extended_next_hop;
+    let allows_ipv4 = family == IpFamily::V4;
+
+    match wanted {
+        NextHop::Own => {
+            let ipv4 = if allows_ipv4 { own_ipv4_next_hop(export.own) } else { None };
+            let ipv6 = if allows_ipv6 { own_ipv6_next_hop(export.own) } else { None };
+            ipv4.or(ipv6).ok_or(Withheld::NoNextHop)
         }
-        (NextHop::Own, IpFamily::V6) => own_ipv6.ok_or(Withheld::NoNextHop)?,
-        (NextHop::Address(address), _) if is_next_hop(address) => WireNextHop::of(address),
-        (NextHop::Address(_), _) => return Err(Withheld::NoNextHop),
-    };
-    match (found, family) {
-        (WireNextHop::V4(_), IpFamily::V4) | (WireNextHop::V6(..), IpFamily::V6) => Ok(found),
-        (WireNextHop::V6(..), IpFamily::V4) if allows_ipv6 => Ok(found),
-        _ => Err(Withheld::NextHopFamily),
+        NextHop::Address(address) if !is_next_hop(address) => Err(Withheld::NoNextHop),
+        NextHop::Address(address) => {
+            let is_allowed = if address.is_ipv4() { allows_ipv4 } else { allows_ipv6 };
+            if is_allowed { Ok(WireNextHop::of(address)) } else { Err(Withheld::NextHopFamily) }
+        }
+    }
+}
+
+fn own_ipv4_next_hop(own: OwnAddresses) -> Option<WireNextHop> {
+    own.ipv4.filter(|address| is_next_hop((*address).into())).map(WireNextHop::V4)
+}
+
+fn own_ipv6_next_hop(own: OwnAddresses) -> Option<WireNextHop> {
+    match own.ipv6 {
+        Some(global) if is_next_hop(global.into()) => Some(WireNextHop::V6(global, own.link_local)),
+        _ => own.link_local.map(|link_local| WireNextHop::V6(link_local, None)),
     }
 }
 

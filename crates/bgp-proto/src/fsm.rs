@@ -115,6 +115,10 @@ impl Fsm {
         self.link.as_ref().is_some_and(|link| link.id == connection)
     }
 
+    pub(crate) fn initiator(&self) -> Option<Initiator> {
+        self.link.as_ref().map(|link| link.initiator)
+    }
+
     /// True if the TCP connection is up, but our OPEN is not sent yet.
     pub(crate) fn is_open_pending(&self) -> bool {
         matches!(self.state, State::Connect | State::Active) && self.link.as_ref().is_some_and(|link| link.is_up)
@@ -160,8 +164,8 @@ impl Fsm {
     fn in_connect_or_active(&mut self, context: &mut Context<'_>, event: Event) {
         match event {
             Event::Start => {}
-            Event::Stop(stop) => self.idle(context, DownReason::Stopped(stop), None),
-            Event::End(reason, _) => self.idle(context, reason, None),
+            Event::Stop(stop) => self.enter_idle(context, DownReason::Stopped(stop), None),
+            Event::End(reason, _) => self.enter_idle(context, reason, None),
             Event::Timer(Timer::ConnectRetry) => {
                 self.close_link(context);
                 self.connect(context);
@@ -169,22 +173,25 @@ impl Fsm {
             Event::MayOpen => self.open_if_allowed(context),
             Event::ConnectionUp(id, initiator) => {
                 self.timers.stop(Timer::ConnectRetry);
-                let received = self.link.take().filter(|link| link.id == id).map(|link| link.received);
-                self.link = Some(Link { id, initiator, is_up: true, received: received.unwrap_or_default() });
+                let received = match self.link.take() {
+                    Some(link) if link.id == id => link.received,
+                    _ => Vec::new(),
+                };
+                self.link = Some(Link { id, initiator, is_up: true, received });
                 self.open_if_allowed(context);
             }
-            Event::ConnectionFailed => self.active(context, DownReason::ConnectFailed),
-            // For event 24 and those below, no NOTIFICATION is sent before our OPEN: SendNOTIFICATIONwithoutOPEN is off (RFC 4271
-            // §8.2.1.1).
+            Event::ConnectionFailed => self.enter_active(context, DownReason::ConnectFailed),
+
+            // These events send no NOTIFICATION before our OPEN: SendNOTIFICATIONwithoutOPEN is off (RFC 4271 §8.2.1.1).
             Event::Notification(notification) => {
-                self.idle(context, DownReason::NotificationReceived(notification), None);
+                self.enter_idle(context, DownReason::NotificationReceived(notification), None);
             }
-            Event::Fault(reason, _) => self.idle(context, reason, None),
-            Event::CollisionDump => self.idle(context, DownReason::Collision, None),
-            Event::Open(_) => self.idle_unexpected(context, MessageKind::Open, None),
-            Event::Keepalive => self.idle_unexpected(context, MessageKind::Keepalive, None),
-            Event::Update => self.idle_unexpected(context, MessageKind::Update, None),
-            Event::RouteRefresh => self.idle_unexpected(context, MessageKind::RouteRefresh, None),
+            Event::Fault(reason, _) => self.enter_idle(context, reason, None),
+            Event::CollisionDump => self.enter_idle(context, DownReason::Collision, None),
+            Event::Open(_) => self.reject_message(context, MessageKind::Open, None),
+            Event::Keepalive => self.reject_message(context, MessageKind::Keepalive, None),
+            Event::Update => self.reject_message(context, MessageKind::Update, None),
+            Event::RouteRefresh => self.reject_message(context, MessageKind::RouteRefresh, None),
             // These timers do not run in Connect and Active.
             Event::Timer(Timer::Hold | Timer::Keepalive | Timer::IdleHold | Timer::SendHold) => {}
         }
@@ -192,19 +199,19 @@ impl Fsm {
 
     fn in_open_sent(&mut self, context: &mut Context<'_>, event: Event) {
         match event {
-            Event::Open(negotiated) => self.confirm(context, negotiated),
+            Event::Open(negotiated) => self.enter_open_confirm(context, negotiated),
             //= https://www.rfc-editor.org/rfc/rfc4271#section-8.2.2
             //# If a TcpConnectionFails event (Event 18) is received, the local system:
             //# - closes the BGP connection, - restarts the ConnectRetryTimer, -
             //# continues to listen for a connection that may be initiated by the remote
             //# BGP peer, and - changes its state to Active.
-            Event::ConnectionFailed => self.active(context, DownReason::ConnectionClosed),
+            Event::ConnectionFailed => self.enter_active(context, DownReason::ConnectionClosed),
             //= https://www.rfc-editor.org/rfc/rfc6608#section-4
             //# on a session in OpenSent state, it MUST send to the neighbor a NOTIFICATION
             //# message with the Error Code Finite State Machine Error
-            Event::Keepalive => self.idle_unexpected(context, MessageKind::Keepalive, Some(fsm::OPEN_SENT)),
-            Event::Update => self.idle_unexpected(context, MessageKind::Update, Some(fsm::OPEN_SENT)),
-            Event::RouteRefresh => self.idle_unexpected(context, MessageKind::RouteRefresh, Some(fsm::OPEN_SENT)),
+            Event::Keepalive => self.reject_message(context, MessageKind::Keepalive, Some(fsm::OPEN_SENT)),
+            Event::Update => self.reject_message(context, MessageKind::Update, Some(fsm::OPEN_SENT)),
+            Event::RouteRefresh => self.reject_message(context, MessageKind::RouteRefresh, Some(fsm::OPEN_SENT)),
             // This timer does not run in OpenSent.
             Event::Timer(Timer::Keepalive) => {}
             other => self.in_any_open(context, other),
@@ -219,13 +226,13 @@ impl Fsm {
                 self.established_at = Some(context.now);
                 self.restart_send_hold(context);
             }
-            Event::ConnectionFailed => self.idle(context, DownReason::ConnectionClosed, None),
+            Event::ConnectionFailed => self.enter_idle(context, DownReason::ConnectionClosed, None),
             //= https://www.rfc-editor.org/rfc/rfc6608#section-4
             //# on a session in OpenConfirm state, it MUST send a NOTIFICATION message with
             //# the Error Code Finite State Machine Error
-            Event::Open(_) => self.idle_unexpected(context, MessageKind::Open, Some(fsm::OPEN_CONFIRM)),
-            Event::Update => self.idle_unexpected(context, MessageKind::Update, Some(fsm::OPEN_CONFIRM)),
-            Event::RouteRefresh => self.idle_unexpected(context, MessageKind::RouteRefresh, Some(fsm::OPEN_CONFIRM)),
+            Event::Open(_) => self.reject_message(context, MessageKind::Open, Some(fsm::OPEN_CONFIRM)),
+            Event::Update => self.reject_message(context, MessageKind::Update, Some(fsm::OPEN_CONFIRM)),
+            Event::RouteRefresh => self.reject_message(context, MessageKind::RouteRefresh, Some(fsm::OPEN_CONFIRM)),
             other => self.in_any_open(context, other),
         }
     }
@@ -238,28 +245,29 @@ impl Fsm {
             //# non-zero, and - remains in the Established state.
             Event::Keepalive | Event::Update => self.restart_hold(context),
             Event::RouteRefresh => {}
-            Event::ConnectionFailed => self.idle(context, DownReason::ConnectionClosed, None),
+            Event::ConnectionFailed => self.enter_idle(context, DownReason::ConnectionClosed, None),
             //= https://www.rfc-editor.org/rfc/rfc6608#section-4
             //# on a session in Established State, it MUST send to the neighbor a
             //# NOTIFICATION message with the Error Code Finite State Machine Error
-            Event::Open(_) => self.idle_unexpected(context, MessageKind::Open, Some(fsm::ESTABLISHED)),
+            Event::Open(_) => self.reject_message(context, MessageKind::Open, Some(fsm::ESTABLISHED)),
             Event::Timer(Timer::SendHold) => {
                 // RFC 9687, event 29. The NOTIFICATION rarely arrives, because the peer does not read.
                 let notification = Notification::new(error::SEND_HOLD_TIMER, 0, Vec::new());
-                self.idle(context, DownReason::SendHoldTimerExpired, Some(notification));
+                self.enter_idle(context, DownReason::SendHoldTimerExpired, Some(notification));
             }
             other => self.in_any_open(context, other),
         }
     }
 
+    /// Handles the events that OpenSent, OpenConfirm and Established have in common.
     fn in_any_open(&mut self, context: &mut Context<'_>, event: Event) {
         match event {
             Event::Stop(stop) => {
                 let notification = self.stop_notification(&stop);
-                self.idle(context, DownReason::Stopped(stop), notification);
+                self.enter_idle(context, DownReason::Stopped(stop), notification);
             }
-            Event::End(reason, notification) => self.idle(context, reason, notification),
-            Event::Fault(reason, notification) => self.idle(context, reason, Some(notification)),
+            Event::End(reason, notification) => self.enter_idle(context, reason, notification),
+            Event::Fault(reason, notification) => self.enter_idle(context, reason, Some(notification)),
             //= https://www.rfc-editor.org/rfc/rfc4271#section-6.5
             //# then the NOTIFICATION message with the Hold Timer Expired Error Code
             //# is sent and the BGP connection is closed.
@@ -267,18 +275,18 @@ impl Fsm {
                 //= https://www.rfc-editor.org/rfc/rfc4271#section-6
                 //# If no Error Subcode is specified, then a zero MUST be used.
                 let notification = Notification::new(error::HOLD_TIMER, 0, Vec::new());
-                self.idle(context, DownReason::HoldTimerExpired, Some(notification));
+                self.enter_idle(context, DownReason::HoldTimerExpired, Some(notification));
             }
             Event::Timer(Timer::Keepalive) => self.send(context, keepalive()),
             Event::Notification(notification) => {
-                self.idle(context, DownReason::NotificationReceived(notification), None);
+                self.enter_idle(context, DownReason::NotificationReceived(notification), None);
             }
             //= https://www.rfc-editor.org/rfc/rfc4271#section-6.8
             //# Closing the BGP connection (that results from the collision
             //# resolution procedure) is accomplished by sending the NOTIFICATION
             //# message with the Error Code Cease.
             Event::CollisionDump => {
-                self.idle(context, DownReason::Collision, Some(Notification::cease(cease::COLLISION_RESOLUTION)));
+                self.enter_idle(context, DownReason::Collision, Some(Notification::cease(cease::COLLISION_RESOLUTION)));
             }
             // Each state handles some of these events itself. The others cannot happen: the timers do not run, and the connection is up.
             Event::Start
@@ -330,7 +338,7 @@ impl Fsm {
         self.write(context, open);
     }
 
-    fn confirm(&mut self, context: &mut Context<'_>, negotiated: Arc<Negotiated>) {
+    fn enter_open_confirm(&mut self, context: &mut Context<'_>, negotiated: Arc<Negotiated>) {
         self.negotiated = Some(negotiated);
         self.timers.stop(Timer::Hold);
         self.send(context, keepalive());
@@ -358,7 +366,9 @@ impl Fsm {
     /// Restarts the send hold timer (RFC 9687). Each message that the socket took restarts it. Without a hold time, the timer does not run.
     pub(crate) fn restart_send_hold(&mut self, context: &mut Context<'_>) {
         let hold = self.negotiated.as_ref().and_then(|negotiated| negotiated.hold_time);
-        if let Some(hold) = hold.filter(|_| self.state == State::Established) {
+        if let Some(hold) = hold
+            && self.state == State::Established
+        {
             // RFC 9687: the default is the longer one of eight minutes and twice the hold time.
             let time = (hold * 2).max(Duration::from_secs(8 * 60));
             self.timers.arm(Timer::SendHold, context.now + time);
@@ -389,7 +399,7 @@ impl Fsm {
     }
 
     /// Closes the connection and changes the state to Active.
-    fn active(&mut self, context: &mut Context<'_>, reason: DownReason) {
+    fn enter_active(&mut self, context: &mut Context<'_>, reason: DownReason) {
         self.ended = Some(Ended { reason, sent: None, from: self.state });
         self.close_link(context);
         self.timers.stop_all();
@@ -401,31 +411,34 @@ impl Fsm {
     }
 
     /// Ends the connection, because a message of this type is not allowed in this state.
-    fn idle_unexpected(&mut self, context: &mut Context<'_>, kind: MessageKind, subcode: Option<u8>) {
+    fn reject_message(&mut self, context: &mut Context<'_>, kind: MessageKind, subcode: Option<u8>) {
         //= https://www.rfc-editor.org/rfc/rfc6608#section-4
         //# The Data field is a 1-octet, unsigned integer that indicates the type of
         //# the unexpected message.
         let notification = subcode.map(|subcode| Notification::new(error::FSM, subcode, vec![kind.number()]));
-        self.idle(context, DownReason::Unexpected { kind, state: self.state }, notification);
+        self.enter_idle(context, DownReason::Unexpected { kind, state: self.state }, notification);
     }
 
     /// Sends the NOTIFICATION, closes the connection and changes the state to Idle.
-    fn idle(&mut self, context: &mut Context<'_>, reason: DownReason, notification: Option<Notification>) {
+    fn enter_idle(&mut self, context: &mut Context<'_>, reason: DownReason, notification: Option<Notification>) {
         if let Some(notification) = &notification {
             let message = notification.encode(self.limit());
             self.write(context, message);
         }
         self.close_link(context);
         self.timers.stop_all();
-        let is_final = matches!(reason, DownReason::Stopped(_));
-        let longest = if reason.is_other_session() { context.config.timing.connect_retry } else { Duration::MAX };
+
+        if !matches!(reason, DownReason::Stopped(_)) {
+            let mut wait = context.idle_hold;
+            if reason.is_other_session() {
+                wait = wait.min(context.config.timing.connect_retry);
+            }
+            self.arm_jittered(context, Timer::IdleHold, wait);
+        }
+
         self.ended = Some(Ended { reason, sent: notification, from: self.state });
         self.state = State::Idle;
         self.negotiated = None;
-        if !is_final {
-            let wait = context.idle_hold.min(longest);
-            self.arm_jittered(context, Timer::IdleHold, wait);
-        }
     }
 }
 

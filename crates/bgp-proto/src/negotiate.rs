@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ironlb_model::{Asn, IpFamily, PeerAs};
 
-use crate::codec::iana::{afi_safi, error, open};
+use crate::codec::iana::{IPV4_VIA_IPV6, afi_safi, capability, error, open};
 use crate::codec::{Abilities, MAX_EXTENDED_MESSAGE_LEN, MAX_MESSAGE_LEN, Notification, Open, UpdateContext};
 use crate::{Config, RouterId};
 
@@ -107,12 +107,13 @@ impl Refusal {
             //# The Data field in the NOTIFICATION message MUST list the set of
             //# capabilities that causes the speaker to send the message.
             Self::NoFamily => {
-                let wanted = config.families.keys().copied().map(afi_safi);
-                let data = wanted.flat_map(|(afi, safi)| {
+                let mut data = Vec::new();
+                for (afi, safi) in config.families.keys().copied().map(afi_safi) {
                     let [high, low] = afi.to_be_bytes();
-                    [1, 4, high, low, 0, safi]
-                });
-                Notification::new(error::OPEN, open::UNSUPPORTED_CAPABILITY, data.collect())
+                    // Code, length and value, as in an OPEN.
+                    data.extend([capability::MULTIPROTOCOL, 4, high, low, 0, safi]);
+                }
+                Notification::new(error::OPEN, open::UNSUPPORTED_CAPABILITY, data)
             }
         }
     }
@@ -134,17 +135,19 @@ impl Refusal {
 /// The OPEN has another AS number than configured, an invalid identifier or hold time, or no common address family.
 pub fn negotiate(config: &Config, theirs: &Open) -> Result<Negotiated, Refusal> {
     let abilities = Abilities::gather(&theirs.capabilities);
-    let peer_as = peer_as(config, theirs, &abilities)?;
-    let peer_id = peer_id(config, theirs)?;
-    let (hold_time, keepalive) = times(config, theirs)?;
-    let families = families(config, &abilities);
+    let peer_as = check_peer_as(config, theirs, &abilities)?;
+    let peer_id = check_peer_id(config, theirs)?;
+    let (hold_time, keepalive) = hold_and_keepalive_times(config, theirs)?;
+    let families = common_families(config, &abilities);
     if families.is_empty() {
         return Err(Refusal::NoFamily);
     }
+
     let graceful_restart = abilities.graceful_restart.as_ref().map(|restart| NegotiatedRestart {
         notification: restart.notification && config.graceful_restart.is_some_and(|ours| ours.notification),
         is_mutual: config.graceful_restart.is_some() && has_restart_family(config),
     });
+
     Ok(Negotiated {
         local_as: config.local_as,
         peer_as,
@@ -158,7 +161,7 @@ pub fn negotiate(config: &Config, theirs: &Open) -> Result<Negotiated, Refusal> 
         //# A BGP speaker that wishes to advertise an IPv6 next hop for IPv4 NLRI
         //# or for VPN-IPv4 NLRI to a BGP peer as per this specification MUST use
         //# the Capability Advertisement procedures
-        extended_next_hop: config.extended_next_hop && abilities.extended_next_hop.contains(&(1, 1, 2)),
+        extended_next_hop: config.extended_next_hop && abilities.extended_next_hop.contains(&IPV4_VIA_IPV6),
         enhanced_route_refresh: abilities.enhanced_route_refresh,
         //= https://www.rfc-editor.org/rfc/rfc8654#section-4
         //# A BGP speaker MAY send BGP Extended Messages to a peer only if the
@@ -173,7 +176,7 @@ fn has_restart_family(config: &Config) -> bool {
     config.families.is_empty() || config.families.values().any(|family| !family.without_restart)
 }
 
-fn peer_as(config: &Config, theirs: &Open, abilities: &Abilities) -> Result<Asn, Refusal> {
+fn check_peer_as(config: &Config, theirs: &Open, abilities: &Abilities) -> Result<Asn, Refusal> {
     //= https://www.rfc-editor.org/rfc/rfc7607#section-2
     //# If a BGP speaker receives zero as the peer AS in an OPEN message, it
     //# MUST abort the connection and send a NOTIFICATION with Error Code
@@ -183,7 +186,11 @@ fn peer_as(config: &Config, theirs: &Open, abilities: &Abilities) -> Result<Asn,
     //# "support for four-octet AS number capability" in lieu of the "My Autonomous
     //# System" field of the OPEN message.
     let received = abilities.four_octet_as.unwrap_or_else(|| u32::from(theirs.my_as));
-    let number = Asn::new(received).filter(|_| theirs.my_as != 0).ok_or(Refusal::ZeroAs)?;
+    let number = Asn::new(received).ok_or(Refusal::ZeroAs)?;
+    if theirs.my_as == 0 {
+        return Err(Refusal::ZeroAs);
+    }
+
     match config.peer_as {
         PeerAs::Number(configured) if number != configured => Err(Refusal::PeerAs { received, configured }),
         PeerAs::External if number == config.local_as => Err(Refusal::NotExternal(number)),
@@ -191,23 +198,26 @@ fn peer_as(config: &Config, theirs: &Open, abilities: &Abilities) -> Result<Asn,
     }
 }
 
-fn peer_id(config: &Config, theirs: &Open) -> Result<RouterId, Refusal> {
+fn check_peer_id(config: &Config, theirs: &Open) -> Result<RouterId, Refusal> {
     //= https://www.rfc-editor.org/rfc/rfc6286#section-2.2
     //# If the BGP Identifier field of the OPEN message is zero, or if it is
     //# the same as the BGP Identifier of the local BGP speaker and the
     //# message is from an internal peer, then the Error Subcode is set to
     //# "Bad BGP Identifier".
-    RouterId::new(theirs.identifier.into())
-        .filter(|id| *id != config.router_id || !config.is_internal())
-        .ok_or(Refusal::Identifier(theirs.identifier))
+    let id = RouterId::new(theirs.identifier.into()).ok_or(Refusal::Identifier(theirs.identifier))?;
+    if id == config.router_id && config.is_internal() {
+        return Err(Refusal::Identifier(theirs.identifier));
+    }
+    Ok(id)
 }
 
-fn times(config: &Config, theirs: &Open) -> Result<(Option<Duration>, Option<Duration>), Refusal> {
+fn hold_and_keepalive_times(config: &Config, theirs: &Open) -> Result<(Option<Duration>, Option<Duration>), Refusal> {
     //= https://www.rfc-editor.org/rfc/rfc4271#section-6.2
     //# An implementation MUST reject Hold Time values of one or two seconds.
     if matches!(theirs.hold_time, 1 | 2) {
         return Err(Refusal::HoldTime(theirs.hold_time));
     }
+
     //= https://www.rfc-editor.org/rfc/rfc4271#section-4.2
     //# Upon receipt of an OPEN message, a BGP speaker MUST calculate the
     //# value of the Hold Timer by using the smaller of its configured Hold
@@ -219,29 +229,31 @@ fn times(config: &Config, theirs: &Open) -> Result<(Option<Duration>, Option<Dur
         //# messages MUST NOT be sent.
         return Ok((None, None));
     }
+
     //= https://www.rfc-editor.org/rfc/rfc4271#section-4.4
     //# KEEPALIVE messages MUST NOT be sent more frequently than one per
     //# second.
     let third = hold / 3;
     let keepalive = config.timing.keepalive.map_or(third, |interval| interval.min(third)).max(SHORTEST_KEEPALIVE);
+
     //= https://www.rfc-editor.org/rfc/rfc4271#section-6.2
     //# An implementation that accepts a Hold Time MUST use the negotiated value for
     //# the Hold Time.
     Ok((Some(hold), Some(keepalive)))
 }
 
-fn families(config: &Config, abilities: &Abilities) -> BTreeMap<IpFamily, NegotiatedFamily> {
-    let mut families = BTreeMap::new();
+fn common_families(config: &Config, abilities: &Abilities) -> BTreeMap<IpFamily, NegotiatedFamily> {
     let only_ipv4 = BTreeMap::from([(IpFamily::V4, crate::FamilyConfig::default())]);
-    let ours = if config.families.is_empty() { &only_ipv4 } else { &config.families };
-    for (family, ours) in ours.iter().filter(|(family, _)| abilities.supports(**family)) {
-        let (afi, safi) = afi_safi(*family);
+    let configured = if config.families.is_empty() { &only_ipv4 } else { &config.families };
+
+    let mut families = BTreeMap::new();
+    for (family, ours) in configured.iter().filter(|(family, _)| abilities.supports(**family)) {
         // RFC 7911 §4: path identifiers are sent if our capability says "send" and the peer's says "receive".
         //= https://www.rfc-editor.org/rfc/rfc7911#section-5
         //# For a BGP speaker to be able to send multiple paths to its peer, that BGP
         //# speaker MUST advertise the ADD-PATH Capability with the Send/Receive field
         //# set to either 2 or 3
-        let add_path = ours.add_path.filter(|_| abilities.add_path_receive.contains(&(afi, safi)));
+        let add_path = if abilities.add_path_receive.contains(&afi_safi(*family)) { ours.add_path } else { None };
         families.insert(*family, NegotiatedFamily { add_path });
     }
     families

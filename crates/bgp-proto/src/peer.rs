@@ -10,7 +10,7 @@ use ironlb_model::{IpFamily, Timestamp};
 
 use crate::codec::iana::cease;
 use crate::codec::{MessageKind, Notification};
-use crate::fsm::{Context, Event, Fsm, Initiator, Link};
+use crate::fsm::{Context, Ended, Event, Fsm, Initiator};
 use crate::jitter::Jitter;
 use crate::received::Received;
 use crate::rib_out::{RibOut, Sent};
@@ -100,22 +100,22 @@ impl Peer {
         match input {
             Input::Start => {
                 self.is_started = true;
-                self.begin();
+                self.start_if_ready();
             }
             Input::Stop(stop) => {
                 self.is_started = false;
-                self.end_all(&|| Event::Stop(stop.clone()));
+                self.end_all(&Event::Stop(stop));
             }
             Input::Reset(text) => {
                 let notification = Notification::shutdown(cease::ADMINISTRATIVE_RESET, &text);
-                self.end_all(&|| Event::End(DownReason::Reset(text.clone()), Some(notification.clone())));
-                self.begin();
+                self.end_all(&Event::End(DownReason::Reset(text), Some(notification)));
+                self.start_if_ready();
             }
             Input::Desired(routes) => {
                 self.rib_out.set_desired(routes);
                 if !self.has_desired {
                     self.has_desired = true;
-                    self.begin();
+                    self.start_if_ready();
                 }
             }
             Input::Configure(config) => self.configure(*config),
@@ -124,11 +124,11 @@ impl Peer {
             Input::Received(id, bytes) => self.receive(id, &bytes),
             Input::Sent(id) => {
                 if let Some(slot) = self.slot_of(id) {
-                    self.with(slot, |fsm, context| fsm.restart_send_hold(context));
+                    self.with_fsm(slot, |fsm, context| fsm.restart_send_hold(context));
                 }
             }
             Input::Closed(id) => self.on_connection(id, Event::ConnectionFailed),
-            Input::Bfd(state) => self.bfd(state),
+            Input::Bfd(state) => self.on_bfd_state(state),
             Input::LinkDown(id) if !self.config.is_internal() => {
                 self.on_connection(id, Event::End(DownReason::LinkDown, None));
             }
@@ -143,7 +143,7 @@ impl Peer {
             // At most one event for each timer: a timer with an interval of zero would never end this loop.
             for _ in Timer::ALL {
                 let now = self.now;
-                let Some(timer) = self.fsm_mut(slot).and_then(|fsm| fsm.timers.expired(now)) else { break };
+                let Some(timer) = self.fsm_mut(slot).and_then(|fsm| fsm.timers.take_expired(now)) else { break };
                 self.step(slot, Event::Timer(timer));
             }
         }
@@ -162,15 +162,16 @@ impl Peer {
         let slot = self.established()?;
         let connection = self.fsm(slot)?.link.as_ref()?.id;
         let (bytes, sent) = self.rib_out.next_message()?;
+
         let kind = match sent {
             Sent::Mark(_) => MessageKind::RouteRefresh,
             Sent::Announced(_) | Sent::Withdrawn(_) | Sent::EndOfRib(_) => MessageKind::Update,
         };
         Counters::add(&mut self.counters.sent, kind);
         if let Sent::EndOfRib(family) = sent {
-            self.outputs.push_back(Output::Notice(Notice::EndOfRibSent(family)));
+            self.push_notice(Notice::EndOfRibSent(family));
         }
-        self.with(slot, |fsm, context| fsm.restart_keepalive(context));
+        self.with_fsm(slot, |fsm, context| fsm.restart_keepalive(context));
         Some((connection, bytes))
     }
 
@@ -186,52 +187,52 @@ impl Peer {
         ConnectionId(self.last_connection)
     }
 
-    fn begin(&mut self) {
+    fn start_if_ready(&mut self) {
         if self.is_started && self.has_desired && self.first.state == State::Idle {
             self.step(Slot::First, Event::Start);
         }
     }
 
-    fn end_all(&mut self, event: &dyn Fn() -> Event) {
+    fn end_all(&mut self, event: &Event) {
         // `second` ends before `first`. Otherwise it would replace `first`.
         for slot in [Slot::Second, Slot::First] {
             if self.fsm(slot).is_some() {
-                self.step(slot, event());
+                self.step(slot, event.clone());
             }
         }
     }
 
     fn configure(&mut self, config: Config) {
         if self.config.needs_reset(&config) {
-            self.end_all(&|| {
-                let notification = Notification::cease(cease::OTHER_CONFIGURATION_CHANGE);
-                Event::End(DownReason::Reconfigured, Some(notification))
-            });
+            let notification = Notification::cease(cease::OTHER_CONFIGURATION_CHANGE);
+            self.end_all(&Event::End(DownReason::Reconfigured, Some(notification)));
             self.config = config;
             self.failures = 0;
-            self.begin();
+            self.start_if_ready();
             return;
         }
+
         let is_active_now = self.config.passive && !config.passive;
         self.config = config;
         self.rib_out.set_own(self.config.own);
         if is_active_now && self.first.state == State::Active && self.first.link.is_none() {
+            // The timer of a passive peer does not run, so nothing else would start the first attempt.
             self.step(Slot::First, Event::Timer(Timer::ConnectRetry));
         }
         self.send_pending_opens();
     }
 
-    fn bfd(&mut self, state: BfdState) {
+    fn on_bfd_state(&mut self, state: BfdState) {
         self.bfd = state;
         if self.config.bfd == BfdUse::Off {
             return;
         }
+
         match state {
             // RFC 9384: the NOTIFICATION is Cease with subcode BFD Down.
             BfdState::Down => {
-                let ends = |fsm: &Fsm| fsm.link.is_some();
                 for slot in [Slot::Second, Slot::First] {
-                    if self.fsm(slot).is_some_and(ends) {
+                    if self.link_of(slot).is_some() {
                         self.step(slot, Event::End(DownReason::BfdDown, Some(Notification::cease(cease::BFD_DOWN))));
                     }
                 }
@@ -239,7 +240,7 @@ impl Peer {
             BfdState::Up => {
                 // BFD ended the last session. The path works again, so the next attempt does not wait for the IdleHoldTimer.
                 if self.last_down.as_ref().is_some_and(|down| down.reason == DownReason::BfdDown) {
-                    self.begin();
+                    self.start_if_ready();
                 }
                 self.send_pending_opens();
             }
@@ -250,8 +251,9 @@ impl Peer {
     /// Sends each OPEN that waited for BFD. Then handles the bytes that the peer sent meanwhile.
     fn send_pending_opens(&mut self) {
         for slot in Slot::BOTH {
-            let waiting = self.fsm(slot).filter(|fsm| fsm.is_open_pending());
-            if let Some(id) = waiting.and_then(|fsm| fsm.link.as_ref()).map(|link| link.id) {
+            if self.fsm(slot).is_some_and(Fsm::is_open_pending)
+                && let Some(id) = self.link_of(slot)
+            {
                 self.step(slot, Event::MayOpen);
                 self.receive(id, &[]);
             }
@@ -262,34 +264,39 @@ impl Peer {
         let event = Event::ConnectionUp(id, Initiator::Peer);
         if self.first.state == State::Idle {
             // "In this state, BGP FSM refuses all incoming BGP connections for this peer" (RFC 4271 §8.2.2).
-            self.outputs.push_back(Output::Close(id));
-            self.outputs.push_back(Output::Notice(Notice::ConnectionRefused(id)));
+            self.refuse_connection(id);
             return;
         }
         if self.first.state == State::Active && self.first.link.is_none() {
             self.step(Slot::First, event);
             return;
         }
-        // The peer opens only one connection at a time. So it no longer uses an older connection that it opened.
-        let is_older = |fsm: &Fsm| {
-            fsm.state != State::Established
-                && fsm.link.as_ref().is_some_and(|link: &Link| link.initiator == Initiator::Peer)
-        };
+
         if self.second.is_some() {
-            let older = Slot::BOTH.into_iter().find(|slot| self.fsm(*slot).is_some_and(is_older));
-            match older {
-                Some(slot) => self.step(slot, Event::CollisionDump),
-                None => {
-                    self.outputs.push_back(Output::Close(id));
-                    self.outputs.push_back(Output::Notice(Notice::ConnectionRefused(id)));
-                    return;
-                }
-            }
+            let Some(abandoned) = self.abandoned_slot() else {
+                self.refuse_connection(id);
+                return;
+            };
+            self.step(abandoned, Event::CollisionDump);
         }
+
         //= https://www.rfc-editor.org/rfc/rfc4271#section-8.2.1
         //# For each incoming connection, a state machine MUST be instantiated.
         self.second = Some(Fsm { state: State::Active, ..Fsm::default() });
         self.step(Slot::Second, event);
+    }
+
+    /// The connection that a new one from the peer replaces. The peer opens only one connection at a time, so it no longer uses an older one that is not the session.
+    fn abandoned_slot(&self) -> Option<Slot> {
+        Slot::BOTH.into_iter().find(|slot| {
+            self.fsm(*slot)
+                .is_some_and(|fsm| fsm.state != State::Established && fsm.initiator() == Some(Initiator::Peer))
+        })
+    }
+
+    fn refuse_connection(&mut self, id: ConnectionId) {
+        self.outputs.push_back(Output::Close(id));
+        self.push_notice(Notice::ConnectionRefused(id));
     }
 
     fn on_connection(&mut self, id: ConnectionId, event: Event) {
@@ -298,52 +305,72 @@ impl Peer {
         }
     }
 
+    /// Passes an event to one state machine, and handles the start or the end of a session that follows.
     fn step(&mut self, slot: Slot, event: Event) {
         let Some(before) = self.fsm(slot).map(|fsm| fsm.state) else { return };
-        let id = self.fsm(slot).and_then(|fsm| fsm.link.as_ref()).map(|link| link.id);
-        let is_new = matches!(event, Event::ConnectionUp(..));
-        self.reset_failures(slot);
-        let outputs = self.outputs.len();
-        self.with(slot, |fsm, context| fsm.handle(context, event));
-        self.count_sent(outputs);
+        let connection = self.link_of(slot);
+        let is_new_connection = matches!(event, Event::ConnectionUp(..));
+        self.reset_failures_if_stable(slot);
+
+        let first_new_output = self.outputs.len();
+        self.with_fsm(slot, |fsm, context| fsm.handle(context, event));
+        self.count_sent(first_new_output);
+
         let Some(fsm) = self.fsm_mut(slot) else { return };
-        let (after, ended) = (fsm.state, fsm.ended.take());
+        let after = fsm.state;
+        let ended = fsm.ended.take();
         if before == State::Established && after != State::Established {
             fsm.established_at = None;
             self.rib_out.stop();
+        } else if before != State::Established && after == State::Established {
+            self.start_session(slot);
         }
-        let is_up = before != State::Established && after == State::Established;
-        if is_up {
-            self.session_up(slot);
+
+        if is_new_connection && !self.may_open() && self.fsm(slot).is_some_and(Fsm::is_open_pending) {
+            self.push_notice(Notice::WaitingForBfd);
         }
-        let waits = is_new && !self.may_open() && self.fsm(slot).is_some_and(Fsm::is_open_pending);
-        if waits {
-            self.outputs.push_back(Output::Notice(Notice::WaitingForBfd));
-        }
-        let has_other = self.replace_closed(slot);
-        self.report();
+        let has_other_connection = self.replace_closed(slot);
+        self.report_state();
+
         if let Some(ended) = ended {
-            let is_at_limit = ended.reason.is_other_session() && self.idle_hold() >= self.config.timing.connect_retry;
-            let is_failure = counts_as_failure(&ended.reason) && !is_at_limit;
-            self.failures = self.failures.saturating_add(u32::from(is_failure && after == State::Idle));
-            if let (DownReason::Collision, true, Some(closed)) = (&ended.reason, has_other, id) {
-                self.outputs.push_back(Output::Notice(Notice::CollisionResolved { closed }));
-                return;
+            if after == State::Idle {
+                self.count_failure(&ended.reason);
             }
-            let retry_at = if has_other { None } else { self.poll_timeout() };
-            let was_up = ended.from == State::Established;
-            let down = Down { reason: ended.reason, sent: ended.sent, was_up, retry_at };
-            self.last_down = Some(down.clone());
-            self.outputs.push_back(Output::Down(down));
+            self.report_end(ended, connection, has_other_connection);
         }
     }
 
-    fn session_up(&mut self, slot: Slot) {
+    fn count_failure(&mut self, reason: &DownReason) {
+        // While the router has another session with this node, the wait does not grow beyond `connect_retry`.
+        let is_at_limit = reason.is_other_session() && self.idle_hold() >= self.config.timing.connect_retry;
+        if counts_as_failure(reason) && !is_at_limit {
+            self.failures = self.failures.saturating_add(1);
+        }
+    }
+
+    fn report_end(&mut self, ended: Ended, connection: Option<ConnectionId>, has_other_connection: bool) {
+        if ended.reason == DownReason::Collision
+            && has_other_connection
+            && let Some(closed) = connection
+        {
+            self.push_notice(Notice::CollisionResolved { closed });
+            return;
+        }
+
+        let retry_at = if has_other_connection { None } else { self.poll_timeout() };
+        let was_up = ended.from == State::Established;
+        let down = Down { reason: ended.reason, sent: ended.sent, was_up, retry_at };
+        self.last_down = Some(down.clone());
+        self.outputs.push_back(Output::Down(down));
+    }
+
+    fn start_session(&mut self, slot: Slot) {
         let Some(negotiated) = self.fsm(slot).and_then(|fsm| fsm.negotiated.clone()) else { return };
         // One connection is now the session. The other connection ends in any state.
         if self.fsm(slot.other()).is_some() {
             self.step(slot.other(), Event::CollisionDump);
         }
+
         //= https://www.rfc-editor.org/rfc/rfc4724#section-4.2
         //# the "Restart State" bit in the Graceful Restart Capability of the OPEN
         //# message sent by the Receiving Speaker MUST NOT be set unless the Receiving
@@ -351,31 +378,32 @@ impl Peer {
         self.restarted = false;
         self.received = Received::default();
         self.rib_out.start(Arc::clone(&negotiated), self.config.own);
-        self.report();
+        self.report_state();
         self.outputs.push_back(Output::Up(negotiated));
     }
 
     /// Removes a closed connection. If `first` is closed, `second` replaces it. True if another connection exists.
     fn replace_closed(&mut self, slot: Slot) -> bool {
-        let is_over = |fsm: &Fsm| fsm.link.is_none();
+        if self.link_of(slot).is_some() {
+            return false;
+        }
+        let Some(second) = self.second.take() else { return false };
         match slot {
-            Slot::Second if self.second.as_ref().is_some_and(is_over) => {
-                self.second = None;
-                self.first.link.is_some()
+            Slot::First => {
+                self.first = second;
+                true
             }
-            Slot::First if is_over(&self.first) => match self.second.take() {
-                Some(second) => {
-                    self.first = second;
-                    true
-                }
-                None => false,
-            },
-            Slot::First | Slot::Second => false,
+            Slot::Second => self.first.link.is_some(),
         }
     }
 
-    fn report(&mut self) {
-        let (from, to) = (self.reported, self.state());
+    fn push_notice(&mut self, notice: Notice) {
+        self.outputs.push_back(Output::Notice(notice));
+    }
+
+    fn report_state(&mut self) {
+        let from = self.reported;
+        let to = self.state();
         if from != to {
             self.reported = to;
             self.outputs.push_back(Output::State { from, to });
@@ -383,7 +411,7 @@ impl Peer {
     }
 
     /// After a session of at least `idle_hold_max`, the next failure counts as the first one.
-    fn reset_failures(&mut self, slot: Slot) {
+    fn reset_failures_if_stable(&mut self, slot: Slot) {
         let up_since = self.fsm(slot).filter(|fsm| fsm.state == State::Established).and_then(|fsm| fsm.established_at);
         if up_since.is_some_and(|since| self.now.since(since) >= self.config.timing.idle_hold_max) {
             self.failures = 0;
@@ -392,19 +420,25 @@ impl Peer {
 
     fn idle_hold(&self) -> Duration {
         let timing = &self.config.timing;
-        timing.idle_hold.saturating_mul(1 << self.failures.min(16)).min(timing.idle_hold_max.max(timing.idle_hold))
+        let doubled = timing.idle_hold.saturating_mul(1 << self.failures.min(16));
+        let longest = timing.idle_hold_max.max(timing.idle_hold);
+        doubled.min(longest)
     }
 
     fn may_open(&self) -> bool {
         self.config.bfd != BfdUse::Strict || self.bfd == BfdState::Up
     }
 
-    fn with(&mut self, slot: Slot, act: impl FnOnce(&mut Fsm, &mut Context<'_>)) {
-        let (idle_hold, may_open) = (self.idle_hold(), self.may_open());
+    fn with_fsm(&mut self, slot: Slot, act: impl FnOnce(&mut Fsm, &mut Context<'_>)) {
+        let idle_hold = self.idle_hold();
+        let may_open = self.may_open();
+
+        // `fsm_mut` would borrow the fields of the context too.
         let fsm = match slot {
             Slot::First => Some(&mut self.first),
             Slot::Second => self.second.as_mut(),
         };
+
         let mut context = Context {
             now: self.now,
             config: &self.config,
@@ -422,10 +456,9 @@ impl Peer {
 
     fn count_sent(&mut self, from: usize) {
         for output in self.outputs.iter().skip(from) {
-            let Output::Write(_, bytes) = output else { continue };
-            let kind =
-                bytes.get(18).and_then(|number| MessageKind::ALL.into_iter().find(|kind| kind.number() == *number));
-            if let Some(kind) = kind {
+            if let Output::Write(_, message) = output
+                && let Some(kind) = MessageKind::of_message(message)
+            {
                 Counters::add(&mut self.counters.sent, kind);
             }
         }

@@ -36,13 +36,15 @@ impl Received {
         for prefix in &update.withdrawn {
             self.0.entry(IpFamily::of(prefix.addr())).or_default().prefixes.remove(prefix);
         }
+
         let mut exceeded = BTreeSet::new();
         for prefix in &update.announced {
             let family = IpFamily::of(prefix.addr());
             let count = self.0.entry(family).or_default();
             if count.prefixes.len() < COUNTED_AT_MOST {
                 count.prefixes.insert(*prefix);
-            } else if !count.prefixes.contains(prefix) && !std::mem::replace(&mut count.is_exceeded, true) {
+            } else if !count.prefixes.contains(prefix) && !count.is_exceeded {
+                count.is_exceeded = true;
                 exceeded.insert(family);
             }
         }

@@ -63,6 +63,16 @@ struct Marks {
     refresh: Option<Refresh>,
 }
 
+impl Marks {
+    fn is_any_due(self) -> bool {
+        self.needs_end_of_rib || self.refresh.is_some()
+    }
+
+    fn can_begin_refresh(self) -> bool {
+        self.refresh == Some(Refresh::Requested) && !self.needs_end_of_rib
+    }
+}
+
 /// The content of a message, with the number of routes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sent {
@@ -80,8 +90,18 @@ struct Session {
 }
 
 impl Session {
-    fn export(&self) -> Export<'_> {
-        Export { session: &self.negotiated, own: self.own }
+    /// Encodes attributes, and checks that they leave room for a prefix in a message.
+    fn encode(&self, attributes: &RouteAttributes, family: IpFamily) -> Result<EncodedAttributes, Withheld> {
+        let encoded = encode_attributes(attributes, family, Export { session: &self.negotiated, own: self.own })?;
+
+        let route = std::iter::once(RouteKey::own(longest_prefix(family)));
+        let limit = self.negotiated.max_message_len;
+        //= https://www.rfc-editor.org/rfc/rfc4271#section-9.2
+        //# the BGP speaker MUST not advertise the route to its peers
+        if pack::announce(family, &encoded, route, self.has_add_path(family), limit).is_none() {
+            return Err(Withheld::TooLong);
+        }
+        Ok(encoded)
     }
 
     fn has_add_path(&self, family: IpFamily) -> bool {
@@ -103,6 +123,7 @@ impl Sets {
         if let Some(known) = self.by_attributes.get(&key) {
             return *known;
         }
+
         // The numbers suffice: a session that needs a new one each millisecond has used all of them after 49 days.
         self.last = self.last.saturating_add(1);
         let id = AttributesId(NonZeroU32::new(self.last).unwrap_or(NonZeroU32::MAX));
@@ -112,7 +133,7 @@ impl Sets {
     }
 
     /// Removes all attributes that are not in `used`.
-    fn keep(&mut self, used: &BTreeSet<AttributesId>) {
+    fn retain(&mut self, used: &BTreeSet<AttributesId>) {
         self.by_attributes.retain(|_, id| used.contains(id));
         self.by_id.retain(|id, _| used.contains(id));
     }
@@ -145,7 +166,7 @@ impl RibOut {
     pub fn set_desired(&mut self, desired: Arc<Routes>) {
         if !Arc::ptr_eq(&self.desired, &desired) {
             self.desired = desired;
-            self.compare();
+            self.compare_with_desired();
         }
     }
 
@@ -155,14 +176,14 @@ impl RibOut {
         let marks = Marks { needs_end_of_rib: true, refresh: None };
         self.marks = negotiated.families.keys().map(|family| (*family, marks)).collect();
         self.session = Some(Session { negotiated, own });
-        self.compare();
+        self.compare_with_desired();
     }
 
     /// Sets this node's addresses in an existing session. A change sends routes again.
     pub(crate) fn set_own(&mut self, own: OwnAddresses) {
         if let Some(session) = self.session.as_mut().filter(|session| session.own != own) {
             session.own = own;
-            self.compare();
+            self.compare_with_desired();
         }
     }
 
@@ -176,11 +197,15 @@ impl RibOut {
     pub(crate) fn refresh(&mut self, family: IpFamily) -> bool {
         let enhanced = self.session.as_ref().is_some_and(|session| session.negotiated.enhanced_route_refresh);
         let Some(marks) = self.marks.get_mut(&family) else { return false };
-        match marks.refresh {
-            _ if !enhanced => self.send_again(family),
-            None => marks.refresh = Some(Refresh::Requested),
-            Some(Refresh::Requested) => {}
-            Some(Refresh::Running { .. }) => marks.refresh = Some(Refresh::Running { again: true }),
+
+        if enhanced {
+            // The routes become pending when BoRR is sent.
+            marks.refresh = match marks.refresh {
+                None | Some(Refresh::Requested) => Some(Refresh::Requested),
+                Some(Refresh::Running { .. }) => Some(Refresh::Running { again: true }),
+            };
+        } else {
+            self.send_again(family);
         }
         true
     }
@@ -190,18 +215,17 @@ impl RibOut {
     /// Call this function only while the socket can take more bytes. Until then, the routes can still change.
     pub fn next_message(&mut self) -> Option<(Vec<u8>, Sent)> {
         let limit = self.session.as_ref()?.negotiated.max_message_len;
-        if let Some(family) = self.refresh_to_begin() {
-            return Some((mark(family, RefreshKind::Begin), Sent::Mark(family)));
+        if let Some(family) = self.begin_next_refresh() {
+            return Some((encode_mark(family, RefreshKind::Begin), Sent::Mark(family)));
         }
         let routes = self.next_withdrawal(limit).or_else(|| self.next_announcement(limit));
-        routes.or_else(|| self.next_end())
+        routes.or_else(|| self.next_end_mark())
     }
 
     /// True if no message is left to send.
     #[must_use]
     pub fn is_drained(&self) -> bool {
-        let is_due = |marks: &Marks| marks.needs_end_of_rib || marks.refresh.is_some();
-        self.pending() == 0 && !self.marks.values().any(is_due)
+        self.pending() == 0 && !self.marks.values().any(|marks| marks.is_any_due())
     }
 
     /// The number of routes that differ from the peer's table.
@@ -226,62 +250,73 @@ impl RibOut {
     }
 
     /// Finds the desired value of each route, and the routes that are pending.
-    fn compare(&mut self) {
+    fn compare_with_desired(&mut self) {
         let Some(session) = self.session.clone() else { return };
         for entry in self.entries.values_mut() {
             entry.wanted = None;
         }
         self.withheld.clear();
-        let desired = Arc::clone(&self.desired);
+        self.set_wanted_attributes(&session);
+
+        self.entries.retain(|_, entry| entry.wanted.is_some() || entry.held != Held::Nothing);
+        self.find_pending_routes();
+    }
+
+    /// Sets `wanted` for each desired route that the session can carry, and counts the withheld routes.
+    fn set_wanted_attributes(&mut self, session: &Session) {
+        // Routes share their attributes, so each allocation is encoded only once.
         let mut ids: BTreeMap<(IpFamily, *const RouteAttributes), Result<AttributesId, Withheld>> = BTreeMap::new();
-        let mut sent_paths = (None, 0_u8);
-        for (key, attributes) in desired.iter() {
+        let mut current_prefix = None;
+        let mut paths_of_prefix = 0;
+
+        for (key, attributes) in self.desired.iter() {
             let family = key.family();
             let Some(negotiated) = session.negotiated.families.get(&family) else {
                 *self.withheld.entry(Withheld::Family).or_default() += 1;
                 continue;
             };
-            let prefix = key.prefix.trunc();
-            sent_paths = if sent_paths.0 == Some(prefix) { sent_paths } else { (Some(prefix), 0) };
+
             // The session may carry fewer paths of a prefix than desired. The ones with the lowest path identifiers are sent.
-            if sent_paths.1 >= negotiated.add_path.map_or(1, |most| most.get()) {
+            let prefix = key.prefix.trunc();
+            if current_prefix != Some(prefix) {
+                current_prefix = Some(prefix);
+                paths_of_prefix = 0;
+            }
+            if paths_of_prefix >= negotiated.add_path.map_or(1, |limit| limit.get()) {
                 continue;
             }
-            let by_pointer = (family, Arc::as_ptr(attributes));
-            let id = *ids.entry(by_pointer).or_insert_with(|| {
-                let encoded = encode_attributes(attributes, family, session.export())?;
-                let route = std::iter::once(RouteKey::own(longest_prefix(family)));
-                let limit = session.negotiated.max_message_len;
-                //= https://www.rfc-editor.org/rfc/rfc4271#section-9.2
-                //# the BGP speaker MUST not advertise the route to its peers
-                let fits = pack::announce(family, &encoded, route, negotiated.add_path.is_some(), limit);
-                fits.map(|_| self.sets.intern(family, encoded)).ok_or(Withheld::TooLong)
+
+            let id = *ids.entry((family, Arc::as_ptr(attributes))).or_insert_with(|| {
+                let encoded = session.encode(attributes, family)?;
+                Ok(self.sets.intern(family, encoded))
             });
             match id {
                 Ok(id) => {
-                    sent_paths.1 += 1;
+                    paths_of_prefix += 1;
                     let path_id = if negotiated.add_path.is_some() { key.path_id } else { 0 };
                     self.entries.entry(RouteKey { prefix, path_id }).or_default().wanted = Some(id);
                 }
                 Err(reason) => *self.withheld.entry(reason).or_default() += 1,
             }
         }
-        self.entries.retain(|_, entry| entry.wanted.is_some() || entry.held != Held::Nothing);
-        self.collect_pending();
     }
 
-    fn collect_pending(&mut self) {
+    fn find_pending_routes(&mut self) {
         self.announce.clear();
         self.withdraw.clear();
         self.replaced.clear();
+
         let mut used = BTreeSet::new();
         for (key, entry) in &self.entries {
             used.extend(entry.wanted);
             if let Held::Attributes(held) = entry.held {
                 used.insert(held);
             }
+
+            if entry.held.is(entry.wanted) {
+                continue;
+            }
             match entry.wanted {
-                wanted if entry.held.is(wanted) => {}
                 Some(wanted) => {
                     self.announce.entry(wanted).or_default().insert(*key);
                 }
@@ -296,7 +331,8 @@ impl RibOut {
                 }
             }
         }
-        self.sets.keep(&used);
+
+        self.sets.retain(&used);
     }
 
     /// Makes all advertised routes of an address family pending.
@@ -306,15 +342,14 @@ impl RibOut {
                 entry.held = Held::Unknown;
             }
         }
-        self.collect_pending();
+        self.find_pending_routes();
     }
 
     //= https://www.rfc-editor.org/rfc/rfc7313#section-4
     //# it MUST NOT send a BoRR for an <AFI, SAFI> to a neighbor before it sends
     //# the EoR for the <AFI, SAFI> to the neighbor.
-    fn refresh_to_begin(&mut self) -> Option<IpFamily> {
-        let is_requested = |marks: &Marks| marks.refresh == Some(Refresh::Requested) && !marks.needs_end_of_rib;
-        let (family, marks) = self.marks.iter_mut().find(|(_, marks)| is_requested(marks))?;
+    fn begin_next_refresh(&mut self) -> Option<IpFamily> {
+        let (family, marks) = self.marks.iter_mut().find(|(_, marks)| marks.can_begin_refresh())?;
         //= https://www.rfc-editor.org/rfc/rfc7313#section-4
         //# the speaker MUST send a BoRR message.
         marks.refresh = Some(Refresh::Running { again: false });
@@ -325,14 +360,14 @@ impl RibOut {
 
     fn next_withdrawal(&mut self, limit: u16) -> Option<(Vec<u8>, Sent)> {
         let session = self.session.as_ref()?;
-        let from = match self.withdraw.is_empty() && self.announce.is_empty() {
-            true => &mut self.replaced,
-            false => &mut self.withdraw,
-        };
+        let are_replacements_sent = self.withdraw.is_empty() && self.announce.is_empty();
+        let from = if are_replacements_sent { &mut self.replaced } else { &mut self.withdraw };
+
         let family = from.first()?.family();
         let add_path = session.has_add_path(family);
         let keys = from.iter().copied().take_while(|key| key.family() == family);
         let (message, taken) = pack::withdraw(family, keys, add_path, limit)?;
+
         for _ in 0..taken {
             if let Some(key) = from.pop_first() {
                 self.entries.remove(&key);
@@ -354,6 +389,7 @@ impl RibOut {
         let (family, encoded) = self.sets.by_id.get(&id)?;
         let add_path = session.has_add_path(*family);
         let (message, taken) = pack::announce(*family, encoded, pending.get().iter().copied(), add_path, limit)?;
+
         for _ in 0..taken {
             if let Some(key) = pending.get_mut().pop_first() {
                 self.entries.entry(key).or_default().held = Held::Attributes(id);
@@ -365,9 +401,8 @@ impl RibOut {
         Some((message, Sent::Announced(taken)))
     }
 
-    fn next_end(&mut self) -> Option<(Vec<u8>, Sent)> {
-        let (family, marks) =
-            self.marks.iter_mut().find(|(_, marks)| marks.needs_end_of_rib || marks.refresh.is_some())?;
+    fn next_end_mark(&mut self) -> Option<(Vec<u8>, Sent)> {
+        let (family, marks) = self.marks.iter_mut().find(|(_, marks)| marks.is_any_due())?;
         if marks.needs_end_of_rib {
             //= https://www.rfc-editor.org/rfc/rfc4724#section-4.1
             //# Once the initial update is complete for an address family (including the
@@ -376,15 +411,16 @@ impl RibOut {
             marks.needs_end_of_rib = false;
             return Some((pack::end_of_rib(*family), Sent::EndOfRib(*family)));
         }
+
         let again = marks.refresh == Some(Refresh::Running { again: true });
         marks.refresh = again.then_some(Refresh::Requested);
         //= https://www.rfc-editor.org/rfc/rfc7313#section-4
         //# it MUST send an EoRR message.
-        Some((mark(*family, RefreshKind::End), Sent::Mark(*family)))
+        Some((encode_mark(*family, RefreshKind::End), Sent::Mark(*family)))
     }
 }
 
-fn mark(family: IpFamily, kind: RefreshKind) -> Vec<u8> {
+fn encode_mark(family: IpFamily, kind: RefreshKind) -> Vec<u8> {
     let (afi, safi) = afi_safi(family);
     RouteRefresh { afi, safi, kind }.encode()
 }

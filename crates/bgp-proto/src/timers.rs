@@ -49,7 +49,7 @@ impl Deadlines {
     }
 
     /// Stops the timer that expired first, and returns it.
-    pub(crate) fn expired(&mut self, now: Timestamp) -> Option<Timer> {
+    pub(crate) fn take_expired(&mut self, now: Timestamp) -> Option<Timer> {
         let due = Timer::ALL.into_iter().filter(|timer| self.at(*timer).is_some_and(|at| at <= now));
         let first = due.min_by_key(|timer| self.at(*timer))?;
         self.stop(first);

@@ -73,13 +73,13 @@ impl AttributeWriter {
 
     pub(crate) fn as_path(&mut self, path: &[Asn], four_octets: bool) {
         let value = if four_octets {
-            segments(path, |asn| asn.get().to_be_bytes())
+            encode_segments(path, |asn| asn.get().to_be_bytes())
         } else {
             //= https://www.rfc-editor.org/rfc/rfc6793#section-4.2.2
             //# When communicating with an OLD BGP speaker, a NEW BGP speaker MUST send
             //# the AS path information in the AS_PATH attribute encoded with two-octet
             //# AS numbers.
-            segments(path, |asn| two_octets(asn).to_be_bytes())
+            encode_segments(path, |asn| two_octets(asn).to_be_bytes())
         };
         self.put(flag::TRANSITIVE, kind::AS_PATH, &value);
     }
@@ -98,26 +98,26 @@ impl AttributeWriter {
 
     pub(crate) fn communities(&mut self, communities: impl Iterator<Item = u32>) {
         let value: Vec<u8> = communities.flat_map(u32::to_be_bytes).collect();
-        self.put_some(kind::COMMUNITIES, &value);
+        self.put_unless_empty(kind::COMMUNITIES, &value);
     }
 
     pub(crate) fn extended_communities(&mut self, communities: impl Iterator<Item = [u8; 8]>) {
         let value: Vec<u8> = communities.flatten().collect();
-        self.put_some(kind::EXTENDED_COMMUNITIES, &value);
+        self.put_unless_empty(kind::EXTENDED_COMMUNITIES, &value);
     }
 
     pub(crate) fn large_communities(&mut self, communities: impl Iterator<Item = [u32; 3]>) {
         let value: Vec<u8> = communities.flatten().flat_map(u32::to_be_bytes).collect();
-        self.put_some(kind::LARGE_COMMUNITY, &value);
+        self.put_unless_empty(kind::LARGE_COMMUNITY, &value);
     }
 
     /// The AS path with four octets for each number. It is for speakers behind a peer that only supports two octets.
     pub(crate) fn as4_path(&mut self, path: &[Asn]) {
-        let value = segments(path, |asn| asn.get().to_be_bytes());
-        self.put_some(kind::AS4_PATH, &value);
+        let value = encode_segments(path, |asn| asn.get().to_be_bytes());
+        self.put_unless_empty(kind::AS4_PATH, &value);
     }
 
-    fn put_some(&mut self, number: u8, value: &[u8]) {
+    fn put_unless_empty(&mut self, number: u8, value: &[u8]) {
         if !value.is_empty() {
             self.put(flag::OPTIONAL | flag::TRANSITIVE, number, value);
         }
@@ -130,7 +130,7 @@ pub(crate) fn two_octets(asn: Asn) -> u16 {
 }
 
 /// An AS_SEQUENCE has at most 255 numbers, so a longer path has several.
-fn segments<const N: usize>(path: &[Asn], encode: impl Fn(Asn) -> [u8; N]) -> Vec<u8> {
+fn encode_segments<const N: usize>(path: &[Asn], encode: impl Fn(Asn) -> [u8; N]) -> Vec<u8> {
     let mut value = Vec::new();
     for chunk in path.chunks(255) {
         value.extend([segment::AS_SEQUENCE, u8::try_from(chunk.len()).unwrap_or(u8::MAX)]);
@@ -141,6 +141,7 @@ fn segments<const N: usize>(path: &[Asn], encode: impl Fn(Asn) -> [u8; N]) -> Ve
 
 /// The length of MP_REACH_NLRI without prefixes, with its header of four bytes.
 pub(super) fn reach_overhead(next_hop: WireNextHop) -> usize {
+    // Header, AFI, SAFI, length of the next hop, and a reserved byte (RFC 4760 §3).
     4 + 2 + 1 + 1 + 1 + next_hop_octets(next_hop).len()
 }
 
@@ -153,6 +154,7 @@ pub(super) fn mp_reach(family: IpFamily, next_hop: WireNextHop, nlri: &[u8]) -> 
     let mut value = afi.to_be_bytes().to_vec();
     value.extend([safi, u8::try_from(octets.len()).unwrap_or(0)]);
     value.extend(octets);
+    // Reserved.
     value.push(0);
     value.extend(nlri);
     long_attribute(kind::MP_REACH_NLRI, &value)
@@ -196,6 +198,6 @@ pub(super) fn put_nlri(bytes: &mut Vec<u8>, key: RouteKey, add_path: bool) {
 }
 
 pub(super) fn nlri_len(key: RouteKey, add_path: bool) -> usize {
-    let number = if add_path { 4 } else { 0 };
-    number + 1 + usize::from(key.prefix.prefix_len().div_ceil(8))
+    let path_id_len = if add_path { 4 } else { 0 };
+    path_id_len + 1 + usize::from(key.prefix.prefix_len().div_ceil(8))
 }

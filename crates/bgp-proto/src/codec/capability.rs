@@ -20,6 +20,48 @@ pub struct GracefulRestart {
     pub families: Vec<(u16, u8, bool)>,
 }
 
+impl GracefulRestart {
+    const RESTARTED: u16 = 0x8000;
+    const NOTIFICATION: u16 = 0x4000;
+    const RESTART_TIME: u16 = 0x0fff;
+    const FORWARDING: u8 = 0x80;
+
+    fn encode(&self) -> Vec<u8> {
+        let mut head = self.restart_time & Self::RESTART_TIME;
+        if self.restarted {
+            head |= Self::RESTARTED;
+        }
+        if self.notification {
+            head |= Self::NOTIFICATION;
+        }
+
+        let mut value = head.to_be_bytes().to_vec();
+        for (afi, safi, forwarding) in &self.families {
+            value.extend(afi.to_be_bytes());
+            value.push(*safi);
+            value.push(if *forwarding { Self::FORWARDING } else { 0 });
+        }
+        value
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        let head = reader.short()?;
+        let mut families = Vec::new();
+        while !reader.is_empty() {
+            let afi = reader.short()?;
+            let [safi, flags] = reader.take()?;
+            families.push((afi, safi, flags & Self::FORWARDING != 0));
+        }
+
+        Some(Self {
+            restarted: head & Self::RESTARTED != 0,
+            notification: head & Self::NOTIFICATION != 0,
+            restart_time: head & Self::RESTART_TIME,
+            families,
+        })
+    }
+}
+
 /// A capability of a speaker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Capability {
@@ -64,15 +106,7 @@ impl Capability {
             Self::EnhancedRouteRefresh => (code::ENHANCED_ROUTE_REFRESH, Vec::new()),
             Self::FourOctetAs(number) => (code::FOUR_OCTET_AS, number.to_be_bytes().to_vec()),
             Self::ExtendedMessage => (code::EXTENDED_MESSAGE, Vec::new()),
-            Self::GracefulRestart(restart) => {
-                let flags = u16::from(restart.restarted) << 15 | u16::from(restart.notification) << 14;
-                let mut value = (flags | (restart.restart_time & 0x0fff)).to_be_bytes().to_vec();
-                for (afi, safi, forwarding) in &restart.families {
-                    value.extend(afi.to_be_bytes());
-                    value.extend([*safi, u8::from(*forwarding) << 7]);
-                }
-                (code::GRACEFUL_RESTART, value)
-            }
+            Self::GracefulRestart(restart) => (code::GRACEFUL_RESTART, restart.encode()),
             Self::ExtendedNextHop(entries) => {
                 let value = entries.iter().flat_map(|(afi, safi, next_hop)| {
                     [afi.to_be_bytes(), safi.to_be_bytes(), next_hop.to_be_bytes()].concat()
@@ -99,27 +133,15 @@ impl Capability {
         let mut reader = Reader::new(value);
         let capability = match number {
             code::MULTIPROTOCOL => {
-                let (afi, _reserved, safi) = (reader.short()?, reader.byte()?, reader.byte()?);
+                let afi = reader.short()?;
+                let [_reserved, safi] = reader.take()?;
                 Self::Multiprotocol { afi, safi }
             }
             code::ROUTE_REFRESH => Self::RouteRefresh,
             code::ENHANCED_ROUTE_REFRESH => Self::EnhancedRouteRefresh,
             code::FOUR_OCTET_AS => Self::FourOctetAs(reader.long()?),
             code::EXTENDED_MESSAGE => Self::ExtendedMessage,
-            code::GRACEFUL_RESTART => {
-                let head = reader.short()?;
-                let mut families = Vec::new();
-                while !reader.is_empty() {
-                    let (afi, safi, flags) = (reader.short()?, reader.byte()?, reader.byte()?);
-                    families.push((afi, safi, flags & 0x80 != 0));
-                }
-                Self::GracefulRestart(GracefulRestart {
-                    restarted: head & 0x8000 != 0,
-                    notification: head & 0x4000 != 0,
-                    restart_time: head & 0x0fff,
-                    families,
-                })
-            }
+            code::GRACEFUL_RESTART => Self::GracefulRestart(GracefulRestart::read(&mut reader)?),
             code::EXTENDED_NEXT_HOP => {
                 let mut entries = Vec::new();
                 while !reader.is_empty() {
@@ -136,6 +158,8 @@ impl Capability {
             }
             _ => return None,
         };
+
+        // Trailing bytes make the value invalid.
         reader.is_empty().then_some(capability)
     }
 }
@@ -176,6 +200,8 @@ impl Abilities {
                     //= https://www.rfc-editor.org/rfc/rfc7911#section-4
                     //# If any other value is received, then the capability SHOULD be
                     //# treated as not understood and ignored
+                    //
+                    // Mode 1 is "receive", and mode 3 is "send and receive".
                     let receives = entries.iter().filter(|(_, _, mode)| matches!(mode, 1 | 3));
                     all.add_path_receive.extend(receives.map(|(afi, safi, _)| (*afi, *safi)));
                 }

@@ -62,6 +62,11 @@ impl MessageKind {
         self as usize
     }
 
+    /// The type of an encoded message. The last byte of the header has it.
+    pub(crate) fn of_message(message: &[u8]) -> Option<Self> {
+        Self::from_number(*message.get(HEADER_LEN - 1)?)
+    }
+
     fn from_number(number: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.number() == number)
     }
@@ -116,17 +121,20 @@ pub fn split(stream: &[u8], limit: u16) -> Result<Option<Frame<'_>>, HeaderError
     if marker.zip(MARKER).any(|(byte, wanted)| *byte != wanted) {
         return Err(HeaderError::NotSynchronized);
     }
+
     let Some((&[.., high, low, number], rest)) = stream.split_first_chunk::<HEADER_LEN>() else {
         return Ok(None);
     };
     let length = u16::from_be_bytes([high, low]);
-    if length < 19 || length > limit {
+    if usize::from(length) < HEADER_LEN || length > limit {
         return Err(HeaderError::BadLength(length));
     }
+
     let kind = MessageKind::from_number(number).ok_or(HeaderError::BadType(number))?;
     if length < kind.min_len() || length > kind.max_len(limit) {
         return Err(HeaderError::BadLength(length));
     }
+
     let len = usize::from(length);
     Ok(rest.get(..len.saturating_sub(HEADER_LEN)).map(|body| Frame { kind, body, len }))
 }
@@ -136,6 +144,7 @@ pub(super) fn emit(kind: MessageKind, body: &[u8]) -> Vec<u8> {
     let longest = usize::from(MAX_EXTENDED_MESSAGE_LEN).saturating_sub(HEADER_LEN);
     let body = body.get(..longest).unwrap_or(body);
     let length = u16::try_from(HEADER_LEN.saturating_add(body.len())).unwrap_or(MAX_EXTENDED_MESSAGE_LEN);
+
     let mut bytes = Vec::with_capacity(usize::from(length));
     //= https://www.rfc-editor.org/rfc/rfc4271#section-4.1
     //# it MUST be set to all ones.

@@ -12,6 +12,9 @@ pub const fn afi_safi(family: IpFamily) -> (u16, u8) {
     }
 }
 
+/// AFI, SAFI and AFI of the next hop, for IPv4 unicast routes with an IPv6 next hop (RFC 8950 §4).
+pub(crate) const IPV4_VIA_IPV6: (u16, u16, u16) = (1, 1, 2);
+
 /// `None` for all but unicast routes.
 pub(crate) const fn family_of(afi: u16, safi: u8) -> Option<IpFamily> {
     match (afi, safi) {

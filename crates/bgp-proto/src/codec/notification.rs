@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::frame::{HeaderError, MessageKind, emit};
+use super::frame::{HEADER_LEN, HeaderError, MessageKind, emit};
 use super::iana::{cease, error, fsm, header, open, refresh, update};
 use super::reader::Reader;
 
@@ -37,7 +37,7 @@ impl Notification {
     /// A longer text is cut between two characters. An empty text is not sent.
     #[must_use]
     pub fn shutdown(subcode: u8, text: &str) -> Self {
-        let text = cut(text);
+        let text = truncate_text(text);
         let mut data = Vec::new();
         if !text.is_empty() {
             data.push(u8::try_from(text.len()).unwrap_or(u8::MAX));
@@ -75,6 +75,7 @@ impl Notification {
         {
             return None;
         }
+
         let text = Reader::new(&inner.data).counted().filter(|text| !text.is_empty())?;
         //= https://www.rfc-editor.org/rfc/rfc9003#section-2
         //# A receiving BGP speaker MUST NOT interpret invalid UTF-8 sequences.
@@ -97,7 +98,7 @@ impl Notification {
         //# if a NOTIFICATION is to be sent to a BGP speaker that has not advertised the
         //# BGP Extended Message Capability, the size of the message MUST NOT exceed
         //# 4,096 octets.
-        let room = usize::from(limit).saturating_sub(21);
+        let room = usize::from(limit).saturating_sub(HEADER_LEN + 2);
         let mut body = vec![self.code, self.subcode];
         body.extend(self.data.iter().take(room));
         emit(MessageKind::Notification, &body)
@@ -116,6 +117,7 @@ impl Notification {
             error::SEND_HOLD_TIMER => "Send Hold Timer Expired",
             other => return format!("error {other}/{}", self.subcode),
         };
+
         match subcode_name(self.code, self.subcode) {
             Some(name) => format!("{code}/{name}"),
             None if self.subcode == 0 => code.to_owned(),
@@ -167,7 +169,7 @@ impl fmt::Debug for Notification {
 }
 
 /// Cuts the text to at most 255 bytes, between two characters.
-fn cut(text: &str) -> &str {
+fn truncate_text(text: &str) -> &str {
     //= https://www.rfc-editor.org/rfc/rfc9003#section-2
     //# To support international characters, the Shutdown Communication field MUST
     //# be encoded using UTF-8.

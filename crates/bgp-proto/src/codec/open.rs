@@ -6,6 +6,8 @@ use super::iana::{error, open};
 use super::notification::Notification;
 use super::reader::Reader;
 
+const VERSION: u8 = 4;
+
 /// The optional parameter that holds capabilities (RFC 5492 §4).
 const CAPABILITIES: u8 = 2;
 
@@ -51,7 +53,7 @@ impl OpenError {
             //# Unsupported Version Number.  The Data field is a 2-octet unsigned
             //# integer, which indicates the largest, locally-supported version
             //# number
-            Self::Version(_) => Notification::new(error::OPEN, open::UNSUPPORTED_VERSION, vec![0, 4]),
+            Self::Version(_) => Notification::new(error::OPEN, open::UNSUPPORTED_VERSION, vec![0, VERSION]),
             //= https://www.rfc-editor.org/rfc/rfc4271#section-6.2
             //# If one of the Optional Parameters in the OPEN message is not
             //# recognized, then the Error Subcode MUST be set to Unsupported
@@ -69,21 +71,26 @@ impl Open {
     pub fn decode(body: &[u8]) -> Result<Self, OpenError> {
         let mut reader = Reader::new(body);
         let version = reader.byte().ok_or(OpenError::Malformed)?;
-        if version != 4 {
+        if version != VERSION {
             return Err(OpenError::Version(version));
         }
-        let (my_as, hold_time, identifier, parameters, wide) = fixed(&mut reader).ok_or(OpenError::Malformed)?;
-        let capabilities = read_parameters(parameters, wide)?;
+
+        let my_as = reader.short().ok_or(OpenError::Malformed)?;
+        let hold_time = reader.short().ok_or(OpenError::Malformed)?;
+        let identifier = reader.long().ok_or(OpenError::Malformed)?;
+        let (parameters, wide) = read_parameters(&mut reader).ok_or(OpenError::Malformed)?;
+        let capabilities = read_capabilities(parameters, wide)?;
         Ok(Self { my_as, hold_time, identifier, capabilities })
     }
 
     /// Returns the message with its header.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let mut body = vec![4];
+        let mut body = vec![VERSION];
         body.extend(self.my_as.to_be_bytes());
         body.extend(self.hold_time.to_be_bytes());
         body.extend(self.identifier.to_be_bytes());
+
         let mut capabilities = Vec::new();
         for capability in &self.capabilities {
             let (number, value) = capability.to_wire();
@@ -91,29 +98,37 @@ impl Open {
             capabilities.extend([number, length]);
             capabilities.extend(value.iter().take(usize::from(length)));
         }
-        // Use the short form if the capabilities fit into it (RFC 9072 §2). Old speakers know only this form.
-        match (u8::try_from(capabilities.len()), u8::try_from(capabilities.len().saturating_add(2))) {
-            (Ok(0), _) => body.push(0),
-            (Ok(inner), Ok(outer)) => {
-                body.extend([outer, CAPABILITIES, inner]);
-                body.extend(capabilities);
-            }
-            _ => {
-                let inner = u16::try_from(capabilities.len()).unwrap_or(u16::MAX);
-                body.extend([EXTENDED_LENGTH, EXTENDED_LENGTH]);
-                body.extend(inner.saturating_add(3).to_be_bytes());
-                body.push(CAPABILITIES);
-                body.extend(inner.to_be_bytes());
-                body.extend(capabilities);
-            }
-        }
+
+        body.extend(parameters_header(capabilities.len()));
+        body.extend(capabilities);
         emit(MessageKind::Open, &body)
     }
 }
 
-/// Reads the fixed fields and the bytes of the parameters. The `bool` is true if the parameters have lengths of two octets.
-fn fixed<'a>(reader: &mut Reader<'a>) -> Option<(u16, u16, u32, &'a [u8], bool)> {
-    let (my_as, hold_time, identifier) = (reader.short()?, reader.short()?, reader.long()?);
+/// The bytes before the capabilities: the length of all parameters, then the type and the length of the only parameter.
+fn parameters_header(capabilities_len: usize) -> Vec<u8> {
+    if capabilities_len == 0 {
+        return vec![0];
+    }
+
+    // Use the short form if the capabilities fit into it (RFC 9072 §2). Old speakers know only this form.
+    if let Ok(length) = u8::try_from(capabilities_len)
+        && let Some(total) = length.checked_add(2)
+    {
+        return vec![total, CAPABILITIES, length];
+    }
+
+    let length = u16::try_from(capabilities_len).unwrap_or(u16::MAX);
+    let total = length.saturating_add(3);
+    let mut header = vec![EXTENDED_LENGTH, EXTENDED_LENGTH];
+    header.extend(total.to_be_bytes());
+    header.push(CAPABILITIES);
+    header.extend(length.to_be_bytes());
+    header
+}
+
+/// Reads the bytes of the parameters, which end the message. The `bool` is true if the parameters have lengths of two octets.
+fn read_parameters<'a>(reader: &mut Reader<'a>) -> Option<(&'a [u8], bool)> {
     let length = reader.byte()?;
     //= https://www.rfc-editor.org/rfc/rfc9072#section-2
     //# If the value of the "Non-Ext OP Type" field is 255, then the encoding
@@ -122,25 +137,26 @@ fn fixed<'a>(reader: &mut Reader<'a>) -> Option<(u16, u16, u32, &'a [u8], bool)>
     //# an implementation MUST accept an OPEN message that uses the encoding of this
     //# specification even if the length of the Optional Parameters is 255 or less.
     let wide = length != 0 && reader.rest().first() == Some(&EXTENDED_LENGTH);
-    let length = if wide {
-        reader.byte()?;
-        usize::from(reader.short()?)
+
+    let parameters = if wide {
+        let _extended_length_type = reader.byte()?;
+        reader.wide_counted()?
     } else {
-        usize::from(length)
+        reader.bytes(usize::from(length))?
     };
-    let parameters = reader.bytes(length)?;
-    reader.is_empty().then_some((my_as, hold_time, identifier, parameters, wide))
+    reader.is_empty().then_some((parameters, wide))
 }
 
-fn read_parameters(parameters: &[u8], wide: bool) -> Result<Vec<Capability>, OpenError> {
+fn read_capabilities(parameters: &[u8], wide: bool) -> Result<Vec<Capability>, OpenError> {
     let mut reader = Reader::new(parameters);
     let mut capabilities = Vec::new();
     while let Some(kind) = reader.byte() {
-        let length = if wide { reader.short().map(usize::from) } else { reader.byte().map(usize::from) };
-        let value = length.and_then(|length| reader.bytes(length)).ok_or(OpenError::Malformed)?;
+        let value = if wide { reader.wide_counted() } else { reader.counted() };
+        let value = value.ok_or(OpenError::Malformed)?;
         if kind != CAPABILITIES {
             return Err(OpenError::Parameter(kind));
         }
+
         //= https://www.rfc-editor.org/rfc/rfc5492#section-4
         //# a BGP speaker MUST be prepared to accept such multiple instances.
         let mut inside = Reader::new(value);

@@ -19,7 +19,8 @@ pub(crate) fn announce(
     let classic = encoded.next_hop.is_classic(family);
     let overhead = if classic { 0 } else { reach_overhead(encoded.next_hop) };
     let room = usize::from(limit).checked_sub(HEADER_LEN + LENGTHS + overhead + encoded.attributes.len())?;
-    let (nlri, taken) = fill(keys, add_path, room)?;
+    let (nlri, taken) = fill_nlri(keys, add_path, room)?;
+
     let mut attributes = Vec::new();
     if !classic {
         //= https://www.rfc-editor.org/rfc/rfc7606#section-5.1
@@ -31,8 +32,9 @@ pub(crate) fn announce(
     //# An UPDATE message that carries the MP_REACH_NLRI MUST also carry the ORIGIN
     //# and the AS_PATH attributes (both in EBGP and in IBGP exchanges).
     attributes.extend(&encoded.attributes);
+
     let tail: &[u8] = if classic { &nlri } else { &[] };
-    Some((update(&[], &attributes, tail), taken))
+    Some((encode_update(&[], &attributes, tail), taken))
 }
 
 /// As [`announce`], for withdrawals.
@@ -47,23 +49,26 @@ pub(crate) fn withdraw(
         IpFamily::V6 => UNREACH_OVERHEAD,
     };
     let room = usize::from(limit).checked_sub(HEADER_LEN + LENGTHS + overhead)?;
-    let (nlri, taken) = fill(keys, add_path, room)?;
+    let (nlri, taken) = fill_nlri(keys, add_path, room)?;
+
     let message = match family {
-        IpFamily::V4 => update(&nlri, &[], &[]),
-        IpFamily::V6 => update(&[], &mp_unreach(family, &nlri), &[]),
+        IpFamily::V4 => encode_update(&nlri, &[], &[]),
+        IpFamily::V6 => encode_update(&[], &mp_unreach(family, &nlri), &[]),
     };
     Some((message, taken))
 }
 
 pub(crate) fn end_of_rib(family: IpFamily) -> Vec<u8> {
     match family {
-        IpFamily::V4 => update(&[], &[], &[]),
-        IpFamily::V6 => update(&[], &mp_unreach(family, &[]), &[]),
+        IpFamily::V4 => encode_update(&[], &[], &[]),
+        IpFamily::V6 => encode_update(&[], &mp_unreach(family, &[]), &[]),
     }
 }
 
-fn fill(keys: impl Iterator<Item = RouteKey>, add_path: bool, room: usize) -> Option<(Vec<u8>, usize)> {
-    let (mut nlri, mut taken) = (Vec::new(), 0);
+/// Encodes as many keys as fit into `room` bytes, and returns their number too. `None` if not even one fits.
+fn fill_nlri(keys: impl Iterator<Item = RouteKey>, add_path: bool, room: usize) -> Option<(Vec<u8>, usize)> {
+    let mut nlri = Vec::new();
+    let mut taken = 0;
     for key in keys {
         if nlri.len() + nlri_len(key, add_path) > room {
             break;
@@ -74,7 +79,7 @@ fn fill(keys: impl Iterator<Item = RouteKey>, add_path: bool, room: usize) -> Op
     (taken > 0).then_some((nlri, taken))
 }
 
-fn update(withdrawn: &[u8], attributes: &[u8], nlri: &[u8]) -> Vec<u8> {
+fn encode_update(withdrawn: &[u8], attributes: &[u8], nlri: &[u8]) -> Vec<u8> {
     let mut body = Vec::with_capacity(LENGTHS + withdrawn.len() + attributes.len() + nlri.len());
     body.extend(u16::try_from(withdrawn.len()).unwrap_or(u16::MAX).to_be_bytes());
     body.extend(withdrawn);

@@ -40,6 +40,12 @@ impl<'a> Reader<'a> {
         Some(field)
     }
 
+    /// Reads a length of two bytes, then a field of this length.
+    pub(super) fn wide_counted(&mut self) -> Option<&'a [u8]> {
+        let length = self.short()?;
+        self.bytes(usize::from(length))
+    }
+
     /// Reads a length of one byte, then a field of this length.
     pub(super) fn counted(&mut self) -> Option<&'a [u8]> {
         let length = self.byte()?;

@@ -3,7 +3,6 @@
 use super::frame::{MessageKind, emit};
 use super::iana::{error, refresh};
 use super::notification::Notification;
-use super::reader::Reader;
 
 /// The message subtype of a ROUTE-REFRESH.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +36,10 @@ pub struct RefreshError {
 }
 
 impl RefreshError {
+    fn new(body: &[u8]) -> Self {
+        Self { message: emit(MessageKind::RouteRefresh, body) }
+    }
+
     pub(crate) fn notification(&self) -> Notification {
         //= https://www.rfc-editor.org/rfc/rfc7313#section-5
         //# then the BGP speaker MUST send a NOTIFICATION message with the Error
@@ -54,11 +57,10 @@ impl RouteRefresh {
     /// # Errors
     /// The message is too short, or a BoRR or EoRR is too long.
     pub fn decode(body: &[u8]) -> Result<Self, RefreshError> {
-        let error = || RefreshError { message: emit(MessageKind::RouteRefresh, body) };
-        let mut reader = Reader::new(body);
-        let (Some(afi), Some(kind), Some(safi)) = (reader.short(), reader.byte(), reader.byte()) else {
-            return Err(error());
+        let [afi_high, afi_low, kind, safi, ref rest @ ..] = *body else {
+            return Err(RefreshError::new(body));
         };
+
         let kind = match kind {
             0 => RefreshKind::Request,
             1 => RefreshKind::Begin,
@@ -69,10 +71,11 @@ impl RouteRefresh {
             //# ROUTE-REFRESH message.
             other => RefreshKind::Other(other),
         };
-        if matches!(kind, RefreshKind::Begin | RefreshKind::End) && !reader.is_empty() {
-            return Err(error());
+        if matches!(kind, RefreshKind::Begin | RefreshKind::End) && !rest.is_empty() {
+            return Err(RefreshError::new(body));
         }
-        Ok(Self { afi, safi, kind })
+
+        Ok(Self { afi: u16::from_be_bytes([afi_high, afi_low]), safi, kind })
     }
 
     /// Returns the message with its header.

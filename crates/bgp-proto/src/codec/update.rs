@@ -121,55 +121,45 @@ impl UpdateError {
 /// The UPDATE has an error that ends the session (RFC 7606).
 pub fn inspect(body: &[u8], context: UpdateContext) -> Result<Inspected, UpdateError> {
     let mut reader = Reader::new(body);
-    let (withdrawn, attributes) = parts(&mut reader).ok_or(UpdateError::Lengths)?;
-    let nlri = prefixes(IpFamily::V4, reader.rest())?;
-    let mut inspected = Inspected { withdrawn: prefixes(IpFamily::V4, withdrawn)?, ..Inspected::default() };
-    let is_empty = inspected.withdrawn.is_empty() && attributes.is_empty() && nlri.is_empty();
-    if is_empty {
-        inspected.end_of_rib = Some(IpFamily::V4);
-        return Ok(inspected);
-    }
+    let withdrawn = reader.wide_counted().ok_or(UpdateError::Lengths)?;
+    let attributes = reader.wide_counted().ok_or(UpdateError::Lengths)?;
+    let announced = read_prefixes(IpFamily::V4, reader.rest())?;
+    let withdrawn = read_prefixes(IpFamily::V4, withdrawn)?;
+
     let mut found = Attributes::new(context);
     found.read(attributes)?;
-    found.check_mandatory(!nlri.is_empty());
+    found.check_mandatory(!announced.is_empty());
 
-    if nlri.is_empty() && inspected.withdrawn.is_empty() && found.seen.len() == 1 {
-        inspected.end_of_rib =
-            found.unreached.as_ref().filter(|(_, prefixes)| prefixes.is_empty()).and_then(|(of, _)| *of);
-    }
-    let is_announcement = !nlri.is_empty()
-        || found.has_unknown_family
-        || found.reached.as_ref().is_some_and(|prefixes| !prefixes.is_empty());
-    inspected.announced = nlri;
-    inspected.announced.extend(found.reached.unwrap_or_default());
-    inspected.withdrawn.extend(found.unreached.map(|(_, prefixes)| prefixes).unwrap_or_default());
-    inspected.discarded = found.discarded;
-    if let Some(fault) = found.withdraw {
+    // The End-of-RIB of IPv4 is an empty UPDATE (RFC 4724 §2).
+    let end_of_rib = if !announced.is_empty() || !withdrawn.is_empty() {
+        None
+    } else if attributes.is_empty() {
+        Some(IpFamily::V4)
+    } else {
+        found.multiprotocol_end_of_rib()
+    };
+
+    let mut inspected =
+        Inspected { announced, withdrawn, end_of_rib, treated_as_withdraw: found.withdraw, discarded: found.discarded };
+    inspected.announced.extend(found.reached);
+    inspected.withdrawn.extend(found.unreached);
+
+    if let Some(fault) = inspected.treated_as_withdraw {
         //= https://www.rfc-editor.org/rfc/rfc7606#section-5.2
         //# if any path attribute errors are encountered in such an UPDATE message
         //# and if any encountered error specifies an error-handling approach other
         //# than "attribute discard", then the "session reset" approach MUST be
         //# used.
-        if !is_announcement {
+        if inspected.announced.is_empty() && !found.announces_unknown_family {
             return Err(UpdateError::NothingToWithdraw(fault));
         }
-        inspected.treated_as_withdraw = Some(fault);
-        let announced = std::mem::take(&mut inspected.announced);
-        inspected.withdrawn.extend(announced);
+        inspected.withdrawn.append(&mut inspected.announced);
     }
     Ok(inspected)
 }
 
-/// Reads the withdrawn routes and the attributes. The NLRI field stays in the reader.
-fn parts<'a>(reader: &mut Reader<'a>) -> Option<(&'a [u8], &'a [u8])> {
-    let length = reader.short()?;
-    let withdrawn = reader.bytes(usize::from(length))?;
-    let length = reader.short()?;
-    Some((withdrawn, reader.bytes(usize::from(length))?))
-}
-
 /// Reads prefixes without path identifiers, because our OPEN never offers to receive several paths (RFC 7911).
-fn prefixes(family: IpFamily, bytes: &[u8]) -> Result<Vec<Prefix>, UpdateError> {
+fn read_prefixes(family: IpFamily, bytes: &[u8]) -> Result<Vec<Prefix>, UpdateError> {
     let mut reader = Reader::new(bytes);
     let mut found = Vec::new();
     while let Some(length) = reader.byte() {
@@ -197,12 +187,31 @@ enum Treatment {
 use AttributeFault::{Flags, FromExternal, Length, Missing, Repeated, Value};
 use Treatment::{Discard, Withdraw};
 
+/// One attribute of an UPDATE, before any check.
+struct RawAttribute<'a> {
+    flags: u8,
+    number: u8,
+    value: &'a [u8],
+    /// The header and the value, which a NOTIFICATION quotes.
+    bytes: &'a [u8],
+}
+
+impl RawAttribute<'_> {
+    fn multiprotocol_error(&self) -> UpdateError {
+        UpdateError::Multiprotocol { attribute: self.number, bytes: self.bytes.to_vec() }
+    }
+}
+
+/// The result of reading the attributes of an UPDATE.
 struct Attributes {
     context: UpdateContext,
     seen: BTreeSet<u8>,
-    reached: Option<Vec<Prefix>>,
-    has_unknown_family: bool,
-    unreached: Option<(Option<IpFamily>, Vec<Prefix>)>,
+    /// The prefixes of MP_REACH_NLRI.
+    reached: Vec<Prefix>,
+    announces_unknown_family: bool,
+    /// The prefixes of MP_UNREACH_NLRI.
+    unreached: Vec<Prefix>,
+    unreached_family: Option<IpFamily>,
     withdraw: Option<Fault>,
     discarded: Vec<Fault>,
 }
@@ -212,16 +221,17 @@ impl Attributes {
         Self {
             context,
             seen: BTreeSet::new(),
-            reached: None,
-            has_unknown_family: false,
-            unreached: None,
+            reached: Vec::new(),
+            announces_unknown_family: false,
+            unreached: Vec::new(),
+            unreached_family: None,
             withdraw: None,
             discarded: Vec::new(),
         }
     }
 
     /// Records an error. Of the errors that withdraw the routes, the first one is kept, because the operator needs it.
-    fn treat(&mut self, attribute: u8, treatment: Treatment) {
+    fn record_fault(&mut self, attribute: u8, treatment: Treatment) {
         match treatment {
             Withdraw(fault) => {
                 self.withdraw.get_or_insert(Fault { attribute, fault });
@@ -237,36 +247,36 @@ impl Attributes {
         //# within UPDATE messages that are out of order.
         while !reader.is_empty() {
             let start = reader.rest();
-            let (Some(flags), Some(number)) = (reader.byte(), reader.byte()) else {
-                self.treat(0, Withdraw(Length));
+            let Some([flags, number]) = reader.take() else {
+                // The type is unknown here. No attribute has type 0.
+                self.record_fault(0, Withdraw(Length));
                 return Ok(());
             };
-            let length = if flags & flag::EXTENDED == 0 {
-                reader.byte().map(usize::from)
-            } else {
-                reader.short().map(usize::from)
-            };
-            let is_multiprotocol = matches!(number, kind::MP_REACH_NLRI | kind::MP_UNREACH_NLRI);
-            let Some(value) = length.and_then(|length| reader.bytes(length)) else {
-                if is_multiprotocol {
+
+            let value = if flags & flag::EXTENDED == 0 { reader.counted() } else { reader.wide_counted() };
+            let Some(value) = value else {
+                if is_multiprotocol(number) {
                     return Err(UpdateError::Multiprotocol { attribute: number, bytes: start.to_vec() });
                 }
                 //= https://www.rfc-editor.org/rfc/rfc7606#section-4
                 //# the Total Attribute Length MUST be relied upon to enable the beginning
                 //# of the NLRI field to be located.
-                self.treat(number, Withdraw(Length));
+                self.record_fault(number, Withdraw(Length));
                 return Ok(());
             };
-            let raw = start.get(..start.len().saturating_sub(reader.rest().len())).unwrap_or(start);
-            self.read_one(flags, number, value, raw)?;
+
+            let length = start.len().saturating_sub(reader.rest().len());
+            let bytes = start.get(..length).unwrap_or(start);
+            self.read_attribute(&RawAttribute { flags, number, value, bytes })?;
         }
         Ok(())
     }
 
-    fn read_one(&mut self, flags: u8, number: u8, value: &[u8], raw: &[u8]) -> Result<(), UpdateError> {
-        let is_multiprotocol = matches!(number, kind::MP_REACH_NLRI | kind::MP_UNREACH_NLRI);
-        if !self.seen.insert(number) {
-            if is_multiprotocol {
+    fn read_attribute(&mut self, attribute: &RawAttribute<'_>) -> Result<(), UpdateError> {
+        let RawAttribute { flags, number, value, bytes } = *attribute;
+        let is_first = self.seen.insert(number);
+        if !is_first {
+            if is_multiprotocol(number) {
                 return Err(UpdateError::Repeated(number));
             }
             //= https://www.rfc-editor.org/rfc/rfc7606#section-3
@@ -274,84 +284,76 @@ impl Attributes {
             //# more than once in an UPDATE message, then all the occurrences of the
             //# attribute other than the first one SHALL be discarded and the UPDATE
             //# message will continue to be processed.
-            self.treat(number, Discard(Repeated));
+            self.record_fault(number, Discard(Repeated));
             return Ok(());
         }
-        let Some(wanted) = flags_of(number) else {
+
+        let Some(expected) = expected_flags(number) else {
+            // An unknown attribute is allowed only if it is optional.
             if flags & flag::OPTIONAL == 0 {
-                return Err(UpdateError::WellKnown { attribute: number, bytes: raw.to_vec() });
+                return Err(UpdateError::WellKnown { attribute: number, bytes: bytes.to_vec() });
             }
             return Ok(());
         };
-        let has_valid_flags = flags & (flag::OPTIONAL | flag::TRANSITIVE) == wanted;
-        if is_multiprotocol {
+        let has_valid_flags = flags & (flag::OPTIONAL | flag::TRANSITIVE) == expected;
+
+        if is_multiprotocol(number) {
             //= https://www.rfc-editor.org/rfc/rfc7606#section-5.3
             //# the MP_REACH_NLRI or MP_UNREACH_NLRI attribute of an update SHALL be
             //# considered to be incorrect if any of the following are true:
             if !has_valid_flags {
-                return Err(UpdateError::Multiprotocol { attribute: number, bytes: raw.to_vec() });
+                return Err(attribute.multiprotocol_error());
             }
-            self.multiprotocol(number, value).map_err(|error| {
-                error.unwrap_or(UpdateError::Multiprotocol { attribute: number, bytes: raw.to_vec() })
-            })?;
+            return self.read_multiprotocol(attribute);
         }
-        let treatment = if has_valid_flags {
-            check_value(number, value, self.context)
-        } else {
+
+        if !has_valid_flags {
             //= https://www.rfc-editor.org/rfc/rfc7606#section-3
             //# If the value of either the Optional or Transitive bits in the
             //# Attribute Flags is in conflict with their specified values, then the
             //# attribute MUST be treated as malformed and the "treat-as-withdraw"
             //# approach used, unless the specification for the attribute mandates
             //# different handling for incorrect Attribute Flags.
-            Err(Withdraw(Flags))
-        };
-        if let Err(treatment) = treatment {
-            self.treat(number, treatment);
+            self.record_fault(number, Withdraw(Flags));
+        } else if let Err(treatment) = check_value(number, value, self.context) {
+            self.record_fault(number, treatment);
         }
         Ok(())
     }
 
     /// Reads the prefixes of MP_REACH_NLRI or MP_UNREACH_NLRI. Ignores prefixes of unknown address families.
-    fn multiprotocol(&mut self, number: u8, value: &[u8]) -> Result<(), Option<UpdateError>> {
-        let mut reader = Reader::new(value);
-        let (Some(afi), Some(safi)) = (reader.short(), reader.byte()) else { return Err(None) };
+    fn read_multiprotocol(&mut self, attribute: &RawAttribute<'_>) -> Result<(), UpdateError> {
+        let mut reader = Reader::new(attribute.value);
+        let afi = reader.short().ok_or_else(|| attribute.multiprotocol_error())?;
+        let safi = reader.byte().ok_or_else(|| attribute.multiprotocol_error())?;
         let family = family_of(afi, safi);
-        if number == kind::MP_REACH_NLRI {
-            //= https://www.rfc-editor.org/rfc/rfc7606#section-7.11
-            //# If the Length of Next Hop Network Address field of the MP_REACH
-            //# attribute is inconsistent with that which was expected, the attribute
-            //# is considered malformed.
-            let next_hop = reader.counted().ok_or(None)?;
-            let fits = match family {
-                Some(IpFamily::V4) => matches!(next_hop.len(), 4 | 16 | 32),
-                Some(IpFamily::V6) => matches!(next_hop.len(), 16 | 32),
-                None => true,
-            };
-            if !fits || reader.byte().is_none() {
-                return Err(None);
+
+        if attribute.number == kind::MP_REACH_NLRI {
+            skip_next_hop(&mut reader, family).ok_or_else(|| attribute.multiprotocol_error())?;
+            match family {
+                Some(family) => self.reached = read_prefixes(family, reader.rest())?,
+                None => self.announces_unknown_family = true,
             }
-        }
-        let found = match family {
-            Some(family) => prefixes(family, reader.rest()).map_err(Some)?,
-            None => Vec::new(),
-        };
-        if number == kind::MP_REACH_NLRI {
-            self.has_unknown_family = family.is_none();
-            self.reached = Some(found);
-        } else {
-            self.unreached = Some((family, found));
+        } else if let Some(family) = family {
+            self.unreached = read_prefixes(family, reader.rest())?;
+            self.unreached_family = Some(family);
         }
         Ok(())
+    }
+
+    /// The family of MP_UNREACH_NLRI, if this attribute is empty and the only one (RFC 4724 §2).
+    fn multiprotocol_end_of_rib(&self) -> Option<IpFamily> {
+        if self.seen.len() == 1 && self.unreached.is_empty() { self.unreached_family } else { None }
     }
 
     //= https://www.rfc-editor.org/rfc/rfc7606#section-3
     //# If any of the well-known mandatory attributes are not present in an
     //# UPDATE message, then "treat-as-withdraw" MUST be used.
     fn check_mandatory(&mut self, has_nlri: bool) {
-        if !has_nlri && self.reached.as_ref().is_none_or(Vec::is_empty) {
+        if !has_nlri && self.reached.is_empty() {
             return;
         }
+
         let mandatory = [
             (kind::ORIGIN, true),
             (kind::AS_PATH, true),
@@ -360,14 +362,35 @@ impl Attributes {
         ];
         for (number, is_needed) in mandatory {
             if is_needed && !self.seen.contains(&number) {
-                self.treat(number, Withdraw(Missing));
+                self.record_fault(number, Withdraw(Missing));
             }
         }
     }
 }
 
+const fn is_multiprotocol(number: u8) -> bool {
+    matches!(number, kind::MP_REACH_NLRI | kind::MP_UNREACH_NLRI)
+}
+
+/// Skips the next hop of MP_REACH_NLRI and the reserved byte after it. `None` if they are malformed.
+fn skip_next_hop(reader: &mut Reader<'_>, family: Option<IpFamily>) -> Option<()> {
+    let next_hop = reader.counted()?;
+    let _reserved = reader.byte()?;
+
+    //= https://www.rfc-editor.org/rfc/rfc7606#section-7.11
+    //# If the Length of Next Hop Network Address field of the MP_REACH
+    //# attribute is inconsistent with that which was expected, the attribute
+    //# is considered malformed.
+    let has_valid_length = match family {
+        Some(IpFamily::V4) => matches!(next_hop.len(), 4 | 16 | 32),
+        Some(IpFamily::V6) => matches!(next_hop.len(), 16 | 32),
+        None => true,
+    };
+    has_valid_length.then_some(())
+}
+
 /// The valid flags of a known attribute. `None` if the attribute is unknown.
-const fn flags_of(number: u8) -> Option<u8> {
+const fn expected_flags(number: u8) -> Option<u8> {
     Some(match number {
         kind::ORIGIN | kind::AS_PATH | kind::NEXT_HOP | kind::LOCAL_PREF | kind::ATOMIC_AGGREGATE => flag::TRANSITIVE,
         kind::MULTI_EXIT_DISC
@@ -388,33 +411,39 @@ const fn flags_of(number: u8) -> Option<u8> {
 /// Checks the value of an attribute: RFC 7606 §7, RFC 8092 §6 for large communities, RFC 6793 §6 for AS4_PATH and AS4_AGGREGATOR.
 fn check_value(number: u8, value: &[u8], context: UpdateContext) -> Result<(), Treatment> {
     let length = value.len();
-    let check = |holds: bool, treatment: Treatment| if holds { Ok(()) } else { Err(treatment) };
     match number {
         kind::ORIGIN => {
-            check(length == 1, Withdraw(Length))?;
-            check(value.first().is_some_and(|origin| *origin <= 2), Withdraw(Value))
+            require(length == 1, Withdraw(Length))?;
+            require(value.first().is_some_and(|origin| *origin <= 2), Withdraw(Value))
         }
-        kind::AS_PATH => check(is_path(value, context.four_octet_as, context.internal), Withdraw(Value)),
-        kind::NEXT_HOP | kind::MULTI_EXIT_DISC => check(length == 4, Withdraw(Length)),
+        kind::AS_PATH => require(is_valid_path(value, context.four_octet_as, context.internal), Withdraw(Value)),
+        kind::NEXT_HOP | kind::MULTI_EXIT_DISC => require(length == 4, Withdraw(Length)),
         //= https://www.rfc-editor.org/rfc/rfc7606#section-7.5
         //# if the LOCAL_PREF attribute is received from an external neighbor, it
         //# SHALL be discarded using the approach of "attribute discard"
         kind::LOCAL_PREF | kind::ORIGINATOR_ID | kind::CLUSTER_LIST if !context.internal => Err(Discard(FromExternal)),
-        kind::LOCAL_PREF | kind::ORIGINATOR_ID => check(length == 4, Withdraw(Length)),
-        kind::CLUSTER_LIST | kind::COMMUNITIES => check(is_multiple(length, 4), Withdraw(Length)),
-        kind::EXTENDED_COMMUNITIES => check(is_multiple(length, 8), Withdraw(Length)),
-        kind::LARGE_COMMUNITY => check(is_multiple(length, 12), Withdraw(Length)),
-        kind::ATOMIC_AGGREGATE => check(length == 0, Discard(Length)),
+        kind::LOCAL_PREF | kind::ORIGINATOR_ID => require(length == 4, Withdraw(Length)),
+        kind::CLUSTER_LIST | kind::COMMUNITIES => require(is_multiple(length, 4), Withdraw(Length)),
+        kind::EXTENDED_COMMUNITIES => require(is_multiple(length, 8), Withdraw(Length)),
+        kind::LARGE_COMMUNITY => require(is_multiple(length, 12), Withdraw(Length)),
+        kind::ATOMIC_AGGREGATE => require(length == 0, Discard(Length)),
         kind::AGGREGATOR => {
+            // An AS number other than zero, then an IPv4 address.
             let octets = if context.four_octet_as { 4 } else { 2 };
-            check(length == octets + 4, Discard(Length))?;
-            check(value.iter().take(octets).any(|octet| *octet != 0), Discard(Value))
+            require(length == octets + 4, Discard(Length))?;
+            require(value.iter().take(octets).any(|octet| *octet != 0), Discard(Value))
         }
         // Not allowed if both speakers support AS numbers of four octets. Otherwise an invalid one is ignored (RFC 6793 §6).
-        kind::AS4_PATH => check(!context.four_octet_as && is_path(value, true, context.internal), Discard(Value)),
-        kind::AS4_AGGREGATOR => check(!context.four_octet_as && length == 8, Discard(Length)),
+        kind::AS4_PATH => {
+            require(!context.four_octet_as && is_valid_path(value, true, context.internal), Discard(Value))
+        }
+        kind::AS4_AGGREGATOR => require(!context.four_octet_as && length == 8, Discard(Length)),
         _ => Ok(()),
     }
+}
+
+fn require(holds: bool, otherwise: Treatment) -> Result<(), Treatment> {
+    if holds { Ok(()) } else { Err(otherwise) }
 }
 
 const fn is_multiple(length: usize, unit: usize) -> bool {
@@ -423,15 +452,19 @@ const fn is_multiple(length: usize, unit: usize) -> bool {
 
 /// True if `value` is a valid AS_PATH (RFC 4271). It must not contain AS 0 (RFC 7607). From an external peer, it must not contain segments
 /// of a confederation (RFC 5065 §5.3).
-fn is_path(value: &[u8], four_octets: bool, internal: bool) -> bool {
+fn is_valid_path(value: &[u8], four_octets: bool, internal: bool) -> bool {
     let mut reader = Reader::new(value);
     while let Some(kind) = reader.byte() {
-        let known = match kind {
+        let is_allowed = match kind {
             segment::AS_SET | segment::AS_SEQUENCE => true,
             segment::AS_CONFED_SEQUENCE | segment::AS_CONFED_SET => internal,
             _ => false,
         };
-        let Some(count) = reader.byte().filter(|count| known && *count != 0) else { return false };
+        let Some(count) = reader.byte() else { return false };
+        if !is_allowed || count == 0 {
+            return false;
+        }
+
         for _ in 0..count {
             let number = if four_octets { reader.long() } else { reader.short().map(u32::from) };
             //= https://www.rfc-editor.org/rfc/rfc7607#section-2

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::{Counters, Peer, Slot};
 use crate::codec::iana::family_of;
 use crate::codec::{MessageKind, Notification, Open, RefreshKind, RouteRefresh, UpdateError, inspect, split};
-use crate::fsm::Event;
-use crate::{ConnectionId, DownReason, Notice, Output, State, negotiate};
+use crate::fsm::{Event, Link};
+use crate::{ConnectionId, DownReason, Notice, State, negotiate};
 
 /// The most bytes that a peer may send while our OPEN waits for BFD. An OPEN is never longer.
 const MAX_BYTES_BEFORE_OPEN: usize = 4096;
@@ -14,23 +14,25 @@ const MAX_BYTES_BEFORE_OPEN: usize = 4096;
 impl Peer {
     /// Handles all complete messages. Keeps the start of an incomplete message for the next call.
     pub(super) fn receive(&mut self, id: ConnectionId, bytes: &[u8]) {
-        let Some(slot) = self.slot_of(id) else { return };
-        let Some(link) = self.fsm_mut(slot).and_then(|fsm| fsm.link.as_mut()) else { return };
+        let Some(link) = self.link_mut(id) else { return };
         let mut stream = std::mem::take(&mut link.received);
         stream.extend(bytes);
-        let mut at = 0;
+
+        let mut rest = stream.as_slice();
         // A message may end this connection or change its slot, so find the slot again for each message.
         while let Some(slot) = self.slot_of(id) {
-            let rest = stream.get(at..).unwrap_or_default();
-            let Some(taken) = self.receive_one(slot, rest) else {
-                let kept = rest.to_vec();
-                if let Some(link) = self.slot_of(id).and_then(|slot| self.fsm_mut(slot)?.link.as_mut()) {
-                    link.received = kept;
-                }
-                return;
-            };
-            at += taken;
+            let Some(length) = self.receive_one(slot, rest) else { break };
+            rest = rest.get(length..).unwrap_or_default();
         }
+
+        if let Some(link) = self.link_mut(id) {
+            link.received = rest.to_vec();
+        }
+    }
+
+    fn link_mut(&mut self, id: ConnectionId) -> Option<&mut Link> {
+        let slot = self.slot_of(id)?;
+        self.fsm_mut(slot)?.link.as_mut()
     }
 
     /// Returns the length of the message. `None` if the message is incomplete or must wait for BFD.
@@ -42,6 +44,7 @@ impl Peer {
             }
             return None;
         }
+
         let frame = match split(stream, fsm.limit()) {
             Ok(frame) => frame?,
             Err(error) => {
@@ -49,6 +52,7 @@ impl Peer {
                 return Some(stream.len());
             }
         };
+
         Counters::add(&mut self.counters.received, frame.kind);
         match frame.kind {
             MessageKind::Open => self.receive_open(slot, frame.body),
@@ -75,37 +79,49 @@ impl Peer {
                 return self.step(slot, Event::Fault(refusal.into(), notification));
             }
         };
-        let is_second_open =
-            matches!(self.fsm(slot).map(|fsm| fsm.state), Some(State::OpenConfirm | State::Established));
-        let id = self.link_of(slot);
-        if is_second_open || self.resolve_collision(slot, &negotiated) {
-            // This connection may have replaced the one that lost the collision.
-            if let Some(slot) = id.and_then(|id| self.slot_of(id)) {
-                self.step(slot, Event::Open(negotiated));
-            }
+
+        if self.fsm(slot).is_some_and(|fsm| matches!(fsm.state, State::OpenConfirm | State::Established)) {
+            // A second OPEN on one connection is an FSM error, not a collision.
+            return self.step(slot, Event::Open(negotiated));
+        }
+
+        // The slot changes if this connection replaces the one that loses the collision.
+        let connection = self.link_of(slot);
+        let is_kept = self.resolve_collision(slot, &negotiated);
+        if is_kept && let Some(connection) = connection {
+            self.on_connection(connection, Event::Open(negotiated));
         }
     }
 
     fn receive_update(&mut self, slot: Slot, body: &[u8]) {
-        let negotiated = self.fsm(slot).filter(|fsm| fsm.state == State::Established);
-        let Some(context) = negotiated.and_then(|fsm| fsm.negotiated.as_ref()).map(|agreed| agreed.update_context())
-        else {
+        let session = self.fsm(slot).filter(|fsm| fsm.state == State::Established);
+        let Some(negotiated) = session.and_then(|fsm| fsm.negotiated.as_ref()) else {
+            // The state machine rejects an UPDATE outside a session.
             return self.step(slot, Event::Update);
         };
-        let update = match inspect(body, context) {
+        let update = match inspect(body, negotiated.update_context()) {
             Ok(update) => update,
-            Err(error) => return self.update_fault(slot, error),
+            Err(error) => return self.reject_update(slot, error),
         };
-        let faults = update.treated_as_withdraw.map(Notice::TreatedAsWithdraw);
-        let discarded = update.discarded.iter().copied().map(Notice::AttributeDiscarded);
-        let end = update.end_of_rib.map(Notice::EndOfRibReceived);
-        self.outputs.extend(faults.into_iter().chain(discarded).chain(end).map(Output::Notice));
-        let exceeded = self.received.count(&update).into_iter().map(Notice::MoreThanCounted);
-        self.outputs.extend(exceeded.map(Output::Notice));
+        let exceeded_families = self.received.count(&update);
+
+        if let Some(fault) = update.treated_as_withdraw {
+            self.push_notice(Notice::TreatedAsWithdraw(fault));
+        }
+        for fault in update.discarded {
+            self.push_notice(Notice::AttributeDiscarded(fault));
+        }
+        if let Some(family) = update.end_of_rib {
+            self.push_notice(Notice::EndOfRibReceived(family));
+        }
+        for family in exceeded_families {
+            self.push_notice(Notice::MoreThanCounted(family));
+        }
+
         self.step(slot, Event::Update);
     }
 
-    fn update_fault(&mut self, slot: Slot, error: UpdateError) {
+    fn reject_update(&mut self, slot: Slot, error: UpdateError) {
         let notification = error.notification();
         self.step(slot, Event::Fault(DownReason::Update(error), notification));
     }
@@ -114,6 +130,7 @@ impl Peer {
         if self.fsm(slot).is_none_or(|fsm| fsm.state != State::Established) {
             return self.step(slot, Event::RouteRefresh);
         }
+
         let refresh = match RouteRefresh::decode(body) {
             Ok(refresh) => refresh,
             Err(error) => {
@@ -122,17 +139,22 @@ impl Peer {
             }
         };
         self.step(slot, Event::RouteRefresh);
+
         //= https://www.rfc-editor.org/rfc/rfc2918#section-4
         //# If a BGP speaker receives from its peer a ROUTE-REFRESH message with
         //# the <AFI, SAFI> that the speaker didn't advertise to the peer at the
         //# session establishment time via capability advertisement, the speaker
         //# shall ignore such a message.
         let family = family_of(refresh.afi, refresh.safi).filter(|family| self.carries(*family));
-        let notice = match (refresh.kind, family) {
-            (RefreshKind::Request, Some(family)) if self.rib_out.refresh(family) => Notice::RefreshRequested(family),
-            // BoRR and EoRR are about the peer's routes. ironlb stores none of them.
-            _ => Notice::Ignored(MessageKind::RouteRefresh),
-        };
-        self.outputs.push_back(Output::Notice(notice));
+        // BoRR and EoRR are ignored too, because they are about the peer's routes. ironlb stores none of them.
+        if let Some(family) = family
+            && refresh.kind == RefreshKind::Request
+        {
+            let is_accepted = self.rib_out.refresh(family);
+            if is_accepted {
+                return self.push_notice(Notice::RefreshRequested(family));
+            }
+        }
+        self.push_notice(Notice::Ignored(MessageKind::RouteRefresh));
     }
 }

@@ -26,7 +26,7 @@ impl Counters {
 }
 
 impl Peer {
-    /// The state of the peer. If there are two connections, the state that is closer to Established counts.
+    /// The state of the peer. If there are two connections, this is the state that is closer to Established.
     #[must_use]
     pub fn state(&self) -> State {
         self.fsms().map(|fsm| fsm.state).max().unwrap_or_default()
