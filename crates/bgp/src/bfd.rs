@@ -80,6 +80,14 @@ impl Ports {
     const STANDARD: Self =
         Self { single_hop: (SINGLE_HOP_PORT, SINGLE_HOP_PORT), multi_hop: (MULTI_HOP_PORT, MULTI_HOP_PORT) };
 
+    fn local(self, standard_port: u16) -> u16 {
+        self.of(standard_port).0
+    }
+
+    fn remote(self, standard_port: u16) -> u16 {
+        self.of(standard_port).1
+    }
+
     fn of(self, port: u16) -> (u16, u16) {
         if port == MULTI_HOP_PORT { self.multi_hop } else { self.single_hop }
     }

@@ -18,7 +18,7 @@ const BATCH: usize = 64 * 1024;
 const READ_LIMIT: usize = 256 * 1024;
 
 /// Time limit for sending the waiting bytes of a closing connection. The contract of `bgp-proto` requires one second.
-const FLUSH: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Connection {
@@ -34,6 +34,14 @@ pub(crate) enum ConnectionState {
     Open,
     Closed,
     Broken(io::Error),
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum ReadMode {
+    /// Read only if tokio has reported the socket as readable.
+    IfReady,
+    /// Ask the kernel, which also finds bytes that tokio has not reported yet. This is necessary before a timer expires.
+    Direct,
 }
 
 impl Connection {
@@ -65,21 +73,24 @@ impl Connection {
                 Err(error) => return Err(error),
             }
         }
-        let took = self.sent > before;
+
+        let has_sent = self.sent > before;
         if self.sent >= self.waiting.len() {
             // Free the large buffer, because an established session mostly sends short KEEPALIVEs.
             self.waiting = Vec::new();
             self.sent = 0;
         }
-        Ok(took)
+        Ok(has_sent)
     }
 
-    /// Reads the received bytes, up to a limit. With `all`, the function asks the kernel directly and also finds bytes that tokio
-    /// has not reported yet. This is necessary before a timer expires.
-    pub(crate) fn read(&mut self, buffer: &mut [u8], all: bool, mut each: impl FnMut(&[u8])) -> ConnectionState {
+    /// Reads the received bytes, up to a limit.
+    pub(crate) fn read(&mut self, buffer: &mut [u8], mode: ReadMode, mut each: impl FnMut(&[u8])) -> ConnectionState {
         let mut taken = 0;
         while taken < READ_LIMIT {
-            let read = if all { self.read_now(buffer) } else { self.stream.try_read(buffer) };
+            let read = match mode {
+                ReadMode::IfReady => self.stream.try_read(buffer),
+                ReadMode::Direct => self.read_now(buffer),
+            };
             match read {
                 Ok(0) => return ConnectionState::Closed,
                 Ok(count) => {
@@ -109,31 +120,37 @@ impl Connection {
     /// Enables TCP keepalive, for sessions without a hold time.
     pub(crate) fn enable_keepalive(&self) {
         if let Err(error) = transport::enable_keepalive(&SockRef::from(&self.stream)) {
-            tracing::warn!(address = %self.path.remote, %error, "cannot enable TCP keepalive; a dead peer may not be detected");
+            tracing::warn!(
+                address = %self.path.remote,
+                %error,
+                "cannot enable TCP keepalive; a dead peer may not be detected"
+            );
         }
     }
 
     pub(crate) async fn close(mut self) {
         transport::limit_close_time(&SockRef::from(&self.stream));
-        let orderly = async {
-            while !self.is_drained() {
-                self.stream.writable().await?;
-                self.send()?;
+        let _ = tokio::time::timeout(FLUSH_TIMEOUT, self.flush_and_shut_down()).await;
+    }
+
+    async fn flush_and_shut_down(&mut self) -> io::Result<()> {
+        while !self.is_drained() {
+            self.stream.writable().await?;
+            self.send()?;
+        }
+
+        // A socket that is closed with unread bytes sends a RST, which may overtake the NOTIFICATION. So close only the sending
+        // side first, and read until the peer closes the connection too.
+        SockRef::from(&self.stream).shutdown(Shutdown::Write)?;
+        let mut buffer = [0; 4096];
+        loop {
+            self.stream.readable().await?;
+            match self.stream.try_read(&mut buffer) {
+                Ok(0) => return Ok(()),
+                Ok(_) => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                Err(error) => return Err(error),
             }
-            // A socket that is closed with unread bytes sends a RST, which may overtake the NOTIFICATION. So close only the sending
-            // side first, and read until the peer closes the connection too.
-            SockRef::from(&self.stream).shutdown(Shutdown::Write)?;
-            let mut buffer = [0; 4096];
-            loop {
-                self.stream.readable().await?;
-                match self.stream.try_read(&mut buffer) {
-                    Ok(0) => return Ok::<_, io::Error>(()),
-                    Ok(_) => {}
-                    Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                    Err(error) => return Err(error),
-                }
-            }
-        };
-        let _ = tokio::time::timeout(FLUSH, orderly).await;
+        }
     }
 }

@@ -27,7 +27,7 @@ pub(crate) struct ConnectionPath {
 
 impl ConnectionPath {
     pub(crate) async fn find(local: SocketAddr, remote: SocketAddr) -> Self {
-        let found = tokio::time::timeout(QUERY_TIMEOUT, query(local, remote)).await;
+        let found = tokio::time::timeout(QUERY_TIMEOUT, query_egress(local, remote)).await;
         let egress = match found {
             Ok(Ok(egress)) => egress,
             Ok(Err(error)) => {
@@ -35,7 +35,10 @@ impl ConnectionPath {
                 Egress::default()
             }
             Err(_) => {
-                tracing::debug!(address = %remote, "the kernel has not answered yet which interface is used; trying again");
+                tracing::debug!(
+                    address = %remote,
+                    "the kernel has not answered yet which interface is used; trying again"
+                );
                 Egress::default()
             }
         };
@@ -47,7 +50,13 @@ impl ConnectionPath {
     }
 
     fn of(local: SocketAddr, remote: SocketAddr, egress: Egress) -> Self {
-        Self { local, remote, own: own(local.ip(), &egress), is_direct: egress.is_direct, interface: egress.name }
+        Self {
+            local,
+            remote,
+            own: own_addresses(local.ip(), &egress),
+            is_direct: egress.is_direct,
+            interface: egress.name,
+        }
     }
 
     pub(crate) fn is_known(&self) -> bool {
@@ -61,9 +70,12 @@ impl ConnectionPath {
 
     /// True if the link to a directly connected peer is down or gone. Without an answer, the link counts as up.
     pub(crate) async fn has_lost_link(&self) -> bool {
-        let Some(name) = self.interface.as_ref().filter(|_| self.is_direct) else { return false };
-        let asked = tokio::time::timeout(QUERY_TIMEOUT, is_up(name.clone())).await;
-        matches!(asked, Ok(Ok(false)))
+        if !self.is_direct {
+            return false;
+        }
+        let Some(name) = &self.interface else { return false };
+        let answer = tokio::time::timeout(QUERY_TIMEOUT, is_up(name.clone())).await;
+        matches!(answer, Ok(Ok(false)))
     }
 }
 
@@ -74,20 +86,24 @@ struct Egress {
     addresses: Vec<IpAddr>,
 }
 
-async fn query(local: SocketAddr, remote: SocketAddr) -> Result<Egress, RouteError> {
+async fn query_egress(local: SocketAddr, remote: SocketAddr) -> Result<Egress, RouteError> {
     let netlink = Netlink::connect()?;
-    let scope = scope_of(local).or(scope_of(remote));
-    let (index, is_direct) = match scope {
-        Some(index) => (Some(index), true),
-        None => {
-            let route = netlink.route_to(remote.ip(), None).await?;
-            (route.as_ref().and_then(interface_of), route.is_some_and(|route| !has_gateway(&route)))
-        }
-    };
+
+    // A link-local address names its interface. Other addresses need a route lookup.
+    let mut index = scope_of(local).or(scope_of(remote));
+    let mut is_direct = index.is_some();
+    if index.is_none()
+        && let Some(route) = netlink.route_to(remote.ip(), None).await?
+    {
+        index = interface_of(&route);
+        is_direct = !has_gateway(&route);
+    }
+
     let messages: Vec<AddressMessage> = netlink.handle.address().get().execute().try_collect().await?;
     // If the route names no interface, use the interface that has the local address.
     let holder = messages.iter().find(|message| address_of(message) == Some(local.ip()));
     let Some(index) = index.or(holder.map(|message| message.header.index)) else { return Ok(Egress::default()) };
+
     let usable = messages.iter().filter(|message| message.header.index == index && is_usable(message));
     let addresses = usable.filter_map(address_of).collect();
     Ok(Egress { name: name_of_index(index).map(|name| name.to_string()), is_direct, addresses })
@@ -122,34 +138,33 @@ fn is_usable(message: &AddressMessage) -> bool {
     !flags.intersects(unfit) || flags.contains(AddressHeaderFlags::Optimistic)
 }
 
-fn own(local: IpAddr, egress: &Egress) -> OwnAddresses {
-    let is_not_loopback = |address: &IpAddr| !address.is_loopback();
-    let others = || egress.addresses.iter().filter(|address| is_not_loopback(address));
-    let first_v4 = others().find_map(|address| match address {
-        IpAddr::V4(v4) if !v4.is_link_local() => Some(*v4),
-        _ => None,
-    });
-    let first_v6 = others().find_map(|address| match address {
-        IpAddr::V6(v6) if !v6.is_unicast_link_local() => Some(*v6),
-        _ => None,
-    });
-    let link_local = others().find_map(|address| match address {
-        IpAddr::V6(v6) if v6.is_unicast_link_local() => Some(*v6),
-        _ => None,
-    });
-    let mut own = OwnAddresses { ipv4: first_v4, ipv6: first_v6, link_local };
+fn own_addresses(local: IpAddr, egress: &Egress) -> OwnAddresses {
+    // The first address of each kind on the interface.
+    let mut own = OwnAddresses::default();
+    for address in egress.addresses.iter().filter(|address| !address.is_loopback()) {
+        match *address {
+            IpAddr::V4(v4) if v4.is_link_local() => {}
+            IpAddr::V4(v4) => own.ipv4 = own.ipv4.or(Some(v4)),
+            IpAddr::V6(v6) if v6.is_unicast_link_local() => own.link_local = own.link_local.or(Some(v6)),
+            IpAddr::V6(v6) => own.ipv6 = own.ipv6.or(Some(v6)),
+        }
+    }
+
+    // Only peers on the link can use a link-local next hop (RFC 2545 §3).
+    if !egress.is_direct {
+        own.link_local = None;
+    }
+
+    // The address of the connection takes precedence.
     match local {
         IpAddr::V4(v4) => own.ipv4 = Some(v4),
         IpAddr::V6(v6) if v6.is_unicast_link_local() => own.link_local = Some(v6),
         IpAddr::V6(v6) => own.ipv6 = Some(v6),
     }
-    // Only peers on the link can use a link-local next hop (RFC 2545 §3).
-    if !egress.is_direct {
-        own.link_local = own.link_local.filter(|v6| IpAddr::V6(*v6) == local);
-    }
     own
 }
 
+/// Completes the configured addresses with those that were found on the connection.
 pub(crate) fn fill(chosen: OwnAddresses, found: OwnAddresses) -> OwnAddresses {
     OwnAddresses {
         ipv4: chosen.ipv4.or(found.ipv4),
@@ -196,11 +211,11 @@ mod tests {
             // A link-local address cannot be reached through a router.
             ("192.0.2.2", false, "192.0.2.2 2001:db8::1 -"),
         ] {
-            assert_eq!(shown(own(ip(local), &egress(&lan, on_link))), wanted, "{local}");
+            assert_eq!(shown(own_addresses(ip(local), &egress(&lan, on_link))), wanted, "{local}");
         }
-        assert_eq!(shown(own(ip("127.0.0.2"), &egress(&["127.0.0.1", "::1"], true))), "127.0.0.2 - -");
+        assert_eq!(shown(own_addresses(ip("127.0.0.2"), &egress(&["127.0.0.1", "::1"], true))), "127.0.0.2 - -");
         let chosen = OwnAddresses { ipv6: Some("2001:db8::7".parse().unwrap()), ..OwnAddresses::default() };
-        let found = own(ip("192.0.2.2"), &egress(&lan, true));
+        let found = own_addresses(ip("192.0.2.2"), &egress(&lan, true));
         assert_eq!(shown(fill(chosen, found)), "192.0.2.2 2001:db8::7 fe80::1");
     }
 }

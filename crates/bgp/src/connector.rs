@@ -12,7 +12,7 @@ use crate::neighbor::{self, NeighborError};
 use crate::transport::Transport;
 
 /// Longest time for one attempt. The kernel repeats the SYN after 1, 3 and 7 seconds. A peer that is silent for 10 seconds is down.
-const LONGEST: Duration = Duration::from_secs(10);
+const LONGEST_ATTEMPT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ConnectError {
@@ -26,7 +26,7 @@ pub(crate) enum ConnectError {
     Signature(io::Error),
     #[error("{peer} {}", describe(.error))]
     Connect { peer: SocketAddr, error: io::Error },
-    #[error("{peer} has not answered for {} ms{}", .wait.as_millis(), if *.is_signed { "; this also happens if the passwords differ" } else { "" })]
+    #[error("{peer} has not answered for {} ms{}", .wait.as_millis(), password_hint(*.is_signed))]
     Silent { peer: SocketAddr, wait: Duration, is_signed: bool },
 }
 
@@ -42,6 +42,10 @@ impl ConnectError {
     pub(crate) fn is_silence(&self) -> bool {
         matches!(self, Self::Silent { .. })
     }
+}
+
+fn password_hint(is_signed: bool) -> &'static str {
+    if is_signed { "; this also happens if the passwords differ" } else { "" }
 }
 
 fn describe(error: &io::Error) -> String {
@@ -71,7 +75,7 @@ pub(crate) struct Connector {
 impl Connector {
     pub(crate) fn of(session: &Session) -> Self {
         // Jitter shortens ConnectRetryTime to 75 % at least. With 70 %, an attempt ends before the next one starts.
-        let wait = (session.config.timing.connect_retry * 7 / 10).min(LONGEST);
+        let wait = (session.config.timing.connect_retry * 7 / 10).min(LONGEST_ATTEMPT);
         Self {
             neighbor: session.neighbor.clone(),
             port: session.port,
@@ -97,6 +101,7 @@ impl Connector {
             Ok(found) => found?,
             Err(_) => return Err(ConnectError::NoRouter(self.neighbor.to_string())),
         };
+
         let stream = match tokio::time::timeout_at(until, self.connect_to(peer)).await {
             Ok(connected) => connected?,
             Err(_) => {
@@ -104,8 +109,11 @@ impl Connector {
                 return Err(ConnectError::Silent { peer, wait: self.wait, is_signed });
             }
         };
+
         let failed = |error| ConnectError::Connect { peer, error };
-        let (local, remote) = (stream.local_addr().map_err(failed)?, stream.peer_addr().map_err(failed)?);
+        let local = stream.local_addr().map_err(failed)?;
+        let remote = stream.peer_addr().map_err(failed)?;
+
         // If the kernel query takes too long, keep the connection. The interface is found later.
         let path = tokio::time::timeout_at(until, ConnectionPath::find(local, remote)).await;
         Ok((stream, path.unwrap_or_else(|_| ConnectionPath::unknown(local, remote))))
@@ -119,6 +127,7 @@ impl Connector {
             Some(_) => ConnectError::Signature(error),
             None => failed(error),
         })?;
+
         if let Some(source) = self.source {
             // A link-local source address needs the interface of the peer.
             let from = match (source, scope_of(peer)) {
@@ -129,6 +138,7 @@ impl Connector {
             };
             socket.bind(&from.into()).map_err(|error| ConnectError::Source(source, error))?;
         }
+
         TcpSocket::from_std_stream(socket.into()).connect(peer).await.map_err(failed)
     }
 }
@@ -137,7 +147,8 @@ pub(crate) async fn prepare_accepted(
     stream: TcpStream,
     transport: &Transport,
 ) -> io::Result<(TcpStream, ConnectionPath)> {
-    let (local, remote) = (stream.local_addr()?, stream.peer_addr()?);
+    let local = stream.local_addr()?;
+    let remote = stream.peer_addr()?;
     transport.apply(&SockRef::from(&stream), remote.ip())?;
     Ok((stream, ConnectionPath::find(local, remote).await))
 }

@@ -55,22 +55,29 @@ pub(crate) async fn listen(
     let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
     let mut logged = None;
     loop {
-        let failed = match open(address) {
+        let error = match open(address) {
             Ok(socket) => {
                 backoff.succeeded();
                 info!(%address, "listening for BGP");
                 report(&shared, address, Listening::On(address.port()));
-                accept(&socket, &mut keys, &accepted).await
+                accept_until_error(&socket, &mut keys, &accepted).await
             }
             Err(error) => error,
         };
+
         let wait = backoff.failed();
-        let message = describe(&failed, address);
+        let message = describe(&error, address);
         if logged.as_ref() != Some(&message) {
-            warn!(%address, error = message, retry_in = ?wait, "cannot listen for BGP; trying again; sessions that ironlb opens still work");
+            warn!(
+                %address,
+                error = message,
+                retry_in = ?wait,
+                "cannot listen for BGP; trying again; sessions that ironlb opens still work"
+            );
         }
         report(&shared, address, Listening::Not(message.clone()));
         logged = Some(message);
+
         tokio::time::sleep(wait).await;
     }
 }
@@ -109,22 +116,24 @@ fn open(address: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
-async fn accept(
+async fn accept_until_error(
     listener: &TcpListener,
     keys: &mut watch::Receiver<Keys>,
     accepted: &mpsc::Sender<TcpStream>,
 ) -> io::Error {
     let is_v6 = listener.local_addr().is_ok_and(|address| address.is_ipv6());
-    let mut set = Keys::default();
+    let mut installed = Keys::default();
     loop {
         let wanted = Arc::clone(&keys.borrow_and_update());
-        set = set_keys(listener, is_v6, &set, &wanted);
+        installed = set_keys(listener, is_v6, &installed, &wanted);
+
         tokio::select! {
             Ok(()) = keys.changed() => {}
             connection = listener.accept() => match connection {
+                // If the queue is full, the connection closes and the peer tries again.
                 Ok((stream, _)) => drop(accepted.try_send(stream)),
                 Err(error) if is_of_connection(&error) => {}
-                Err(error) if matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM | libc::ENOBUFS)) => {
+                Err(error) if is_out_of_resources(&error) => {
                     warn!(%error, "cannot accept a connection; trying again");
                     tokio::time::sleep(OUT_OF_DESCRIPTORS).await;
                 }
@@ -132,6 +141,10 @@ async fn accept(
             },
         }
     }
+}
+
+fn is_out_of_resources(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM | libc::ENOBUFS))
 }
 
 /// True if the error concerns only this connection, not the listening socket (accept(2), "Error handling").
@@ -147,31 +160,39 @@ fn is_of_connection(error: &io::Error) -> bool {
 
 /// Sets the passwords of the socket and returns the passwords that are set now. If the kernel refuses one, ironlb tries again at
 /// the next change. The session then refuses connections without the password, because it sets the password itself.
-fn set_keys(listener: &TcpListener, is_v6: bool, set: &Keys, wanted: &Keys) -> Keys {
+fn set_keys(listener: &TcpListener, is_v6: bool, before: &Keys, wanted: &Keys) -> Keys {
     let socket = SockRef::from(listener);
-    let mut now = BTreeMap::clone(set);
-    let is_ours = |address: &&IpAddr| address.is_ipv6() == is_v6;
-    for address in set.keys().filter(|address| !wanted.contains_key(address)) {
+    let mut installed = BTreeMap::clone(before);
+
+    for address in before.keys().filter(|address| !wanted.contains_key(address)) {
         match raw::set_md5(&socket, *address, None) {
-            Ok(()) => drop(now.remove(address)),
+            Ok(()) => {
+                installed.remove(address);
+            }
             Err(error) => {
                 warn!(%address, %error, "cannot remove the password of a peer; trying again at the next change")
             }
         }
     }
-    for address in wanted.keys().filter(is_ours) {
-        let password = wanted.get(address);
-        if set.get(address) == password {
+
+    for (address, password) in wanted.iter() {
+        if address.is_ipv6() != is_v6 || before.get(address) == Some(password) {
             continue;
         }
-        match raw::set_md5(&socket, *address, password.map(|text| &**text)) {
-            Ok(()) => now.extend(password.map(|text| (*address, Arc::clone(text)))),
+        match raw::set_md5(&socket, *address, Some(password)) {
+            Ok(()) => {
+                installed.insert(*address, Arc::clone(password));
+            }
             Err(error) => {
-                warn!(%address, %error, "cannot set the password of a peer, so it cannot connect; trying again at the next change")
+                warn!(
+                    %address,
+                    %error,
+                    "cannot set the password of a peer, so it cannot connect; trying again at the next change"
+                )
             }
         }
     }
-    Arc::new(now)
+    Arc::new(installed)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Finds the address of a session's peer: from the configuration, or on the interface of an unnumbered peer.
 
 use std::io;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
+use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
@@ -29,44 +29,48 @@ pub(crate) enum NeighborError {
 }
 
 pub(crate) fn is_from(neighbor: &Neighbor, remote: SocketAddr) -> bool {
-    let is_by = |interface: &InterfaceName| match remote {
-        SocketAddr::V6(v6) => index_of(interface) == Some(v6.scope_id()),
-        SocketAddr::V4(_) => false,
-    };
-    match (neighbor, remote.ip()) {
-        (Neighbor::Address(address), remote) => *address == remote,
-        (Neighbor::LinkLocal { address, interface }, IpAddr::V6(remote)) => *address == remote && is_by(interface),
-        (Neighbor::Interface(interface), IpAddr::V6(remote)) => remote.is_unicast_link_local() && is_by(interface),
-        (Neighbor::LinkLocal { .. } | Neighbor::Interface(_), IpAddr::V4(_)) | (Neighbor::DefaultGateway { .. }, _) => {
-            false
+    match (neighbor, remote) {
+        (Neighbor::Address(address), _) => *address == remote.ip(),
+        (Neighbor::LinkLocal { address, interface }, SocketAddr::V6(remote)) => {
+            address == remote.ip() && index_of(interface) == Some(remote.scope_id())
         }
+        (Neighbor::Interface(interface), SocketAddr::V6(remote)) => {
+            remote.ip().is_unicast_link_local() && index_of(interface) == Some(remote.scope_id())
+        }
+        (Neighbor::LinkLocal { .. } | Neighbor::Interface(_), SocketAddr::V4(_)) => false,
+        (Neighbor::DefaultGateway { .. }, _) => false,
     }
 }
 
 /// Returns the address of the peer. For an unnumbered peer, the function waits until the address is known; cancel it to stop.
 pub(crate) async fn address_of(neighbor: &Neighbor, port: u16) -> Result<SocketAddr, NeighborError> {
-    let on_link = |address, interface: &InterfaceName| {
-        let index = index_of(interface).ok_or_else(|| NeighborError::NoInterface(interface.clone()))?;
-        Ok(SocketAddrV6::new(address, port, 0, index).into())
-    };
     match neighbor {
         Neighbor::Address(address) => Ok(SocketAddr::new(*address, port)),
-        Neighbor::LinkLocal { address, interface } => on_link(*address, interface),
+        Neighbor::LinkLocal { address, interface } => on_link(*address, port, interface),
         // Only the speaker knows the gateway. Without its address, the attempt times out.
         Neighbor::DefaultGateway { .. } => std::future::pending().await,
         Neighbor::Interface(interface) => {
             let address = wait_for_router(interface).await?;
-            on_link(address, interface)
+            on_link(address, port, interface)
         }
     }
 }
 
+fn on_link(address: Ipv6Addr, port: u16, interface: &InterfaceName) -> Result<SocketAddr, NeighborError> {
+    Ok(SocketAddrV6::new(address, port, 0, interface_index(interface)?).into())
+}
+
+fn interface_index(interface: &InterfaceName) -> Result<u32, NeighborError> {
+    index_of(interface).ok_or_else(|| NeighborError::NoInterface(interface.clone()))
+}
+
 async fn wait_for_router(interface: &InterfaceName) -> Result<Ipv6Addr, NeighborError> {
     loop {
-        let index = index_of(interface).ok_or_else(|| NeighborError::NoInterface(interface.clone()))?;
+        let index = interface_index(interface)?;
         let neighbors = known_neighbors(index)
             .await
             .map_err(|error| NeighborError::Search(interface.clone(), error.to_string()))?;
+
         // This is also necessary if a router is known: it may need our advertisement to find this node.
         if let Err(error) = solicit(index) {
             tracing::debug!(iface = %interface, %error, "cannot send a Router Solicitation; trying again");
@@ -84,14 +88,13 @@ struct KnownNeighbor {
     address: Ipv6Addr,
 }
 
-/// Returns the router, or the only neighbour if none is a router. Of several routers, the lowest address wins, so that the result
+/// Returns the router, or the only neighbor if none is a router. Of several routers, the lowest address wins, so that the result
 /// is always the same. Unnumbered sessions are only meant for links with two ends.
 fn choose_router(known: &[KnownNeighbor]) -> Option<Ipv6Addr> {
-    let routers = known.iter().filter(|known| known.is_router).map(|known| known.address);
-    routers.min().or(match known {
-        [only] => Some(only.address),
-        _ => None,
-    })
+    if let [only] = known {
+        return Some(only.address);
+    }
+    known.iter().filter(|known| known.is_router).map(|known| known.address).min()
 }
 
 async fn known_neighbors(index: u32) -> Result<Vec<KnownNeighbor>, RouteError> {
@@ -108,12 +111,13 @@ fn from_message(message: &NeighbourMessage) -> Option<KnownNeighbor> {
     ) {
         return None;
     }
+
     let address = message.attributes.iter().find_map(|attribute| match attribute {
         NeighbourAttribute::Destination(NeighbourAddress::Inet6(address)) => Some(*address),
         _ => None,
     })?;
     let is_router = message.header.flags.contains(NeighbourFlags::Router);
-    Some(KnownNeighbor { is_router, address }).filter(|known| known.address.is_unicast_link_local())
+    address.is_unicast_link_local().then_some(KnownNeighbor { is_router, address })
 }
 
 /// Sends a Router Solicitation (RFC 4861 §4.1) and a Router Advertisement with lifetime 0 (§4.2), which makes this node no default
@@ -125,6 +129,7 @@ fn solicit(index: u32) -> io::Result<()> {
     socket.set_multicast_hops_v6(255)?;
     socket.set_multicast_if_v6(index)?;
     socket.set_multicast_loop_v6(false)?;
+
     let to = |group| SockAddr::from(SocketAddrV6::new(group, 0, 0, index));
     // Type 133, code 0, checksum (set by the kernel), four reserved bytes.
     socket.send_to(&[133, 0, 0, 0, 0, 0, 0, 0], &to(ALL_ROUTERS))?;
@@ -138,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn router_flag_or_only_neighbour_selects_the_router() {
+    fn router_flag_or_only_neighbor_selects_the_router() {
         let known =
             |is_router, last: u16| KnownNeighbor { is_router, address: Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, last) };
         let found = |known: &[KnownNeighbor]| choose_router(known).map(|address| address.segments()[7]);

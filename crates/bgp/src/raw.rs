@@ -57,15 +57,18 @@ pub(crate) fn set_md5(socket: &Socket, peer: IpAddr, password: Option<&str>) -> 
         room.copy_from_slice(password);
     }
     let key_length = u16::try_from(password.map_or(0, <[u8]>::len)).map_err(io::Error::other)?;
+
     // The kernel ignores the port.
     let address = SockAddr::from(SocketAddr::new(peer, 0));
     // SAFETY: a SockAddr is as large as a sockaddr_storage and was zeroed before. Every bit pattern is valid, and
     // `read_unaligned` asks for no alignment.
     let address = unsafe { address.as_ptr().cast::<libc::sockaddr_storage>().read_unaligned() };
     let signature = TcpMd5Sig { address, flags: 0, prefix_length: 0, key_length, interface: 0, key };
-    let (level, option, length) = (libc::IPPROTO_TCP, libc::TCP_MD5SIG, socket_length::<TcpMd5Sig>()?);
+
+    let length = socket_length::<TcpMd5Sig>()?;
+    let value = (&raw const signature).cast();
     // SAFETY: the value is a tcp_md5sig of that length, which the kernel only reads, and it outlives the call.
-    let result = unsafe { libc::setsockopt(socket.as_raw_fd(), level, option, (&raw const signature).cast(), length) };
+    let result = unsafe { libc::setsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, libc::TCP_MD5SIG, value, length) };
     if result == 0 {
         return Ok(());
     }
@@ -78,7 +81,9 @@ pub(crate) fn set_md5(socket: &Socket, peer: IpAddr, password: Option<&str>) -> 
 
 /// The kernel drops all segments with a smaller TTL or hop limit (RFC 5082); 0 accepts all.
 pub(crate) fn set_minimum_ttl(socket: &Socket, is_v6: bool, ttl: u8) -> io::Result<()> {
-    let (level, option) =
-        if is_v6 { (libc::IPPROTO_IPV6, libc::IPV6_MINHOPCOUNT) } else { (libc::IPPROTO_IP, libc::IP_MINTTL) };
-    set_option(socket, level, option, ttl.into())
+    if is_v6 {
+        set_option(socket, libc::IPPROTO_IPV6, libc::IPV6_MINHOPCOUNT, ttl.into())
+    } else {
+        set_option(socket, libc::IPPROTO_IP, libc::IP_MINTTL, ttl.into())
+    }
 }

@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::Poll;
 
-use ironlb_bgp_proto::{BfdState, Config, ConnectionId, Input, OwnAddresses, Peer, Stop};
+use ironlb_bgp_proto::{BfdState, Config, ConnectionId, Input, Negotiated, Output, OwnAddresses, Peer, Stop};
 use ironlb_host::clock::{now, sleep_until};
 use ironlb_model::{Neighbor, Routes, seeded_fnv};
 use tokio::net::TcpStream;
@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 
 use self::report::Report;
-use crate::connection::{Connection, ConnectionState};
+use crate::connection::{Connection, ConnectionState, ReadMode};
 use crate::connection_path::{ConnectionPath, QUERY_TIMEOUT, fill};
 use crate::connector::{ConnectError, Connector, prepare_accepted};
 use crate::status::SharedStatus;
@@ -68,10 +68,11 @@ enum JobResult {
 }
 
 enum Wakeup {
-    Wanted(bool),
+    WantedChanged,
+    SupervisorEnded,
     Incoming(Option<TcpStream>),
     JobEnded(JobResult),
-    Addresses,
+    AddressesChanged,
     Ready,
     Due,
 }
@@ -106,22 +107,24 @@ pub(crate) async fn run(
     let first = inputs.wanted.borrow_and_update().clone();
     let mut task = Task::new(name, seed, restarted, &first, outputs);
     task.start();
+
     let mut is_wanted = task.apply(first);
     while is_wanted {
         task.run_once();
         match task.wait(&mut inputs).await {
-            Wakeup::Wanted(true) => {
+            Wakeup::WantedChanged => {
                 let wanted = inputs.wanted.borrow_and_update().clone();
                 is_wanted = task.apply(wanted);
             }
-            // The supervisor has ended.
-            Wakeup::Wanted(false) => return,
+            Wakeup::SupervisorEnded => return,
             Wakeup::Incoming(Some(stream)) => task.accept(stream),
             Wakeup::Incoming(None) | Wakeup::Ready | Wakeup::Due => {}
             Wakeup::JobEnded(result) => task.handle_result(result),
-            Wakeup::Addresses => task.find_paths_again(),
+            Wakeup::AddressesChanged => task.find_paths_again(),
         }
     }
+
+    // Send the last NOTIFICATION, and wait until the connections are closed.
     task.run_once();
     while task.closing.join_next().await.is_some() {}
 }
@@ -153,7 +156,7 @@ impl Task {
         if self.setup.admin_down.is_none() {
             self.input(Input::Start);
         }
-        self.report.own(fill(self.setup.config.own, self.own));
+        self.report.own(self.own_addresses());
     }
 
     fn input(&mut self, input: Input) {
@@ -162,24 +165,22 @@ impl Task {
 
     /// Applies the input from the supervisor. Returns false if the session must end.
     fn apply(&mut self, wanted: Wanted) -> bool {
-        if let Some((state, status)) = wanted.bfd {
-            if self.bfd != state {
-                self.bfd = state;
-                self.input(Input::Bfd(state));
-            }
-            self.report.bfd(Some(status));
-        } else {
-            self.report.bfd(None);
-            if std::mem::take(&mut self.bfd) != BfdState::Unknown {
-                self.input(Input::Bfd(BfdState::Unknown));
-            }
+        let bfd_state = wanted.bfd.as_ref().map_or(BfdState::Unknown, |(state, _)| *state);
+        if self.bfd != bfd_state {
+            self.bfd = bfd_state;
+            self.input(Input::Bfd(bfd_state));
         }
+        self.report.bfd(wanted.bfd.map(|(_, status)| status));
+
         self.configure(wanted.setup);
-        let is_new = |routes: &Arc<Routes>| self.routes.as_ref().is_none_or(|known| !Arc::ptr_eq(known, routes));
-        if let Some(routes) = wanted.routes.filter(is_new) {
+
+        if let Some(routes) = wanted.routes
+            && self.routes.as_ref().is_none_or(|known| !Arc::ptr_eq(known, &routes))
+        {
             self.input(Input::Desired(Arc::clone(&routes)));
             self.routes = Some(routes);
         }
+
         if let Some(stop) = wanted.stop {
             if wanted.is_removed {
                 self.report.stop_reporting();
@@ -196,13 +197,15 @@ impl Task {
         }
         let before = std::mem::replace(&mut self.setup, setup);
         self.transport = Transport::of(&self.setup);
+
         let machine = self.machine_config();
         if machine != *self.peer.config() {
             self.input(Input::Configure(Box::new(machine)));
             // Close the connection of the old configuration before the state machine opens a new one.
-            self.carry_out();
+            self.handle_outputs();
         }
-        self.report.own(fill(self.setup.config.own, self.own));
+        self.report.own(self.own_addresses());
+
         match (&before.admin_down, &self.setup.admin_down) {
             (None, Some(text)) => {
                 let stop = Stop::Shutdown(text.clone());
@@ -216,8 +219,12 @@ impl Task {
         }
     }
 
+    fn own_addresses(&self) -> OwnAddresses {
+        fill(self.setup.config.own, self.own)
+    }
+
     fn machine_config(&self) -> Config {
-        Config { own: fill(self.setup.config.own, self.own), ..self.setup.config.clone() }
+        Config { own: self.own_addresses(), ..self.setup.config.clone() }
     }
 
     fn use_path(&mut self, path: &ConnectionPath) {
@@ -228,11 +235,12 @@ impl Task {
         if takes_ipv6 && matches!(self.setup.neighbor, Neighbor::Interface(_)) {
             self.own.ipv4 = None;
         }
+
         let machine = self.machine_config();
         if machine != *self.peer.config() {
             self.input(Input::Configure(Box::new(machine)));
         }
-        self.report.path(path, fill(self.setup.config.own, self.own));
+        self.report.path(path, self.own_addresses());
     }
 
     fn accept(&mut self, stream: TcpStream) {
@@ -249,45 +257,51 @@ impl Task {
 
     fn handle_result(&mut self, result: JobResult) {
         match result {
-            JobResult::Connected(id, outcome) => {
-                // The state machine has closed this connection meanwhile.
-                if self.connecting.remove(&id).is_none() {
-                    return;
-                }
-                match outcome {
-                    Ok((stream, path)) => {
-                        self.connected(id, stream, path);
-                        self.input(Input::Connected(id));
-                    }
-                    Err(error) => {
-                        self.report.cannot_connect(&error);
-                        self.input(Input::Closed(id));
-                    }
-                }
-            }
-            JobResult::Accepted(transport, outcome) => {
-                self.accepting = self.accepting.saturating_sub(1);
-                match outcome {
-                    Ok((stream, path)) if transport == self.transport => {
-                        let id = self.peer.next_connection();
-                        self.connected(id, stream, path);
-                        self.input(Input::Accepted(id));
-                    }
-                    // The transport options have changed meanwhile, so this connection is dropped.
-                    Ok(_) => {}
-                    Err(error) => self.report.cannot_accept(&error),
-                }
-            }
+            JobResult::Connected(id, outcome) => self.finish_connect(id, outcome),
+            JobResult::Accepted(transport, outcome) => self.finish_accept(&transport, outcome),
             JobResult::LinkLost(id) => self.input(Input::LinkDown(id)),
-            JobResult::PathFound(id, path) => self.path_found(id, path),
+            JobResult::PathFound(id, path) => self.update_path(id, path),
             JobResult::PathRetried(id, path) => {
                 self.path_retries.remove(&id);
-                self.path_found(id, path);
+                self.update_path(id, path);
             }
         }
     }
 
-    fn path_found(&mut self, id: ConnectionId, found: ConnectionPath) {
+    fn finish_connect(&mut self, id: ConnectionId, outcome: Result<(TcpStream, ConnectionPath), ConnectError>) {
+        let attempt = self.connecting.remove(&id);
+        if attempt.is_none() {
+            // The state machine has closed this connection meanwhile.
+            return;
+        }
+
+        match outcome {
+            Ok((stream, path)) => {
+                self.add_connection(id, stream, path);
+                self.input(Input::Connected(id));
+            }
+            Err(error) => {
+                self.report.cannot_connect(&error);
+                self.input(Input::Closed(id));
+            }
+        }
+    }
+
+    fn finish_accept(&mut self, transport: &Transport, outcome: std::io::Result<(TcpStream, ConnectionPath)>) {
+        self.accepting = self.accepting.saturating_sub(1);
+        match outcome {
+            Ok((stream, path)) if *transport == self.transport => {
+                let id = self.peer.next_connection();
+                self.add_connection(id, stream, path);
+                self.input(Input::Accepted(id));
+            }
+            // The transport options have changed meanwhile, so this connection is dropped.
+            Ok(_) => {}
+            Err(error) => self.report.cannot_accept(&error),
+        }
+    }
+
+    fn update_path(&mut self, id: ConnectionId, found: ConnectionPath) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let path = found.or_earlier(&connection.path);
         if connection.path != path {
@@ -297,7 +311,7 @@ impl Task {
         self.retry_unknown_path(id);
     }
 
-    fn connected(&mut self, id: ConnectionId, stream: TcpStream, path: ConnectionPath) {
+    fn add_connection(&mut self, id: ConnectionId, stream: TcpStream, path: ConnectionPath) {
         if matches!(self.setup.neighbor, Neighbor::Interface(_)) {
             let _ = self.found.send((self.report.name(), path.remote));
         }
@@ -305,6 +319,7 @@ impl Task {
             self.report.connected();
             self.use_path(&path);
         }
+
         if !path.is_known() {
             tracing::warn!(
                 peer = &*self.report.name(),
@@ -312,28 +327,29 @@ impl Task {
                 "the interface of the connection is not known yet; delaying routes that need its addresses as next hop"
             );
         }
+
         self.connections.insert(id, Connection::new(stream, path));
         self.retry_unknown_path(id);
     }
 
     /// Repeats the kernel query until the interface is known. Without the addresses of the interface, some routes have no next hop.
     fn retry_unknown_path(&mut self, id: ConnectionId) {
-        let Some(path) = self.connections.get(&id).map(|connection| &connection.path).filter(|it| !it.is_known())
-        else {
+        let Some(connection) = self.connections.get(&id) else { return };
+        if connection.path.is_known() || self.path_retries.contains(&id) {
             return;
-        };
-        if self.path_retries.insert(id) {
-            let (local, remote) = (path.local, path.remote);
-            self.jobs.spawn(async move {
-                tokio::time::sleep(QUERY_TIMEOUT).await;
-                JobResult::PathRetried(id, ConnectionPath::find(local, remote).await)
-            });
         }
+
+        self.path_retries.insert(id);
+        let ConnectionPath { local, remote, .. } = connection.path;
+        self.jobs.spawn(async move {
+            tokio::time::sleep(QUERY_TIMEOUT).await;
+            JobResult::PathRetried(id, ConnectionPath::find(local, remote).await)
+        });
     }
 
     fn find_paths_again(&mut self) {
-        for (id, connection) in &self.connections {
-            let (id, path) = (*id, connection.path.clone());
+        for (&id, connection) in &self.connections {
+            let path = connection.path.clone();
             self.jobs.spawn(async move {
                 if path.has_lost_link().await {
                     JobResult::LinkLost(id)
@@ -345,7 +361,8 @@ impl Task {
     }
 
     fn run_once(&mut self) {
-        self.receive(false);
+        self.receive(ReadMode::IfReady);
+
         if self.peer.poll_timeout().is_some_and(|at| at <= now()) {
             // Handle received data before timers. If this process was delayed, the peer may have sent in time.
             while let Some(ended) = self.jobs.try_join_next() {
@@ -353,18 +370,19 @@ impl Task {
                     self.handle_result(result);
                 }
             }
-            self.receive(true);
-            self.carry_out();
+            self.receive(ReadMode::Direct);
+            self.handle_outputs();
             self.peer.handle_timeout(now());
         }
+
         self.send_routes();
         self.report.numbers(&self.peer);
     }
 
-    fn receive(&mut self, all: bool) {
+    fn receive(&mut self, mode: ReadMode) {
         let mut ended = Vec::new();
         for (id, connection) in &mut self.connections {
-            let state = connection.read(&mut self.buffer, all, |bytes| {
+            let state = connection.read(&mut self.buffer, mode, |bytes| {
                 self.peer.handle_input(now(), Input::Received(*id, bytes.to_vec()));
             });
             match state {
@@ -373,128 +391,154 @@ impl Task {
                 ConnectionState::Broken(error) => ended.push((*id, Some(error))),
             }
         }
+
         for (id, error) in ended {
-            self.carry_out();
-            self.lost(id, error);
+            self.handle_outputs();
+            self.on_connection_lost(id, error);
         }
     }
 
-    fn lost(&mut self, id: ConnectionId, error: Option<std::io::Error>) {
+    fn on_connection_lost(&mut self, id: ConnectionId, error: Option<std::io::Error>) {
         // The state machine may have closed this connection meanwhile.
-        if self.connections.remove(&id).is_some() {
-            self.established = self.established.filter(|up| *up != id);
-            self.report.lost(error.as_ref());
-            self.input(Input::Closed(id));
+        let Some(connection) = self.remove_connection(id) else { return };
+        drop(connection);
+        self.report.lost(error.as_ref());
+        self.input(Input::Closed(id));
+    }
+
+    fn remove_connection(&mut self, id: ConnectionId) -> Option<Connection> {
+        let connection = self.connections.remove(&id)?;
+        if self.established == Some(id) {
+            self.established = None;
+        }
+        Some(connection)
+    }
+
+    fn established_connection(&self) -> Option<&Connection> {
+        self.connections.get(&self.established?)
+    }
+
+    fn queue_bytes(&mut self, id: ConnectionId, bytes: &[u8]) {
+        if let Some(connection) = self.connections.get_mut(&id) {
+            connection.push(bytes);
         }
     }
 
+    /// [`Peer`] requires that its outputs are handled before and after [`Peer::poll_update`].
     fn send_routes(&mut self) {
         for _ in 0..BATCHES {
-            self.carry_out();
-            while self.established.and_then(|id| self.connections.get(&id)).is_some_and(Connection::has_room) {
+            self.handle_outputs();
+            while self.established_connection().is_some_and(Connection::has_room) {
                 let Some((id, bytes)) = self.peer.poll_update(now()) else { break };
-                if let Some(connection) = self.connections.get_mut(&id) {
-                    connection.push(&bytes);
-                }
+                self.queue_bytes(id, &bytes);
             }
-            self.carry_out();
-            if !self.send() {
+            self.handle_outputs();
+
+            let has_sent = self.send_queued_bytes();
+            if !has_sent {
                 break;
             }
         }
-        self.carry_out();
+        self.handle_outputs();
     }
 
     /// True if the kernel took some bytes.
-    fn send(&mut self) -> bool {
-        let mut took = Vec::new();
+    fn send_queued_bytes(&mut self) -> bool {
+        let mut sent_on = Vec::new();
         let mut broken = Vec::new();
         for (id, connection) in &mut self.connections {
             match connection.send() {
-                Ok(true) => took.push(*id),
+                Ok(true) => sent_on.push(*id),
                 Ok(false) => {}
                 Err(error) => broken.push((*id, error)),
             }
         }
-        for id in &took {
+
+        for id in &sent_on {
             self.input(Input::Sent(*id));
         }
+
         for (id, error) in broken {
             // The peer may have sent a NOTIFICATION with the reason before it closed the connection.
             if let Some(connection) = self.connections.get_mut(&id) {
-                connection.read(&mut self.buffer, true, |bytes| {
+                connection.read(&mut self.buffer, ReadMode::Direct, |bytes| {
                     self.peer.handle_input(now(), Input::Received(id, bytes.to_vec()));
                 });
             }
-            self.carry_out();
-            self.lost(id, Some(error));
+            self.handle_outputs();
+            self.on_connection_lost(id, Some(error));
         }
-        !took.is_empty()
+        !sent_on.is_empty()
     }
 
-    fn carry_out(&mut self) {
-        use ironlb_bgp_proto::Output;
+    fn handle_outputs(&mut self) {
         while let Some(output) = self.peer.poll_output() {
             match output {
-                Output::Connect(id) => {
-                    let connector = Connector::of(&self.setup);
-                    self.report.attempt(connector.address());
-                    let job = self.jobs.spawn(async move { JobResult::Connected(id, connector.connect().await) });
-                    self.connecting.insert(id, job);
-                }
-                Output::Write(id, bytes) => {
-                    if let Some(connection) = self.connections.get_mut(&id) {
-                        connection.push(&bytes);
-                    }
-                }
-                Output::Close(id) => {
-                    if let Some(job) = self.connecting.remove(&id) {
-                        job.abort();
-                    }
-                    if let Some(connection) = self.connections.remove(&id) {
-                        self.established = self.established.filter(|up| *up != id);
-                        self.closing.spawn(connection.close());
-                    }
-                }
+                Output::Connect(id) => self.start_connect(id),
+                Output::Write(id, bytes) => self.queue_bytes(id, &bytes),
+                Output::Close(id) => self.close_connection(id),
                 Output::State { from, to } => self.report.state(from, to),
-                Output::Up(negotiated) => {
-                    // After a collision, the state machine has closed the other connection before this output.
-                    self.established = self.connections.keys().next().copied();
-                    if let Some(connection) = self.established.and_then(|id| self.connections.get(&id)) {
-                        if negotiated.hold_time.is_none() {
-                            connection.enable_keepalive();
-                        }
-                        let path = connection.path.clone();
-                        self.use_path(&path);
-                    }
-                    self.report.up(&negotiated, self.peer.established_at());
-                }
+                Output::Up(negotiated) => self.on_established(&negotiated),
                 Output::Down(down) => self.report.down(&down),
                 Output::Notice(notice) => self.report.notice(&notice),
             }
         }
     }
 
+    fn start_connect(&mut self, id: ConnectionId) {
+        let connector = Connector::of(&self.setup);
+        self.report.attempt(connector.address());
+        let job = self.jobs.spawn(async move { JobResult::Connected(id, connector.connect().await) });
+        self.connecting.insert(id, job);
+    }
+
+    fn close_connection(&mut self, id: ConnectionId) {
+        if let Some(job) = self.connecting.remove(&id) {
+            job.abort();
+        }
+        if let Some(connection) = self.remove_connection(id) {
+            self.closing.spawn(connection.close());
+        }
+    }
+
+    fn on_established(&mut self, negotiated: &Arc<Negotiated>) {
+        // After a collision, the state machine has closed the other connection before this output.
+        self.established = self.connections.keys().next().copied();
+        if let Some(connection) = self.established_connection() {
+            if negotiated.hold_time.is_none() {
+                connection.enable_keepalive();
+            }
+            let path = connection.path.clone();
+            self.use_path(&path);
+        }
+        self.report.up(negotiated, self.peer.established_at());
+    }
+
     async fn wait(&mut self, inputs: &mut SessionInputs) -> Wakeup {
         let due = [self.peer.poll_timeout(), self.report.next_update()].into_iter().flatten().min();
         let has_routes = self.established.is_some() && !self.peer.rib_out().is_drained();
+        let with_routes = if has_routes { self.established } else { None };
+
         loop {
             tokio::select! {
-                changed = inputs.wanted.changed() => return Wakeup::Wanted(changed.is_ok()),
+                changed = inputs.wanted.changed() => return match changed {
+                    Ok(()) => Wakeup::WantedChanged,
+                    Err(_) => Wakeup::SupervisorEnded,
+                },
                 stream = inputs.incoming.recv(), if !inputs.incoming.is_closed() => return Wakeup::Incoming(stream),
                 Some(ended) = self.jobs.join_next() => if let Some(result) = result_of(ended) {
                     return Wakeup::JobEnded(result);
                 },
                 Some(_) = self.closing.join_next() => {}
-                Ok(()) = inputs.addresses.changed() => return Wakeup::Addresses,
-                () = ready(&self.connections, self.established.filter(|_| has_routes)) => return Wakeup::Ready,
+                Ok(()) = inputs.addresses.changed() => return Wakeup::AddressesChanged,
+                () = ready(&self.connections, with_routes) => return Wakeup::Ready,
                 () = sleep_until(due) => return Wakeup::Due,
             }
         }
     }
 }
 
-/// Returns `None` for a cancelled task.
+/// Returns `None` for a canceled task.
 fn result_of(ended: Result<JobResult, JoinError>) -> Option<JobResult> {
     match ended {
         Ok(result) => Some(result),
@@ -506,19 +550,21 @@ fn result_of(ended: Result<JobResult, JoinError>) -> Option<JobResult> {
 /// Returns when a connection has received bytes or can send waiting bytes.
 async fn ready(connections: &BTreeMap<ConnectionId, Connection>, with_routes: Option<ConnectionId>) {
     poll_fn(|context| {
-        let polled =
-            connections.iter().map(|(id, connection)| connection.poll_ready(context, with_routes == Some(*id)));
         // Poll all connections, so that each of them can wake this task.
-        let is_ready = polled.fold(false, |before, poll| before | poll.is_ready());
+        let mut is_ready = false;
+        for (id, connection) in connections {
+            is_ready |= connection.poll_ready(context, with_routes == Some(*id)).is_ready();
+        }
         if is_ready { Poll::Ready(()) } else { Poll::Pending }
     })
     .await;
 }
 
-/// True if the change needs a new connection.
 fn needs_new_connection(before: &Session, after: &Session) -> bool {
     Transport::of(before) != Transport::of(after)
-        || (&before.neighbor, before.port, before.source) != (&after.neighbor, after.port, after.source)
+        || before.neighbor != after.neighbor
+        || before.port != after.port
+        || before.source != after.source
 }
 
 pub(crate) fn seed_of(name: &str, seed: u64) -> u64 {

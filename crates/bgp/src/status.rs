@@ -117,7 +117,8 @@ impl SharedStatus {
     /// Wakes the readers if the status changed. The status is copied only while a reader holds the last one.
     pub(crate) fn update(&self, change: impl FnOnce(&mut Status) -> bool) {
         let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner);
-        if change(Arc::make_mut(&mut status)) {
+        let has_changed = change(Arc::make_mut(&mut status));
+        if has_changed {
             drop(status);
             self.version.send_modify(|version| *version += 1);
         }

@@ -45,7 +45,18 @@ struct Running {
     task: Id,
     wanted: watch::Sender<Wanted>,
     incoming: mpsc::Sender<TcpStream>,
+    /// The router of an unnumbered session.
     found: Option<SocketAddr>,
+}
+
+impl Running {
+    fn configure(&self, setup: Arc<Session>) {
+        self.wanted.send_if_modified(|wanted| {
+            let is_new = wanted.setup != setup;
+            wanted.setup = setup;
+            is_new
+        });
+    }
 }
 
 #[derive(Debug)]
@@ -64,8 +75,8 @@ pub(crate) struct Supervisor {
     bfd: BfdSessions,
     outputs: SessionOutputs,
     addresses: watch::Receiver<u64>,
-    refused_at: Option<ironlb_model::Timestamp>,
-    unlogged: u64,
+    refusal_logged_at: Option<ironlb_model::Timestamp>,
+    unlogged_refusals: u64,
 }
 
 pub(crate) async fn supervise(
@@ -91,8 +102,10 @@ async fn run(
     let (accepted, mut incoming) = mpsc::channel(INCOMING * 4);
     let (found, mut found_routers) = mpsc::unbounded_channel();
     let (changes, mut addresses) = watch::channel(0);
-    let mut following = JoinSet::new();
-    following.spawn(count_changes(changes));
+    // The set aborts its task when this function returns.
+    let mut interface_watcher = JoinSet::new();
+    interface_watcher.spawn(count_changes(changes));
+
     let mut supervisor = Supervisor {
         seed,
         restarted,
@@ -105,10 +118,11 @@ async fn run(
         bfd: BfdSessions::new(seed_of("bfd", seed)),
         outputs: SessionOutputs { shared: Arc::clone(&shared), found },
         addresses: addresses.clone(),
-        refused_at: None,
-        unlogged: 0,
+        refusal_logged_at: None,
+        unlogged_refusals: 0,
         shared,
     };
+
     loop {
         tokio::select! {
             command = commands.recv() => match command {
@@ -120,11 +134,11 @@ async fn run(
                 }
                 None => return None,
             },
-            Some(stream) = incoming.recv() => supervisor.accepted(stream),
-            Some((name, address)) = found_routers.recv() => supervisor.found(&name, address),
-            Some(ended) = supervisor.tasks.join_next_with_id() => supervisor.ended(ended),
-            change = supervisor.bfd.changed() => supervisor.bfd_changed(change),
-            Ok(()) = addresses.changed() => supervisor.watch(),
+            Some(stream) = incoming.recv() => supervisor.dispatch_connection(stream),
+            Some((name, address)) = found_routers.recv() => supervisor.on_router_found(&name, address),
+            Some(ended) = supervisor.tasks.join_next_with_id() => supervisor.on_task_ended(ended),
+            change = supervisor.bfd.changed() => supervisor.on_bfd_change(change),
+            Ok(()) = addresses.changed() => supervisor.update_keys_and_bfd(),
         }
     }
 }
@@ -147,52 +161,52 @@ impl Supervisor {
         if setup == self.current {
             return;
         }
+
         let before = std::mem::replace(&mut self.current, setup);
         for (name, session) in &before.sessions {
             if let Some(stop) = reason_to_end(session, self.current.sessions.get(name)) {
-                self.end(name, stop);
+                self.end_session(name, stop);
             }
         }
-        let sessions: Vec<(String, Session)> =
-            self.current.sessions.iter().map(|(name, session)| (name.clone(), session.clone())).collect();
-        let has_sessions = !sessions.is_empty();
-        for (name, session) in sessions {
+
+        for (name, session) in self.current.sessions.clone() {
+            let setup = Arc::new(session);
             match self.running.get(&name) {
-                Some(running) => {
-                    let setup = Arc::new(session);
-                    running.wanted.send_if_modified(|wanted| {
-                        let is_new = wanted.setup != setup;
-                        wanted.setup = setup;
-                        is_new
-                    });
-                }
-                None => self.begin(&name, Arc::new(session), Duration::ZERO),
+                Some(running) => running.configure(setup),
+                None => self.start_session(&name, setup, Duration::ZERO, self.restarted),
             }
         }
-        // Peers of sessions that are configured later have no old routes.
-        self.restarted &= !has_sessions;
+        if !self.current.sessions.is_empty() {
+            // Peers of sessions that are configured later have no old routes.
+            self.restarted = false;
+        }
+
+        // Only removed sessions lose their routes, because routes may arrive before the configuration of their session.
         self.routes.retain(|name, _| self.current.sessions.contains_key(name) || !before.sessions.contains_key(name));
         self.listeners.listen(self.current.listener.as_ref());
-        self.watch();
+        self.update_keys_and_bfd();
     }
 
-    fn begin(&mut self, name: &str, setup: Arc<Session>, delay: Duration) {
+    fn start_session(&mut self, name: &str, setup: Arc<Session>, delay: Duration, restarted: bool) {
         let session_name: Arc<str> = name.into();
         let first = Wanted { setup, routes: self.routes.get(name).cloned(), bfd: None, stop: None, is_removed: false };
         let (wanted, receiver) = watch::channel(first);
-        let (incoming, taken) = mpsc::channel(INCOMING);
-        let inputs = SessionInputs { wanted: receiver, incoming: taken, addresses: self.addresses.clone() };
-        let (seed, restarted, outputs) = (seed_of(name, self.seed), self.restarted, self.outputs.clone());
+        let (incoming, incoming_receiver) = mpsc::channel(INCOMING);
+        let inputs = SessionInputs { wanted: receiver, incoming: incoming_receiver, addresses: self.addresses.clone() };
+
+        let seed = seed_of(name, self.seed);
+        let outputs = self.outputs.clone();
         let task = self.tasks.spawn(async move {
             tokio::time::sleep(delay).await;
             session::run(session_name, seed, restarted, inputs, outputs).await;
         });
+
         let running = Running { task: task.id(), wanted, incoming, found: None };
         self.running.insert(name.to_owned(), running);
         self.shared.update(|status| status.sessions.insert(name.to_owned(), SessionStatus::new(now())).is_none());
     }
 
-    fn end(&mut self, name: &str, stop: Stop) {
+    fn end_session(&mut self, name: &str, stop: Stop) {
         if let Some(running) = self.running.remove(name) {
             running.wanted.send_modify(|wanted| {
                 wanted.stop = Some(stop);
@@ -211,49 +225,61 @@ impl Supervisor {
         self.routes.insert(session, routes);
     }
 
-    fn accepted(&mut self, stream: TcpStream) {
-        let (Ok(local), Ok(remote)) = (stream.local_addr(), stream.peer_addr()) else { return };
-        let is_from = |session: &&Session| {
-            neighbor::is_from(&session.neighbor, remote) && session.source.is_none_or(|source| source == local.ip())
+    fn dispatch_connection(&mut self, stream: TcpStream) {
+        let Ok(local) = stream.local_addr() else { return };
+        let Ok(remote) = stream.peer_addr() else { return };
+        let Some(running) = self.find_session(local, remote) else {
+            drop(stream);
+            self.count_refusal(remote);
+            return;
         };
-        let sessions = self.current.sessions.iter().filter(|(_, session)| is_from(session));
-        // A session with a configured source address comes before a session without one.
-        let session = sessions.max_by_key(|(_, session)| session.source.is_some()).map(|(name, _)| name);
-        let taken = session.and_then(|name| self.running.get(name)).map(|running| running.incoming.try_send(stream));
-        match taken {
-            Some(Ok(())) => {}
+
+        let queued = running.incoming.try_send(stream);
+        if queued.is_err() {
             // The queue of the session is full. The peer will connect again.
-            Some(Err(_)) => warn!(address = %remote, "too many connections from this peer; closing the new one"),
-            None => self.refused(remote),
+            warn!(address = %remote, "too many connections from this peer; closing the new one");
         }
     }
 
-    fn refused(&mut self, remote: SocketAddr) {
-        self.unlogged += 1;
-        let is_logged = self.refused_at.is_none_or(|at| now().since(at) >= REFUSAL_LOG_INTERVAL);
+    /// A session with a configured source address takes precedence over a session without one.
+    fn find_session(&self, local: SocketAddr, remote: SocketAddr) -> Option<&Running> {
+        let (name, _) = self
+            .current
+            .sessions
+            .iter()
+            .filter(|(_, session)| neighbor::is_from(&session.neighbor, remote))
+            .filter(|(_, session)| session.source.is_none_or(|source| source == local.ip()))
+            .max_by_key(|(_, session)| session.source.is_some())?;
+        self.running.get(name)
+    }
+
+    fn count_refusal(&mut self, remote: SocketAddr) {
+        self.unlogged_refusals += 1;
+        let should_log = self.refusal_logged_at.is_none_or(|at| now().since(at) >= REFUSAL_LOG_INTERVAL);
         // Readers are not woken for every refusal, because a peer may connect a thousand times a second.
         self.shared.update(|status| {
             status.listener.refused += 1;
-            is_logged
+            should_log
         });
-        if is_logged {
-            let count = std::mem::take(&mut self.unlogged);
+        if should_log {
+            let count = std::mem::take(&mut self.unlogged_refusals);
             info!(address = %remote, count, "closed connections from peers that are not configured");
-            self.refused_at = Some(now());
+            self.refusal_logged_at = Some(now());
         }
     }
 
-    fn found(&mut self, name: &str, address: SocketAddr) {
+    fn on_router_found(&mut self, name: &str, address: SocketAddr) {
         if let Some(running) = self.running.get_mut(name).filter(|running| running.found != Some(address)) {
             info!(peer = name, %address, "found the router of an unnumbered session");
             running.found = Some(address);
-            self.watch();
+            self.update_keys_and_bfd();
         }
     }
 
-    fn watch(&mut self) {
+    fn update_keys_and_bfd(&mut self) {
         let found = |name: &str| self.running.get(name).and_then(|running| running.found);
         self.listeners.set_keys(&self.current, found);
+
         // The Cease of a removed session must arrive first. Otherwise BIRD with `bfd graceful` keeps its routes for the restart time.
         if !self.closing.is_empty() {
             return;
@@ -264,7 +290,7 @@ impl Supervisor {
         }
     }
 
-    fn bfd_changed(&self, change: bfd::Change) {
+    fn on_bfd_change(&self, change: bfd::Change) {
         // A BFD session reports its own end. By then, the BGP session of this name may have no BFD, or another neighbor.
         if !self.bfd.has(&change.session) || self.closing.values().any(|name| **name == *change.session) {
             return;
@@ -282,37 +308,51 @@ impl Supervisor {
         }
     }
 
-    fn ended(&mut self, ended: Result<(Id, ()), JoinError>) {
+    fn on_task_ended(&mut self, ended: Result<(Id, ()), JoinError>) {
         let id = match &ended {
             Ok((id, ())) => *id,
             Err(error) => error.id(),
         };
         if let Some(name) = self.closing.remove(&id) {
             self.bfd.end(&name);
-            return self.watch();
+            self.update_keys_and_bfd();
+            return;
         }
+
+        // No other task ends, except by a bug.
         let running = self.running.iter().find(|(_, running)| running.task == id);
         let Some(name) = running.map(|(name, _)| name.clone()) else { return };
         let Some(setup) = self.current.sessions.get(&name).cloned() else { return };
         let error = ended.err().map(tracing::field::display);
-        error!(peer = name, error, retry_in = ?RESTART_DELAY, "a bug in ironlb ended the task of this session; restarting it");
+        error!(
+            peer = name,
+            error,
+            retry_in = ?RESTART_DELAY,
+            "a bug in ironlb ended the task of this session; restarting it"
+        );
+        self.restart_session(&name, setup);
+    }
+
+    fn restart_session(&mut self, name: &str, setup: Session) {
         // With graceful restart, the peer may still have the routes of the ended task.
-        let restarted = std::mem::replace(&mut self.restarted, true);
-        self.begin(&name, Arc::new(setup), RESTART_DELAY);
-        self.restarted = restarted;
-        self.shared.update(|status| match status.sessions.get_mut(&name) {
+        let restarted = true;
+        self.start_session(name, Arc::new(setup), RESTART_DELAY, restarted);
+        self.shared.update(|status| match status.sessions.get_mut(name) {
             Some(session) => {
                 session.trouble = Some("a bug in ironlb ended the session; ironlb restarts it".to_owned());
                 true
             }
             None => false,
         });
+
+        // BFD reports only changes. It starts again, so that the new task learns its state.
         self.bfd.forget();
-        self.watch();
+        self.update_keys_and_bfd();
     }
 
     async fn leave(mut self, how: Leave) {
         self.listeners.listen(None);
+
         let stop = match how {
             Leave::ForRestart => {
                 info!("closing all sessions for a restart; routers with graceful restart keep the routes");
@@ -326,10 +366,12 @@ impl Supervisor {
         for running in self.running.values() {
             running.wanted.send_modify(|wanted| wanted.stop = Some(stop.clone()));
         }
+
         let all = async { while self.tasks.join_next().await.is_some() {} };
         if tokio::time::timeout(LEAVE_TIMEOUT, all).await.is_err() {
             warn!(timeout = ?LEAVE_TIMEOUT, "some sessions did not end in time; stopping without them");
         }
+
         // BFD ends last, because the routers must start graceful restart first: see `Leave::ForRestart`.
         self.bfd.admin_down().await;
         // This closes the BFD sockets, so that the next process can open them.

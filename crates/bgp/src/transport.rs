@@ -41,7 +41,7 @@ impl std::fmt::Debug for Password {
 
 impl Transport {
     pub(crate) fn of(session: &Session) -> Self {
-        // GTSM: a neighbour on the same link sends with a TTL of 255 (RFC 5082 §3). Each router between reduces the TTL by one.
+        // GTSM: a neighbor on the same link sends with a TTL of 255 (RFC 5082 §3). Each router between reduces the TTL by one.
         let (ttl, minimum_ttl) = match session.distance {
             Distance::Default if session.config.is_internal() => (64, 0),
             Distance::Default => (1, 0),

@@ -49,9 +49,11 @@ pub(super) fn receive(socket: &Socket, buffer: &mut [u8]) -> io::Result<Option<R
         Err(Errno::EAGAIN | Errno::EINTR) => return Ok(None),
         Err(error) => return Err(error.into()),
     };
+
     let source =
         message.address.as_ref().and_then(ip_of).ok_or_else(|| io::Error::other("a packet without a source"))?;
     let mut packet = ReceivedPacket { length: message.bytes, source, destination: None, interface: None, ttl: 0 };
+
     for control in message.cmsgs()? {
         match control {
             ControlMessageOwned::Ipv4Ttl(ttl) | ControlMessageOwned::Ipv6HopLimit(ttl) => {

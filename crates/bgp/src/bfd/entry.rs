@@ -42,7 +42,7 @@ impl Entry {
         self.path == *path && self.setup.config.hops.port() == setup.config.hops.port()
     }
 
-    pub(super) fn changed(&mut self, from: State, to: State, cause: StateChangeCause, now: Timestamp) {
+    pub(super) fn record_transition(&mut self, from: State, to: State, cause: StateChangeCause, now: Timestamp) {
         self.since = now;
         self.bfd = state_for_bgp(self.bfd, from, to, cause);
         if from == State::Up {
@@ -51,20 +51,22 @@ impl Entry {
         }
     }
 
-    pub(super) fn change(&mut self, session: &Session, listener: Option<&Arc<str>>) -> Option<Change> {
+    /// The status of the session, if it differs from the one that was returned last.
+    pub(super) fn take_change(&mut self, session: &Session, listener_trouble: Option<&Arc<str>>) -> Option<Change> {
         let remote = session.remote();
         let status = Status {
             state: session.state(),
             since: self.since,
             diagnostic: session.diagnostic(),
-            remote_state: remote.discriminator.map(|_| remote.state),
+            remote_state: remote.discriminator.is_some().then_some(remote.state),
             remote_diagnostic: remote.diagnostic,
             detection_time: session.detection_time(),
             transmit_interval: session.transmit_interval(),
             downs: self.downs,
             last_down: self.last_down,
-            trouble: listener.or(self.sender.trouble()).cloned(),
+            trouble: listener_trouble.or(self.sender.trouble()).cloned(),
         };
+
         if self.reported.as_ref().is_some_and(|(bfd, reported)| *bfd == self.bfd && *reported == status) {
             return None;
         }

@@ -24,12 +24,16 @@ const RETRY: Duration = Duration::from_secs(1);
 const RECEIVE_BUFFER: usize = 256 * 1024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Family {
+enum Family {
     V4,
     V6,
 }
 
 impl Family {
+    fn of(path: &Path) -> Self {
+        if path.remote.is_ipv4() { Self::V4 } else { Self::V6 }
+    }
+
     const fn name(self) -> &'static str {
         match self {
             Self::V4 => "IPv4",
@@ -76,16 +80,17 @@ pub(super) fn minimum_ttl(setup: &Setup) -> u8 {
 ///
 /// The state machine checks the TTL too. The filter protects the queue and this thread from a flood from distant hosts. Measured
 /// with 200,000 packets a second of TTL 64: sessions of 3 x 50 ms failed every second without the filter, and never with it.
-fn ttl_filter(family: Family, least: u8) -> [SockFilter; 4] {
+fn ttl_filter(family: Family, minimum_ttl: u8) -> [SockFilter; 4] {
     const LOAD_BYTE: u16 = 0x30;
     const JUMP_IF_AT_LEAST: u16 = 0x35;
     const RETURN: u16 = 0x06;
+
     // SKF_NET_OFF (-0x100000): the offset counts from the start of the IP header. The TTL is the 9th byte, the IPv6 hop limit the
     // 8th.
     let offset = 0xfff0_0000 + if family == Family::V4 { 8 } else { 7 };
     [
         SockFilter::new(LOAD_BYTE, 0, 0, offset),
-        SockFilter::new(JUMP_IF_AT_LEAST, 0, 1, least.into()),
+        SockFilter::new(JUMP_IF_AT_LEAST, 0, 1, minimum_ttl.into()),
         SockFilter::new(RETURN, 0, 0, u32::MAX),
         SockFilter::new(RETURN, 0, 0, 0),
     ]
@@ -105,15 +110,18 @@ pub(super) struct Listeners([Listener; 4]);
 
 impl Listeners {
     /// Closes the sockets that are not in `needed`. `needed` has the smallest TTL that a session accepts.
-    pub(super) fn keep(&mut self, needed: &BTreeMap<Key, u8>) {
+    pub(super) fn set_needed(&mut self, needed: &BTreeMap<Key, u8>) {
         for (key, listener) in Key::ALL.into_iter().zip(&mut self.0) {
-            let least = needed.get(&key).copied();
-            match (&listener.socket, least) {
-                (_, None) => *listener = Listener::default(),
-                (Some(socket), Some(ttl)) if listener.minimum_ttl != least => set_ttl_filter(socket, key.family, ttl),
-                _ => {}
+            let Some(&ttl) = needed.get(&key) else {
+                *listener = Listener::default();
+                continue;
+            };
+            if let Some(socket) = &listener.socket
+                && listener.minimum_ttl != Some(ttl)
+            {
+                set_ttl_filter(socket, key.family, ttl);
             }
-            listener.minimum_ttl = least;
+            listener.minimum_ttl = Some(ttl);
         }
     }
 
@@ -122,8 +130,11 @@ impl Listeners {
         let mut has_tried = false;
         for (key, listener) in Key::ALL.into_iter().zip(&mut self.0) {
             let is_due = listener.retry_at.is_none_or(|at| at <= now);
-            if let Some(ttl) = listener.minimum_ttl.filter(|_| listener.socket.is_none() && is_due) {
-                listener.open(key.family, ports.of(key.port()).0, ttl, now);
+            if let Some(ttl) = listener.minimum_ttl
+                && listener.socket.is_none()
+                && is_due
+            {
+                listener.open(key.family, ports.local(key.port()), ttl, now);
                 has_tried = true;
             }
         }
@@ -178,6 +189,7 @@ impl Listener {
                 } else {
                     format!("cannot listen on UDP port {port}: {error}")
                 };
+
                 if self.trouble.as_deref() != Some(message.as_str()) {
                     warn!(family = family.name(), port, "{message}; trying again each second");
                 }
@@ -198,11 +210,12 @@ fn set_ttl_filter(socket: &Socket, family: Family, ttl: u8) {
 
 /// The socket is bound to no address, because an interface may get an address later. The state machine finds the session of each packet.
 fn listen(family: Family, port: u16, ttl: u8) -> io::Result<Socket> {
-    let (domain, address): (_, SocketAddr) = match family {
-        Family::V4 => (Domain::IPV4, (Ipv4Addr::UNSPECIFIED, port).into()),
-        Family::V6 => (Domain::IPV6, (Ipv6Addr::UNSPECIFIED, port).into()),
+    let address: SocketAddr = match family {
+        Family::V4 => (Ipv4Addr::UNSPECIFIED, port).into(),
+        Family::V6 => (Ipv6Addr::UNSPECIFIED, port).into(),
     };
-    let socket = Socket::new(domain, Type::DGRAM, None)?;
+
+    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None)?;
     socket.set_nonblocking(true)?;
     if family == Family::V6 {
         socket.set_only_v6(true)?;

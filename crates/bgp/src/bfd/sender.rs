@@ -28,7 +28,9 @@ pub(super) struct Sender {
 impl Sender {
     /// Sends a packet of this session. After an error, the status shows it, and the next packet is a new attempt.
     pub(super) fn send(&mut self, bytes: &[u8], id: Discriminator, path: &Path, port: u16, sessions: &mut Sessions) {
-        let outcome = self.socket(id, path, sessions).and_then(|socket| socket.send_to(bytes, &to(path, port).into()));
+        let peer = scoped(path.remote, port, path.interface);
+        let outcome =
+            self.get_or_open_socket(id, path, sessions).and_then(|socket| socket.send_to(bytes, &peer.into()));
         match outcome {
             Ok(_) => self.trouble = None,
             // The queue is full. The next packet replaces this one.
@@ -49,7 +51,7 @@ impl Sender {
         self.trouble.as_ref()
     }
 
-    fn socket(&mut self, id: Discriminator, path: &Path, sessions: &mut Sessions) -> io::Result<&Socket> {
+    fn get_or_open_socket(&mut self, id: Discriminator, path: &Path, sessions: &mut Sessions) -> io::Result<&Socket> {
         let socket = match self.socket.take() {
             Some(socket) => socket,
             None => open(id, path, sessions)?,
@@ -76,6 +78,7 @@ fn open_at(path: &Path, port: u16) -> io::Result<Socket> {
     let socket = Socket::new(if is_v6 { Domain::IPV6 } else { Domain::IPV4 }, Type::DGRAM, None)?;
     socket.set_nonblocking(true)?;
     socket.attach_filter(&[DROP_ALL])?;
+
     if is_v6 {
         socket.set_only_v6(true)?;
         socket.set_unicast_hops_v6(TTL.into())?;
@@ -84,16 +87,13 @@ fn open_at(path: &Path, port: u16) -> io::Result<Socket> {
         socket.set_ttl_v4(TTL.into())?;
         socket.set_tos_v4(NETWORK_CONTROL)?;
     }
+
     if let Some(interface) = path.interface {
         raw::bind_to_interface(&socket, interface)?;
     }
     let any: IpAddr = if is_v6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() };
     socket.bind(&scoped(path.local.unwrap_or(any), port, path.interface).into())?;
     Ok(socket)
-}
-
-fn to(path: &Path, port: u16) -> SocketAddr {
-    scoped(path.remote, port, path.interface)
 }
 
 /// A link-local address is only complete with its interface.

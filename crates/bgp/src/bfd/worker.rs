@@ -16,7 +16,7 @@ use tracing::{debug, error, info, trace};
 
 use super::datagram::DATAGRAM_BUFFER;
 use super::entry::Entry;
-use super::listeners::{Family, Key, Listeners, minimum_ttl};
+use super::listeners::{Key, Listeners, minimum_ttl};
 use super::{Change, Command, Ports, Setup, Status};
 
 /// Datagrams that are read in one round. Chosen: more than the receive buffers of four sockets hold. Only a flood reaches this
@@ -32,7 +32,7 @@ const STATUS_INTERVAL: Duration = Duration::from_millis(500);
 const LONGEST_LEAVE: Duration = Duration::from_secs(1);
 
 /// The thread may use half of a core in the long run, so a flood of packets leaves the node usable.
-const DIVISOR: u32 = 2;
+const CPU_SHARE_DIVISOR: u32 = 2;
 
 /// CPU time that may be used in one burst after a pause. Chosen: fifty sessions that start together take a few milliseconds.
 const BURST: Duration = Duration::from_millis(20);
@@ -83,34 +83,46 @@ impl Worker {
             Ok(()) => debug!("the BFD thread has precedence over other threads"),
             Err(error) => debug!(%error, "the BFD thread runs at ordinary priority"),
         }
-        let mut share = CpuShare::new(DIVISOR, BURST, clock::now(), clock::thread_cpu_time());
+
+        let mut share = CpuShare::new(CPU_SHARE_DIVISOR, BURST, clock::now(), clock::thread_cpu_time());
         loop {
             while let Ok(command) = self.commands.try_recv() {
                 match command {
                     Command::Set(_) if self.is_leaving => {}
-                    Command::Set(wanted) => self.set(wanted),
+                    Command::Set(wanted) => self.set_sessions(wanted),
                     Command::AdminDown(done) => self.leave(done),
                     Command::Stop => return,
                 }
             }
-            if self.listeners.open_missing(clock::now(), self.ports) {
-                self.next_status_check = Timestamp::ZERO;
-            }
-            // Read the clock before the sockets. A packet that has not arrived by then is late.
-            let now = clock::now();
-            self.receive();
-            self.sessions.handle_timeout(now);
-            self.flush();
-            self.check_status();
-            if let Some((_, done)) = self.leave_until.take_if(|(until, _)| *until <= now) {
-                let _ = done.send(());
-            }
+
+            self.run_once();
+
+            // During a flood the sockets are always readable, so a pause waits only for commands.
             let pause = share.pause(clock::now(), clock::thread_cpu_time());
             if pause.is_zero() {
                 self.wait();
             } else {
                 let _ = thread::wait([], &self.waker, Some(pause));
             }
+        }
+    }
+
+    fn run_once(&mut self) {
+        let has_tried_to_open = self.listeners.open_missing(clock::now(), self.ports);
+        if has_tried_to_open {
+            // The status shows the errors of the sockets.
+            self.next_status_check = Timestamp::ZERO;
+        }
+
+        // Read the clock before the sockets. A packet that has not arrived by then is late.
+        let now = clock::now();
+        self.receive();
+        self.sessions.handle_timeout(now);
+        self.handle_outputs();
+        self.check_status();
+
+        if let Some((_, done)) = self.leave_until.take_if(|(until, _)| *until <= now) {
+            let _ = done.send(());
         }
     }
 
@@ -124,52 +136,54 @@ impl Worker {
         }
     }
 
-    fn set(&mut self, mut wanted: BTreeMap<String, (Path, Setup)>) {
+    fn set_sessions(&mut self, mut wanted: BTreeMap<String, (Path, Setup)>) {
         let now = clock::now();
+        let needed_listeners = minimum_ttls(&wanted);
+
+        // Afterwards, `wanted` has only the sessions that must be created.
         let mut removed = Vec::new();
         for (id, entry) in &mut self.entries {
-            match wanted.remove(&*entry.name) {
-                Some((path, setup)) if entry.is_same_session(&path, &setup) => {
-                    if entry.setup != setup {
-                        self.sessions.handle_input(now, *id, Input::Configure(setup.config.clone()));
-                        entry.setup = setup;
-                    }
-                }
-                Some(other) => {
-                    wanted.insert(entry.name.to_string(), other);
-                    removed.push(*id);
-                }
-                None => removed.push(*id),
+            let kept = wanted.get(&*entry.name).filter(|(path, setup)| entry.is_same_session(path, setup));
+            let Some((_, setup)) = kept else {
+                removed.push(*id);
+                continue;
+            };
+            if entry.setup != *setup {
+                self.sessions.handle_input(now, *id, Input::Configure(setup.config.clone()));
+                entry.setup = setup.clone();
             }
+            wanted.remove(&*entry.name);
         }
-        for id in &removed {
-            self.sessions.handle_input(now, *id, Input::Disable);
-        }
-        self.flush();
-        for id in removed {
-            self.sessions.remove(id);
-            self.entries.remove(&id);
-        }
-        let mut needed: BTreeMap<Key, u8> = BTreeMap::new();
-        let kept = self.entries.values().map(|entry| (&entry.path, &entry.setup));
-        for (path, setup) in kept.chain(wanted.values().map(|(path, setup)| (path, setup))) {
-            let least = needed.entry(Key::of(path, setup)).or_insert(u8::MAX);
-            *least = minimum_ttl(setup).min(*least);
-        }
-        self.listeners.keep(&needed);
+        self.remove_sessions(now, &removed);
+
+        self.listeners.set_needed(&needed_listeners);
         self.listeners.open_missing(now, self.ports);
+
         for (name, (path, setup)) in wanted {
-            self.add(now, name.into(), path, setup);
+            self.add_session(now, name.into(), path, setup);
         }
         self.next_status_check = Timestamp::ZERO;
     }
 
-    fn add(&mut self, now: Timestamp, name: Arc<str>, path: Path, setup: Setup) {
+    /// Sends AdminDown first, so that the peers do not report a failed path.
+    fn remove_sessions(&mut self, now: Timestamp, ids: &[Discriminator]) {
+        for id in ids {
+            self.sessions.handle_input(now, *id, Input::Disable);
+        }
+        self.handle_outputs();
+
+        for id in ids {
+            self.sessions.remove(*id);
+            self.entries.remove(id);
+        }
+    }
+
+    fn add_session(&mut self, now: Timestamp, name: Arc<str>, path: Path, setup: Setup) {
         match self.sessions.add(now, path.clone(), setup.config.clone()) {
             Ok(id) => {
                 info!(session = %name, peer = %path.remote, port = setup.config.hops.port(), "starting BFD session");
                 self.entries.insert(id, Entry::new(name, path, setup, now));
-                self.flush();
+                self.handle_outputs();
             }
             Err(error @ AddError::Exists(_)) => {
                 let status = Status { since: now, trouble: Some(error.to_string().into()), ..Status::default() };
@@ -184,10 +198,12 @@ impl Worker {
         let now = clock::now();
         let up = self.sessions.iter().filter(|(_, session)| session.state() == State::Up);
         let wait = up.filter_map(|(_, session)| session.remote_detection_time()).max().unwrap_or_default();
+
         for id in self.entries.keys() {
             self.sessions.handle_input(now, *id, Input::Disable);
         }
-        self.flush();
+        self.handle_outputs();
+
         // A peer that misses the packet detects the silence within a Detection Time.
         // Routers need time to react. FRR informs its BGP daemon through two other processes. If the next ironlb process has a new
         // BGP session by then, FRR ends that session (measured).
@@ -209,7 +225,8 @@ impl Worker {
                     payload: buffer.get(..packet.length).unwrap_or_default(),
                 };
                 self.sessions.handle_datagram(clock::now(), &datagram);
-                self.flush();
+                self.handle_outputs();
+
                 taken += 1;
                 if taken == BATCH {
                     return;
@@ -218,7 +235,7 @@ impl Worker {
         }
     }
 
-    fn flush(&mut self) {
+    fn handle_outputs(&mut self) {
         while let Some(notice) = self.sessions.poll_output() {
             match notice {
                 Notice::Of(id, output) => self.handle_output(id, output),
@@ -236,13 +253,15 @@ impl Worker {
                 let key = Key::of(&entry.path, &entry.setup);
                 // If another BFD daemon has our port, it gets the answers to our packets, and sessions of both would fail.
                 if self.listeners.is_open(key) {
-                    let to = self.ports.of(key.port()).1;
-                    entry.sender.send(&bytes, id, &entry.path, to, &mut self.sessions);
+                    let port = self.ports.remote(key.port());
+                    entry.sender.send(&bytes, id, &entry.path, port, &mut self.sessions);
                 }
             }
             Output::Changed { from, to, cause } => {
-                entry.changed(from, to, cause, clock::now());
-                let (session, peer) = (&entry.name, entry.path.remote);
+                entry.record_transition(from, to, cause, clock::now());
+
+                let session = &entry.name;
+                let peer = entry.path.remote;
                 let cause = cause.category();
                 if from == State::Up || to == State::Up {
                     info!(%session, %peer, %from, %to, cause, "BFD session changed its state");
@@ -265,13 +284,16 @@ impl Worker {
         }
         self.next_status_check = now + STATUS_INTERVAL;
         let all: Vec<Discriminator> = self.entries.keys().copied().collect();
-        all.into_iter().for_each(|id| self.report_status(id));
+        for id in all {
+            self.report_status(id);
+        }
     }
 
     fn report_status(&mut self, id: Discriminator) {
-        let Some((entry, session)) = self.entries.get_mut(&id).zip(self.sessions.get(id)) else { return };
-        let listener = self.listeners.trouble(Key::of(&entry.path, &entry.setup));
-        if let Some(change) = entry.change(session, listener) {
+        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let Some(session) = self.sessions.get(id) else { return };
+        let listener_trouble = self.listeners.trouble(Key::of(&entry.path, &entry.setup));
+        if let Some(change) = entry.take_change(session, listener_trouble) {
             self.report(change);
         }
     }
@@ -281,8 +303,12 @@ impl Worker {
     }
 }
 
-impl Family {
-    pub(super) fn of(path: &Path) -> Self {
-        if path.remote.is_ipv4() { Self::V4 } else { Self::V6 }
+/// The sockets that these sessions need, each with the smallest TTL that one of its sessions accepts.
+fn minimum_ttls(sessions: &BTreeMap<String, (Path, Setup)>) -> BTreeMap<Key, u8> {
+    let mut ttls = BTreeMap::new();
+    for (path, setup) in sessions.values() {
+        let smallest = ttls.entry(Key::of(path, setup)).or_insert(u8::MAX);
+        *smallest = minimum_ttl(setup).min(*smallest);
     }
+    ttls
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ironlb_bgp_proto::codec::iana::{cease, error};
 use ironlb_bgp_proto::{COUNTED_AT_MOST, Counters, Down, DownReason, Negotiated, Notice, OwnAddresses, Peer, State};
 use ironlb_host::clock::now;
-use ironlb_model::{IpFamily, Timestamp};
+use ironlb_model::Timestamp;
 use tracing::{debug, info, warn};
 
 use crate::bfd;
@@ -15,13 +15,13 @@ use crate::connector::ConnectError;
 use crate::status::{SessionStatus, SharedStatus};
 
 /// Shortest time between two updates of the numbers, because counting reads all routes.
-const NUMBERS: Duration = Duration::from_secs(1);
+const NUMBERS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The same, after the peer has received all routes: readers wait for this.
 const NUMBERS_AFTER_ALL_ROUTES: Duration = Duration::from_millis(100);
 
 /// How long the error "unreachable" stays in the status although later attempts end with a timeout. The kernel reports an
-/// unreachable neighbour after three seconds, but most attempts are shorter. So only some attempts get this error. Without this
+/// unreachable neighbor after three seconds, but most attempts are shorter. So only some attempts get this error. Without this
 /// time, the status would alternate between the two errors while the peer is away. Chosen: many times longer than the time between
 /// two such errors.
 const UNREACHABLE_KEPT: Duration = Duration::from_mins(5);
@@ -32,11 +32,11 @@ pub(super) struct Report {
     status: SessionStatus,
     /// True if the status has a change that must be published at once.
     is_urgent: bool,
-    /// Time of the last update. Changed numbers wait until [`NUMBERS`] has passed since then.
+    /// Time of the last update. Changed numbers wait until [`NUMBERS_INTERVAL`] has passed since then.
     updated_at: Timestamp,
     is_stale: bool,
     /// True if the peer has just received all routes.
-    is_awaited: bool,
+    has_just_drained: bool,
     counted: Counters,
     had_pending: bool,
     is_stopped: bool,
@@ -56,7 +56,7 @@ impl Report {
             is_urgent: true,
             updated_at: Timestamp::ZERO,
             is_stale: false,
-            is_awaited: false,
+            has_just_drained: false,
             counted: Counters::default(),
             had_pending: false,
             is_stopped: false,
@@ -81,7 +81,9 @@ impl Report {
         } else {
             info!(peer = &*self.name, state = to.category(), from = from.category(), "session changed its state");
         }
-        (self.status.state, self.status.since) = (to, now());
+
+        self.status.state = to;
+        self.status.since = now();
         self.is_urgent = true;
     }
 
@@ -98,6 +100,7 @@ impl Report {
             graceful_restart = negotiated.graceful_restart.is_some_and(|restart| restart.is_mutual),
             "session is up"
         );
+
         self.status.negotiated = Some(Arc::clone(negotiated));
         self.status.established_at = at;
         self.status.trouble = None;
@@ -119,14 +122,17 @@ impl Report {
                 "session is down"
             );
         }
+
         if down.was_up && !is_collision(&down.reason) {
             self.status.flaps += 1;
-            (self.status.last_end, self.status.last_end_at) = (Some(down.clone()), Some(now()));
+            self.status.last_end = Some(down.clone());
+            self.status.last_end_at = Some(now());
         }
         self.status.last_down = Some(down.clone());
         self.status.last_down_at = Some(now());
         if down.was_up {
-            (self.status.negotiated, self.status.established_at) = (None, None);
+            self.status.negotiated = None;
+            self.status.established_at = None;
         }
         self.is_urgent = true;
     }
@@ -151,7 +157,8 @@ impl Report {
                 peer,
                 family = family.afi_safi_name(),
                 counted = COUNTED_AT_MOST,
-                "the peer advertises more prefixes than ironlb counts; ironlb uses none of them, so configure the router to send none"
+                "the peer advertises more prefixes than ironlb counts; \
+                 ironlb uses none of them, so configure the router to send none"
             ),
             Notice::CollisionResolved { .. } => debug!(peer, "two connections with this peer; closed one of them"),
             Notice::ConnectionRefused(_) => debug!(peer, "closed an incoming connection, because the session is idle"),
@@ -207,8 +214,9 @@ impl Report {
     }
 
     pub(super) fn attempt(&mut self, address: Option<SocketAddr>) {
-        if address.is_some() && self.status.remote.map(|remote| remote.ip()) != address.map(|address| address.ip()) {
-            self.status.remote = address;
+        let Some(address) = address else { return };
+        if self.status.remote.is_none_or(|remote| remote.ip() != address.ip()) {
+            self.status.remote = Some(address);
             self.is_urgent = true;
         }
     }
@@ -236,35 +244,52 @@ impl Report {
     }
 
     pub(super) fn next_update(&self) -> Option<Timestamp> {
-        let wait = if self.is_awaited { NUMBERS_AFTER_ALL_ROUTES } else { NUMBERS };
+        let wait = if self.has_just_drained { NUMBERS_AFTER_ALL_ROUTES } else { NUMBERS_INTERVAL };
         self.is_stale.then(|| self.updated_at + wait)
     }
 
     pub(super) fn numbers(&mut self, peer: &Peer) {
         let counters = peer.counters();
-        let pending = !peer.rib_out().is_drained();
-        self.is_stale |= counters != self.counted || pending != self.had_pending;
-        self.is_awaited |= self.had_pending && !pending;
-        (self.counted, self.had_pending) = (counters, pending);
-        let is_due = self.next_update().is_some_and(|at| at <= now());
-        if self.is_stopped || !(self.is_urgent || is_due) {
-            return;
+        let has_pending = !peer.rib_out().is_drained();
+        self.is_stale |= counters != self.counted || has_pending != self.had_pending;
+        self.has_just_drained |= self.had_pending && !has_pending;
+        self.counted = counters;
+        self.had_pending = has_pending;
+
+        let is_due = self.is_urgent || self.next_update().is_some_and(|at| at <= now());
+        if is_due && !self.is_stopped {
+            self.update_numbers(peer);
+            self.publish();
         }
-        let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
-        self.status.counters = counters;
-        self.status.pending = count(peer.rib_out().pending());
-        self.status.withheld = peer.rib_out().withheld().iter().map(|(why, number)| (*why, count(*number))).collect();
-        self.status.advertised = carried(peer, |family| count(peer.rib_out().advertised(family)));
-        self.status.received = carried(peer, |family| count(peer.received().prefixes(family)));
-        (self.is_urgent, self.is_awaited, self.is_stale, self.updated_at) = (false, false, false, now());
-        let (name, status) = (&*self.name, &self.status);
-        self.shared.update(|all| match all.sessions.get_mut(name) {
-            Some(known) if known == status => false,
-            Some(known) => {
-                known.clone_from(status);
+    }
+
+    fn update_numbers(&mut self, peer: &Peer) {
+        let rib_out = peer.rib_out();
+        self.status.counters = peer.counters();
+        self.status.pending = rib_out.pending() as u64;
+        self.status.withheld = rib_out.withheld().iter().map(|(reason, count)| (*reason, *count as u64)).collect();
+
+        self.status.advertised.clear();
+        self.status.received.clear();
+        let Some(negotiated) = peer.negotiated() else { return };
+        for &family in negotiated.families.keys() {
+            self.status.advertised.insert(family, rib_out.advertised(family) as u64);
+            self.status.received.insert(family, peer.received().prefixes(family) as u64);
+        }
+    }
+
+    fn publish(&mut self) {
+        self.is_urgent = false;
+        self.has_just_drained = false;
+        self.is_stale = false;
+        self.updated_at = now();
+
+        self.shared.update(|all| match all.sessions.get_mut(&*self.name) {
+            Some(known) if *known != self.status => {
+                known.clone_from(&self.status);
                 true
             }
-            None => false,
+            _ => false,
         });
     }
 }
@@ -278,11 +303,6 @@ fn is_collision(reason: &DownReason) -> bool {
         }
         _ => false,
     }
-}
-
-fn carried(peer: &Peer, count: impl Fn(IpFamily) -> u64) -> std::collections::BTreeMap<IpFamily, u64> {
-    let families = peer.negotiated().into_iter().flat_map(|negotiated| negotiated.families.keys());
-    families.map(|family| (*family, count(*family))).collect()
 }
 
 #[cfg(test)]

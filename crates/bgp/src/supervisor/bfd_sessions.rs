@@ -26,19 +26,11 @@ impl BfdSessions {
 
     /// Returns the names of the sessions that were removed.
     pub(super) fn set(&mut self, setup: &Setup, found: impl Fn(&str) -> Option<SocketAddr>) -> Vec<String> {
-        let mut wanted: BTreeMap<String, (Path, bfd::Setup)> = BTreeMap::new();
-        for (name, session) in &setup.sessions {
-            // A session that is administratively down needs no BFD.
-            let Some(settings) = session.bfd.as_ref().filter(|_| session.admin_down.is_none()) else { continue };
-            let Some(path) = path_of(&session.neighbor, session.source, found(name)) else { continue };
-            // Two BFD sessions cannot have the same path. The first BGP session by name gets it.
-            if wanted.values().all(|(taken, _)| *taken != path) {
-                wanted.insert(name.clone(), (path, settings.clone()));
-            }
-        }
+        let wanted = wanted_sessions(setup, found);
         if wanted == self.current {
             return Vec::new();
         }
+
         if self.driver.is_none() {
             match bfd::Driver::start(self.seed) {
                 Ok(driver) => self.driver = Some(driver),
@@ -51,6 +43,7 @@ impl BfdSessions {
         if let Some((driver, _)) = &self.driver {
             driver.set(wanted.clone());
         }
+
         let removed = self.current.keys().filter(|name| !wanted.contains_key(*name)).cloned().collect();
         self.current = wanted;
         removed
@@ -61,7 +54,8 @@ impl BfdSessions {
     }
 
     pub(super) fn end(&mut self, name: &str) {
-        if self.current.remove(name).is_some()
+        let removed = self.current.remove(name);
+        if removed.is_some()
             && let Some((driver, _)) = &self.driver
         {
             driver.set(self.current.clone());
@@ -89,6 +83,23 @@ impl BfdSessions {
             driver.admin_down().await;
         }
     }
+}
+
+fn wanted_sessions(setup: &Setup, found: impl Fn(&str) -> Option<SocketAddr>) -> BTreeMap<String, (Path, bfd::Setup)> {
+    let mut wanted: BTreeMap<String, (Path, bfd::Setup)> = BTreeMap::new();
+    for (name, session) in &setup.sessions {
+        if session.admin_down.is_some() {
+            continue;
+        }
+        let Some(settings) = &session.bfd else { continue };
+        let Some(path) = path_of(&session.neighbor, session.source, found(name)) else { continue };
+
+        // Two BFD sessions cannot have the same path. The first BGP session by name gets it.
+        if wanted.values().all(|(taken, _)| *taken != path) {
+            wanted.insert(name.clone(), (path, settings.clone()));
+        }
+    }
+    wanted
 }
 
 /// `None` while the peer's address is unknown.

@@ -28,6 +28,7 @@ impl Listeners {
 
     pub(super) fn listen(&mut self, listener: Option<&Listener>) {
         let wanted = listener.map(sockets_of).unwrap_or_default();
+
         self.sockets.retain(|address, task| {
             let stays = wanted.contains(address);
             if !stays {
@@ -40,12 +41,15 @@ impl Listeners {
             status.listener.addresses.retain(|address, _| wanted.iter().any(|socket| socket.ip() == *address));
             status.listener.addresses.len() != before
         });
+
         for address in wanted {
             self.sockets.entry(address).or_insert_with(|| {
-                let (keys, accepted, shared) = (self.keys.subscribe(), self.accepted.clone(), Arc::clone(&self.shared));
-                self.tasks.spawn(listen(address, keys, accepted, shared))
+                let keys = self.keys.subscribe();
+                self.tasks.spawn(listen(address, keys, self.accepted.clone(), Arc::clone(&self.shared)))
             });
         }
+
+        // The set keeps aborted tasks until they are joined.
         while self.tasks.try_join_next().is_some() {}
     }
 
@@ -60,6 +64,7 @@ impl Listeners {
             Some((address, Arc::clone(session.password.as_ref()?)))
         });
         let keys: BTreeMap<_, _> = keys.collect();
+
         self.keys.send_if_modified(|known| {
             let is_new = **known != keys;
             *known = Arc::new(keys);
