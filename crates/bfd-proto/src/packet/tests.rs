@@ -94,7 +94,7 @@ fn changed(offset: usize, value: u8) -> Result<Packet, DropReason> {
 #[test]
 fn packet_with_another_version_is_dropped() {
     for version in [0, 2, 7] {
-        assert_eq!(changed(0, version << 5), Err(DropReason::Version));
+        assert_eq!(changed(0, version << 5), Err(DropReason::Version), "version {version}");
     }
 }
 

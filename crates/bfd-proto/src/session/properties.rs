@@ -89,7 +89,7 @@ enum Fault {
     DoesNotAnswerPolls,
 }
 
-/// A second implementation of RFC 5880 §6.8: the inputs so far, and the expected behaviour.
+/// A second implementation of RFC 5880 §6.8: the inputs so far, and the expected behavior.
 struct Model {
     tx: u64,
     rx: u64,

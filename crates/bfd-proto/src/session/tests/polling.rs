@@ -14,7 +14,7 @@ fn poll_is_answered_at_once_unless_admin_down() {
     for (state, theirs) in [(State::Down, State::Up), (State::Init, State::Down), (State::Up, State::Up)] {
         let mut bench = in_state(state);
         bench.input(Input::Configure(Config { desired_min_tx: Interval::from_millis(2000).unwrap(), ..config() }));
-        assert!(bench.session.is_polling());
+        assert!(bench.session.is_polling(), "{state}");
         bench.forget();
         bench.receive(Packet { poll: true, ..packet(theirs) });
         let answers: Vec<Packet> =

@@ -9,10 +9,10 @@ use super::*;
 fn long_text_is_cut_between_characters() {
     for text in ["", "maintenance", &"ö".repeat(200), &"x".repeat(255), &"x".repeat(300)] {
         let notification = Notification::shutdown(cease::ADMINISTRATIVE_SHUTDOWN, text);
-        assert!(notification.data.len() <= 256);
+        assert!(notification.data.len() <= 256, "{text:?}");
         let back = notification.shutdown_text();
-        assert_eq!(back.is_none(), text.is_empty());
-        assert!(text.starts_with(&back.unwrap_or_default()));
+        assert_eq!(back.is_none(), text.is_empty(), "{text:?}");
+        assert!(text.starts_with(&back.unwrap_or_default()), "{text:?}");
     }
     let cut = Notification::shutdown(cease::ADMINISTRATIVE_RESET, &"ö".repeat(200)).shutdown_text().expect("a text");
     assert_eq!(cut.len(), 254);
@@ -26,7 +26,7 @@ fn text_from_the_network_has_no_control_characters() {
     let notification = Notification::new(6, 2, vec![5, 0x1b, b'[', b'2', b'J', 0xff]);
     assert_eq!(notification.shutdown_text().as_deref(), Some("[2J\u{fffd}"));
     for data in [vec![], vec![9, b'x'], vec![0]] {
-        assert_eq!(Notification::new(6, 2, data).shutdown_text(), None);
+        assert_eq!(Notification::new(6, 2, data.clone()).shutdown_text(), None, "{data:?}");
     }
 }
 

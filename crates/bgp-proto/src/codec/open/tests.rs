@@ -24,8 +24,8 @@ fn capabilities_may_be_in_one_or_several_parameters() {
     let one = body(&[2, 8, 2, 0, 65, 4, 0, 0, 0xfc, 0]);
     let many = body(&[2, 2, 2, 0, 2, 6, 65, 4, 0, 0, 0xfc, 0]);
     let wanted = vec![Capability::RouteRefresh, Capability::FourOctetAs(64_512)];
-    for bytes in [one, many] {
-        assert_eq!(Open::decode(&bytes).expect("an OPEN").capabilities, wanted);
+    for (name, bytes) in [("one parameter", one), ("several parameters", many)] {
+        assert_eq!(Open::decode(&bytes).expect(name).capabilities, wanted, "{name}");
     }
 }
 

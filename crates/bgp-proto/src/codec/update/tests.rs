@@ -186,9 +186,11 @@ fn repeated_attributes_are_discarded() {
 //# the Total Attribute Length MUST be relied upon
 #[test]
 fn prefixes_are_found_after_an_attribute_that_is_too_long() {
-    for cut in [&[0x40, 8, 200, 1][..], &[0x40], &[0x50, 8, 0]] {
-        let found = inspect(&body(&[], &[ORIGIN, AS_PATH, NEXT_HOP, cut], PREFIX), EXTERNAL).expect("readable");
-        assert_eq!(found.withdrawn, [prefix("203.0.113.0/24")]);
+    for (name, cut) in
+        [("truncated value", &[0x40, 8, 200, 1][..]), ("no type", &[0x40]), ("truncated length", &[0x50, 8, 0])]
+    {
+        let found = inspect(&body(&[], &[ORIGIN, AS_PATH, NEXT_HOP, cut], PREFIX), EXTERNAL).expect(name);
+        assert_eq!(found.withdrawn, [prefix("203.0.113.0/24")], "{name}");
     }
 }
 

@@ -82,8 +82,8 @@ fn hold_time_of_one_or_two_seconds_is_refused() {
     for seconds in [1, 2] {
         let (mut test, connection) = TestPeer::open_sent(config());
         test.receive(connection, crate::codec::Open { hold_time: seconds, ..their_open(1) }.encode());
-        assert_eq!((test.notification_codes(), test.peer.state()), (Some((2, 6)), State::Idle));
-        assert!(HoldTime::new(seconds).is_none());
+        assert_eq!((test.notification_codes(), test.peer.state()), (Some((2, 6)), State::Idle), "{seconds} s");
+        assert!(HoldTime::new(seconds).is_none(), "{seconds} s");
     }
 }
 

@@ -91,7 +91,7 @@ fn refresh_of_family_that_was_not_negotiated_is_ignored() {
     test.updates();
     for (afi, safi, kind) in [(25, 70, RefreshKind::Request), (1, 1, RefreshKind::Other(3))] {
         test.receive(connection, RouteRefresh { afi, safi, kind }.encode());
-        assert_eq!((test.updates(), test.peer.state()), (vec![], State::Established));
+        assert_eq!((test.updates(), test.peer.state()), (vec![], State::Established), "{afi}/{safi} {kind:?}");
     }
 }
 
