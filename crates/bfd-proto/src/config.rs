@@ -39,7 +39,7 @@ impl Interval {
 
 /// The duration is outside the range of [`Interval`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("an interval is 1 microsecond to 4294.967295 seconds, not {0:?}")]
+#[error("invalid interval {0:?}: expected 1 microsecond to 4294.967295 seconds")]
 pub struct OutOfRange(pub Duration);
 
 impl TryFrom<Duration> for Interval {

@@ -53,7 +53,7 @@ pub enum Notice {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AddError {
     /// Another session uses the same path.
-    #[error("a session to {} exists already", .0.remote)]
+    #[error("a session to {} already exists", .0.remote)]
     Exists(Path),
 }
 

@@ -37,7 +37,7 @@ impl ConnectionPath {
             Err(_) => {
                 tracing::debug!(
                     address = %remote,
-                    "the kernel has not answered yet which interface is used; trying again"
+                    "timed out looking up the interface; trying again"
                 );
                 Egress::default()
             }

@@ -26,10 +26,10 @@ pub struct UpdateContext {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum AttributeFault {
     /// The length does not match the RFC of the attribute, or the attribute is longer than the rest of the list.
-    #[error("has a wrong length")]
+    #[error("has an invalid length")]
     Length,
     /// The Optional bit or the Transitive bit has the wrong value.
-    #[error("has wrong flags")]
+    #[error("has invalid flags")]
     Flags,
     #[error("has an invalid value")]
     Value,

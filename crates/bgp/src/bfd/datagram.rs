@@ -51,7 +51,7 @@ pub(super) fn receive(socket: &Socket, buffer: &mut [u8]) -> io::Result<Option<R
     };
 
     let source =
-        message.address.as_ref().and_then(ip_of).ok_or_else(|| io::Error::other("a packet without a source"))?;
+        message.address.as_ref().and_then(ip_of).ok_or_else(|| io::Error::other("the packet has no source address"))?;
     let mut packet = ReceivedPacket { length: message.bytes, source, destination: None, interface: None, ttl: 0 };
 
     for control in message.cmsgs()? {

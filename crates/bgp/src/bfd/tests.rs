@@ -220,7 +220,7 @@ async fn send_errors_and_duplicate_paths_are_reported() {
         }
     };
     let trouble = tokio::time::timeout(TIMEOUT, twin).await.unwrap();
-    assert_eq!(&*trouble, "a session to 127.0.0.12 exists already");
+    assert_eq!(&*trouble, "a session to 127.0.0.12 already exists");
 }
 
 #[tokio::test]

@@ -80,8 +80,8 @@ impl Worker {
 
     pub(super) fn run(mut self) {
         match thread::request_precedence() {
-            Ok(()) => debug!("the BFD thread has precedence over other threads"),
-            Err(error) => debug!(%error, "the BFD thread runs at ordinary priority"),
+            Ok(()) => debug!("the BFD thread runs at high priority"),
+            Err(error) => debug!(%error, "the BFD thread runs at normal priority"),
         }
 
         let mut share = CpuShare::new(CPU_SHARE_DIVISOR, BURST, clock::now(), clock::thread_cpu_time());
@@ -264,9 +264,9 @@ impl Worker {
                 let peer = entry.path.remote;
                 let cause = cause.category();
                 if from == State::Up || to == State::Up {
-                    info!(%session, %peer, %from, %to, cause, "BFD session changed its state");
+                    info!(%session, %peer, %from, %to, cause, "BFD session state changed");
                 } else {
-                    debug!(%session, %peer, %from, %to, cause, "BFD session changed its state");
+                    debug!(%session, %peer, %from, %to, cause, "BFD session state changed");
                 }
                 self.report_status(id);
             }

@@ -77,9 +77,9 @@ impl Report {
         // While a peer is not reachable, ironlb retries every few seconds. The first error is logged by `trouble`, so these changes need no
         // log line.
         if from.max(to) < State::OpenSent {
-            debug!(peer = &*self.name, state = to.category(), from = from.category(), "session changed its state");
+            debug!(peer = &*self.name, state = to.category(), from = from.category(), "session state changed");
         } else {
-            info!(peer = &*self.name, state = to.category(), from = from.category(), "session changed its state");
+            info!(peer = &*self.name, state = to.category(), from = from.category(), "session state changed");
         }
 
         self.status.state = to;
@@ -144,7 +144,7 @@ impl Report {
                 info!(peer, family = family.afi_safi_name(), "all routes were sent to the peer")
             }
             Notice::EndOfRibReceived(family) => {
-                debug!(peer, family = family.afi_safi_name(), "received all routes of the peer")
+                debug!(peer, family = family.afi_safi_name(), "received all routes from the peer")
             }
             Notice::RefreshRequested(family) => {
                 info!(peer, family = family.afi_safi_name(), "the peer sent a ROUTE-REFRESH; sending all routes again")
@@ -152,7 +152,7 @@ impl Report {
             Notice::TreatedAsWithdraw(fault) => {
                 warn!(peer, %fault, "received an UPDATE with an error; treating its routes as withdrawn");
             }
-            Notice::AttributeDiscarded(fault) => debug!(peer, %fault, "discarded a faulty path attribute"),
+            Notice::AttributeDiscarded(fault) => debug!(peer, %fault, "discarded a malformed path attribute"),
             Notice::MoreThanCounted(family) => warn!(
                 peer,
                 family = family.afi_safi_name(),
