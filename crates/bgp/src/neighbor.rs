@@ -22,7 +22,7 @@ const ALL_ROUTERS: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 2);
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NeighborError {
-    #[error("there is no interface {0}")]
+    #[error("interface {0} not found")]
     NoInterface(InterfaceName),
     #[error("cannot search for the router on {0}: {1}")]
     Search(InterfaceName, String),

@@ -53,7 +53,8 @@ pub(crate) fn set_md5(socket: &Socket, peer: IpAddr, password: Option<&str>) -> 
     let password = password.map(str::as_bytes);
     if let Some(password) = password {
         let room = key.get_mut(..password.len()).filter(|room| !room.is_empty());
-        let room = room.ok_or_else(|| io::Error::new(ErrorKind::InvalidInput, "a password has 1 to 80 bytes"))?;
+        let room =
+            room.ok_or_else(|| io::Error::new(ErrorKind::InvalidInput, "invalid password: expected 1 to 80 bytes"))?;
         room.copy_from_slice(password);
     }
     let key_length = u16::try_from(password.map_or(0, <[u8]>::len)).map_err(io::Error::other)?;

@@ -31,7 +31,7 @@ pub struct Open {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
     /// The message is shorter than its fixed fields, or its lengths contradict each other.
-    #[error("the lengths in the OPEN contradict each other")]
+    #[error("the OPEN has inconsistent length fields")]
     Malformed,
     #[error("the peer's OPEN has BGP version {0}, but ironlb only supports version 4")]
     Version(u8),

@@ -67,7 +67,7 @@ pub struct Inspected {
 /// An error that ends the session ("session reset" in RFC 7606).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UpdateError {
-    #[error("the lengths in the UPDATE contradict each other")]
+    #[error("the UPDATE has inconsistent length fields")]
     Lengths,
     /// The UPDATE has MP_REACH_NLRI or MP_UNREACH_NLRI twice.
     #[error("the UPDATE has attribute {0} twice")]

@@ -198,7 +198,7 @@ impl Report {
     }
 
     pub(super) fn cannot_accept(&mut self, error: &std::io::Error) {
-        self.trouble(&format_args!("cannot use an incoming connection of the peer: {error}"));
+        self.trouble(&format_args!("cannot use an incoming connection from the peer: {error}"));
     }
 
     pub(super) fn lost(&mut self, error: Option<&std::io::Error>) {
@@ -206,7 +206,7 @@ impl Report {
             return;
         }
         match error {
-            Some(error) => self.trouble(&format_args!("the connection to the peer broke: {error}")),
+            Some(error) => self.trouble(&format_args!("the connection to the peer was lost: {error}")),
             None => self.trouble(
                 &"the peer accepted the connection and closed it; check that the router has this node as a neighbor",
             ),
