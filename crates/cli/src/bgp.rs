@@ -15,7 +15,7 @@ use crate::table::Table;
 const RECENT: i64 = 600;
 
 const ESTABLISHED: &str = "ESTABLISHED";
-/// The state of a session in a report that does not count.
+/// The state of a session whose speaker is not ready.
 const UNKNOWN: &str = "UNKNOWN";
 
 #[derive(Debug, clap::Args)]
@@ -52,7 +52,7 @@ pub(crate) fn sessions(statuses: &SpeakerStatuses) -> impl Iterator<Item = Sessi
 }
 
 impl<'a> Session<'a> {
-    /// The session, if the report of its node counts.
+    /// The session, unless the speaker is not ready and its report may be out of date.
     pub(crate) fn current(self) -> Option<&'a SpeakerSession> {
         (self.status.ready == Some(true)).then_some(self.reported)
     }
@@ -70,18 +70,20 @@ impl<'a> Session<'a> {
         let Some(session) = self.current() else {
             return Some("the report of this node does not count: its speaker is not ready".to_owned());
         };
-        let why = || ironlb_translate::why_down(session).unwrap_or_else(|| "no answer of the router yet".to_owned());
-        (!self.is_established()).then(why)
+        if self.is_established() {
+            return None;
+        }
+        Some(ironlb_translate::why_down(session).unwrap_or_else(|| "no answer of the router yet".to_owned()))
     }
 
     /// Why BFD is not up, if the session has BFD.
     pub(crate) fn why_bfd_is_down(self) -> Option<String> {
         let bfd = self.current()?.bfd.as_ref().filter(|bfd| bfd.state.as_deref() != Some("Up"))?;
-        let ended = || bfd.diagnostic.as_ref().filter(|_| bfd.downs > Some(0)).map(|why| format!("it ended: {why}"));
-        let why = match (bfd.message.clone(), bfd.remote_state.as_deref()) {
-            (Some(trouble), _) => trouble,
-            (None, Some("AdminDown")) => "the router has switched it off".to_owned(),
-            (None, _) => ended().unwrap_or_else(|| "it was never up".to_owned()),
+        let why = match (&bfd.message, bfd.remote_state.as_deref(), &bfd.diagnostic) {
+            (Some(message), _, _) => message.clone(),
+            (None, Some("AdminDown"), _) => "the router has switched it off".to_owned(),
+            (None, _, Some(diagnostic)) if bfd.downs > Some(0) => format!("it ended: {diagnostic}"),
+            _ => "it was never up".to_owned(),
         };
         Some(format!("BFD is {}; {why}", bfd.state.as_deref().unwrap_or(UNKNOWN)))
     }
@@ -119,6 +121,7 @@ fn text(statuses: &SpeakerStatuses, now: Timestamp) -> Screen {
         screen.line(Tone::Plain, "No speaker reports a BGP session. If you expect one, run: ironlb doctor");
         return screen;
     }
+
     let mut table = Table::new(&[
         "NODE",
         "PEER",
@@ -132,8 +135,8 @@ fn text(statuses: &SpeakerStatuses, now: Timestamp) -> Screen {
         "PROBLEM",
     ]);
     for session in sessions(statuses) {
-        let (current, problem) = (session.current(), session.problem(now));
-        let number = |number: Option<i64>| number.map(|number| number.to_string());
+        let current = session.current();
+        let problem = session.problem(now);
         let tone = Tone::good_if(problem.is_none());
         let cells = [
             Some(session.node.to_string()),
@@ -141,14 +144,15 @@ fn text(statuses: &SpeakerStatuses, now: Timestamp) -> Screen {
             session.reported.remote_address.clone(),
             Some(session.state().to_owned()),
             session.since().map(|since| age(now.as_second() - since.as_second())),
-            number(session.prefixes()),
+            session.prefixes().map(|count| count.to_string()),
             current.and_then(|session| session.bfd.as_ref()?.state.clone()),
             current.and_then(|session| session.graceful_restart).map(|has| if has { "yes" } else { "no" }.to_owned()),
-            number(current.and_then(|session| session.flaps)),
+            current.and_then(|session| session.flaps).map(|count| count.to_string()),
             problem,
         ];
         table.row(tone, cells.map(Option::unwrap_or_default));
     }
+
     screen.table(&table);
     screen
 }
@@ -162,22 +166,23 @@ fn age(seconds: i64) -> String {
 
 /// Fields may be added and never change their meaning.
 pub(crate) fn json(statuses: &SpeakerStatuses, now: Timestamp) -> Value {
-    let one = |session: Session<'_>| {
-        let current = session.current();
-        json!({
-            "node": session.node.to_string(),
-            "peer": session.reported.peer,
-            "address": session.reported.remote_address,
-            "state": session.state(),
-            "since": session.since().map(|since| since.to_string()),
-            "prefixes": session.prefixes(),
-            "bfd": current.and_then(|session| session.bfd.as_ref()?.state.as_ref()),
-            "gracefulRestart": current.and_then(|session| session.graceful_restart),
-            "flaps": current.and_then(|session| session.flaps),
-            "problem": session.problem(now),
-        })
-    };
-    json!({"sessions": sessions(statuses).map(one).collect::<Vec<_>>()})
+    json!({"sessions": sessions(statuses).map(|session| session_json(session, now)).collect::<Vec<_>>()})
+}
+
+fn session_json(session: Session<'_>, now: Timestamp) -> Value {
+    let current = session.current();
+    json!({
+        "node": session.node.to_string(),
+        "peer": session.reported.peer,
+        "address": session.reported.remote_address,
+        "state": session.state(),
+        "since": session.since().map(|since| since.to_string()),
+        "prefixes": session.prefixes(),
+        "bfd": current.and_then(|session| session.bfd.as_ref()?.state.as_ref()),
+        "gracefulRestart": current.and_then(|session| session.graceful_restart),
+        "flaps": current.and_then(|session| session.flaps),
+        "problem": session.problem(now),
+    })
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Parser;
-use ironlb_k8s::once::{self};
+use ironlb_k8s::once;
 use ironlb_k8s::{Clients, ClusterArgs, Selection, Source, TrustedNamespaces};
 use ironlb_model::well_known::USUAL_NAMESPACES;
 use ironlb_model::{Controller, Missing, ServiceSelection, Settings};
@@ -88,23 +88,11 @@ impl Connection {
             Ok(controller) => (controller, None),
             Err(missing) => (None, Some(missing)),
         };
-        let read = controller
-            .as_ref()
-            .map(|controller| (controller, known(&controller.arguments).map(|known| known.settings())));
-        let (mut settings, mut source) = match read {
-            Some((controller, Some(settings))) => (settings, format!("as Deployment {} runs", controller.deployment)),
-            Some((controller, None)) => {
-                let name = &controller.deployment;
-                (
-                    Settings::default(),
-                    format!("the defaults, because the arguments of Deployment {name} cannot be read"),
-                )
-            }
-            None if missing.is_some() => {
-                (Settings::default(), "the defaults, because the controller's Deployment cannot be read".to_owned())
-            }
-            None => (Settings::default(), "the defaults, because there is no Deployment ironlb-controller".to_owned()),
+        let (mut settings, mut source) = match running_settings(controller.as_ref(), missing.as_ref()) {
+            Ok((settings, deployment)) => (settings, format!("as Deployment {deployment} runs")),
+            Err(why) => (Settings::default(), format!("the defaults, because {why}")),
         };
+
         if let Some(class) = &self.load_balancer_class {
             settings.load_balancer_class.clone_from(class);
         }
@@ -114,12 +102,30 @@ impl Connection {
                 Selection::All => ServiceSelection::All,
             };
         }
+
         match (&self.load_balancer_class, self.service_selection) {
             (None, None) => {}
             (Some(_), Some(_)) => "as given on the command line".clone_into(&mut source),
             _ => source.push_str(", except for the flags of this command"),
         }
         Running { settings, source, controller, missing }
+    }
+}
+
+/// The settings of the controller and the name of its Deployment, or why they are unknown.
+fn running_settings<'c>(
+    controller: Option<&'c Controller>,
+    missing: Option<&Missing>,
+) -> Result<(Settings, &'c str), String> {
+    if missing.is_some() {
+        return Err("the controller's Deployment cannot be read".to_owned());
+    }
+    let Some(Controller { deployment, arguments, .. }) = controller else {
+        return Err("there is no Deployment ironlb-controller".to_owned());
+    };
+    match known(arguments) {
+        Some(flags) => Ok((flags.settings(), deployment)),
+        None => Err(format!("the arguments of Deployment {deployment} cannot be read")),
     }
 }
 
@@ -130,6 +136,7 @@ fn known(arguments: &[String]) -> Option<ClusterArgs> {
         #[command(flatten)]
         cluster: ClusterArgs,
     }
+
     let mut known = vec!["controller".to_owned()];
     let mut rest = arguments.iter();
     while let Some(argument) = rest.next() {
@@ -141,6 +148,7 @@ fn known(arguments: &[String]) -> Option<ClusterArgs> {
             }
         }
     }
+
     Some(Known::try_parse_from(known).ok()?.cluster)
 }
 

@@ -53,9 +53,11 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let clients = args.connection.connect().await?;
     let client = &clients.ordinary;
     let id = service_id(&args, client.default_namespace())?;
+
     let running = args.connection.settings(client).await;
     let view = read_cluster(client, &running.settings, &running.trusted(), EndpointsOf::One(&id)).await;
     let missing: Vec<Missing> = view.missing.into_iter().chain(running.missing.clone()).collect();
+
     let Some(explanation) = explain(&view.snapshot, &id) else {
         bail!("{}", nothing_to_explain(&id, &view.snapshot, &missing, &clients.server));
     };
@@ -71,10 +73,12 @@ fn service_id(args: &Args, default_namespace: &str) -> anyhow::Result<ServiceId>
     let Some(("service" | "services" | "svc", name)) = kind_and_name else {
         bail!("name a Service: write svc/NAME, service NAME, or service NAMESPACE/NAME");
     };
+
     let namespace = args.connection.namespace();
     if !name.contains('/') {
         return Ok(ServiceId::new(namespace.unwrap_or(default_namespace), name));
     }
+
     let Some(id) = ServiceId::parse(name) else {
         bail!("\"{name}\" is no Service: write NAMESPACE/NAME, or NAME with --namespace NAMESPACE");
     };
@@ -88,25 +92,26 @@ fn service_id(args: &Args, default_namespace: &str) -> anyhow::Result<ServiceId>
 
 /// Why the Service cannot be explained. Names similar Services, if there are some.
 fn nothing_to_explain(id: &ServiceId, snapshot: &Snapshot, missing: &[Missing], server: &str) -> String {
-    match missing.iter().find(|missing| missing.part == Part::Services) {
-        Some(missing) if missing.is_forbidden => format!(
+    if let Some(missing) = missing.iter().find(|missing| missing.part == Part::Services) {
+        if !missing.is_forbidden {
+            return format!("cannot read the Services at {server}: {}", missing.error);
+        }
+        return format!(
             "cannot read Service {id}: there is none, or you lack the permission to get services in namespace {} ({})",
             id.namespace, missing.error
-        ),
-        Some(missing) => format!("cannot read the Services at {server}: {}", missing.error),
-        None => {
-            let others = snapshot.services.values().filter(|other| other.is_load_balancer);
-            let near: Vec<String> = others
-                .filter(|other| other.id.namespace == id.namespace || other.id.name == id.name)
-                .map(|other| other.id.to_string())
-                .take(10)
-                .collect();
-            match near.as_slice() {
-                [] => format!("there is no Service {id}"),
-                near => format!("there is no Service {id}; of type LoadBalancer there are {}", near.join(", ")),
-            }
-        }
+        );
     }
+
+    let load_balancers = snapshot.services.values().filter(|other| other.is_load_balancer);
+    let similar: Vec<String> = load_balancers
+        .filter(|other| other.id.namespace == id.namespace || other.id.name == id.name)
+        .map(|other| other.id.to_string())
+        .take(10)
+        .collect();
+    if similar.is_empty() {
+        return format!("there is no Service {id}");
+    }
+    format!("there is no Service {id}; of type LoadBalancer there are {}", similar.join(", "))
 }
 
 #[cfg(test)]

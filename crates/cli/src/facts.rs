@@ -1,5 +1,6 @@
 //! What `status`, `doctor` and `report` read of a cluster.
 
+use ironlb_api::SpeakerStatus;
 use ironlb_diagnose::{Installation, SessionDetails, SpeakerDetails};
 use ironlb_k8s::Clients;
 use ironlb_k8s::once::{Details, EndpointsOf, SpeakerStatuses, leader, read_cluster, read_details};
@@ -7,7 +8,7 @@ use ironlb_model::well_known::condition::READY;
 use ironlb_model::{Missing, Part, SessionError, Snapshot};
 use jiff::Timestamp;
 
-use crate::bgp::sessions;
+use crate::bgp::{Session, sessions};
 use crate::cluster::{Connection, Running};
 
 /// The cluster at about one moment.
@@ -37,9 +38,11 @@ impl ClusterFacts {
         let leader = if running.controller.is_some() { leader(client, &trusted.own).await } else { Ok(None) };
         let mut view = read_cluster(client, &running.settings, &trusted, EndpointsOf::None).await;
         let details = if has_details { read_details(client, &trusted, &mut view).await } else { Details::default() };
+
         let missing = view.missing.into_iter().chain(running.missing.clone()).chain(leader.clone().err()).collect();
         let mut facts = Self::new(running, view.snapshot, details, missing, Timestamp::now());
-        (facts.installation.server, facts.installation.leader) = (clients.server.clone(), leader.ok().flatten());
+        facts.installation.server.clone_from(&clients.server);
+        facts.installation.leader = leader.ok().flatten();
         facts
     }
 
@@ -51,46 +54,21 @@ impl ClusterFacts {
         now: Timestamp,
     ) -> Self {
         let Details { statuses, daemon_set, pods, services, refusals } = details;
-        let speakers = statuses.iter().map(|(node, status)| {
-            let problems = status
-                .conditions
-                .iter()
-                .flatten()
-                .filter(|condition| condition.status == "True" && condition.type_ != READY);
-            let mut listeners = status.bgp.iter().flat_map(|bgp| bgp.listeners.iter().flatten());
-            let details = SpeakerDetails {
-                problems: problems.map(|condition| (condition.type_.clone(), condition.message.clone())).collect(),
-                drain: status.drain.clone(),
-                has_expired: status.expired_time.is_some(),
-                is_receiving: status.forwarding.as_ref().is_some_and(|forwarding| forwarding.receiving == Some(true)),
-                listen_error: listeners.find_map(|listener| listener.message.clone()),
-                sessions: Vec::new(),
-            };
-            (node.clone(), details)
-        });
-        let (namespace, controller) = (running.trusted().own, running.controller.clone());
-        let speakers = speakers.collect();
         let mut installation = Installation {
-            namespace,
-            controller,
+            namespace: running.trusted().own,
+            controller: running.controller.clone(),
             daemon_set,
             pods,
-            speakers,
+            speakers: statuses.iter().map(|(node, status)| (node.clone(), speaker_details(status))).collect(),
             services,
             refusals,
             missing,
             ..Installation::default()
         };
+
         for session in sessions(&statuses) {
-            installation.speakers.entry(session.node.clone()).or_default().sessions.push(SessionDetails {
-                peer: session.reported.peer.clone(),
-                why_down: session.why_down(),
-                error: session.reported.last_error_code.as_deref().map(SessionError::from_code).unwrap_or_default(),
-                why_bfd_is_down: session.why_bfd_is_down(),
-                recent_end: session.recent_end(now),
-                has_bfd: session.reported.bfd.is_some(),
-                has_graceful_restart: session.reported.graceful_restart == Some(true),
-            });
+            let speaker = installation.speakers.entry(session.node.clone()).or_default();
+            speaker.sessions.push(session_details(session, now));
         }
         Self { running, snapshot, installation, statuses, now }
     }
@@ -98,5 +76,32 @@ impl ClusterFacts {
     /// True if all these parts could be read.
     pub(crate) fn has(&self, parts: &[Part]) -> bool {
         self.installation.has(parts)
+    }
+}
+
+/// The details of a speaker, without its sessions.
+fn speaker_details(status: &SpeakerStatus) -> SpeakerDetails {
+    let conditions = status.conditions.iter().flatten();
+    let problems = conditions.filter(|condition| condition.status == "True" && condition.type_ != READY);
+    let mut listeners = status.bgp.iter().flat_map(|bgp| bgp.listeners.iter().flatten());
+    SpeakerDetails {
+        problems: problems.map(|condition| (condition.type_.clone(), condition.message.clone())).collect(),
+        drain: status.drain.clone(),
+        has_expired: status.expired_time.is_some(),
+        is_receiving: status.forwarding.as_ref().is_some_and(|forwarding| forwarding.receiving == Some(true)),
+        listen_error: listeners.find_map(|listener| listener.message.clone()),
+        sessions: Vec::new(),
+    }
+}
+
+fn session_details(session: Session<'_>, now: Timestamp) -> SessionDetails {
+    SessionDetails {
+        peer: session.reported.peer.clone(),
+        why_down: session.why_down(),
+        error: session.reported.last_error_code.as_deref().map(SessionError::from_code).unwrap_or_default(),
+        why_bfd_is_down: session.why_bfd_is_down(),
+        recent_end: session.recent_end(now),
+        has_bfd: session.reported.bfd.is_some(),
+        has_graceful_restart: session.reported.graceful_restart == Some(true),
     }
 }

@@ -42,19 +42,21 @@ pub(crate) fn run(command: Command) -> anyhow::Result<()> {
 /// The first SIGTERM or SIGINT cancels the token, the second ends the process at once.
 fn shutdown() -> anyhow::Result<CancellationToken> {
     let token = CancellationToken::new();
-    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-    let asked = token.clone();
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+
+    let requested = token.clone();
     tokio::spawn(async move {
-        for turn in 0.. {
+        for earlier_signals in 0.. {
             tokio::select! {
                 _ = terminate.recv() => (),
                 _ = interrupt.recv() => (),
             }
-            if turn > 0 {
+            if earlier_signals > 0 {
                 // The code of a process that ended by SIGINT: the shell's 128 + 2.
                 std::process::exit(130);
             }
-            asked.cancel();
+            requested.cancel();
         }
     });
     Ok(token)

@@ -49,7 +49,10 @@ enum Command {
     #[command(flatten)]
     InPod(in_pods::Command),
     /// Why a Service has its addresses, or none.
-    #[command(after_help = help_footer(&["explain svc/web -n shop", "explain service shop/web"], "command-line.md#explain"))]
+    #[command(after_help = help_footer(
+        &["explain svc/web -n shop", "explain service shop/web"],
+        "command-line.md#explain",
+    ))]
     Explain(explain::Args),
     /// Whether ironlb works in this cluster, and which Services have no address or no announcement.
     #[command(after_help = help_footer(&["status", "status --wait --timeout 2m"], "command-line.md#status"))]

@@ -10,7 +10,7 @@ use anyhow::{Context, anyhow, bail};
 use ironlb_diagnose::counted;
 use ironlb_migrate::check::{self, Record, Row, joined, suppose};
 use ironlb_migrate::render::{self, HEADER};
-use ironlb_migrate::{Cluster, Converted, Level, Note, Notes, convert, documents, how_to_find_pools};
+use ironlb_migrate::{Cluster, Converted, Level, Notes, convert, documents, how_to_find_pools};
 use ironlb_model::{Part, Settings, Severity, Snapshot};
 use kube::Client;
 use serde_json::Value;
@@ -30,7 +30,10 @@ const DIFFERS: u8 = 3;
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
     /// Write the chart's values and ironlb's objects for a MetalLB. The exit code is 3 if something is lost.
-    #[command(after_help = help_footer(&["migrate metallb", "migrate metallb -f pools.yaml --output-dir moved", "migrate metallb --check"], "migration-from-metallb.md"))]
+    #[command(after_help = help_footer(
+        &["migrate metallb", "migrate metallb -f pools.yaml --output-dir moved", "migrate metallb --check"],
+        "migration-from-metallb.md",
+    ))]
     Metallb(Args),
 }
 
@@ -59,14 +62,9 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitCode> {
     if !args.filename.is_empty() || args.values.is_some() {
-        let (notes, values) = (Notes::default(), args.values.as_deref().map(input::file).transpose()?);
-        let mut objects = documents::objects(&input::files(&args.filename, &notes)?, values.as_ref(), &notes);
-        if let Some(namespace) = args.connection.namespace() {
-            objects = documents::of_namespace(objects, namespace, &notes);
-        }
-        let directories: Vec<&Path> = args.filename.iter().map(PathBuf::as_path).filter(|path| path.is_dir()).collect();
-        return write(&valid(convert(&objects, None, &notes), &directories)?, None, &args.output_dir);
+        return write(&convert_files(&args)?, None, &args.output_dir);
     }
+
     let clients = args.connection.connect().await?;
     let client = clients.ordinary.clone();
     let speakers = input::speakers(&client).await?;
@@ -74,6 +72,7 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
         // The overview has no BgpPeers.
         return check(&args, &client, &speakers, ClusterFacts::read_all(&args.connection, &clients).await).await;
     }
+
     let facts = ClusterFacts::read_overview(&args.connection, &clients).await;
     let converted = convert_cluster(&args, &client, &speakers, &facts).await?;
     // After the migration, the addresses are not those from before it.
@@ -92,6 +91,18 @@ fn is_before(speakers: &[Value], facts: &ClusterFacts) -> bool {
         || speakers.iter().any(|one| !has_taken_over || is_trusted(&one["metadata"]["namespace"]))
 }
 
+fn convert_files(args: &Args) -> anyhow::Result<Converted> {
+    let notes = Notes::default();
+    let values = args.values.as_deref().map(input::file).transpose()?;
+    let mut objects = documents::objects(&input::files(&args.filename, &notes)?, values.as_ref(), &notes);
+    if let Some(namespace) = args.connection.namespace() {
+        objects = documents::of_namespace(objects, namespace, &notes);
+    }
+
+    let directories: Vec<&Path> = args.filename.iter().map(PathBuf::as_path).filter(|path| path.is_dir()).collect();
+    valid(convert(&objects, None, &notes), &directories)
+}
+
 async fn convert_cluster(
     args: &Args,
     client: &Client,
@@ -104,7 +115,9 @@ async fn convert_cluster(
         namespaces: namespaces.iter().map(|(name, namespace)| (name.to_string(), namespace.labels.clone())).collect(),
         services: facts.has(&[Part::Services]).then(|| services.values().cloned().collect()),
     };
-    let (notes, values) = (Notes::default(), input::objects(client, speakers, args.connection.namespace()).await?);
+
+    let values = input::objects(client, speakers, args.connection.namespace()).await?;
+    let notes = Notes::default();
     valid(convert(&documents::objects_of_cluster(&values, &notes), Some(&cluster), &notes), &[])
 }
 
@@ -114,12 +127,14 @@ fn valid(converted: Converted, directories: &[&Path]) -> anyhow::Result<Converte
     if errors == 0 {
         return Ok(converted);
     }
-    // A skipped file may be the reason why there is no pool.
-    let is_shown = |note: &&Note| {
-        note.level == Level::Error
-            || converted.objects.is_empty() && (note.level == Level::Loss || note.place.is_some())
-    };
-    converted.notes.iter().filter(is_shown).for_each(|note| eprintln!("{}", escaped(&note.to_string())));
+
+    for note in &converted.notes {
+        // A skipped file may be the reason why there is no pool.
+        let may_be_cause = converted.objects.is_empty() && (note.level == Level::Loss || note.place.is_some());
+        if note.level == Level::Error || may_be_cause {
+            eprintln!("{}", escaped(&note.to_string()));
+        }
+    }
     if let Some(advice) = how_to_find_pools(&converted, directories) {
         eprintln!("{advice}");
     }
@@ -130,25 +145,21 @@ fn write(converted: &Converted, record: Option<&Record>, directory: &Path) -> an
     let mut files = render::files(converted)?;
     files.extend(record.map(|record| (RECORD, record.text())));
     save(directory, &files)?;
+
     // The guide runs the script if it exists, and that of an earlier run would fail.
     let script = directory.join(render::SECRETS);
     if converted.passwords.is_empty() && is_written(&script) {
         fs::remove_file(&script).with_context(|| format!("cannot remove {}", script.display()))?;
     }
-    let of_kind = |kind: &str| counted(converted.objects.iter().filter(|object| object["kind"] == kind).count(), kind);
-    let content = |name: &str| match name {
-        render::VALUES => "the values for ironlb's chart".to_owned(),
-        render::OBJECTS => format!("{}, {}", of_kind("Eip"), of_kind("BgpPeer")),
-        render::SECRETS => "run it with bash to copy the BGP passwords into ironlb's namespace".to_owned(),
-        _ => "today's addresses, for --check".to_owned(),
-    };
+
     let mut screen = Screen::default();
-    let line =
-        |(name, _): &(&str, String)| (Tone::Plain, format!("{}: {}", directory.join(name).display(), content(name)));
-    screen.section("Written", files.iter().map(line));
+    let written =
+        files.iter().map(|(name, _)| format!("{}: {}", directory.join(name).display(), describe_file(name, converted)));
+    screen.section("Written", written.map(|text| (Tone::Plain, text)));
     let notes = |level| converted.notes.iter().filter(move |note| note.level == level).map(ToString::to_string);
     screen.section("Remarks", notes(Level::Remark).map(|text| (Tone::Plain, text)));
     screen.section("Lost or unknown", notes(Level::Loss).map(|text| (Tone::Warning, text)));
+
     let lost = notes(Level::Loss).count();
     match lost {
         0 => screen.paragraph(Tone::Good, "Nothing is lost."),
@@ -156,6 +167,16 @@ fn write(converted: &Converted, record: Option<&Record>, directory: &Path) -> an
     }
     print(&screen.coloured())?;
     Ok(if lost == 0 { ExitCode::SUCCESS } else { DIFFERS.into() })
+}
+
+fn describe_file(name: &str, converted: &Converted) -> String {
+    let count = |kind: &str| counted(converted.objects.iter().filter(|object| object["kind"] == kind).count(), kind);
+    match name {
+        render::VALUES => "the values for ironlb's chart".to_owned(),
+        render::OBJECTS => format!("{}, {}", count("Eip"), count("BgpPeer")),
+        render::SECRETS => "run it with bash to copy the BGP passwords into ironlb's namespace".to_owned(),
+        _ => "today's addresses, for --check".to_owned(),
+    }
 }
 
 /// True if this command has written the file.
@@ -173,20 +194,24 @@ fn save(directory: &Path, files: &[(&str, String)]) -> anyhow::Result<()> {
             );
         }
     }
-    let written = fs::create_dir_all(directory);
-    let written =
-        written.and_then(|()| files.iter().try_for_each(|(name, text)| fs::write(directory.join(name), text)));
-    written.with_context(|| format!("cannot write into {}", directory.display()))
+
+    let failure = || format!("cannot write into {}", directory.display());
+    fs::create_dir_all(directory).with_context(failure)?;
+    for (name, text) in files {
+        fs::write(directory.join(name), text).with_context(failure)?;
+    }
+    Ok(())
 }
 
 fn recorded(directory: &Path) -> anyhow::Result<Option<Record>> {
     let path = directory.join(RECORD);
-    match fs::read_to_string(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        text => Record::parse(&text.with_context(|| format!("cannot read {}", path.display()))?)
-            .map(Some)
-            .map_err(|line| anyhow!("{}:{line}: write NAMESPACE/NAME and its addresses", path.display())),
-    }
+    let text = match fs::read_to_string(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        result => result.with_context(|| format!("cannot read {}", path.display()))?,
+    };
+    let record = Record::parse(&text)
+        .map_err(|line| anyhow!("{}:{line}: write NAMESPACE/NAME and its addresses", path.display()))?;
+    Ok(Some(record))
 }
 
 fn renewed(directory: &Path, snapshot: &Snapshot, converted: &Converted) -> anyhow::Result<Record> {
@@ -194,7 +219,7 @@ fn renewed(directory: &Path, snapshot: &Snapshot, converted: &Converted) -> anyh
 }
 
 async fn check(args: &Args, client: &Client, speakers: &[Value], facts: ClusterFacts) -> anyhow::Result<ExitCode> {
-    let (is_before, is_installed) = (is_before(speakers, &facts), facts.running.controller.is_some());
+    let is_installed = facts.running.controller.is_some();
     // Without ironlb, the cluster does not have its kinds.
     let is_needed = |part| match part {
         Part::Eips | Part::BgpPeers | Part::Speakers => is_installed,
@@ -203,35 +228,64 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: ClusterF
     if let Some(missing) = facts.installation.missing.iter().find(|missing| is_needed(missing.part)) {
         bail!("{missing}");
     }
-    let (mut screen, path) = (Screen::default(), args.output_dir.join(RECORD));
-    let controller =
-        if is_before { None } else { input::running_controller(client, &facts.running.trusted().others).await? };
-    let (interfaces, rows) = if is_before {
+
+    let mut screen = Screen::default();
+    let is_good = if is_before(speakers, &facts) {
         let converted = convert_cluster(args, client, speakers, &facts).await?;
-        let record = renewed(&args.output_dir, &facts.snapshot, &converted)?;
-        save(&args.output_dir, &[(RECORD, record.text())])?;
-        let mut snapshot = facts.snapshot;
-        let eips = if snapshot.eips.is_empty() { "converted from MetalLB's pools" } else { "as in the cluster" };
-        // The flags of this command also change the settings.
-        let has_settings = is_installed || snapshot.settings != Settings::default();
-        let settings = if has_settings { &facts.running.source } else { "converted from MetalLB's" };
-        suppose(&mut snapshot, &converted, has_settings);
-        screen.line(Tone::Heading, "Before the migration");
-        screen.line(Tone::Plain, &format!("  Eips: {eips}; settings: {settings}"));
-        screen
-            .line(Tone::Plain, &format!("  {} keeps the addresses for the check after the migration", path.display()));
-        (check::interfaces(&snapshot, is_installed), check::before(&record, snapshot))
+        check_before(&args.output_dir, &converted, facts, &mut screen)?
     } else {
-        let Some(record) = recorded(&args.output_dir)? else {
-            bail!(
-                "there is no {}, so the addresses before the migration are not known: give the same --output-dir as then",
-                path.display()
-            );
-        };
-        screen.line(Tone::Heading, &format!("After the migration, compared with {}", path.display()));
-        (check::interfaces(&facts.snapshot, is_installed), check::after(&record, &facts.snapshot))
+        check_after(&args.output_dir, client, &facts, &mut screen).await?
     };
-    let is_good = show(&rows, &interfaces, is_before, &mut screen);
+    print(&screen.coloured())?;
+    Ok(if is_good { ExitCode::SUCCESS } else { DIFFERS.into() })
+}
+
+/// Records the addresses, and shows what the migration would change. Returns true if the user has nothing to fix.
+fn check_before(
+    directory: &Path,
+    converted: &Converted,
+    facts: ClusterFacts,
+    screen: &mut Screen,
+) -> anyhow::Result<bool> {
+    let mut snapshot = facts.snapshot;
+    let record = renewed(directory, &snapshot, converted)?;
+    save(directory, &[(RECORD, record.text())])?;
+
+    let is_installed = facts.running.controller.is_some();
+    // The flags of this command also change the settings.
+    let has_settings = is_installed || snapshot.settings != Settings::default();
+    let settings = if has_settings { &facts.running.source } else { "converted from MetalLB's" };
+    let eips = if snapshot.eips.is_empty() { "converted from MetalLB's pools" } else { "as in the cluster" };
+    let path = directory.join(RECORD);
+    screen.line(Tone::Heading, "Before the migration");
+    screen.line(Tone::Plain, &format!("  Eips: {eips}; settings: {settings}"));
+    screen.line(Tone::Plain, &format!("  {} keeps the addresses for the check after the migration", path.display()));
+
+    suppose(&mut snapshot, converted, has_settings);
+    let interfaces = check::interfaces(&snapshot, is_installed);
+    Ok(show(&check::before(&record, snapshot), &interfaces, true, screen))
+}
+
+/// Compares the cluster with the recorded addresses. Returns true if the user has nothing to fix.
+async fn check_after(
+    directory: &Path,
+    client: &Client,
+    facts: &ClusterFacts,
+    screen: &mut Screen,
+) -> anyhow::Result<bool> {
+    let controller = input::running_controller(client, &facts.running.trusted().others).await?;
+    let path = directory.join(RECORD);
+    let Some(record) = recorded(directory)? else {
+        bail!(
+            "there is no {}, so the addresses before the migration are not known: give the same --output-dir as then",
+            path.display()
+        );
+    };
+
+    screen.line(Tone::Heading, &format!("After the migration, compared with {}", path.display()));
+    let interfaces = check::interfaces(&facts.snapshot, facts.running.controller.is_some());
+    let is_good = show(&check::after(&record, &facts.snapshot), &interfaces, false, screen);
+
     if let Some((namespace, name)) = &controller {
         let fix = format!("kubectl -n {namespace} scale deployment {name} --replicas=0");
         screen.paragraph(
@@ -239,8 +293,7 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: ClusterF
             &format!("MetalLB's controller still runs, and clears all addresses when its pools go: {fix}"),
         );
     }
-    print(&screen.coloured())?;
-    Ok(if is_good && controller.is_none() { ExitCode::SUCCESS } else { DIFFERS.into() })
+    Ok(is_good && controller.is_none())
 }
 
 /// Adds the table and its sum to the screen. Returns true if the user has nothing to fix.
@@ -252,9 +305,11 @@ fn show(rows: &[Row], interfaces: &[(Severity, String)], is_before: bool, screen
     screen.line(Tone::Plain, "");
     screen.table(&table);
     screen.section("Interfaces", interfaces.iter().map(|(severity, text)| (Tone::of(*severity), text.clone())));
+
     let count = |severity| rows.iter().filter(|row| row.severity == severity).count();
     let bad = count(Severity::Error) + interfaces.iter().filter(|(severity, _)| *severity == Severity::Error).count();
-    let (all, problems) = (counted(rows.len(), "Service"), counted(bad, "problem"));
+    let all = counted(rows.len(), "Service");
+    let problems = counted(bad, "problem");
     let sum = match (bad, is_before) {
         (0, true) => format!("Checked {all}: no address and no sharing will change."),
         (0, false) => format!("Checked {all}: no address has changed. Announced: {}.", count(Severity::Info)),

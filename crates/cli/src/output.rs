@@ -30,7 +30,7 @@ impl Output {
     }
 }
 
-/// Prints a text. A reader that ends early, such as `head`, is no error.
+/// Prints a text. A reader that exits early, such as `head`, is not an error.
 pub(crate) fn print(text: &str) -> io::Result<()> {
     match anstream::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
@@ -102,16 +102,19 @@ impl Screen {
     }
 
     pub(crate) fn table(&mut self, table: &Table) {
-        table.lines().into_iter().for_each(|(tone, text)| self.line(tone, &text));
+        for (tone, text) in table.lines() {
+            self.line(tone, &text);
+        }
     }
 
     pub(crate) fn coloured(&self) -> String {
-        self.lines.iter().fold(String::new(), |mut all, (tone, text)| {
+        let mut all = String::new();
+        for (tone, text) in &self.lines {
             let style = tone.style();
             // Writing to a string cannot fail.
             let _ = writeln!(all, "{style}{text}{style:#}");
-            all
-        })
+        }
+        all
     }
 }
 
@@ -123,15 +126,16 @@ impl fmt::Display for Screen {
 
 /// The value as JSON that is safe on a terminal. `serde_json` escapes only the characters below the space.
 pub(crate) fn json_text(value: &Value) -> String {
-    format!("{value:#}\n").chars().fold(String::new(), |mut all, letter| {
+    let mut all = String::new();
+    for letter in format!("{value:#}\n").chars() {
         if needs_escape(letter) && letter != '\n' {
             // Writing to a string cannot fail.
             let _ = write!(all, "\\u{:04x}", u32::from(letter));
         } else {
             all.push(letter);
         }
-        all
-    })
+    }
+    all
 }
 
 #[cfg(test)]

@@ -13,12 +13,15 @@ const COMPLETER: &str = "kubectl_complete-ironlb";
 /// Reads the command line. If it has an error or asks for help, this function prints the text and ends the process.
 pub(crate) fn parse(arguments: impl IntoIterator<Item = OsString>) -> Command {
     let arguments: Vec<OsString> = arguments.into_iter().collect();
-    if let Some((_, words)) = arguments.split_first().filter(|(name, _)| Path::new(name).ends_with(COMPLETER)) {
+    if let Some((name, words)) = arguments.split_first()
+        && Path::new(name).ends_with(COMPLETER)
+    {
         let words: Vec<&str> = words.iter().filter_map(|word| word.to_str()).collect();
         // The last line is a directive of kubectl: with 0, the shell completes file names if there is no candidate.
         println!("{}:0", candidates(&words).iter().map(|word| word.clone() + "\n").collect::<String>());
         std::process::exit(0);
     }
+
     if !arguments.first().is_some_and(|name| is_plugin(name)) {
         return Cli::parse_from(arguments).command;
     }
@@ -39,23 +42,35 @@ fn command() -> clap::Command {
 fn candidates(words: &[&str]) -> Vec<String> {
     let (last, before) = words.split_last().unwrap_or((&"", &[]));
     let plugin = command();
-    let command = before.iter().fold(&plugin, |command, word| command.find_subcommand(word).unwrap_or(command));
-    let long = |flag: &Arg| flag.get_long().map(|long| format!("--{long}"));
-    let is_before = |flag: &&Arg| {
-        let mut names = long(flag).into_iter().chain(flag.get_short().map(|short| format!("-{short}")));
-        flag.get_action().takes_values() && names.any(|name| before.last() == Some(&name.as_str()))
-    };
-    let mut all: Vec<String> = match command.get_arguments().find(is_before) {
-        Some(flag) => flag.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect(),
-        None if last.starts_with('-') => {
-            command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(long).collect()
-        }
-        None => {
-            command.get_subcommands().filter(|one| !one.is_hide_set()).map(|one| one.get_name().to_owned()).collect()
-        }
+    let mut command = &plugin;
+    for word in before {
+        command = command.find_subcommand(word).unwrap_or(command);
+    }
+
+    let open_flag = before.last().and_then(|word| flag_with_value(command, word));
+    let mut all: Vec<String> = if let Some(flag) = open_flag {
+        flag.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect()
+    } else if last.starts_with('-') {
+        command.get_arguments().filter(|flag| !flag.is_hide_set()).filter_map(long_name).collect()
+    } else {
+        command.get_subcommands().filter(|one| !one.is_hide_set()).map(|one| one.get_name().to_owned()).collect()
     };
     all.retain(|candidate| candidate.starts_with(last));
     all
+}
+
+/// The flag that `word` names, if it takes a value.
+fn flag_with_value<'c>(command: &'c clap::Command, word: &str) -> Option<&'c Arg> {
+    let mut flags = command.get_arguments().filter(|flag| flag.get_action().takes_values());
+    flags.find(|flag| long_name(flag).as_deref() == Some(word) || short_name(flag).as_deref() == Some(word))
+}
+
+fn long_name(flag: &Arg) -> Option<String> {
+    flag.get_long().map(|long| format!("--{long}"))
+}
+
+fn short_name(flag: &Arg) -> Option<String> {
+    flag.get_short().map(|short| format!("-{short}"))
 }
 
 #[cfg(test)]

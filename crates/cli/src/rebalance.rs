@@ -37,45 +37,66 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let snapshot = read(client, &running).await?;
     let speakers = read_speaker_set(client, &running.trusted()).await.map_err(|missing| anyhow!("{missing}"))?;
     let moves = rebalance(&snapshot, ExcludeLabel::from_arguments(&speakers.unwrap_or_default().arguments));
-    // An earlier run may have been killed before it removed its annotations.
-    let annotated = snapshot.nodes.iter().filter(|(_, node)| !node.takes.is_empty()).map(|(name, _)| name);
-    let annotated: BTreeSet<&NodeName> = annotated.chain(moves.iter().map(|found| &found.to)).collect();
-    if moves.is_empty() {
-        println!("Nothing to move: the best nodes answer for about the same number of addresses.");
-    } else {
-        print!("{}", plan(&moves));
-        if moves.iter().any(|found| has_unlisted(&snapshot, &found.from)) {
-            println!(
-                "\nOne node answers for more addresses than its Speaker object lists. Run this command again after the move."
-            );
-        }
-    }
+
+    print_plan(&snapshot, &moves);
     if !args.yes {
         if !moves.is_empty() {
             println!(
-                "\nNothing was moved. To move the addresses, add --yes. Without connection draining, open connections to them are reset."
+                "\nNothing was moved. To move the addresses, add --yes. \
+                 Without connection draining, open connections to them are reset."
             );
         }
         return Ok(());
     }
+
     let writer = Writer::new(client.clone());
     let outcome = tokio::select! {
         outcome = take(&writer, client, &running, &moves) => outcome,
         _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
     };
+
     // A node takes the addresses again whenever it returns, as long as it has the annotation.
-    let mut removed = Ok(());
-    for node in annotated {
-        let result = writer.set_taken_vips(node, &[]).await;
-        removed = removed
-            .and(result.map_err(|why| anyhow!("cannot remove annotation {} of node {node}: {why}", annotation::TAKES)));
-    }
+    let removed = remove_annotations(&writer, &snapshot, &moves).await;
+
     outcome?;
     removed?;
     if !moves.is_empty() {
         println!("\nMoved {}.", moves.len());
     }
     Ok(())
+}
+
+fn print_plan(snapshot: &Snapshot, moves: &[Move]) {
+    if moves.is_empty() {
+        println!("Nothing to move: the best nodes answer for about the same number of addresses.");
+        return;
+    }
+
+    print!("{}", plan(moves));
+    if moves.iter().any(|found| has_unlisted(snapshot, &found.from)) {
+        println!(
+            "\nOne node answers for more addresses than its Speaker object lists. \
+             Run this command again after the move."
+        );
+    }
+}
+
+/// Tries each annotated node, and returns the first error.
+async fn remove_annotations(writer: &Writer, snapshot: &Snapshot, moves: &[Move]) -> anyhow::Result<()> {
+    // An earlier run may have been killed before it removed its annotations.
+    let left_over = snapshot.nodes.iter().filter(|(_, node)| !node.takes.is_empty()).map(|(name, _)| name);
+    let annotated: BTreeSet<&NodeName> = left_over.chain(moves.iter().map(|found| &found.to)).collect();
+
+    let mut outcome = Ok(());
+    for node in annotated {
+        let result = writer.set_taken_vips(node, &[]).await;
+        if let Err(why) = result
+            && outcome.is_ok()
+        {
+            outcome = Err(anyhow!("cannot remove annotation {} of node {node}: {why}", annotation::TAKES));
+        }
+    }
+    outcome
 }
 
 /// True if the node answers for more addresses than its Speaker object lists.
@@ -110,26 +131,21 @@ async fn take(writer: &Writer, client: &Client, running: &Running, moves: &[Move
     for (node, vips) in &taken {
         writer.set_taken_vips(node, vips).await.map_err(|why| anyhow!("cannot annotate node {node}: {why}"))?;
     }
+
     let deadline = tokio::time::Instant::now() + MOVED_WITHIN;
     loop {
         let snapshot = read(client, running).await?;
-        let lists =
-            |node: &NodeName, vip: &IpAddr| snapshot.speakers.get(node).is_some_and(|r| r.owned.contains_key(vip));
-        let has =
-            |Move { vip, from, to, .. }: &Move| lists(to, vip) || has_unlisted(&snapshot, to) && !lists(from, vip);
-        let missing: Vec<&Move> = moves.iter().filter(|found| !has(found)).collect();
-        match missing.first() {
-            None => return Ok(()),
-            Some(first) if tokio::time::Instant::now() > deadline => {
-                bail!(
-                    "{} of {} did not move, such as {} to node {}",
-                    missing.len(),
-                    counted(moves.len(), "address"),
-                    first.vip,
-                    first.to
-                )
-            }
-            Some(_) => tokio::time::sleep(Duration::from_secs(1)).await,
+        let pending: Vec<&Move> = moves.iter().filter(|found| !has_moved(&snapshot, found)).collect();
+        let Some(Move { vip, to, .. }) = pending.first() else { return Ok(()) };
+        if tokio::time::Instant::now() > deadline {
+            bail!("{} of {} did not move, such as {vip} to node {to}", pending.len(), counted(moves.len(), "address"));
         }
+        tokio::time::sleep(Duration::from_secs(1)).await;
     }
+}
+
+/// True if the new owner lists the address. If its list is truncated, it is enough that the old owner does not.
+fn has_moved(snapshot: &Snapshot, Move { vip, from, to, .. }: &Move) -> bool {
+    let lists_vip = |node: &NodeName| snapshot.speakers.get(node).is_some_and(|report| report.owned.contains_key(vip));
+    lists_vip(to) || (has_unlisted(snapshot, to) && !lists_vip(from))
 }

@@ -45,10 +45,12 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let path = args.file.unwrap_or_else(|| format!("{name}.tar.gz").into());
     let is_piped = path.as_os_str() == "-";
     ensure!(!is_piped || !std::io::stdout().is_terminal(), "the archive is no text: redirect it into a file");
+
     let clients = args.connection.connect().await?;
     let facts = ClusterFacts::read_all(&args.connection, &clients).await;
     let (collected, left_out) = collect(&clients.ordinary, &facts).await;
     let archive = archive(&name, now, collected)?;
+
     if is_piped {
         let mut output = std::io::stdout();
         output.write_all(&archive).and_then(|()| output.flush())?;
@@ -63,59 +65,74 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
             path.display()
         );
     }
+
     if let Some(first) = left_out.first() {
         eprintln!("The report is not complete; see left-out.txt. The first of {}: {}", left_out.len(), escaped(first));
     }
     Ok(())
 }
 
+/// The name of a file, and its content or why it could not be read.
+type ReadFile = (String, Result<Content, WatchError>);
+
 /// The files of the report, still with secrets, and a line for each file that could not be read.
 async fn collect(client: &Client, facts: &ClusterFacts) -> (Collected, Vec<String>) {
-    let namespace = facts.running.trusted().own;
-    let findings = doctor::examine(facts);
+    let mut collected = summary_files(client, facts).await;
+    let mut left_out = Vec::new();
+    for (name, content) in read_objects_and_logs(client, facts).await {
+        match content {
+            Ok(content) => collected.push((name, content)),
+            Err(error) => left_out.push(format!("{name}: {error}")),
+        }
+    }
+    collected.push(("left-out.txt".to_owned(), Content::Text(left_out.join("\n"))));
+    (collected, left_out)
+}
+
+/// The versions, and the output of `status`, `doctor` and `bgp`.
+async fn summary_files(client: &Client, facts: &ClusterFacts) -> Collected {
     let server = tokio::time::timeout(ironlb_k8s::client::REQUEST_TIMEOUT, client.apiserver_version()).await;
     let server = server.ok().and_then(Result::ok).map(|version| version.git_version);
     let versions = json!({"ironlb": env!("CARGO_PKG_VERSION"), "commit": COMMIT, "kubernetes": server});
-    let mut read: Vec<(String, Result<Content, WatchError>)> = [
-        ("versions.json", Content::Json(versions)),
-        ("overview.txt", Content::Text(status::screen(facts).to_string())),
-        ("doctor.txt", Content::Text(findings.text().to_string())),
-        ("doctor.json", Content::Json(findings.json())),
-        ("bgp.json", Content::Json(bgp::json(&facts.statuses, facts.now))),
-    ]
-    .map(|(name, content)| (name.to_owned(), Ok(content)))
-    .into();
 
-    let mut containers = Vec::new();
+    let findings = doctor::examine(facts);
+    vec![
+        ("versions.json".to_owned(), Content::Json(versions)),
+        ("overview.txt".to_owned(), Content::Text(status::screen(facts).to_string())),
+        ("doctor.txt".to_owned(), Content::Text(findings.text().to_string())),
+        ("doctor.json".to_owned(), Content::Json(findings.json())),
+        ("bgp.json".to_owned(), Content::Json(bgp::json(&facts.statuses, facts.now))),
+    ]
+}
+
+async fn read_objects_and_logs(client: &Client, facts: &ClusterFacts) -> Vec<ReadFile> {
+    let namespace = facts.running.trusted().own;
+    let mut read = Vec::new();
+
+    let mut logs = Vec::new();
     for (name, path, selection) in lists(&namespace) {
         let is_wanted = |object: &Value| name != "endpointslices" || is_of_load_balancer(object, facts);
         let objects = raw::list(client, &path, selection, is_wanted).await;
         if name == "pods" {
-            containers = objects.iter().flatten().flat_map(runs).collect();
+            logs = objects.iter().flatten().flat_map(logs_of_pod).collect();
         }
         read.push((format!("objects/{name}.json"), objects.map(Content::Objects)));
     }
+
     for (kind, name) in [("deployments", "ironlb-controller"), ("daemonsets", "ironlb-speaker")] {
         let object = raw::get(client, &format!("/apis/apps/v1/namespaces/{namespace}/{kind}"), name).await;
         read.push((format!("objects/{kind}.json"), object.map(|object| Content::Objects(vec![object]))));
     }
+
     for name in facts.snapshot.bgp_confs.values().filter_map(|conf| conf.local_config.as_ref()?.policy.as_ref()) {
         let object = raw::get(client, &format!("/api/v1/namespaces/{namespace}/configmaps"), name).await;
         let text = |object: Value| object["data"][POLICY_KEY].as_str().unwrap_or_default().to_owned();
         read.push(("policy.txt".to_owned(), object.map(text).map(Content::Policy)));
     }
-    let namespace = &namespace;
-    let logs = stream::iter(containers).map(|(pod, container, is_previous)| async move {
-        let log = raw::log(client, namespace, &pod, &container, is_previous).await;
-        (format!("logs/{pod}{}.log", if is_previous { ".previous" } else { "" }), log.map(Content::Text))
-    });
-    read.extend(logs.buffered(PARALLEL_LOGS).collect::<Vec<_>>().await);
 
-    let left_out = read.iter().filter_map(|(name, content)| Some(format!("{name}: {}", content.as_ref().err()?)));
-    let left_out: Vec<String> = left_out.collect();
-    let mut collected: Collected = read.into_iter().filter_map(|(name, content)| Some((name, content.ok()?))).collect();
-    collected.push(("left-out.txt".to_owned(), Content::Text(left_out.join("\n"))));
-    (collected, left_out)
+    let logs = stream::iter(logs).map(|log| read_log(client, &namespace, log));
+    read.extend(logs.buffered(PARALLEL_LOGS).collect::<Vec<_>>().await);
+    read
 }
 
 /// The lists of the report: name, path and selection. Secrets are never read.
@@ -146,14 +163,29 @@ fn is_of_load_balancer(slice: &Value, facts: &ClusterFacts) -> bool {
     id.and_then(|id| facts.snapshot.services.get(&id)).is_some_and(|service| service.is_load_balancer)
 }
 
-/// The logs of a pod: its name, ironlb's container, and whether it is the previous run. Logs of injected containers may have any secret.
-fn runs(pod: &Value) -> Vec<(String, String, bool)> {
+struct Log {
+    pod: String,
+    container: String,
+    /// True for the log from before the last restart.
+    is_previous: bool,
+}
+
+/// The logs of ironlb's container only, because those of injected containers may have any secret.
+fn logs_of_pod(pod: &Value) -> Vec<Log> {
     let metadata = &pod["metadata"];
-    let (name, own) = (&metadata["name"], &metadata["labels"]["app.kubernetes.io/component"]);
+    let Some(name) = metadata["name"].as_str() else { return Vec::new() };
+    let Some(container) = metadata["labels"]["app.kubernetes.io/component"].as_str() else { return Vec::new() };
+
     let mut statuses = pod["status"]["containerStatuses"].as_array().into_iter().flatten();
-    let has_restarted = statuses.any(|status| status["name"] == *own && status["restartCount"].as_u64() > Some(0));
-    let run = |is_previous| Some((name.as_str()?.to_owned(), own.as_str()?.to_owned(), is_previous));
-    run(false).into_iter().chain(run(true).filter(|_| has_restarted)).collect()
+    let has_restarted = statuses.any(|status| status["name"] == container && status["restartCount"].as_u64() > Some(0));
+    let log = |is_previous| Log { pod: name.to_owned(), container: container.to_owned(), is_previous };
+    if has_restarted { vec![log(false), log(true)] } else { vec![log(false)] }
+}
+
+async fn read_log(client: &Client, namespace: &str, log: Log) -> ReadFile {
+    let text = raw::log(client, namespace, &log.pod, &log.container, log.is_previous).await;
+    let suffix = if log.is_previous { ".previous" } else { "" };
+    (format!("logs/{}{suffix}.log", log.pod), text.map(Content::Text))
 }
 
 /// A compressed tar file with the files in one directory, without their secrets.

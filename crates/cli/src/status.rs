@@ -11,9 +11,10 @@ use std::time::Duration;
 use ironlb_diagnose::{ServiceState, named, service_states};
 use ironlb_model::well_known::condition::{ACCEPTED, READY};
 use ironlb_model::{
-    Condition, ConditionStatus, Eip, InterfaceName, LanReport, Leader, Missing, NodeName, Part, Reason, Severity,
-    Snapshot, SpeakerReport,
+    Condition, ConditionStatus, Controller, Eip, InterfaceName, LanReport, Leader, Missing, NodeName, Part, Reason,
+    Severity, Snapshot, SpeakerReport,
 };
+use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::cluster::{Connection, Running};
@@ -51,43 +52,42 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
     let clients = args.connection.connect().await?;
-    let (connection, client) = (&args.connection, &clients);
-    let (facts, findings) = if args.wait {
-        let (facts, findings) = wait(args.timeout, async || ClusterFacts::read_all(connection, client).await).await;
-        (facts, Some(findings))
-    } else {
-        (ClusterFacts::read_overview(connection, client).await, None)
-    };
+    if !args.wait {
+        let facts = ClusterFacts::read_overview(&args.connection, &clients).await;
+        args.output.print(|| screen(&facts), || json_page(&facts))?;
+        return Ok(ExitCode::SUCCESS);
+    }
+
+    let (facts, findings) = wait(args.timeout, async || ClusterFacts::read_all(&args.connection, &clients).await).await;
     let text = || {
         let mut screen = screen(&facts);
-        findings.iter().for_each(|findings| findings.show(&mut screen, Severity::Unknown));
+        findings.show(&mut screen, Severity::Unknown);
         screen
     };
     let json = || {
-        let mut page = json::render(
-            &facts.snapshot,
-            &facts.running,
-            facts.installation.leader.as_ref(),
-            &facts.installation.missing,
-        );
-        findings.iter().for_each(|findings| page["doctor"] = findings.json());
+        let mut page = json_page(&facts);
+        page["doctor"] = findings.json();
         page
     };
     args.output.print(text, json)?;
-    Ok(findings.as_ref().map_or(0, Findings::exit_code).into())
+    Ok(findings.exit_code().into())
 }
 
 /// Reads the cluster until it is healthy or the time is over. Returns the last result.
 ///
 /// It must be healthy twice in a row, because the statuses do not yet show a change that was made just before the command.
 pub(crate) async fn wait(timeout: Duration, mut read: impl AsyncFnMut() -> ClusterFacts) -> (ClusterFacts, Findings) {
-    let (start, mut was_healthy, mut shown) = (Instant::now(), false, String::new());
+    let start = Instant::now();
+    let mut was_healthy = false;
+    let mut shown = String::new();
     loop {
         let facts = read().await;
-        let (findings, left) = (examine(&facts), timeout.saturating_sub(start.elapsed()));
-        if left.is_zero() || was_healthy && findings.is_healthy() {
+        let findings = examine(&facts);
+        let left = timeout.saturating_sub(start.elapsed());
+        if left.is_zero() || (was_healthy && findings.is_healthy()) {
             return (facts, findings);
         }
+
         was_healthy = findings.is_healthy();
         let problems = findings.problems().join(", ");
         if !was_healthy && problems != shown {
@@ -100,6 +100,10 @@ pub(crate) async fn wait(timeout: Duration, mut read: impl AsyncFnMut() -> Clust
 
 pub(crate) fn screen(facts: &ClusterFacts) -> Screen {
     render(&facts.snapshot, &facts.running, facts.installation.leader.as_ref(), &facts.installation.missing)
+}
+
+fn json_page(facts: &ClusterFacts) -> Value {
+    json::render(&facts.snapshot, &facts.running, facts.installation.leader.as_ref(), &facts.installation.missing)
 }
 
 fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Screen {
@@ -129,6 +133,7 @@ fn controller(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, m
             None => vec![(Tone::Bad, "none: there is no Deployment ironlb-controller".to_owned())],
         };
     };
+
     let (tone, leads) = match leader {
         Some(leader) => (Tone::good_if(!leader.is_late() && controller.ready >= controller.wanted), leads(leader)),
         None if missing.iter().any(|missing| missing.part == Part::Leader) => {
@@ -136,8 +141,9 @@ fn controller(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, m
         }
         None => (Tone::Bad, "no controller leads, so nothing is decided".to_owned()),
     };
-    let (name, ready, wanted) = (&controller.deployment, controller.ready, controller.wanted);
-    let mut lines = vec![(tone, format!("Deployment {name}: {ready} of {wanted} replicas ready; {leads}"))];
+
+    let Controller { deployment, ready, wanted, .. } = controller;
+    let mut lines = vec![(tone, format!("Deployment {deployment}: {ready} of {wanted} replicas ready; {leads}"))];
     if !snapshot.openelb.is_empty() {
         lines.push((
             Tone::Bad,
@@ -148,39 +154,39 @@ fn controller(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, m
 }
 
 fn others(snapshot: &Snapshot) -> Lines {
-    let class = snapshot.settings.first_class();
-    let lines = snapshot.other_load_balancers.iter().flat_map(|other| {
-        if !other.serves_classless {
-            return vec![(Tone::Plain, format!("{other} serves only the Services that are meant for it"))];
+    let mut lines = Vec::new();
+    if !snapshot.late_openelb.is_empty() {
+        let cause = ironlb_ipam::RefusalCause::OpenElbAfterTakeOver { what: snapshot.late_openelb.clone() };
+        lines.push((Tone::Bad, cause.to_string()));
+    }
+
+    for other in &snapshot.other_load_balancers {
+        if other.serves_classless {
+            let warning = format!("{other} serves Services without a class, so ironlb gives these no new address");
+            lines.push((Tone::Warning, warning));
+            lines.push((Tone::Plain, format!("  Fix: {}", other.product.fix(snapshot.settings.first_class()))));
+        } else {
+            lines.push((Tone::Plain, format!("{other} serves only the Services that are meant for it")));
         }
-        vec![
-            (Tone::Warning, format!("{other} serves Services without a class, so ironlb gives these no new address")),
-            (Tone::Plain, format!("  Fix: {}", other.product.fix(class))),
-        ]
-    });
-    let what = snapshot.late_openelb.clone();
-    let openelb =
-        (!what.is_empty()).then(|| (Tone::Bad, ironlb_ipam::RefusalCause::OpenElbAfterTakeOver { what }.to_string()));
-    openelb.into_iter().chain(lines).collect()
+    }
+    lines
 }
 
 /// The leader by its Lease. The leader may have stopped since, so the text shows the age of the Lease.
 fn leads(leader: &Leader) -> String {
-    let Leader { holder, lasts, renewed_ago } = leader;
-    let seconds = |time: &Duration| time.as_secs();
-    match renewed_ago {
-        Some(ago) if leader.is_expired() => format!(
-            "no controller leads, so nothing is decided: {holder} renewed its Lease {} s ago, and it lasts {} s",
-            seconds(ago),
-            seconds(lasts)
-        ),
-        Some(ago) if leader.is_late() => format!(
-            "{holder} holds the Lease, but has not renewed it for {} s of {} s (or the clocks are skewed)",
-            seconds(ago),
-            seconds(lasts)
-        ),
-        Some(ago) => format!("{holder} is the leader, and renewed its Lease {} s ago", seconds(ago)),
-        None => format!("{holder} is the leader"),
+    let holder = &leader.holder;
+    let Some(renewed_ago) = leader.renewed_ago else { return format!("{holder} is the leader") };
+
+    let ago = renewed_ago.as_secs();
+    let lasts = leader.lasts.as_secs();
+    if leader.is_expired() {
+        format!(
+            "no controller leads, so nothing is decided: {holder} renewed its Lease {ago} s ago, and it lasts {lasts} s"
+        )
+    } else if leader.is_late() {
+        format!("{holder} holds the Lease, but has not renewed it for {ago} s of {lasts} s (or the clocks are skewed)")
+    } else {
+        format!("{holder} is the leader, and renewed its Lease {ago} s ago")
     }
 }
 
@@ -215,6 +221,7 @@ fn speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
     if snapshot.nodes.is_empty() && snapshot.speakers.is_empty() {
         return vec![(Tone::Warning, "none".to_owned())];
     }
+
     let mut table =
         Table::new(&["NODE", "STATUS", "SPEAKER", "LAN MEMBERS", "LAYER 2 ADDRESSES", "BGP ADDRESSES", "CONFLICTS"]);
     let has_many = by_node(snapshot, knows_nodes).count() > MAX_NODES;
@@ -223,31 +230,11 @@ fn speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
     for (name, node, report) in by_node(snapshot, knows_nodes) {
         let is_healthy = node == "ready" && report.is_some_and(|report| report.ready && report.conflicts.is_empty());
         match report {
-            Some(report) if has_many && is_healthy && hears_most(report) => {
-                healthy.push(report);
-                continue;
-            }
+            Some(report) if has_many && is_healthy && hears_most(report) => healthy.push(report),
             // A large cluster may run speakers only on its edge nodes.
-            None if has_many => {
-                without_speaker += 1;
-                continue;
-            }
-            _ => {}
+            None if has_many => without_speaker += 1,
+            _ => table.row(if is_healthy { Tone::Plain } else { Tone::Warning }, node_row(name, node, report)),
         }
-
-        let cells = match report.filter(|report| report.ready) {
-            Some(report) => [
-                report.lans.iter().map(lan_members).collect::<Vec<_>>().join(", "),
-                report.owned_count.to_string(),
-                report.bgp.advertised_count.to_string(),
-                report.conflicts.len().to_string(),
-            ],
-            None => Default::default(),
-        };
-        let [hears, answers, advertises, conflicts] = cells;
-        let speaker = speaker_is(report).to_owned();
-        let tone = if is_healthy { Tone::Plain } else { Tone::Warning };
-        table.row(tone, [name.to_string(), node.to_owned(), speaker, hears, answers, advertises, conflicts]);
     }
 
     if !healthy.is_empty() {
@@ -258,6 +245,19 @@ fn speakers(snapshot: &Snapshot, knows_nodes: bool) -> Lines {
         lines.push((Tone::Warning, format!("nodes whose speaker has never reported: {without_speaker}")));
     }
     lines
+}
+
+fn node_row(name: &NodeName, state: &str, report: Option<&SpeakerReport>) -> [String; 7] {
+    let [members, answers, advertises, conflicts] = match report {
+        Some(report) if report.ready => [
+            report.lans.iter().map(lan_members).collect::<Vec<_>>().join(", "),
+            report.owned_count.to_string(),
+            report.bgp.advertised_count.to_string(),
+            report.conflicts.len().to_string(),
+        ],
+        _ => Default::default(),
+    };
+    [name.to_string(), state.to_owned(), speaker_is(report).to_owned(), members, answers, advertises, conflicts]
 }
 
 /// True unless the fault is probably at this node. All nodes miss a dead one until its report expires.
@@ -292,6 +292,7 @@ fn eips(snapshot: &Snapshot) -> Lines {
     if snapshot.eips.is_empty() {
         return vec![(Tone::Warning, "none".to_owned())];
     }
+
     let mut table = Table::new(&["EIP", "PROTOCOL", "IN USE", "CONDITIONS"]);
     for eip in snapshot.eips.values() {
         let in_use = format!("{}/{}", eip.status.usage, eip.status.pool_size);
@@ -308,8 +309,12 @@ fn conditions(eip: &Eip) -> String {
     if shown.is_empty() {
         return "the controller has not written it yet".to_owned();
     }
-    let needs_attention =
-        |c: &&Condition| c.kind != ACCEPTED && (c.kind == READY) == (c.status != ConditionStatus::True);
+
+    let needs_attention = |condition: &&Condition| match condition.kind.as_str() {
+        ACCEPTED => false,
+        READY => condition.status != ConditionStatus::True,
+        _ => condition.status == ConditionStatus::True,
+    };
     let unusual: Vec<String> =
         shown.iter().filter(needs_attention).map(|c| format!("{}={}", c.kind, c.status.as_str())).collect();
     if unusual.is_empty() { READY.to_owned() } else { unusual.join(", ") }
@@ -358,10 +363,12 @@ fn listed(services: &[Lacking]) -> Lines {
     if services.is_empty() {
         return Vec::new();
     }
+
     let mut table = Table::new(&["SERVICE", "REASON", "WHAT TO DO"]);
     for (name, reason, message) in services.iter().take(MAX_LISTED) {
         table.row(Tone::Bad, [name.clone(), reason.clone(), message.clone()]);
     }
+
     let mut lines = table.lines();
     if services.len() > MAX_LISTED {
         lines.push((Tone::Plain, format!("and {} more", services.len() - MAX_LISTED)));

@@ -22,15 +22,20 @@ impl Table {
     }
 
     pub(crate) fn lines(&self) -> Vec<(Tone, String)> {
-        let rows = || self.rows.iter().map(|(_, row)| row);
-        let columns = rows().map(Vec::len).max().unwrap_or_default();
-        let width = |column: usize| rows().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
-        let widths: Vec<usize> = (0..columns).filter_map(width).map(|width| width.min(MAX_WIDTH)).collect();
-        let line = |(tone, row): &(Tone, Vec<String>)| {
-            let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
-            (*tone, cells.collect::<Vec<_>>().join("   ").trim_end().to_owned())
-        };
-        self.rows.iter().map(line).collect()
+        let columns = self.rows.iter().map(|(_, row)| row.len()).max().unwrap_or_default();
+        let widths: Vec<usize> = (0..columns).map(|column| self.column_width(column)).collect();
+
+        let mut lines = Vec::new();
+        for (tone, row) in &self.rows {
+            let cells: Vec<String> = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}")).collect();
+            lines.push((*tone, cells.join("   ").trim_end().to_owned()));
+        }
+        lines
+    }
+
+    fn column_width(&self, column: usize) -> usize {
+        let cells = self.rows.iter().filter_map(|(_, row)| row.get(column));
+        cells.map(|cell| cell.chars().count()).max().unwrap_or_default().min(MAX_WIDTH)
     }
 }
 

@@ -24,9 +24,11 @@ pub(super) async fn test(facts: &ClusterFacts) -> (Vec<ObjectFinding>, Test) {
     if let Some(place) = place_in_cluster(&facts.snapshot, &own) {
         return (Vec::new(), Test::Inside { place });
     }
+
     let over_limit = targets.len().saturating_sub(MAX_TARGETS);
     targets.truncate(MAX_TARGETS);
     let attempts: Vec<Attempt> = futures::stream::iter(targets).map(attempt).buffered(AT_ONCE).collect().await;
+
     let connected = attempts.iter().filter(|attempt| attempt.outcome == Outcome::Works).count();
     let test = Test::Done { tried: attempts.len(), connected, without_tcp, over_limit };
     (connection_findings(&facts.snapshot, &attempts, &own), test)
@@ -34,10 +36,12 @@ pub(super) async fn test(facts: &ClusterFacts) -> (Vec<ObjectFinding>, Test) {
 
 /// Inside the cluster, kube-proxy handles a connection before it reaches the network. So it proves nothing there.
 fn place_in_cluster(snapshot: &Snapshot, own: &[Prefix]) -> Option<String> {
+    if std::env::var_os("KUBERNETES_SERVICE_HOST").is_some() {
+        return Some("in a pod".to_owned());
+    }
     let is_own = |address| own.iter().any(|prefix| prefix.addr() == address);
-    let node = snapshot.nodes.values().find(|node| node.all_addresses().any(is_own));
-    let is_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
-    is_pod.then(|| "in a pod".to_owned()).or(node.map(|node| format!("on node {}", node.name)))
+    let node = snapshot.nodes.values().find(|node| node.all_addresses().any(is_own))?;
+    Some(format!("on node {}", node.name))
 }
 
 async fn attempt(target: Target) -> Attempt {

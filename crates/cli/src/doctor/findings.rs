@@ -43,10 +43,11 @@ impl Test {
             }
             Self::Done { tried, connected, without_tcp, over_limit } => {
                 let mut text = format!("This machine connected to {connected} of {}.", counted(*tried, "Service port"));
-                for (count, what, why) in
-                    [(without_tcp, "address", "without a TCP port"), (over_limit, "port", "over the limit of the test")]
-                {
-                    text.extend((*count > 0).then(|| format!(" Not tested: {} {why}.", counted(*count, what))));
+                if *without_tcp > 0 {
+                    text += &format!(" Not tested: {} without a TCP port.", counted(*without_tcp, "address"));
+                }
+                if *over_limit > 0 {
+                    text += &format!(" Not tested: {} over the limit of the test.", counted(*over_limit, "port"));
                 }
                 text
             }
@@ -118,7 +119,7 @@ impl Findings {
         }
     }
 
-    /// The names of the findings that are no warnings.
+    /// The names of the findings that are more severe than warnings.
     pub(crate) fn problems(&self) -> Vec<&str> {
         self.all.keys().filter(|(severity, ..)| *severity < Severity::Warning).map(|(.., name)| name.as_str()).collect()
     }
@@ -131,17 +132,21 @@ impl Findings {
 
     /// Adds the findings down to this severity, and the result.
     pub(crate) fn show(&self, screen: &mut Screen, lowest: Severity) {
-        for ((severity, reason, name), cases) in
-            self.causes_first().into_iter().filter(|((severity, ..), _)| *severity <= lowest)
-        {
-            screen.paragraph(
-                Tone::of(*severity),
-                &format!("{} {name}: {}", severity.name().to_uppercase(), reason.summary()),
-            );
+        for ((severity, reason, name), cases) in self.causes_first() {
+            if *severity > lowest {
+                continue;
+            }
+            let heading = format!("{} {name}: {}", severity.name().to_uppercase(), reason.summary());
+            screen.paragraph(Tone::of(*severity), &heading);
             show_cases(screen, cases);
-            let page = Some(reason.page()).filter(|page| !page.is_empty()).map(|page| format!(" See docs/{page}"));
-            screen.line(Tone::Heading, &format!("  Fix: {}{}", reason.fix(), page.unwrap_or_default()));
+
+            let mut fix = format!("  Fix: {}", reason.fix());
+            if !reason.page().is_empty() {
+                fix += &format!(" See docs/{}", reason.page());
+            }
+            screen.line(Tone::Heading, &fix);
         }
+
         screen.paragraph(Tone::Plain, &self.test.text());
         self.show_result(screen, lowest);
     }
@@ -194,10 +199,12 @@ impl Findings {
 fn show_cases(screen: &mut Screen, cases: &Cases) {
     let mut cases: Vec<_> = cases.iter().collect();
     cases.sort_by_key(|(_, objects)| std::cmp::Reverse(objects.len()));
+
     for (message, objects) in cases.iter().take(MAX_NAMED) {
         let colon = if message.is_empty() { "" } else { ": " };
         screen.line(Tone::Plain, &format!("  {}{colon}{message}", ironlb_diagnose::named(objects.iter())));
     }
+
     let others: usize = cases.iter().skip(MAX_NAMED).map(|(_, objects)| objects.len()).sum();
     if others > 0 {
         screen.line(Tone::Plain, &format!("  and {others} more; -o json lists all"));

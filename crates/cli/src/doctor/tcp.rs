@@ -13,7 +13,7 @@ use nix::{getsockopt_impl, libc};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
-/// No event tells about an ACK. Chosen: half the time by which Linux delays one.
+/// An ACK wakes no task, so the state is polled. Chosen: half the time by which Linux delays an ACK.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The state of a connection (RFC 9293, section 3.3.2). It is the first byte of a structure, and the kernel copies only what fits.
@@ -51,8 +51,9 @@ async fn close(stream: &std::net::TcpStream, limit: Duration) -> Outcome {
         // The server has already reset the connection.
         return Outcome::Works;
     }
+
     let deadline = Instant::now() + limit;
-    // An ACK, a FIN and a RST all end this state. If the state cannot be read, the handshake counts.
+    // An ACK, a FIN and a RST all end this state. If the state cannot be read, the handshake is enough.
     while getsockopt(stream, TcpState) == Ok(FIN_WAIT_1) {
         if Instant::now() >= deadline {
             return Outcome::Stalled;

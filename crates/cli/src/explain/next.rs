@@ -13,20 +13,22 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
     for missing in page.missing.iter().filter(|missing| missing.is_forbidden) {
         steps.push(format!("to see all, ask for the permission to {}", missing.part.permission()));
     }
+
     if let Err(why) = page.explanation.verdict.ours {
         steps.extend(opt_in(why, page));
     } else {
         steps.extend(controller(page));
         if page.is_decided() {
-            let (service, verdict) = (&page.explanation.service, &page.explanation.verdict);
-            steps
-                .extend(verdict.unmet.iter().map(|reason| format!("{}: {}", reason.reason(), reason.message(service))));
+            let service = &page.explanation.service;
+            let verdict = &page.explanation.verdict;
+            steps.extend(verdict.unmet.iter().map(|cause| format!("{}: {}", cause.reason(), cause.message(service))));
             steps.extend(verdict.notes.iter().map(|note| words::with_names(note, service)));
             steps.extend(verdict.advice.clone());
         }
         steps.extend(announcing(page));
         steps.extend(conflicts(page));
     }
+
     if steps.is_empty() {
         steps.push("nothing".to_owned());
     }
@@ -35,7 +37,8 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
 
 fn opt_in(why: NotOurs, page: &Page<'_>) -> Option<String> {
     let service = &page.explanation.service;
-    let (namespace, name) = (&service.id.namespace, &service.id.name);
+    let namespace = &service.id.namespace;
+    let name = &service.id.name;
     let annotate = format!(
         "kubectl -n {namespace} annotate --overwrite service {name} {}={}",
         annotation::OPT_IN,
@@ -45,7 +48,8 @@ fn opt_in(why: NotOurs, page: &Page<'_>) -> Option<String> {
         NotOurs::Deleting => return None,
         NotOurs::NotLoadBalancer => "to have it served, set its spec.type to LoadBalancer".to_owned(),
         NotOurs::OtherClass => format!(
-            "to have it served by ironlb, add its class to the chart value loadBalancerClass, or create it again with the class {}",
+            "to have it served by ironlb, add its class to the chart value loadBalancerClass, \
+             or create it again with the class {}",
             page.running.settings.first_class()
         ),
         NotOurs::OtherAnnotation => format!("to have it served by ironlb: {annotate}"),
@@ -60,40 +64,41 @@ fn controller(page: &Page<'_>) -> Option<String> {
     if page.running.missing.is_some() {
         return None;
     }
-    let controller = page.running.controller.as_ref();
-    match controller {
-        None => {
-            Some("no controller is installed (there is no Deployment ironlb-controller): install the chart".to_owned())
-        }
-        Some(controller) if controller.ready == 0 => Some(format!(
-            "no replica of Deployment {} is ready, so nothing is decided: see its pods and their logs",
-            controller.deployment
-        )),
-        Some(controller) => {
-            let is_due = page.is_decided() && page.explanation.verdict.vips.iter().any(|vip| vip.is_new);
-            is_due.then(|| {
-                format!(
-                    "wait a moment: the address is being written; if it stays like this, see the Events of the Service, and the logs of Deployment {}",
-                    controller.deployment
-                )
-            })
-        }
+    let Some(controller) = &page.running.controller else {
+        return Some(
+            "no controller is installed (there is no Deployment ironlb-controller): install the chart".to_owned(),
+        );
+    };
+
+    let deployment = &controller.deployment;
+    if controller.ready == 0 {
+        return Some(format!(
+            "no replica of Deployment {deployment} is ready, so nothing is decided: see its pods and their logs"
+        ));
     }
+    if page.is_decided() && page.explanation.verdict.vips.iter().any(|vip| vip.is_new) {
+        return Some(format!(
+            "wait a moment: the address is being written; \
+             if it stays like this, see the Events of the Service, and the logs of Deployment {deployment}"
+        ));
+    }
+    None
 }
 
 fn announcing(page: &Page<'_>) -> Option<String> {
-    if !page.knows_speakers() || !page.is_decided() {
+    let has_address = page.explanation.verdict.vips.iter().any(|vip| !vip.is_new);
+    if !has_address || !page.knows_speakers() || !page.is_decided() {
         return None;
     }
-    let held = page.explanation.verdict.vips.iter().any(|vip| !vip.is_new);
     let refused = page.explanation.conditions.iter().find(|c| c.kind == ANNOUNCED && c.status != ConditionStatus::True);
-    refused.filter(|_| held).map(|condition| format!("{}: {}", condition.reason, condition.message))
+    refused.map(|condition| format!("{}: {}", condition.reason, condition.message))
 }
 
 /// Other hosts that use an address of the Service.
 fn conflicts<'p>(page: &'p Page<'_>) -> impl Iterator<Item = String> + 'p {
     page.explanation.vips.iter().filter_map(|report| {
-        let (address, mac) = (report.vip.address, report.conflict.as_ref()?.mac);
+        let mac = report.conflict.as_ref()?.mac;
+        let address = report.vip.address;
         Some(format!("find the host with MAC address {mac} and take {address} from it; the Service keeps the address"))
     })
 }

@@ -17,6 +17,7 @@ pub(crate) fn render(page: &Page<'_>) -> Screen {
     let mut screen = Screen::default();
     let explanation = page.explanation;
     screen.line(Tone::Heading, &format!("Service {}", explanation.service.id));
+
     screen.section("Served by ironlb", plain([words::served(page), format!("settings: {}", next::settings(page))]));
     screen.section("Requests", plain(words::requests(&explanation.service)));
     if page.is_decided() {
@@ -26,11 +27,13 @@ pub(crate) fn render(page: &Page<'_>) -> Screen {
     if !explanation.verdict.vips.is_empty() {
         screen.section("Announced", plain(announced(page)));
     }
+
     screen.section("Conditions", conditions(page));
     let problems =
         explanation.issues.iter().map(|issue| format!("{} {}: {}", issue.object, issue.field, issue.message));
     screen.section("Problems in objects", problems.map(|problem| (Tone::Bad, problem)));
     screen.section("Left out", page.missing.iter().map(|missing| (Tone::Warning, missing.to_string())));
+
     screen.section("Next", plain(next::steps(page)));
     screen
 }
@@ -44,12 +47,11 @@ fn eips(screen: &mut Screen, page: &Page<'_>) {
     for search in &page.explanation.families {
         let mut table = Table::new(&["EIP", "MATCH", "IN USE", "RESULT"]);
         for report in &search.eips {
-            let (name, offer) = (report.eip.name.to_string(), words::offer(report.offer).to_owned());
-            table.row(
-                Tone::Plain,
-                [name, offer, words::usage(report), words::finding(report, search, &page.explanation.service)],
-            );
+            let offer = words::offer(report.offer).to_owned();
+            let result = words::finding(report, search, &page.explanation.service);
+            table.row(Tone::Plain, [report.eip.name.to_string(), offer, words::usage(report), result]);
         }
+
         let eips = if search.eips.is_empty() { vec![(Tone::Bad, "there is no Eip".to_owned())] } else { table.lines() };
         screen.section(&words::search(search, page), plain(search.lost.as_ref().map(lost_address)).chain(eips));
     }
@@ -65,15 +67,17 @@ fn lost_address(lost: &LostAddress) -> String {
 }
 
 fn addresses(page: &Page<'_>) -> Vec<String> {
-    let (service, verdict) = (&page.explanation.service, &page.explanation.verdict);
-    if !page.is_decided() || verdict.ours.is_err() && !verdict.no_longer_ours {
-        let shown = service.ingress.iter().map(|entry| match entry {
+    let verdict = &page.explanation.verdict;
+    let is_foreign = verdict.ours.is_err() && !verdict.no_longer_ours;
+    if !page.is_decided() || is_foreign {
+        let shown = page.explanation.service.ingress.iter().map(|entry| match entry {
             IngressAddress::Ip(address) => format!("{address}, as its status shows"),
             IngressAddress::Foreign(text) => format!("{text}, as its status shows"),
         });
         let shown: Vec<String> = shown.collect();
         return if shown.is_empty() { vec!["none".to_owned()] } else { shown };
     }
+
     let mut lines: Vec<String> = page.explanation.vips.iter().map(vip).collect();
     lines.extend(verdict.released.iter().map(|address| format!("{address} is released")));
     if lines.is_empty() {
@@ -98,15 +102,17 @@ fn vip(report: &VipReport) -> String {
 }
 
 fn announced(page: &Page<'_>) -> Vec<String> {
-    let mut lines = Vec::new();
     if !page.knows_speakers() {
-        lines.push("not known: the reports of the speakers cannot be read".to_owned());
-    } else if page.is_decided() {
-        let announced = page.explanation.conditions.iter().find(|condition| condition.kind == ANNOUNCED);
-        let is_held = page.explanation.vips.iter().any(|report| !report.vip.is_new);
-        lines.extend(announced.filter(|_| is_held).map(|c| format!("{}: {}", c.reason, c.message)));
+        return vec!["not known: the reports of the speakers cannot be read".to_owned(), endpoints(page)];
     }
-    for report in page.explanation.vips.iter().filter(|_| page.knows_speakers()) {
+
+    let mut lines = Vec::new();
+    let has_address = page.explanation.vips.iter().any(|report| !report.vip.is_new);
+    if page.is_decided() && has_address {
+        let announced = page.explanation.conditions.iter().find(|condition| condition.kind == ANNOUNCED);
+        lines.extend(announced.map(|condition| format!("{}: {}", condition.reason, condition.message)));
+    }
+    for report in &page.explanation.vips {
         lines.extend(by_nodes(report));
         lines.extend(preference(report));
     }
@@ -127,25 +133,36 @@ fn by_nodes(report: &VipReport) -> Vec<String> {
         let cause = taken.cause.as_ref().map(|cause| format!(", because {cause}")).unwrap_or_default();
         format!("{vip} by node {node} since {}{cause}", api_time(taken.since).0)
     });
+
     let mut lines = cut(taken, &format!("{vip} by"));
     lines.extend(cut(advertising, &format!("{vip} by")));
+    lines.extend(not_announcing_nodes(report));
+    lines
+}
+
+/// The nodes that do not announce the vip, each with its reason.
+fn not_announcing_nodes(report: &VipReport) -> Vec<String> {
+    let vip = report.vip.address;
     let withheld = report.withheld.iter().map(|(node, why)| (node, why.reason.clone(), why.message.clone()));
     let silent = report.silent.iter().map(|(node, why)| (node, why.reason().to_string(), why.to_string()));
-    let mut without: Vec<_> = withheld.chain(silent).collect();
-    without.sort();
-    // With both protocols, a node may announce the vip in the other one.
-    let lacks = |node: &NodeName| {
-        let answers = report.answering.iter().any(|(one, _)| one == node);
-        match (answers, report.advertising.iter().any(|(one, _)| one == node)) {
-            (true, false) => "not advertised",
-            (false, true) => "not answered",
-            _ => "not",
-        }
-    };
-    let without =
-        without.into_iter().map(|(node, reason, why)| format!("{vip} {} by node {node}: {reason}: {why}", lacks(node)));
-    lines.extend(cut(without, &format!("{vip} not by")));
-    lines
+    let mut nodes: Vec<_> = withheld.chain(silent).collect();
+    nodes.sort();
+
+    let lines = nodes
+        .into_iter()
+        .map(|(node, reason, why)| format!("{vip} {} by node {node}: {reason}: {why}", negation(report, node)));
+    cut(lines, &format!("{vip} not by"))
+}
+
+/// Says what the node does not do. With both protocols, it may still announce the vip in the other one.
+fn negation(report: &VipReport, node: &NodeName) -> &'static str {
+    let answers = report.answering.iter().any(|(one, _)| one == node);
+    let advertises = report.advertising.iter().any(|(one, _)| one == node);
+    match (answers, advertises) {
+        (true, false) => "not advertised",
+        (false, true) => "not answered",
+        _ => "not",
+    }
 }
 
 /// The preferred owners of a vip. `None` if its Eip prefers no node.
@@ -153,6 +170,7 @@ fn preference(report: &VipReport) -> Option<String> {
     let groups: Vec<&Vec<NodeName>> = report.preferred.iter().filter(|nodes| !nodes.is_empty()).collect();
     let best = groups.first()?;
     let order: Vec<String> = groups.iter().map(|nodes| words::list(nodes)).collect();
+
     let mut line = format!("{} prefers {}", report.vip.address, order.join(", then "));
     if report.answering.iter().any(|(owner, _)| !best.contains(owner)) {
         line.push_str("; ironlb rebalance moves it there if such a node is healthy and can serve it");
@@ -176,6 +194,7 @@ fn endpoints(page: &Page<'_>) -> String {
     let none = Endpoints::default();
     let all = page.explanation.endpoints.as_deref().unwrap_or(&none);
     let (total, ready) = all.count_pods();
+
     let usable = [IpFamily::V4, IpFamily::V6].into_iter().flat_map(|family| all.usable_nodes(family));
     let mut nodes: Vec<String> = usable.map(ToString::to_string).collect();
     nodes.sort_unstable();
@@ -189,17 +208,21 @@ fn conditions(page: &Page<'_>) -> Vec<(Tone, String)> {
     let shown = &page.explanation.service.conditions;
     let line = |shown: &Condition| (Tone::good_if(shown.status == ConditionStatus::True), condition(shown));
     let mut lines: Vec<(Tone, String)> = shown.iter().map(line).collect();
-    if page.is_decided() && page.knows_speakers() {
-        let is_change = |due: &&Condition| {
-            let now = shown.iter().find(|shown| shown.kind == due.kind);
-            now.is_none_or(|now| (now.status, &now.reason) != (due.status, &due.reason))
-        };
-        let known = |due: &&Condition| [ADDRESS_ASSIGNED, ANNOUNCED].contains(&due.kind.as_str());
-        let due = page.explanation.conditions.iter().filter(known).filter(is_change);
-        lines.extend(plain(due.map(|due| match Reason::named(&due.reason) {
+    if !page.is_decided() || !page.knows_speakers() {
+        return lines;
+    }
+
+    for due in &page.explanation.conditions {
+        let current = shown.iter().find(|shown| shown.kind == due.kind);
+        let is_written = current.is_some_and(|current| current.status == due.status && current.reason == due.reason);
+        if is_written || ![ADDRESS_ASSIGNED, ANNOUNCED].contains(&due.kind.as_str()) {
+            continue;
+        }
+        let text = match Reason::named(&due.reason) {
             Reason::StatusNotWritten => format!("{}: {}", due.reason, due.message),
             _ => format!("to be written: {} is {}: {}", due.kind, due.status.as_str(), due.reason),
-        })));
+        };
+        lines.push((Tone::Plain, text));
     }
     lines
 }

@@ -8,21 +8,20 @@ use crate::explain::Page;
 
 /// Whether ironlb serves the Service, and by which rule.
 pub(crate) fn served(page: &Page<'_>) -> String {
-    let (service, settings) = (&page.explanation.service, &page.running.settings);
-    let because = match page.explanation.verdict.ours {
-        Ok(()) if service.opt_in == OptIn::Mistaken && service.load_balancer_class.is_none() => {
-            return format!(
-                "yes: it has an address from ironlb, although annotation {} is misspelled",
-                annotation::OPT_IN
-            );
-        }
-        Ok(()) if !settings.judge(service).1 => {
-            return "yes: it has an address from ironlb, although the settings no longer select it".to_owned();
-        }
-        Ok(()) => return format!("yes: {}", ours(page.explanation.rule, service)),
-        Err(why) => not_ours(why, service, settings),
-    };
-    format!("no: {because}")
+    let service = &page.explanation.service;
+    let settings = &page.running.settings;
+    if let Err(why) = page.explanation.verdict.ours {
+        return format!("no: {}", not_ours(why, service, settings));
+    }
+    if service.opt_in == OptIn::Mistaken && service.load_balancer_class.is_none() {
+        return format!("yes: it has an address from ironlb, although annotation {} is misspelled", annotation::OPT_IN);
+    }
+
+    let (_, is_selected) = settings.judge(service);
+    if !is_selected {
+        return "yes: it has an address from ironlb, although the settings no longer select it".to_owned();
+    }
+    format!("yes: {}", ours(page.explanation.rule, service))
 }
 
 fn ours(rule: SelectionRule, service: &Service) -> String {
@@ -79,26 +78,25 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
         }
         (None, requested) => format!("{} ({source})", list(requested)),
     });
+
     if let Some(eip) = &service.wanted_eip {
         lines.push(format!("from Eip {eip} (annotation {})", service.eip_annotation()));
     }
     if let Some(details) = &service.details {
-        lines.extend(
-            details.sharing_key.iter().map(|(source, key)| format!("to share with the key \"{key}\" ({source})")),
-        );
-        lines.extend(
-            details
-                .ignored
-                .iter()
-                .map(|(source, all)| format!("not {}: it had another address first ({source})", list(all))),
-        );
-        lines.extend(
-            details.disagreement.map(|(counts, other)| format!("not what {other} says, because {counts} counts")),
-        );
+        if let Some((source, key)) = &details.sharing_key {
+            lines.push(format!("to share with the key \"{key}\" ({source})"));
+        }
+        if let Some((source, addresses)) = &details.ignored {
+            lines.push(format!("not {}: it had another address first ({source})", list(addresses)));
+        }
+        if let Some((winner, other)) = details.disagreement {
+            lines.push(format!("not what {other} says, because {winner} counts"));
+        }
     }
     if let Some(protocol) = service.wanted_protocol {
         lines.push(format!("with protocol {protocol} (annotation {})", annotation::PROTOCOL));
     }
+
     let families = if service.families.is_empty() { "IPv4".to_owned() } else { list(&service.families) };
     lines.push(format!("families {families} ({})", family_policy(service.family_policy)));
     let recorded: Vec<_> = service.record.allocated().collect();
@@ -125,6 +123,7 @@ pub(crate) fn search(search: &AddressSearch, page: &Page<'_>) -> String {
         _ => "",
     };
     let is_refused = !refused.is_empty();
+
     match search.sought {
         Sought::Nothing => {
             let held = page.explanation.verdict.addresses().filter(|address| IpFamily::of(*address) == family);

@@ -35,14 +35,17 @@ pub(super) fn files(paths: &[PathBuf], notes: &Notes) -> anyhow::Result<Vec<File
             files.push(file(path)?);
             continue;
         }
+
         let entries = fs::read_dir(path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
         let entries: BTreeSet<PathBuf> = entries.with_context(|| format!("cannot read {}", path.display()))?;
         for entry in entries {
             let name = entry.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
             let is_named = paths.iter().any(|path| path.canonicalize().ok() == entry.canonicalize().ok());
-            if is_named || name.starts_with('.') || name.ends_with(".md") || super::is_written(&entry.join(OBJECTS)) {
+            let is_our_output = super::is_written(&entry.join(OBJECTS));
+            if is_named || is_our_output || name.starts_with('.') || name.ends_with(".md") {
                 continue;
             }
+
             if entry.is_file() && [".yaml", ".yml", ".json", "kustomization"].iter().any(|end| name.ends_with(end)) {
                 files.push(file(&entry)?);
             } else {
@@ -103,26 +106,35 @@ pub(super) async fn objects(client: &Client, speakers: &[Value], given: Option<&
             }
         }
     }
-    let namespace = given.map_or_else(|| namespace_of(&objects, speakers), |given| Ok(given.to_owned()))?;
+
+    let namespace = match given {
+        Some(given) => given.to_owned(),
+        None => namespace_of(&objects, speakers)?,
+    };
     objects.extend(speakers.iter().cloned());
     // frr-k8s may have a namespace of its own.
     objects.retain(|object| object["metadata"]["namespace"] == *namespace || object["kind"] == "FRRConfiguration");
+
     let maps = list(client, "ConfigMap", &format!("/api/v1/namespaces/{namespace}/configmaps")).await?;
-    objects.extend(maps.into_iter().flatten().filter(|map| {
-        map["metadata"]["name"] == "bgpextras"
-            || map["data"]["config"].as_str().is_some_and(|text| text.contains("address-pools"))
-    }));
+    objects.extend(maps.into_iter().flatten().filter(is_metallb_config));
     Ok(objects)
+}
+
+/// True if the ConfigMap has extra BGP settings, or MetalLB's configuration from before its CRDs.
+fn is_metallb_config(map: &Value) -> bool {
+    map["metadata"]["name"] == "bgpextras"
+        || map["data"]["config"].as_str().is_some_and(|text| text.contains("address-pools"))
 }
 
 /// MetalLB's namespace. A DaemonSet alone does not choose it, because each tenant can create one.
 fn namespace_of(objects: &[Value], speakers: &[Value]) -> anyhow::Result<String> {
-    let of = |all: &[Value]| -> BTreeSet<String> {
+    let namespaces = |all: &[Value]| -> BTreeSet<String> {
         let own = all.iter().filter(|object| object["kind"] != "FRRConfiguration");
         own.filter_map(|object| Some(object["metadata"]["namespace"].as_str()?.to_owned())).collect()
     };
-    let configured = of(objects);
-    let running = &configured & &of(speakers);
+
+    let configured = namespaces(objects);
+    let running = &configured & &namespaces(speakers);
     let is_usual = configured.contains(USUAL_NAMESPACE) && (running.is_empty() || running.contains(USUAL_NAMESPACE));
     match Vec::from_iter(configured).as_slice() {
         [only] => Ok(only.clone()),

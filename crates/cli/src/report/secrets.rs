@@ -35,57 +35,71 @@ pub(super) enum Content {
 /// The text of each file, without secrets and without control characters.
 pub(super) fn removed(collected: Collected) -> Vec<(String, String)> {
     let passwords = passwords(&collected);
-    let of_text = |text: &str| without(text, &passwords).lines().map(|line| escaped(line) + "\n").collect();
-    let of_json = |mut value: Value| {
-        remove_in(&mut value, &passwords);
-        json_text(&value)
-    };
-    let text = |content| match content {
-        Content::Text(text) => of_text(&text),
-        Content::Json(value) => of_json(value),
+    collected.into_iter().map(|(name, content)| (name, redact_content(content, &passwords))).collect()
+}
+
+fn redact_content(content: Content, passwords: &[String]) -> String {
+    match content {
+        Content::Text(text) => redact_text(&text, passwords),
+        Content::Json(value) => redact_json(value, passwords),
         Content::Objects(mut objects) => {
             objects.iter_mut().for_each(empty);
-            of_json(objects.into())
+            redact_json(objects.into(), passwords)
         }
         Content::Policy(text) => match ironlb_translate::policy("", &text).0 {
-            Some(policy) => of_text(&format!("{policy:#?}")),
+            Some(policy) => redact_text(&format!("{policy:#?}"), passwords),
             None => "The policy is invalid. See the conditions of the BgpConf.\n".to_owned(),
         },
-    };
-    collected.into_iter().map(|(name, content)| (name, text(content))).collect()
+    }
+}
+
+fn redact_text(text: &str, passwords: &[String]) -> String {
+    without(text, passwords).lines().map(|line| escaped(line) + "\n").collect()
+}
+
+fn redact_json(mut value: Value, passwords: &[String]) -> String {
+    remove_in(&mut value, passwords);
+    json_text(&value)
 }
 
 /// The passwords in BgpPeers and in the policy file, also as JSON writes them. The longest is first, because it may contain another.
 ///
-/// Other objects do not count, so that a tenant cannot choose which words a report loses.
+/// Other objects are not searched, so that a tenant cannot choose which words a report loses.
 fn passwords(collected: &Collected) -> Vec<String> {
     let mut found = Vec::new();
     for (_, content) in collected {
         match content {
             Content::Objects(objects) => {
-                objects.iter().filter(|object| object["kind"] == "BgpPeer").for_each(|peer| find_in(peer, &mut found));
-            }
-            // By lines, because the file may be invalid.
-            Content::Policy(text) => {
-                for value in text.lines().filter_map(|line| line.split_once("password")?.1.split_once(['=', ':'])) {
-                    let value = value.1.trim();
-                    let quoted =
-                        ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.split(quote).next());
-                    found.push(quoted.unwrap_or(value).to_owned());
+                for peer in objects.iter().filter(|object| object["kind"] == "BgpPeer") {
+                    find_in(peer, &mut found);
                 }
             }
+            // By lines, because the file may be invalid.
+            Content::Policy(text) => found.extend(text.lines().filter_map(password_in_line)),
             Content::Text(_) | Content::Json(_) => {}
         }
     }
-    let in_json = |password: &String| {
-        let text = Value::from(password.as_str()).to_string();
-        Some(text.strip_prefix('"')?.strip_suffix('"')?.to_owned())
-    };
-    found.extend(found.iter().filter_map(in_json).collect::<Vec<_>>());
+
+    let in_json: Vec<String> = found.iter().filter_map(|password| escape_for_json(password)).collect();
+    found.extend(in_json);
     found.retain(|password| password.len() >= MIN_SEARCHED);
     found.sort_by(|one, other| (Reverse(one.len()), one).cmp(&(Reverse(other.len()), other)));
     found.dedup();
     found
+}
+
+/// The value in a line such as `auth-password = "x"`, without its quotes.
+fn password_in_line(line: &str) -> Option<String> {
+    let (_, after_key) = line.split_once("password")?;
+    let (_, value) = after_key.split_once(['=', ':'])?;
+    let value = value.trim();
+    let quoted = ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.split(quote).next());
+    Some(quoted.unwrap_or(value).to_owned())
+}
+
+fn escape_for_json(text: &str) -> Option<String> {
+    let quoted = Value::from(text).to_string();
+    Some(quoted.strip_prefix('"')?.strip_suffix('"')?.to_owned())
 }
 
 /// Finds the passwords in a BgpPeer, also in the manifests in its annotations.
@@ -93,9 +107,11 @@ fn find_in(value: &Value, found: &mut Vec<String>) {
     match value {
         Value::Array(items) => items.iter().for_each(|item| find_in(item, found)),
         Value::Object(fields) => {
-            let password = fields.get(PASSWORD).filter(|password| !password.is_null());
-            found
-                .extend(password.map(|password| password.as_str().map_or_else(|| password.to_string(), str::to_owned)));
+            match fields.get(PASSWORD) {
+                None | Some(Value::Null) => {}
+                Some(Value::String(password)) => found.push(password.clone()),
+                Some(other) => found.push(other.to_string()),
+            }
             fields.values().for_each(|field| find_in(field, found));
         }
         Value::String(text) if text.starts_with('{') => find_in(&serde_json::from_str(text).unwrap_or_default(), found),
@@ -108,17 +124,23 @@ fn empty(value: &mut Value) {
     if let Value::Array(items) = value {
         items.iter_mut().for_each(empty);
     }
+
     for (name, field) in value.as_object_mut().into_iter().flatten() {
         match name.as_str() {
             PASSWORD | "managedFields" => *field = REMOVED.into(),
             // kubectl and other tools store whole manifests in their annotations.
             "annotations" => {
-                let all = field.as_object_mut().into_iter().flatten();
-                all.filter(|(name, _)| !is_ours(name)).for_each(|(_, value)| *value = REMOVED.into());
+                for (annotation, value) in field.as_object_mut().into_iter().flatten() {
+                    if !is_ours(annotation) {
+                        *value = REMOVED.into();
+                    }
+                }
             }
             "env" => {
                 let variables = field.as_array_mut().into_iter().flatten();
-                variables.filter_map(|variable| variable.get_mut("value")).for_each(|value| *value = REMOVED.into());
+                for value in variables.filter_map(|variable| variable.get_mut("value")) {
+                    *value = REMOVED.into();
+                }
             }
             // An injected container can have a token in its command line.
             "containers" | "initContainers" | "ephemeralContainers" => {

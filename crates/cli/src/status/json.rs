@@ -1,6 +1,6 @@
 //! The JSON output. Fields may be added and never change their meaning. A part that the user may not read is null.
 
-use ironlb_model::{Condition, Eip, Leader, Missing, Part, Snapshot};
+use ironlb_model::{Condition, Eip, Leader, Missing, NodeName, Part, Snapshot, SpeakerReport};
 use serde_json::{Value, json};
 
 use super::{Lacking, Served, by_node, speaker_is};
@@ -8,7 +8,8 @@ use crate::cluster::Running;
 
 pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Value {
     let lacks = |part| missing.iter().any(|missing| missing.part == part);
-    let unless = |lacks: bool, value: Value| if lacks { Value::Null } else { value };
+    let if_readable = |part, value: Value| if lacks(part) { Value::Null } else { value };
+
     let controller = running.controller.as_ref().map(|controller| {
         json!({
             "deployment": controller.deployment,
@@ -19,28 +20,9 @@ pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Lea
             "openElbAfterTakeOver": snapshot.late_openelb,
         })
     });
-    let served = Served::of(snapshot, missing);
-    let services = json!({
-        "total": served.all,
-        "withAddress": served.all - served.without_address.len(),
-        "withoutAddress": served.without_address.iter().map(lacking).collect::<Vec<_>>(),
-        "notAnnounced": served.not_announced.iter().map(lacking).collect::<Vec<_>>(),
-    });
-    let speakers = by_node(snapshot, !lacks(Part::Nodes)).map(|(name, node, report)| {
-        json!({
-            "node": name.to_string(),
-            "nodeIs": node,
-            "speaker": speaker_is(report),
-            "hears": report.map(|report| report.lans.iter().map(|(interface, lan)| json!({
-                "interface": interface.to_string(), "speakers": lan.heard_count, "missing": lan.missing,
-            })).collect::<Vec<_>>()),
-            "answersFor": report.map(|report| report.owned_count),
-            "advertises": report.map(|report| report.bgp.advertised_count),
-            "conflicts": report.map(|report| report.conflicts.iter().map(|claim| json!({
-                "vip": claim.vip.to_string(), "mac": claim.mac.to_string(),
-            })).collect::<Vec<_>>()),
-        })
-    });
+
+    let speakers = by_node(snapshot, !lacks(Part::Nodes)).map(|(name, state, report)| speaker(name, state, report));
+
     let others = snapshot.other_load_balancers.iter().map(|other| {
         json!({
             "name": other.product.name(),
@@ -49,13 +31,39 @@ pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Lea
             "limit": other.product.limit(),
         })
     });
+
     json!({
         "controller": controller,
         "otherLoadBalancers": others.collect::<Vec<_>>(),
-        "speakers": unless(lacks(Part::Speakers), speakers.collect()),
-        "eips": unless(lacks(Part::Eips), snapshot.eips.values().map(|eip| self::eip(eip)).collect()),
-        "services": unless(lacks(Part::Services), services),
+        "speakers": if_readable(Part::Speakers, speakers.collect()),
+        "eips": if_readable(Part::Eips, snapshot.eips.values().map(|eip| self::eip(eip)).collect()),
+        "services": if_readable(Part::Services, services(&Served::of(snapshot, missing))),
         "leftOut": missing.iter().map(left_out).collect::<Vec<_>>(),
+    })
+}
+
+fn services(served: &Served) -> Value {
+    json!({
+        "total": served.all,
+        "withAddress": served.all - served.without_address.len(),
+        "withoutAddress": served.without_address.iter().map(lacking).collect::<Vec<_>>(),
+        "notAnnounced": served.not_announced.iter().map(lacking).collect::<Vec<_>>(),
+    })
+}
+
+fn speaker(node: &NodeName, node_state: &str, report: Option<&SpeakerReport>) -> Value {
+    json!({
+        "node": node.to_string(),
+        "nodeIs": node_state,
+        "speaker": speaker_is(report),
+        "hears": report.map(|report| report.lans.iter().map(|(interface, lan)| json!({
+            "interface": interface.to_string(), "speakers": lan.heard_count, "missing": lan.missing,
+        })).collect::<Vec<_>>()),
+        "answersFor": report.map(|report| report.owned_count),
+        "advertises": report.map(|report| report.bgp.advertised_count),
+        "conflicts": report.map(|report| report.conflicts.iter().map(|claim| json!({
+            "vip": claim.vip.to_string(), "mac": claim.mac.to_string(),
+        })).collect::<Vec<_>>()),
     })
 }
 
