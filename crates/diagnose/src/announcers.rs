@@ -10,7 +10,7 @@ use ironlb_model::{
     Snapshot, SpeakerReport, WithheldVip, is_same_lan,
 };
 
-use crate::causes::Causes;
+use crate::causes::{Causes, Found};
 use crate::condition::condition;
 use crate::obstacle::Protocol;
 use crate::text::{MAX_NAMED, joined};
@@ -52,7 +52,7 @@ pub struct Announcers<'a> {
     answering: Vec<Answering<'a>>,
     /// The nodes that answer for a vip on an interface without a subnet that contains the vip.
     off_subnet: BTreeSet<(IpAddr, &'a NodeName)>,
-    /// The reports that count, by node.
+    /// The reports that have not expired, by node.
     current: Vec<&'a SpeakerReport>,
     /// The vips that any node advertises in BGP.
     advertised: BTreeSet<IpAddr>,
@@ -60,7 +60,7 @@ pub struct Announcers<'a> {
     limited: BTreeMap<&'a EipName, &'a BTreeSet<String>>,
     /// Sorted by vip, then node.
     withheld: Vec<Withholding<'a>>,
-    /// A speaker whose report does not list all its vips.
+    /// A node whose report does not list all its vips.
     cut: Option<&'a NodeName>,
     /// True if a list of owned vips was cut below its limit, because the Speaker was too large. That cut does not spare new vips.
     may_omit_new_vips: bool,
@@ -107,13 +107,17 @@ impl<'a> Announcers<'a> {
             expired: BTreeMap::new(),
             causes: Causes::new(snapshot),
         };
+
         for (node, report) in &snapshot.speakers {
             let Some(known) = snapshot.nodes.get(node) else { continue };
             if !report.ready {
-                let vips = report.owned.keys().chain(&report.bgp.advertised).filter(|_| snapshot.is_alive(known));
-                all.expired.extend(vips.map(|vip| (*vip, node)));
+                if snapshot.is_alive(known) {
+                    let vips = report.owned.keys().chain(&report.bgp.advertised);
+                    all.expired.extend(vips.map(|vip| (*vip, node)));
+                }
                 continue;
             }
+
             all.may_omit_new_vips |= report.unlisted() > 0 && report.owned.len() < SpeakerReport::MAX_OWNED;
             all.answering.extend(report.owned.iter().map(|(vip, interface)| (*vip, node, interface)));
             all.off_subnet.extend(off_subnet(report).map(|vip| (vip, node)));
@@ -123,11 +127,13 @@ impl<'a> Announcers<'a> {
             }
             all.current.push(report);
             all.withheld.extend(report.withheld.iter().map(|why| Withholding { node, why }));
+
             let advertised = u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
             if report.unlisted() > 0 || report.bgp.advertised_count > advertised {
                 all.cut = all.cut.or(Some(node));
             }
         }
+
         // A stable sort keeps the nodes in order.
         all.answering.sort_by_key(|(vip, ..)| *vip);
         all.answering = without_replaced(&all.answering, snapshot);
@@ -141,6 +147,7 @@ impl<'a> Announcers<'a> {
             let VipFinding { status, reason, message } = self.finding(vip);
             return Some(condition(ANNOUNCED, status, reason, message));
         }
+
         let findings: Vec<(IpAddr, VipFinding<'_>)> =
             verdict.vips.iter().map(|vip| (vip.address, self.finding(vip))).collect();
         let (_, worst) = findings.iter().min_by_key(|(_, finding)| finding.rank())?;
@@ -151,13 +158,17 @@ impl<'a> Announcers<'a> {
     /// The record without the vips that a node announces. After all vips were announced, the earlier addresses do not matter either.
     #[must_use]
     pub fn without_announced(&self, mut record: Record, verdict: &Verdict) -> Record {
-        if !record.unannounced.is_empty() {
-            let open: BTreeSet<IpAddr> =
-                verdict.vips.iter().filter(|vip| !self.may_be_announced(vip)).map(|vip| vip.address).collect();
+        if record.unannounced.is_empty() {
+            return record;
+        }
+
+        let waiting: BTreeSet<IpAddr> =
+            verdict.vips.iter().filter(|vip| !self.may_be_announced(vip)).map(|vip| vip.address).collect();
+        if waiting.is_empty() {
+            record.unannounced.clear();
+        } else {
             let held: BTreeSet<IpAddr> = verdict.addresses().collect();
-            record
-                .unannounced
-                .retain(|address| !open.is_empty() && (open.contains(address) || !held.contains(address)));
+            record.unannounced.retain(|address| waiting.contains(address) || !held.contains(address));
         }
         record
     }
@@ -215,45 +226,42 @@ impl<'a> Announcers<'a> {
         all.filter(move |one| !is_both || WithheldVip::is_of_bgp(&one.why.reason) == (protocol == Protocol::Bgp))
     }
 
-    /// What the condition says about this vip. With both protocols it is `True` only if both work, because each has its own clients.
+    /// What the condition says about this vip.
     pub(crate) fn finding(&self, of: &Vip) -> VipFinding<'a> {
         if let Some((node, is_alive)) = self.causes.node_with(of) {
-            return if is_alive {
-                found(
-                    ConditionStatus::True,
-                    Reason::OnNode,
-                    format!("node {node} has this address itself, so there is no failover"),
-                )
-            } else {
-                found(
-                    ConditionStatus::False,
-                    Reason::NodeNotReady,
-                    format!("node {node} has this address itself, and is not Ready"),
-                )
-            };
+            return on_node(node, is_alive);
         }
         if self.causes.is_external(of) {
-            let message = "ironlb only allocates this address (spec.bgp.enabled: false); other software or a static route must announce it";
+            let message = "ironlb only allocates this address (spec.bgp.enabled: false); \
+                           other software or a static route must announce it";
             return found(ConditionStatus::True, Reason::External, message.to_owned());
         }
+
         let eip = self.causes.eip(of);
         // After the Eip was deleted, only the reports show its protocols.
         let is_both = eip.map_or_else(|| self.is_answered(of) && self.is_advertised(of), Eip::in_both);
-        if !is_both {
-            let protocol = if eip.is_some_and(Eip::in_bgp) { Protocol::Bgp } else { Protocol::Layer2 };
-            return self.answered(of).or_else(|| self.advertised(of)).unwrap_or_else(|| self.missing(of, protocol));
+        if is_both {
+            return self.finding_for_both(of);
         }
+        let protocol = if eip.is_some_and(Eip::in_bgp) { Protocol::Bgp } else { Protocol::Layer2 };
+        self.answered(of).or_else(|| self.advertised(of)).unwrap_or_else(|| self.missing(of, protocol))
+    }
+
+    /// With both protocols, the status is `True` only if both work, because each has its own clients.
+    fn finding_for_both(&self, of: &Vip) -> VipFinding<'a> {
         let layer2 = self.answered(of).unwrap_or_else(|| self.missing(of, Protocol::Layer2));
         if !self.is_answered(of) && !self.is_advertised(of) && self.reasons(of, Protocol::Bgp).next().is_none() {
             // Both protocols have this reason, or BGP waits for the probe of a new vip.
             return layer2;
         }
+
         let bgp = self.advertised(of).unwrap_or_else(|| self.missing(of, Protocol::Bgp));
         let message = format!("Layer 2: {}; BGP: {}", layer2.message, bgp.message);
         if bgp.reason == Reason::AddressFamilyNotEnabled {
             // An Eip with both families is often routed only in IPv4.
             return VipFinding { message, ..layer2 };
         }
+
         let worst = std::cmp::min_by_key(layer2, bgp, VipFinding::rank);
         if worst.status == ConditionStatus::True {
             found(worst.status, Reason::Layer2AndBgp, message)
@@ -265,32 +273,48 @@ impl<'a> Announcers<'a> {
     /// `None` if no node answers for the vip in Layer 2.
     fn answered(&self, of: &Vip) -> Option<VipFinding<'a>> {
         let vip = of.address;
-        let answering = Some(of_vip(&self.answering, vip, |(vip, ..)| *vip)).filter(|all| !all.is_empty())?;
-        let is_off = |(_, node, _): &&Answering<'a>| self.off_subnet.contains(&(vip, node));
-        let astray = |one: &&Answering<'a>| is_off(one).then(|| self.causes.on_other_lan(of, one.1, one.2)).flatten();
-        let reached: ShortVec<&Answering<'a>> = answering.iter().filter(|one| astray(one).is_none()).collect();
+        let answering = of_vip(&self.answering, vip, |(vip, ..)| *vip);
+        let first = answering.first()?;
+
+        let reached: ShortVec<&Answering<'a>> =
+            answering.iter().filter(|owner| self.on_other_lan(of, owner).is_none()).collect();
         if reached.is_empty()
-            && let Some((reason, cause)) = answering.iter().find_map(|one| astray(&one))
+            && let Some((reason, cause)) = self.on_other_lan(of, first)
         {
             let message = format!("{}, but clients do not ask there: {cause}", answers(answering.iter()));
             return Some(found(ConditionStatus::False, self.of_placement(of, reason), message));
         }
+
         let answers = answers(reached.iter().copied());
-        let tests = of_vip(&self.withheld, vip, |one| one.why.vip).iter();
-        let mut problems = tests.filter(|one| one.why.is_failed_probe());
-        // The probes of a node whose hellos do not reach the owner do not reach it either.
-        let is_heard = |tester: &NodeName| reached.iter().any(|(_, owner, on)| self.causes.may_hear(owner, on, tester));
-        if let Some(Withholding { node, why: problem }) = problems.find(|one| is_heard(one.node)) {
+        if let Some(Withholding { node, why: problem }) = self.failed_probe(vip, &reached) {
             let message = format!("{answers}, but node {node} reports: {}", problem.message);
             return Some(VipFinding { status: ConditionStatus::False, reason: &problem.reason, message });
         }
-        if reached.iter().all(is_off) && !self.causes.eip(of).is_some_and(|eip| eip.names_network_of(vip)) {
+
+        let are_all_off_subnet = reached.iter().all(|(_, node, _)| self.off_subnet.contains(&(vip, node)));
+        if are_all_off_subnet && !self.causes.eip(of).is_some_and(|eip| eip.names_network_of(vip)) {
             // No node can see whether clients reach the address.
-            let said = "the interface has no subnet with this address, which is fine if clients or their router look for the \
-                        address on this LAN";
+            let said = "the interface has no subnet with this address, which is fine if clients or their router look \
+                        for the address on this LAN";
             return Some(found(ConditionStatus::True, Reason::AddressOutsideSubnet, format!("{answers}; {said}")));
         }
         Some(found(ConditionStatus::True, Reason::Layer2, answers))
+    }
+
+    /// The cause if this owner answers on a LAN where clients do not look for the vip.
+    fn on_other_lan(&self, of: &Vip, (_, node, interface): &Answering<'a>) -> Option<Found> {
+        if !self.off_subnet.contains(&(of.address, node)) {
+            return None;
+        }
+        self.causes.on_other_lan(of, node, interface)
+    }
+
+    /// The first report of a failed probe that should have reached one of these owners.
+    fn failed_probe(&self, vip: IpAddr, owners: &[&Answering<'a>]) -> Option<Withholding<'a>> {
+        // The probes of a node whose hellos do not reach the owner do not reach it either.
+        let is_heard = |prober: &NodeName| owners.iter().any(|(_, owner, on)| self.causes.may_hear(owner, on, prober));
+        let reports = of_vip(&self.withheld, vip, |one| one.why.vip);
+        reports.iter().find(|one| one.why.is_failed_probe() && is_heard(one.node)).copied()
     }
 
     /// `None` if no node advertises the vip by BGP.
@@ -320,7 +344,8 @@ impl<'a> Announcers<'a> {
         if self.has_session_elsewhere(of, &reports) {
             if reports.iter().all(Withholding::lacks_session) && self.cut.is_none() && self.causes.is_local(of) {
                 let message = format!(
-                    "no node announces it: externalTrafficPolicy is Local, and no node with a BGP session has an endpoint ({})",
+                    "no node announces it: externalTrafficPolicy is Local, \
+                     and no node with a BGP session has an endpoint ({})",
                     joined(reports.iter().take(MAX_NAMED).map(Withholding::text), "; ")
                 );
                 return found(ConditionStatus::False, Reason::NoLocalEndpoint, message);
@@ -361,12 +386,14 @@ impl<'a> Announcers<'a> {
         if has_more && name != Reason::NoEndpoints {
             parts.push("and more nodes".to_owned());
         }
+
         let mut message = format!("no node announces it ({})", parts.join("; "));
         let reason = self.of_placement(of, Reason::named(name));
         if reason == Reason::NoLocalEndpoint {
             // The controller does not know the endpoints.
             message.push_str("; ironlb explain shows the nodes with endpoints");
         }
+
         if reason == Reason::Unrecognized && is_condition_reason(name) {
             // A later version has reported this reason.
             return VipFinding { status: ConditionStatus::False, reason: name, message };
@@ -387,21 +414,29 @@ impl<'a> Announcers<'a> {
         }
         if let Some(node) = self.expired.get(&vip) {
             let message = format!(
-                "no current report has this address, and Speaker {node} has expired: its speaker has exited or cannot reach the API \
-                 server; see the pods of the DaemonSet ironlb-speaker"
+                "no current report has this address, and Speaker {node} has expired: \
+                 its speaker has exited or cannot reach the API server; see the pods of the DaemonSet ironlb-speaker"
             );
             return found(ConditionStatus::Unknown, Reason::SpeakerNotReady, message);
         }
-        if !self.current.is_empty() {
-            found(
-                ConditionStatus::False,
-                Reason::NotYetAnnounced,
-                "no node has reported yet that it announces it".to_owned(),
-            )
-        } else {
+        if self.current.is_empty() {
             let message = "no speaker reports: check that the pods of the DaemonSet ironlb-speaker run";
-            found(ConditionStatus::False, Reason::SpeakerNotReady, message.to_owned())
+            return found(ConditionStatus::False, Reason::SpeakerNotReady, message.to_owned());
         }
+
+        let message = "no node has reported yet that it announces it";
+        found(ConditionStatus::False, Reason::NotYetAnnounced, message.to_owned())
+    }
+}
+
+/// The finding for a vip that is an address of this node.
+fn on_node(node: &NodeName, is_alive: bool) -> VipFinding<'static> {
+    if is_alive {
+        let message = format!("node {node} has this address itself, so there is no failover");
+        found(ConditionStatus::True, Reason::OnNode, message)
+    } else {
+        let message = format!("node {node} has this address itself, and is not Ready");
+        found(ConditionStatus::False, Reason::NodeNotReady, message)
     }
 }
 
@@ -424,8 +459,11 @@ fn without_replaced<'a>(answering: &[Answering<'a>], snapshot: &Snapshot) -> Vec
 
 /// True if the first owner has a newer claim than the second, on the same LAN.
 fn has_replaced((vip, next, next_on): &Answering<'_>, (_, old, old_on): &Answering<'_>, snapshot: &Snapshot) -> bool {
-    let (Some(next), Some(old)) = (snapshot.speakers.get(*next), snapshot.speakers.get(*old)) else { return false };
-    let (Some(epoch), Some(lan)) = (next.epochs.get(vip), old.lans.get(*old_on)) else { return false };
+    let Some(next) = snapshot.speakers.get(*next) else { return false };
+    let Some(old) = snapshot.speakers.get(*old) else { return false };
+    let Some(epoch) = next.epochs.get(vip) else { return false };
+    let Some(lan) = old.lans.get(*old_on) else { return false };
+
     // Epochs are serial numbers (RFC 1982).
     let is_newer = old.epochs.get(vip).is_none_or(|before| epoch.wrapping_sub(*before).cast_signed() > 0);
 

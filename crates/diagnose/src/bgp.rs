@@ -14,7 +14,7 @@ use crate::causes::Found;
 use crate::condition::{check_fields, condition, issue_conditions, ready};
 use crate::text::{MAX_NAMED, counted};
 
-/// Why the session of a node with an expired report does not count.
+/// The error of each session in an expired report.
 const EXPIRED: &str =
     "its speaker has exited or cannot reach the API server; if the node is to have no speaker, delete its Speaker";
 
@@ -31,17 +31,19 @@ pub fn sessions<'a>(snapshot: &'a Snapshot, peer: &str) -> BTreeMap<&'a NodeName
     for (node, report) in &snapshot.speakers {
         let Some(known) = snapshot.nodes.get(node) else { continue };
         let down = report.bgp.down.get(peer).map(|why| why.as_deref().unwrap_or("not established yet"));
-        let has_session = down.is_some() || report.bgp.established.contains_key(peer);
-        if !snapshot.is_alive(known) && has_session {
-            // The last report of a node that is not ready may be old.
-            sessions.insert(node, Err("the node is not Ready"));
-        } else if !report.ready && has_session {
-            sessions.insert(node, Err(EXPIRED));
-        } else if let Some(why) = down {
-            sessions.insert(node, Err(why));
-        } else if report.bgp.established.contains_key(peer) {
-            sessions.insert(node, Ok(()));
+        if down.is_none() && !report.bgp.established.contains_key(peer) {
+            continue;
         }
+
+        let state = if !snapshot.is_alive(known) {
+            // The last report of a node that is not ready may be old.
+            Err("the node is not Ready")
+        } else if !report.ready {
+            Err(EXPIRED)
+        } else {
+            down.map_or(Ok(()), Err)
+        };
+        sessions.insert(node, state);
     }
     sessions
 }
@@ -90,9 +92,11 @@ fn node_session(report: &SpeakerReport, peer: &str, peering: &Peering) -> NodeSe
 #[must_use]
 pub fn peer_conditions(snapshot: &Snapshot, peer: &BgpPeer) -> Vec<Condition> {
     let object = ObjectRef::BgpPeer(peer.name.clone());
-    let established = peer.peering.as_ref().map(|_| established(snapshot, &peer.name));
-    let accepted = accepted(snapshot, &object, established.is_some());
+    let is_used = peer.peering.is_some();
+    let established = is_used.then(|| established(snapshot, &peer.name));
+    let accepted = accepted(snapshot, &object, is_used);
     let issues = issues(snapshot, &object);
+
     let state = match &peer.peering {
         Some(peering) => check_fields(&issues).and_then(|()| use_by_nodes(snapshot, &peer.name, peering)),
         None => Err((Reason::named(&accepted.reason), accepted.message.clone())),
@@ -100,7 +104,7 @@ pub fn peer_conditions(snapshot: &Snapshot, peer: &BgpPeer) -> Vec<Condition> {
     [accepted, ready(state)].into_iter().chain(established).chain(issues).collect()
 }
 
-/// Fails unless a node tries to have this session. The state of the session does not count, because tools such as Flux would stop
+/// Fails unless a node tries to have this session. The state of the session is ignored, because tools such as Flux would stop
 /// while a router is down.
 fn use_by_nodes(snapshot: &Snapshot, peer: &str, peering: &Peering) -> Result<String, Found> {
     if !is_bgp_configured(snapshot) {
@@ -110,6 +114,7 @@ fn use_by_nodes(snapshot: &Snapshot, peer: &str, peering: &Peering) -> Result<St
     if selected.is_empty() && peering.node_selector.is_some() {
         return Err((Reason::NoBgpPeer, "spec.nodeSelector matches no node; correct it, or label a node".to_owned()));
     }
+
     let mut problem = (Reason::NoBgpPeer, NOT_REPORTED.to_owned());
     for report in selected.iter().filter_map(|node| snapshot.speakers.get(&node.name)).filter(|report| report.ready) {
         if let Some(reason) = report.bgp.refused.get(peer) {
@@ -137,44 +142,47 @@ fn issues(snapshot: &Snapshot, object: &ObjectRef) -> Vec<Condition> {
 /// Whether the fields are valid. ironlb may use an object although some of its fields are not valid.
 fn accepted(snapshot: &Snapshot, object: &ObjectRef, is_used: bool) -> Condition {
     let is_problem = |issue: &&Issue| issue.object == *object && issue.reason != IssueReason::ClearTextPassword;
-    let problems = || snapshot.issues.iter().filter(is_problem);
-    let texts: Vec<String> = problems().map(|issue| format!("{}: {}", issue.field, issue.message)).collect();
-    let is_ignored = |issue: &Issue| issue.reason.reason() == Reason::FieldIgnored;
-    let is_harmless = if is_used { problems().all(is_ignored) } else { problems().any(is_ignored) };
-    let reason = if is_harmless { Reason::FieldIgnored.name() } else { Reason::InvalidField.name() };
-    if !is_used {
-        return condition(ACCEPTED, ConditionStatus::False, reason, texts.join("; "));
-    }
-    if texts.is_empty() {
+    let problems: Vec<&Issue> = snapshot.issues.iter().filter(is_problem).collect();
+    if is_used && problems.is_empty() {
         return condition(ACCEPTED, ConditionStatus::True, Reason::Ready.name(), "every field is valid".to_owned());
     }
-    condition(ACCEPTED, ConditionStatus::True, reason, texts.join("; "))
+
+    let ignored = problems.iter().filter(|issue| issue.reason.reason() == Reason::FieldIgnored).count();
+    let is_harmless = if is_used { ignored == problems.len() } else { ignored > 0 };
+    let reason = if is_harmless { Reason::FieldIgnored } else { Reason::InvalidField };
+    let status = if is_used { ConditionStatus::True } else { ConditionStatus::False };
+    let texts: Vec<String> = problems.iter().map(|issue| format!("{}: {}", issue.field, issue.message)).collect();
+    condition(ACCEPTED, status, reason.name(), texts.join("; "))
 }
 
 fn established(snapshot: &Snapshot, peer: &str) -> Condition {
     let sessions = sessions(snapshot, peer);
-    let up = sessions.values().filter(|session| session.is_ok()).count();
-    let of = format!("established on {up} of {}", counted(sessions.len(), "node"));
+    if sessions.is_empty() {
+        return if is_bgp_configured(snapshot) {
+            condition(ESTABLISHED, ConditionStatus::False, Reason::NoBgpPeer.name(), NOT_REPORTED.to_owned())
+        } else {
+            condition(ESTABLISHED, ConditionStatus::False, Reason::BgpNotConfigured.name(), NO_CONF.to_owned())
+        };
+    }
+
     let down: Vec<(&NodeName, &str)> =
         sessions.iter().filter_map(|(node, session)| Some((*node, (*session).err()?))).collect();
-    let texts: Vec<String> = down.iter().take(MAX_NAMED).map(|(node, why)| format!("{node}: {why}")).collect();
-    let more = down.len() - texts.len();
-    let rest = if more > 0 { format!("; and {}", counted(more, "more node")) } else { String::new() };
-    let (status, reason, message) = match (up, sessions.len()) {
-        (_, 0) if is_bgp_configured(snapshot) => {
-            (ConditionStatus::False, Reason::NoBgpPeer.name(), NOT_REPORTED.to_owned())
-        }
-        (_, 0) => (ConditionStatus::False, Reason::BgpNotConfigured.name(), NO_CONF.to_owned()),
-        (up, all) if up == all => (ConditionStatus::True, Reason::Established.name(), of),
-        (0, _) => {
-            // If no node can have a session, the speakers' reason is the reason.
-            let refused = refusal(snapshot, peer, &sessions).filter(|reason| is_condition_reason(reason));
-            let message = format!("{of} ({}{rest})", texts.join("; "));
-            (ConditionStatus::False, refused.unwrap_or(Reason::BgpSessionDown.name()), message)
-        }
-        _ => (ConditionStatus::False, Reason::BgpSessionDown.name(), format!("{of} ({}{rest})", texts.join("; "))),
+    let up = sessions.len() - down.len();
+    let summary = format!("established on {up} of {}", counted(sessions.len(), "node"));
+    if down.is_empty() {
+        return condition(ESTABLISHED, ConditionStatus::True, Reason::Established.name(), summary);
+    }
+
+    let mut errors: Vec<String> = down.iter().take(MAX_NAMED).map(|(node, why)| format!("{node}: {why}")).collect();
+    if down.len() > MAX_NAMED {
+        errors.push(format!("and {}", counted(down.len() - MAX_NAMED, "more node")));
+    }
+    let reason = match refusal(snapshot, peer, &sessions) {
+        // If no node can have a session, the speakers' reason says more.
+        Some(reason) if up == 0 && is_condition_reason(reason) => reason,
+        _ => Reason::BgpSessionDown.name(),
     };
-    condition(ESTABLISHED, status, reason, message)
+    condition(ESTABLISHED, ConditionStatus::False, reason, format!("{summary} ({})", errors.join("; ")))
 }
 
 /// The reason why none of these nodes can have a session. `None` if the nodes have different reasons.
@@ -227,6 +235,7 @@ pub(crate) fn check_identity(snapshot: &Snapshot, own: &LocalBgpConfig) -> Resul
         return Err((Reason::BgpNotConfigured, "BGP is off: there is no AS number in spec.as".to_owned()));
     }
     let Some((id, nodes)) = clash(snapshot) else { return Ok(()) };
+
     let named: Vec<&str> = nodes.iter().take(MAX_NAMED).map(|node| node.as_str()).collect();
     let more = if nodes.len() > named.len() { ", ..." } else { "" };
     let fix = if own.router_id.is_some() {

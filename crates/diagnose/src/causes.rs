@@ -22,8 +22,12 @@ type LazyFound = OnceCell<Option<Found>>;
 
 pub(crate) type Nic<'a> = (&'a Node, &'a ReportedInterface);
 
-/// The nodes' interfaces by subnet, and the prefix lengths of the subnets.
-type Subnets<'a> = (BTreeMap<Prefix, Vec<Nic<'a>>>, BTreeSet<u8>);
+/// The nodes' interfaces by subnet.
+#[derive(Debug, Default)]
+struct Subnets<'a> {
+    nics: BTreeMap<Prefix, Vec<Nic<'a>>>,
+    prefix_lengths: BTreeSet<u8>,
+}
 
 /// Each part is computed when it is first needed, because thousands of vips may have one cause, and mostly no vip has any.
 #[derive(Debug)]
@@ -32,7 +36,7 @@ pub(crate) struct Causes<'a> {
     /// Each Eip with the cause for all its vips, by [`Protocol`].
     eips: BTreeMap<&'a EipName, (&'a Eip, [LazyFound; 2])>,
     subnets: OnceCell<Subnets<'a>>,
-    /// The reports that may know more than they count for: of nodes that are not Ready, or with a full list of reasons.
+    /// The reports that may hide a cause: of nodes that are not Ready, or with a full list of reasons.
     incomplete: OnceCell<Vec<(&'a Node, &'a SpeakerReport)>>,
     /// The addresses of the Services with `externalTrafficPolicy: Local`.
     local: OnceCell<BTreeSet<IpAddr>>,
@@ -80,19 +84,29 @@ impl<'a> Causes<'a> {
     /// Why no node announces the vip. `None` if the objects do not say it better than the reason that a speaker has `reported`.
     pub(crate) fn of(&self, vip: &Vip, protocol: Protocol, reported: Option<&str>) -> Option<Found> {
         let (eip, [in_layer2, in_bgp]) = self.eips.get(vip.eip.as_ref()?)?;
-        let of_eip = if protocol == Protocol::Bgp { in_bgp } else { in_layer2 };
-        let of_eip = || of_eip.get_or_init(|| self.of_all_nodes(eip, protocol)).clone();
-        let of_subnet = || {
-            let nics = if protocol == Protocol::Bgp { Vec::new() } else { self.on_subnet(vip) };
-            (!nics.is_empty() && !nics.iter().any(|nic| is_usable(self.snapshot, nic)))
-                .then(|| only_on(self.snapshot, &nics))
-        };
+        let cached = if protocol == Protocol::Bgp { in_bgp } else { in_layer2 };
+        let of_eip = || cached.get_or_init(|| self.of_all_nodes(eip, protocol)).clone();
+
         match reported.map(Reason::named) {
-            None => of_eip().or_else(of_subnet).or_else(|| self.in_incomplete_report(vip.address)),
+            None => {
+                of_eip().or_else(|| self.of_subnet(vip, protocol)).or_else(|| self.in_incomplete_report(vip.address))
+            }
             Some(Reason::NodeNotSelected) => of_eip(),
-            Some(Reason::NodeNotOnSubnet | Reason::InterfaceNotFound) => of_subnet(),
+            Some(Reason::NodeNotOnSubnet | Reason::InterfaceNotFound) => self.of_subnet(vip, protocol),
             Some(_) => None,
         }
+    }
+
+    /// The cause in Layer 2 if interfaces have the subnet of the vip, and none of them is usable.
+    fn of_subnet(&self, vip: &Vip, protocol: Protocol) -> Option<Found> {
+        if protocol == Protocol::Bgp {
+            return None;
+        }
+        let nics = self.on_subnet(vip);
+        if nics.is_empty() || nics.iter().any(|nic| is_usable(self.snapshot, nic)) {
+            return None;
+        }
+        Some(only_on(self.snapshot, &nics))
     }
 
     /// True if only nodes with an endpoint may announce the vip. Then the owner of the Service chooses these nodes.
@@ -119,10 +133,11 @@ impl<'a> Causes<'a> {
 
     /// The cause if each node that the Eip selects has an obstacle. It names the nodes that are nearest to announcing.
     fn of_all_nodes(&self, eip: &Eip, protocol: Protocol) -> Option<Found> {
-        let selected = self.snapshot.nodes.values().filter(|node| is_selected(node, eip));
-        let obstacles: Vec<(&NodeName, Obstacle)> = selected
-            .map(|node| Some((&node.name, obstacle(self.snapshot, node, eip, protocol)?)))
-            .collect::<Option<_>>()?;
+        let mut obstacles = Vec::new();
+        for node in self.snapshot.nodes.values().filter(|node| is_selected(node, eip)) {
+            obstacles.push((&node.name, obstacle(self.snapshot, node, eip, protocol)?));
+        }
+
         let Some((_, nearest)) = obstacles.iter().max_by_key(|(_, obstacle)| obstacle) else {
             let message = format!("spec.nodeSelector of Eip {} matches no node; correct it, or label a node", eip.name);
             return Some((Obstacle::NodeNotSelected(eip.name.clone()).reason(), message));
@@ -137,11 +152,13 @@ impl<'a> Causes<'a> {
         let incomplete = self.incomplete.get_or_init(|| {
             self.reports().filter(|(node, report)| !self.snapshot.is_alive(node) || is_full(report)).collect()
         });
+
         let lists = |report: &SpeakerReport| report.owned.contains_key(&vip) || report.bgp.advertised.contains(&vip);
         if let Some((node, _)) = incomplete.iter().find(|(node, report)| !self.snapshot.is_alive(node) && lists(report))
         {
             return Some((Obstacle::NodeNotReady.reason(), format!("{}: {}", node.name, Obstacle::NodeNotReady)));
         }
+
         let (node, _) = incomplete.iter().find(|(node, _)| self.snapshot.is_alive(node))?;
         let message = format!("Speaker {} has no room for more reasons; run ironlb explain", node.name);
         Some((Reason::NotAnnounced, message))
@@ -156,6 +173,7 @@ impl<'a> Causes<'a> {
             let lan = self.snapshot.speakers.get(&other.name).and_then(|report| report.lans.get(&nic.name));
             lan.is_some_and(|lan| lan.may_hear_unexpected(node)) || is_same_lan(&own.prefixes, &nic.prefixes)
         };
+
         let nics = self.on_subnet(vip);
         let is_in_doubt =
             is_chosen || subnets(&own.prefixes).next().is_none() || nics.is_empty() || nics.iter().any(is_beside);
@@ -165,34 +183,41 @@ impl<'a> Causes<'a> {
     /// The interfaces that have a subnet with this vip, and on which its Eip lets the nodes answer. Empty without Layer 2 and for `can_reach`.
     pub(crate) fn on_subnet(&self, vip: &Vip) -> Vec<Nic<'a>> {
         let Some(eip) = self.eip(vip).filter(|eip| eip.in_layer2()) else { return Vec::new() };
-        let (by_subnet, lengths) = self.subnets.get_or_init(|| {
-            let mut all = Subnets::default();
-            for (node, nic) in self.reports().flat_map(|(node, report)| {
-                report.interfaces.iter().filter(|nic| report.is_wired(&nic.name, nic.up)).map(move |nic| (node, nic))
-            }) {
+        let index = self.subnets.get_or_init(|| self.index_subnets());
+
+        let subnets = index.prefix_lengths.iter().filter_map(|length| Prefix::new(vip.address, *length).ok());
+        let nics = subnets.filter_map(|subnet| index.nics.get(&subnet.trunc())).flatten();
+        nics.filter(|(node, nic)| is_selected(node, eip) && allows_interface(eip, nic)).copied().collect()
+    }
+
+    fn index_subnets(&self) -> Subnets<'a> {
+        let mut index = Subnets::default();
+        for (node, report) in self.reports() {
+            for nic in report.interfaces.iter().filter(|nic| report.is_wired(&nic.name, nic.up)) {
                 for subnet in subnets(&nic.prefixes) {
-                    all.0.entry(subnet).or_default().push((node, nic));
-                    all.1.insert(subnet.prefix_len());
+                    index.nics.entry(subnet).or_default().push((node, nic));
+                    index.prefix_lengths.insert(subnet.prefix_len());
                 }
             }
-            all
-        });
-        let is_allowed = |nic: &ReportedInterface| {
-            let is_called = |name: &InterfaceName| nic.name == *name || nic.alternative_names.contains(name);
-            match &eip.interface {
-                _ if !eip.interfaces.is_empty() => eip.interfaces.iter().any(is_called),
-                InterfaceChoice::BySubnet => true,
-                InterfaceChoice::Named(name) => is_called(name),
-                InterfaceChoice::CanReach(_) => false,
-            }
-        };
-        let nics = lengths.iter().filter_map(|length| by_subnet.get(&Prefix::new(vip.address, *length).ok()?.trunc()));
-        nics.flatten().filter(|(node, nic)| is_selected(node, eip) && is_allowed(nic)).copied().collect()
+        }
+        index
     }
 
     fn reports(&self) -> impl Iterator<Item = (&'a Node, &'a SpeakerReport)> + use<'a> {
         let Snapshot { nodes, speakers, .. } = self.snapshot;
         speakers.iter().filter_map(|(name, report)| Some((nodes.get(name)?.as_ref(), report.as_ref())))
+    }
+}
+
+fn allows_interface(eip: &Eip, nic: &ReportedInterface) -> bool {
+    let is_called = |name: &InterfaceName| nic.name == *name || nic.alternative_names.contains(name);
+    if !eip.interfaces.is_empty() {
+        return eip.interfaces.iter().any(is_called);
+    }
+    match &eip.interface {
+        InterfaceChoice::BySubnet => true,
+        InterfaceChoice::Named(name) => is_called(name),
+        InterfaceChoice::CanReach(_) => false,
     }
 }
 
@@ -210,6 +235,7 @@ fn only_on(snapshot: &Snapshot, nics: &[Nic<'_>]) -> Found {
         };
         format!("{} of node {}{state}", nic.name, node.name)
     });
+
     let reason = if nics.iter().any(|nic| is_usable(snapshot, nic)) {
         Obstacle::NotOnSubnet
     } else {

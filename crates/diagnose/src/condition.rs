@@ -13,6 +13,7 @@ const MAX_MESSAGE: usize = 1024;
 /// A condition. A message that is too long is cut. It may have text of a tenant, which `kubectl -o jsonpath` prints as it is.
 #[must_use]
 pub fn condition(kind: &str, status: ConditionStatus, reason: &str, message: String) -> Condition {
+    // Unlike `all`, a fold has no early exit, so the compiler can check many bytes at once.
     let is_plain = message.bytes().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(&byte));
     let message = if is_plain { message } else { escaped(&message) };
     Condition { kind: kind.into(), status, reason: reason.into(), message: cut(message) }
@@ -47,7 +48,10 @@ fn cut(mut message: String) -> String {
 /// Adds the condition that exists while an object has this problem. Messages with the same reason are joined.
 pub(crate) fn add_problem(conditions: &mut Vec<Condition>, reason: Reason, message: String) {
     let earlier = conditions.extract_if(.., |one| one.kind == reason).next();
-    let message = earlier.map(|earlier| earlier.message + "; ").unwrap_or_default() + &message;
+    let message = match earlier {
+        Some(earlier) => format!("{}; {message}", earlier.message),
+        None => message,
+    };
     conditions.push(condition(reason.name(), ConditionStatus::True, reason.name(), message));
 }
 

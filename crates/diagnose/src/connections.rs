@@ -86,6 +86,7 @@ pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Ta
             if !should_answer(vip, &announcers) {
                 continue;
             }
+
             // An address without a TCP port keeps its empty list, and is counted below.
             let targets = by_address.entry(vip.address).or_default();
             let Some(details) = ironlb.services.get(&entry.service.id) else { continue };
@@ -102,6 +103,7 @@ pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Ta
             }
         }
     }
+
     let without_tcp = by_address.values().filter(|targets| targets.is_empty()).count();
     (in_turns(by_address), without_tcp)
 }
@@ -144,6 +146,7 @@ fn in_turns(by_address: BTreeMap<IpAddr, Vec<Target>>) -> Vec<Target> {
             rounds.entry(round).or_default().push(target);
         }
     }
+
     // Within a round, the Eip with the fewest targets so far is next.
     let mut turns: BTreeMap<Option<EipName>, usize> = BTreeMap::new();
     let mut ordered = Vec::new();
@@ -173,6 +176,7 @@ pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Pre
         let message = format!("{}: {outcome}{comparison}; {cause}", target.address);
         found.add(reason, ObjectRef::Service(target.service.clone()), message);
     }
+
     // No connection shows this risk: a redirect does harm only when its node stops.
     if let Some(subnet) = snapshot.speakers.values().find_map(|report| subnet_with_direct_replies(report, own)) {
         let mut risks = "an ICMP redirect can tie it to one node, even after that node stops".to_owned();

@@ -54,12 +54,35 @@ pub struct EipProjection<'a> {
 pub fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipProjection<'a>> {
     let pools = AllocatablePools::new(snapshot);
     let reserved = Reserved::new(&pools);
+    let (used, mut facts) = usage_and_facts(snapshot, overlay, &pools, &reserved);
+    let looping = looping_aggregates(snapshot);
+    let mut issues = issue_conditions(&snapshot.issues);
+    let first_defaults = first_defaults(snapshot);
+
+    let mut all = Vec::with_capacity(used.len());
+    for ((index, eip), used) in pools.all().zip(used) {
+        let mut facts = facts.remove(&index).unwrap_or_default();
+        facts.issues = issues.remove(&ObjectRef::Eip(eip.name.clone())).unwrap_or_default();
+        facts.looping = looping_message(eip, &looping);
+        all.push(project(snapshot, &pools, &reserved, index, used, &first_defaults, facts));
+    }
+    all.sort_by(|a, b| a.eip.name.cmp(&b.eip.name));
+    all
+}
+
+/// The addresses in use by the number of their Eip, and what Services and conflicts add to the conditions of each Eip.
+fn usage_and_facts<'a, 'c>(
+    snapshot: &'a Snapshot,
+    overlay: &'c Overlay,
+    pools: &AllocatablePools<'a>,
+    reserved: &Reserved<'a>,
+) -> (Vec<Used<'a>>, BTreeMap<EipIndex, ConditionFacts<'a, 'c>>) {
     let mut used = vec![Used::new(); snapshot.eips.len()];
     let mut facts: BTreeMap<EipIndex, ConditionFacts<'_, '_>> = BTreeMap::new();
     for service in snapshot.services.values() {
         for address in service.addresses() {
-            if let Some(eip) =
-                pools.eip_of(address, &service.id).filter(|_| is_held(service, address, snapshot, &pools))
+            if let Some(eip) = pools.eip_of(address, &service.id)
+                && is_held(service, address, snapshot, pools)
             {
                 used[eip.number()].push((address, &service.id));
                 if service.traffic_policy == TrafficPolicy::Cluster && is_weighted(pools.eip(eip)) {
@@ -71,34 +94,32 @@ pub fn project_eips<'a>(snapshot: &'a Snapshot, overlay: &Overlay) -> Vec<EipPro
             }
         }
     }
+
     for (address, conflict) in &overlay.conflicts {
-        let detects = |eip: &EipIndex| pools.eip(*eip).conflict_detection != ConflictDetection::Disabled;
-        let Some(eip) = pools.spanning(*address).filter(detects) else { continue };
+        let Some(eip) = pools.spanning(*address) else { continue };
+        if pools.eip(eip).conflict_detection == ConflictDetection::Disabled {
+            continue;
+        }
         // An excluded address is meant for another host, so it matters only while a Service still has it.
         if pools.eip(eip).pool.contains(*address) || used[eip.number()].iter().any(|(held, _)| held == address) {
             facts.entry(eip).or_default().conflicts.push((*address, conflict));
         }
     }
-    let looping = looping_aggregates(snapshot);
-    let mut issues = issue_conditions(&snapshot.issues);
+    (used, facts)
+}
+
+/// The default Eip that takes precedence in each family.
+fn first_defaults(snapshot: &Snapshot) -> Vec<(IpFamily, &Eip)> {
     let mut defaults: Vec<&Eip> = snapshot.eips.values().map(AsRef::as_ref).filter(|eip| eip.is_default).collect();
     defaults.sort_by(|a, b| by_priority(a, b));
-    let first_defaults: Vec<(IpFamily, &Eip)> = [IpFamily::V4, IpFamily::V6]
-        .into_iter()
-        .filter_map(|family| Some((family, *defaults.iter().find(|eip| eip.span.size_of(family) > 0)?)))
-        .collect();
-    let mut all: Vec<EipProjection<'_>> = pools
-        .all()
-        .zip(used)
-        .map(|((index, eip), used)| {
-            let issues = issues.remove(&ObjectRef::Eip(eip.name.clone())).unwrap_or_default();
-            let looping = looping_message(eip, &looping);
-            let facts = ConditionFacts { looping, issues, ..facts.remove(&index).unwrap_or_default() };
-            project(snapshot, &pools, &reserved, index, used, &first_defaults, facts)
-        })
-        .collect();
-    all.sort_by(|a, b| a.eip.name.cmp(&b.eip.name));
-    all
+
+    let mut firsts = Vec::new();
+    for family in [IpFamily::V4, IpFamily::V6] {
+        if let Some(first) = defaults.iter().find(|eip| eip.span.size_of(family) > 0) {
+            firsts.push((family, *first));
+        }
+    }
+    firsts
 }
 
 fn project<'a>(
@@ -113,13 +134,13 @@ fn project<'a>(
     let eip = pools.eip(index);
     used.sort_unstable();
     let addresses: Vec<IpAddr> = holdings(&used).map(|(address, _)| address).collect();
-    let in_use = pools.in_use(index);
-    let pool_size = eip.pool.size().saturating_sub(in_use.size());
-    let inside = addresses.iter().filter(|address| eip.pool.contains(**address) && !in_use.contains(**address)).count();
+
     let capacities = Capacity::all(eip, pools.pool(index), reserved.open(pools, index), &addresses);
+
     let mut conditions = conditions(snapshot, pools, &capacities, index, &addresses, first_defaults, &facts);
-    let conflicts = facts.conflicts.len();
-    if cut(&mut used) {
+    let listed = listable_len(&used);
+    if listed < used.len() {
+        used.truncate(listed);
         let message = format!(
             "status.used lists the first {} of {} in use; the counters are exact",
             used.len(),
@@ -130,9 +151,13 @@ fn project<'a>(
     for issue in facts.issues {
         add_problem(&mut conditions, Reason::named(&issue.reason), issue.message);
     }
-    let occupied = PoolSize::try_from(inside).is_ok_and(|inside| inside >= pool_size);
+
+    let unavailable = pools.in_use(index);
+    let pool_size = eip.pool.size().saturating_sub(unavailable.size());
+    let taken = addresses.iter().filter(|address| eip.pool.contains(**address) && !unavailable.contains(**address));
+    let occupied = PoolSize::try_from(taken.count()).is_ok_and(|taken| taken >= pool_size);
     let usage = u64::try_from(addresses.len()).unwrap_or(u64::MAX);
-    EipProjection { eip, usage, pool_size, occupied, capacities, conflicts, used, conditions }
+    EipProjection { eip, usage, pool_size, occupied, capacities, conflicts: facts.conflicts.len(), used, conditions }
 }
 
 fn is_weighted(eip: &Eip) -> bool {
@@ -146,20 +171,18 @@ fn holdings<'u, 'a>(
     used.chunk_by(|(a, _), (b, _)| a == b).filter_map(|group| Some((group.first()?.0, group)))
 }
 
-/// Removes the highest addresses if an object cannot hold all. True if any was removed.
-fn cut(used: &mut Used<'_>) -> bool {
-    let (mut bytes, mut entries, mut fits) = (0, 0, 0);
-    for (address, holders) in holdings(used) {
+/// The length of the first part of `used` that fits into an object.
+fn listable_len(used: &Used<'_>) -> usize {
+    let mut bytes = 0;
+    let mut length = 0;
+    for (address, holders) in holdings(used).take(MAX_USED_ENTRIES) {
         bytes += entry_bytes(address, holders);
-        entries += 1;
-        if entries > MAX_USED_ENTRIES || bytes > MAX_USED_BYTES {
+        if bytes > MAX_USED_BYTES {
             break;
         }
-        fits += holders.len();
+        length += holders.len();
     }
-    let is_cut = fits < used.len();
-    used.truncate(fits);
-    is_cut
+    length
 }
 
 /// The size of an entry in JSON: both texts, four quotes, a colon and a comma.

@@ -64,25 +64,28 @@ pub fn explain(snapshot: &Snapshot, id: &ServiceId) -> Option<Explanation> {
     let (plan, families) = trace(snapshot, &overlay, id);
     let verdict = plan.verdict(id)?.clone();
     let is_ours = verdict.ours.is_ok();
+
     let announcers = Announcers::new(snapshot);
     let vips = verdict.vips.iter().map(|vip| vip_report(vip, snapshot, &service, &announcers, &overlay)).collect();
+    let mut conditions = Vec::new();
     // While OpenELB runs, ironlb only observes.
-    let is_served = is_ours && snapshot.openelb.is_empty();
-    let conditions = is_served.then(|| current_conditions(&service, &verdict, &announcers));
+    if is_ours && snapshot.openelb.is_empty() {
+        let (assigned, announced) = current_conditions(&service, &verdict, &announcers);
+        conditions.push(assigned);
+        conditions.extend(announced);
+    }
+
+    let (rule, _) = snapshot.settings.judge(&service);
     let is_of_interest = |issue: &&Issue| match &issue.object {
         ObjectRef::Service(of) => of == id,
         ObjectRef::Eip(_) => is_ours,
         _ => false,
     };
     Some(Explanation {
-        rule: snapshot.settings.judge(&service).0,
+        rule,
         families,
         vips,
-        conditions: conditions
-            .into_iter()
-            .flat_map(|(assigned, announced)| [Some(assigned), announced])
-            .flatten()
-            .collect(),
+        conditions,
         endpoints: snapshot.endpoints.get(id).cloned(),
         issues: snapshot.issues.iter().filter(is_of_interest).cloned().collect(),
         verdict,
@@ -97,19 +100,17 @@ fn vip_report(
     announcers: &Announcers<'_>,
     overlay: &Overlay,
 ) -> VipReport {
-    let shows = |other: &&Arc<Service>| other.id != service.id && other.addresses().any(|a| a == vip.address);
-    let advertising = announcers.advertising(vip);
-    let withheld = announcers.withheld(vip.address);
+    let holders = snapshot.services.values().filter(|other| other.addresses().any(|held| held == vip.address));
     let answering = announcers.answering(vip.address);
     let taken = |node: &NodeName| snapshot.speakers.get(node)?.taken.get(&vip.address).cloned();
     VipReport {
-        others: snapshot.services.values().filter(shows).map(|other| other.id.clone()).collect(),
+        others: holders.filter(|other| other.id != service.id).map(|other| other.id.clone()).collect(),
         taken: answering.iter().filter_map(|(node, _)| Some((node.clone(), taken(node)?))).collect(),
         silent: silent::nodes(snapshot, vip, service, announcers),
         preferred: announcers.causes.eip(vip).map(|eip| preferred_nodes(snapshot, eip)).unwrap_or_default(),
         answering,
-        advertising,
-        withheld,
+        advertising: announcers.advertising(vip),
+        withheld: announcers.withheld(vip.address),
         conflict: overlay.conflicts.get(&vip.address).cloned(),
         vip: vip.clone(),
     }

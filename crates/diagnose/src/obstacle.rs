@@ -70,18 +70,23 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NodeNotReady => f.write_str("the node is not Ready, so its last report does not count"),
-            Self::NoSpeaker => f.write_str("no speaker of this node has reported: see the pods of the DaemonSet ironlb-speaker"),
-            Self::SpeakerNotReady => f.write_str("the report of this node does not count: its speaker starts, has exited, or cannot reach the API server"),
+            Self::NoSpeaker => {
+                f.write_str("no speaker of this node has reported: see the pods of the DaemonSet ironlb-speaker")
+            }
+            Self::SpeakerNotReady => f.write_str(
+                "the report of this node does not count: its speaker starts, has exited, \
+                 or cannot reach the API server",
+            ),
             Self::NodeNotSelected(eip) => write!(f, "the nodeSelector of Eip {eip} does not match this node"),
             Self::NoEndpoints => f.write_str("no endpoint can take a connection; check that the pods are ready"),
             Self::InterfaceDown(interface) => write!(f, "interface {interface} is down or has no carrier"),
             Self::NotOnSubnet => f.write_str("another node is on the subnet of this address and this one is not"),
-            Self::NoLocalEndpoint => {
-                f.write_str("the Service has externalTrafficPolicy Local and no endpoint on this node can take a connection")
-            }
+            Self::NoLocalEndpoint => f.write_str(
+                "the Service has externalTrafficPolicy Local and no endpoint on this node can take a connection",
+            ),
             Self::NoBgpPeer => f.write_str(
-                "it has no session with a BgpPeer that may have this address; see spec.nodeSelector of the BgpPeers and spec.bgp.peers of \
-                 the Eip",
+                "it has no session with a BgpPeer that may have this address; \
+                 see spec.nodeSelector of the BgpPeers and spec.bgp.peers of the Eip",
             ),
             Self::NoSession(peers) => {
                 let sessions: Vec<String> = peers
@@ -91,13 +96,17 @@ impl fmt::Display for Obstacle {
                 write!(f, "no session is established ({})", sessions.join("; "))
             }
             Self::Draining(cause) => write!(f, "this node is drained ({})", cause.category()),
-            Self::OthersPreferred => {
-                f.write_str("this node is cordoned, without network or excluded from load balancing, and other nodes advertise this address")
-            }
-            Self::NodeBooting => f.write_str(
-                "this node has just booted, and other nodes advertise this address; it waits for the health check of kube-proxy and for speaker.bootDelay",
+            Self::OthersPreferred => f.write_str(
+                "this node is cordoned, without network or excluded from load balancing, \
+                     and other nodes advertise this address",
             ),
-            Self::NotListed => f.write_str("the Speaker of this node lists only a part of its vips, and this address is not in the list"),
+            Self::NodeBooting => f.write_str(
+                "this node has just booted, and other nodes advertise this address; \
+                 it waits for the health check of kube-proxy and for speaker.bootDelay",
+            ),
+            Self::NotListed => f.write_str(
+                "the Speaker of this node lists only a part of its vips, and this address is not in the list",
+            ),
             Self::NotYetAnnounced => f.write_str("this node has not reported yet whether it announces the address"),
         }
     }
@@ -122,10 +131,16 @@ pub(crate) fn preferred_nodes(snapshot: &Snapshot, eip: &Eip) -> Vec<Vec<NodeNam
 
 /// What keeps this node from announcing any address of the Eip in this protocol.
 pub(crate) fn obstacle(snapshot: &Snapshot, node: &Node, eip: &Eip, protocol: Protocol) -> Option<Obstacle> {
-    let in_bgp = || snapshot.speakers.get(&node.name).filter(|_| protocol == Protocol::Bgp);
-    unable(snapshot, node, eip).or_else(|| without_session(in_bgp()?, eip))
+    if let Some(obstacle) = unable(snapshot, node, eip) {
+        return Some(obstacle);
+    }
+    match protocol {
+        Protocol::Layer2 => None,
+        Protocol::Bgp => without_session(snapshot.speakers.get(&node.name)?, eip),
+    }
 }
 
+/// What keeps this node from announcing any address of the Eip, whatever the protocol.
 pub(crate) fn unable(snapshot: &Snapshot, node: &Node, eip: &Eip) -> Option<Obstacle> {
     match snapshot.speakers.get(&node.name) {
         None => Some(Obstacle::NoSpeaker),

@@ -89,6 +89,7 @@ impl Overview {
             let (assigned, ..) = current_conditions(service, verdict, announcers);
             Reason::named(&assigned.reason)
         };
+
         let is_assigned = are_all_written && verdict.is_assigned(service);
         let counts = if is_assigned { &mut self.assigned } else { &mut self.waiting };
         *counts.entry((service.id.namespace.clone(), reason)).or_default() += 1;
@@ -109,6 +110,7 @@ pub fn overview(snapshot: &Snapshot, plan: &Plan, overlay: &Overlay, unreadable:
             all.addresses.push(address_state(snapshot, vip, service, &announcers));
         }
     }
+
     let eips = project_eips(snapshot, overlay);
     all.problems = problems(snapshot, &eips, unreadable);
     all.eips = eip_states(eips, &all.addresses);
@@ -172,11 +174,13 @@ fn problems(
             *counts.entry(("Eip", Reason::EipOverlap)).or_default() += 1;
         }
     }
+
     for conf in snapshot.bgp_confs.values() {
         if conf.local_config.is_some() && clash(snapshot).is_some() {
             *counts.entry(("BgpConf", Reason::DuplicateRouterId)).or_default() += 1;
         }
     }
+
     // An object counts once for each reason, however many fields are wrong.
     let mut seen = BTreeSet::new();
     for issue in snapshot.issues.iter().chain(unreadable) {

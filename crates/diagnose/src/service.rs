@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ironlb_ipam::{OtherService, Overlay, Verdict, Vip, plan, reported_conflicts};
+use ironlb_ipam::{OtherService, Overlay, ServiceVerdict, Verdict, Vip, plan, reported_conflicts};
 use ironlb_model::well_known::condition::{ADDRESS_ASSIGNED, ANNOUNCED};
 use ironlb_model::{Condition, ConditionStatus, Missing, Part, Reason, Service, Snapshot};
 
@@ -22,13 +22,17 @@ pub fn service_conditions(
         verdict.unmet.iter().chain(&verdict.notes).map(|cause| cause.message(service)).chain(verdict.advice.clone());
     let vips = joined(verdict.vips.iter().map(|vip| held(vip, service)), ", ");
     let message = joined(std::iter::once(vips).filter(|text| !text.is_empty()).chain(remarks), "; ");
+
     let status = if verdict.is_assigned(service) { ConditionStatus::True } else { ConditionStatus::False };
     (condition(ADDRESS_ASSIGNED, status, verdict.reason().name(), message), announcers.condition(verdict))
 }
 
 fn held(vip: &Vip, service: &Service) -> String {
     let mut text = vip.address.to_string();
-    text.extend(vip.eip.iter().flat_map(|eip| [" from Eip ", eip.as_str()]));
+    if let Some(eip) = &vip.eip {
+        text.push_str(" from Eip ");
+        text.push_str(eip.as_str());
+    }
     if let Some(first) = &vip.shared_with {
         text.push_str(", shared with ");
         text.push_str(&OtherService::new(first.clone(), service).to_string());
@@ -44,25 +48,28 @@ pub struct ServiceState {
     pub announced: Option<Condition>,
 }
 
-/// The state of each Service that ironlb serves. If objects are `missing` that decide it, the conditions on the Services count.
+/// The state of each Service that ironlb serves. If objects are `missing` that decide it, the conditions on the Services are used.
 #[must_use]
 pub fn service_states(snapshot: &Snapshot, missing: &[Missing]) -> Vec<ServiceState> {
     let deciding =
         [Part::Services, Part::Eips, Part::Namespaces, Part::Nodes, Part::Speakers, Part::OtherLoadBalancers];
     let is_complete = missing.iter().all(|missing| !deciding.contains(&missing.part));
-    let (plan, announcers) = (plan(snapshot, &visible_overlay(snapshot)), Announcers::new(snapshot));
-    let ours = plan.services.into_iter().filter(|entry| entry.verdict.ours.is_ok());
-    ours.map(|entry| {
-        let (service, verdict) = (entry.service, entry.verdict);
+
+    let announcers = Announcers::new(snapshot);
+    let mut states = Vec::new();
+    for ServiceVerdict { service, verdict } in plan(snapshot, &visible_overlay(snapshot)).services {
+        if verdict.ours.is_err() {
+            continue;
+        }
         let shown = |kind| service.condition(kind).cloned();
         let (assigned, announced) = if is_complete {
             current_conditions(&service, &verdict, &announcers)
         } else {
             (shown(ADDRESS_ASSIGNED).unwrap_or_else(not_written), shown(ANNOUNCED))
         };
-        ServiceState { service, assigned, announced }
-    })
-    .collect()
+        states.push(ServiceState { service, assigned, announced });
+    }
+    states
 }
 
 /// As [`service_conditions`], but an address counts only if the status of the Service has it.
@@ -84,24 +91,25 @@ fn not_written() -> Condition {
 
 /// The part of the controller's memory that the objects show.
 pub(crate) fn visible_overlay(snapshot: &Snapshot) -> Overlay {
-    let shows =
-        |service: &Service, reason: Reason| service.condition(ADDRESS_ASSIGNED).map(|shown| shown.reason == reason);
-    let shows_conflict = |address: &IpAddr| {
-        let mut eips = snapshot.eips.values().filter(|eip| eip.spans(*address));
-        eips.any(|eip| eip.status.conditions.iter().any(|shown| shown.kind == Reason::AddressConflict))
-    };
     let mut conflicts = reported_conflicts(snapshot);
-    conflicts.retain(|address, _| shows_conflict(address));
-    let contended = snapshot.services.values().filter(|service| shows(service, Reason::WritesReverted) == Some(true));
-    // A Service with an address can still wait for its second, optional family, and its reason does not show that.
-    let waited = snapshot.services.values().filter(|service| {
-        let shown = service.condition(ADDRESS_ASSIGNED);
-        shown.is_some_and(|shown| shown.status != ConditionStatus::True && shown.reason != Reason::WaitingForEip)
-    });
-    Overlay {
-        contended: contended.map(|service| (service.id.clone(), service.status_writer.clone())).collect(),
-        waited: waited.map(|service| service.id.clone()).collect(),
-        conflicts,
-        ..Overlay::default()
+    conflicts.retain(|address, _| is_conflict_shown(snapshot, *address));
+
+    let mut overlay = Overlay { conflicts, ..Overlay::default() };
+    for service in snapshot.services.values() {
+        let Some(shown) = service.condition(ADDRESS_ASSIGNED) else { continue };
+        if shown.reason == Reason::WritesReverted {
+            overlay.contended.insert(service.id.clone(), service.status_writer.clone());
+        }
+        // A Service with an address can still wait for its second, optional family, and its reason does not show that.
+        if shown.status != ConditionStatus::True && shown.reason != Reason::WaitingForEip {
+            overlay.waited.insert(service.id.clone());
+        }
     }
+    overlay
+}
+
+/// True if an Eip with this address has the condition `AddressConflict`.
+fn is_conflict_shown(snapshot: &Snapshot, address: IpAddr) -> bool {
+    let mut eips = snapshot.eips.values().filter(|eip| eip.spans(address));
+    eips.any(|eip| eip.status.conditions.iter().any(|shown| shown.kind == Reason::AddressConflict))
 }

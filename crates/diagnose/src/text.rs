@@ -20,11 +20,10 @@ pub(crate) fn joined(texts: impl Iterator<Item = String>, separator: &str) -> St
 
 /// A number with its noun: `1 more node`, `2 more nodes`.
 pub fn counted<N: Display + PartialEq + From<u8>>(number: N, noun: &str) -> String {
-    let ending = match noun.ends_with('s') {
-        _ if number == N::from(1) => "",
-        true => "es",
-        false => "s",
-    };
+    if number == N::from(1) {
+        return format!("{number} {noun}");
+    }
+    let ending = if noun.ends_with('s') { "es" } else { "s" };
     format!("{number} {noun}{ending}")
 }
 
@@ -38,12 +37,13 @@ pub fn needs_escape(letter: char) -> bool {
 /// The text on one line, with each control character in the form `\u{1b}`.
 #[must_use]
 pub fn escaped(text: &str) -> String {
-    text.chars().fold(String::new(), |mut all, letter| {
+    let mut all = String::new();
+    for letter in text.chars() {
         if needs_escape(letter) {
-            all.extend(letter.escape_default())
+            all.extend(letter.escape_default());
         } else {
-            all.push(letter)
+            all.push(letter);
         }
-        all
-    })
+    }
+    all
 }

@@ -25,26 +25,38 @@ fn likely_fix(error: SessionError) -> Option<&'static str> {
 }
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
+    check_confs(snapshot, found);
+    check_peers(snapshot, ironlb, found);
+    check_speakers(snapshot, ironlb, found);
+}
+
+fn check_confs(snapshot: &Snapshot, found: &mut Findings) {
     for conf in snapshot.bgp_confs.values() {
         let object = ObjectRef::BgpConf(conf.name.clone());
         if conf.local_config.is_some() && conf.conditions.is_empty() {
             found.add(Reason::StatusNotWritten, &object, "");
         }
-        // Only the controller reads the policy, so only the object shows its errors.
-        let is_known =
-            snapshot.issues.iter().any(|issue| issue.object == object && issue.reason.reason() == Reason::InvalidField);
-        let shown = conf.conditions.iter().filter(|shown| shown.kind == Reason::InvalidField && !is_known);
         if let Some(own) = &conf.local_config
             && let Err((reason, message)) = check_identity(snapshot, own)
         {
             found.add(reason, &object, message);
         }
-        for condition in shown {
-            found.add_condition(&object, condition);
+
+        // Only the controller reads the policy, so only the object shows its errors.
+        let is_reported =
+            snapshot.issues.iter().any(|issue| issue.object == object && issue.reason.reason() == Reason::InvalidField);
+        if !is_reported {
+            for condition in conf.conditions.iter().filter(|shown| shown.kind == Reason::InvalidField) {
+                found.add_condition(&object, condition);
+            }
         }
     }
+}
+
+fn check_peers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for peer in snapshot.bgp_peers.values() {
-        let (Some(peering), object) = (&peer.peering, ObjectRef::BgpPeer(peer.name.clone())) else { continue };
+        let Some(peering) = &peer.peering else { continue };
+        let object = ObjectRef::BgpPeer(peer.name.clone());
         if peering.admin_down {
             found.add(Reason::BgpPeerDisabled, object, "");
         } else if peer.conditions.is_empty() {
@@ -58,6 +70,9 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
             }
         }
     }
+}
+
+fn check_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     for report in snapshot.speakers.values().filter(|report| report.ready) {
         let Some(details) = ironlb.speakers.get(&report.node) else { continue };
         if let Some(error) = &details.listen_error {
@@ -83,25 +98,29 @@ fn session(
     if let Some(why) = &session.why_bfd_is_down {
         found.add(Reason::BfdDown, &object, why);
     }
+
     if let Some(why) = &session.why_down {
         if let Some(reason) = report.bgp.refused.get(&session.peer) {
             return found.add_named(reason, object, why);
         }
-        let hint = likely_fix(session.error);
-        let multihop = "the router is in no subnet of this node, so set spec.ebgpMultihop in the BgpPeer, and multihop on the router";
-        let hint = hint.or(peering.filter(|peering| needs_multihop(snapshot, report, peering)).map(|_| multihop));
-        return found.add(
-            Reason::BgpSessionDown,
-            object,
-            hint.map_or_else(|| why.clone(), |hint| format!("{why}; {hint}")),
-        );
+        let message = match likely_fix(session.error) {
+            Some(fix) => format!("{why}; {fix}"),
+            None if peering.is_some_and(|peering| needs_multihop(snapshot, report, peering)) => format!(
+                "{why}; the router is in no subnet of this node, so set spec.ebgpMultihop in the BgpPeer, \
+                 and multihop on the router"
+            ),
+            None => why.clone(),
+        };
+        return found.add(Reason::BgpSessionDown, object, message);
     }
+
     if let Some(why) = &session.recent_end {
         found.add(Reason::BgpSessionFlapping, &object, why);
     }
     if !session.has_graceful_restart {
         found.add(Reason::GracefulRestartDisabled, &object, "");
     }
+
     let has_short_hold_time =
         peering.is_some_and(|peering| (1..=SHORT_HOLD_SECONDS).contains(&peering.timers.hold_time.as_secs()));
     if !session.has_bfd && !has_short_hold_time {

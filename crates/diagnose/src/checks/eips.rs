@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use ironlb_model::well_known::condition::{ACCEPTED, READY};
-use ironlb_model::{AddressRange, Eip, IpFamily, ObjectRef, Part, PoolSize, Prefix, Reason, Snapshot};
+use ironlb_model::{Eip, IpFamily, ObjectRef, Part, PoolSize, Prefix, Reason, Snapshot};
 
 use crate::connections::other_default_interface;
-use crate::eip::project_eips;
 use crate::eip::ready::{check_interface, check_peers};
+use crate::eip::{EipProjection, project_eips};
 use crate::finding::{Findings, Installation};
 use crate::service::visible_overlay;
 use crate::text::named;
@@ -17,28 +17,24 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
     if snapshot.eips.is_empty() && ironlb.has(&[Part::Eips]) {
         found.add(Reason::NoEip, "Eips", "there is none");
     }
+
     let lans = node_subnets(snapshot);
     // The installation has the findings about fields.
     let without_issues = Snapshot { issues: Vec::new(), ..snapshot.clone() };
     for projection in project_eips(&without_issues, &visible_overlay(snapshot)) {
-        let (eip, object) = (projection.eip, object(projection.eip));
+        let eip = projection.eip;
+        let object = object(eip);
         if eip.status.conditions.is_empty() && snapshot.openelb.is_empty() {
             found.add(Reason::StatusNotWritten, &object, "");
         }
-        let is_full_by_design = projection.capacities.iter().all(|one| one.free > 0 || one.is_full_by_design);
-        for condition in projection.conditions.iter().filter(|one| one.kind != ACCEPTED) {
-            // Each other reason why an Eip is not Ready has its own condition or check.
-            if condition.kind == READY && condition.reason != Reason::NodeNotSelected {
-                continue;
-            }
-            if condition.kind != Reason::EipExhausted || !is_full_by_design {
-                found.add_condition(&object, condition);
-            }
-        }
-        // Such addresses need neither an interface nor a router.
-        if on_nodes(snapshot, eip, found) == eip.pool.size() || eip.is_external() {
+        add_conditions(&projection, found);
+
+        // Addresses of nodes and external addresses need neither an interface nor a router.
+        let node_addresses = on_nodes(snapshot, eip, found);
+        if node_addresses == eip.pool.size() || eip.is_external() {
             continue;
         }
+
         if ironlb.has(&[Part::BgpPeers])
             && let Err((reason, message)) = check_peers(snapshot, eip)
         {
@@ -46,11 +42,24 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         } else if !snapshot.speakers.is_empty() {
             placement(eip, &lans, found);
         }
+
         if let Some(message) = missing_gateway(snapshot, eip) {
             found.add(Reason::AsymmetricRouting, &object, message);
         }
         if let Err((reason, message)) = check_interface(snapshot, eip) {
             found.add(reason, &object, message);
+        }
+    }
+}
+
+fn add_conditions(projection: &EipProjection<'_>, found: &mut Findings) {
+    let is_full_by_design = projection.capacities.iter().all(|one| one.free > 0 || one.is_full_by_design);
+    for condition in projection.conditions.iter().filter(|one| one.kind != ACCEPTED) {
+        // Each other reason why an Eip is not Ready has its own condition or check.
+        let is_duplicate = condition.kind == READY && condition.reason != Reason::NodeNotSelected;
+        let is_expected = condition.kind == Reason::EipExhausted && is_full_by_design;
+        if !is_duplicate && !is_expected {
+            found.add_condition(object(projection.eip), condition);
         }
     }
 }
@@ -80,8 +89,8 @@ fn missing_gateway(snapshot: &Snapshot, eip: &Eip) -> Option<String> {
             let Some(interface) = report.interfaces.iter().find(|interface| interface.name == *name) else { continue };
             if let Some(other) = other_default_interface(report, interface, *vip) {
                 return Some(format!(
-                    "node {} has {vip} on {name} and its default route on {}; if clients are behind a router on {name}, put that router \
-                     into spec.gateways",
+                    "node {} has {vip} on {name} and its default route on {}; \
+                     if clients are behind a router on {name}, put that router into spec.gateways",
                     report.node, other.name
                 ));
             }
@@ -127,17 +136,20 @@ fn suggested_subnets(subnets: &BTreeMap<Prefix, SubnetUse>, family: IpFamily) ->
 
 /// Layer 2 is for addresses on a LAN of the nodes, and BGP for the others.
 fn placement(eip: &Eip, lans: &BTreeMap<Prefix, SubnetUse>, found: &mut Findings) {
-    let ends =
-        |range: &AddressRange| [range.first(), range.last()].map(|end| lans.keys().find(|lan| lan.contains(&end)));
-    let needs_subnet = |range: &AddressRange| !eip.in_bgp() && !eip.names_network_of(range.first());
-    let mut ranges = eip.pool.ranges().iter();
-    if !eip.in_layer2() {
-        if let Some((range, lan)) = ranges.find_map(|range| Some((range, ends(range).into_iter().flatten().next()?))) {
-            found.add(Reason::BgpEipInNodeSubnet, object(eip), format!("{range} overlaps subnet {lan}"));
+    for range in eip.pool.ranges() {
+        let lan_of_first = lans.keys().find(|lan| lan.contains(&range.first()));
+        let lan_of_last = lans.keys().find(|lan| lan.contains(&range.last()));
+        if !eip.in_layer2()
+            && let Some(lan) = lan_of_first.or(lan_of_last)
+        {
+            return found.add(Reason::BgpEipInNodeSubnet, object(eip), format!("{range} overlaps subnet {lan}"));
         }
-    } else if let Some(range) = ranges.find(|range| needs_subnet(range) && ends(range).contains(&None)) {
-        let subnets = suggested_subnets(lans, range.family());
-        let message = format!("no subnet of a node has all of {range}; the nodes are in {subnets}");
-        found.add(Reason::AddressOutsideSubnet, object(eip), message);
+
+        let needs_subnet = eip.in_layer2() && !eip.in_bgp() && !eip.names_network_of(range.first());
+        if needs_subnet && (lan_of_first.is_none() || lan_of_last.is_none()) {
+            let subnets = suggested_subnets(lans, range.family());
+            let message = format!("no subnet of a node has all of {range}; the nodes are in {subnets}");
+            return found.add(Reason::AddressOutsideSubnet, object(eip), message);
+        }
     }
 }

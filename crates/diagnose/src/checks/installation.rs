@@ -11,6 +11,12 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
     unread(ironlb, found);
     controller(ironlb, found);
     speaker_set(snapshot, ironlb, found);
+    check_pods(ironlb, found);
+    other_load_balancers(snapshot, found);
+    add_issues(snapshot, found);
+}
+
+fn check_pods(ironlb: &Installation, found: &mut Findings) {
     for (name, pod) in &ironlb.pods {
         let on = pod.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
         let object = format!("Pod {}/{name}{on}", ironlb.namespace);
@@ -21,12 +27,17 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
             found.add(Reason::OOMKilled, object, "");
         }
     }
-    other_load_balancers(snapshot, found);
+}
+
+/// Adds the mistakes in all objects, except in Services that ironlb does not serve.
+fn add_issues(snapshot: &Snapshot, found: &mut Findings) {
     for issue in &snapshot.issues {
-        let is_served = |id| snapshot.services.get(id).is_none_or(|service| snapshot.settings.serves(service));
-        if !matches!(&issue.object, ObjectRef::Service(id) if !is_served(id)) {
-            found.add(issue.reason.reason(), &issue.object, issue.text());
+        if let ObjectRef::Service(id) = &issue.object
+            && snapshot.services.get(id).is_some_and(|service| !snapshot.settings.serves(service))
+        {
+            continue;
         }
+        found.add(issue.reason.reason(), &issue.object, issue.text());
     }
 }
 
@@ -36,6 +47,7 @@ fn unread(ironlb: &Installation, found: &mut Findings) {
     if let Some(missing) = failure(Part::Services).and(failure(Part::Nodes)) {
         return found.add(Reason::RequestFailed, format!("API server {}", ironlb.server), &missing.error);
     }
+
     for missing in &ironlb.missing {
         if let Some(crd) = missing.absent_crd() {
             found.add(Reason::CrdMissing, crd, "");
@@ -58,20 +70,25 @@ fn controller(ironlb: &Installation, found: &mut Findings) {
         }
         return;
     };
+
     if controller.ready < controller.wanted.max(1) {
         let message = format!("{} of {} replicas are ready", controller.ready, controller.wanted);
         found.add(Reason::ControllerNotReady, format!("Deployment {}", controller.deployment), message);
     }
-    let message = match &ironlb.leader {
-        None => ironlb.has(&[Part::Leader]).then(|| "no controller holds it".to_owned()),
-        Some(leader) => leader.renewed_ago.filter(|_| leader.is_late()).map(|ago| {
-            let doubt = if leader.is_expired() { "" } else { ", or the clocks are skewed" };
-            format!("{} has not renewed it for {} s{doubt}", leader.holder, ago.as_secs())
-        }),
-    };
-    if let Some(message) = message {
+    if let Some(message) = lease_problem(ironlb) {
         found.add(Reason::ControllerNotReady, format!("Lease {}/ironlb-controller", ironlb.namespace), message);
     }
+}
+
+fn lease_problem(ironlb: &Installation) -> Option<String> {
+    let Some(leader) = &ironlb.leader else {
+        return ironlb.has(&[Part::Leader]).then(|| "no controller holds it".to_owned());
+    };
+    if !leader.is_late() {
+        return None;
+    }
+    let doubt = if leader.is_expired() { "" } else { ", or the clocks are skewed" };
+    Some(format!("{} has not renewed it for {} s{doubt}", leader.holder, leader.renewed_ago?.as_secs()))
 }
 
 fn speaker_set(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
@@ -83,19 +100,22 @@ fn speaker_set(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings)
         }
         return;
     };
+
     let level = snapshot.namespaces.get(&NamespaceName::from(namespace)).and_then(|own| own.labels.get(ENFORCE));
     if let Some(level) = level.filter(|level| *level != "privileged") {
         found.add(Reason::PodSecurityViolation, format!("Namespace {namespace}"), format!("{ENFORCE} is {level}"));
     }
+
     let message = if set.wanted == 0 {
         "it selects no node; correct the chart values speaker.nodeSelector, speaker.tolerations and speaker.affinity"
             .to_owned()
     } else if set.scheduled < set.wanted {
-        // The cluster may have a default level.
-        let hint = level
-            .is_none()
-            .then(|| format!("; if its Events name PodSecurity, label the namespace with {ENFORCE}=privileged"));
-        format!("nodes with a pod: {} of {}{}", set.scheduled, set.wanted, hint.unwrap_or_default())
+        let mut message = format!("nodes with a pod: {} of {}", set.scheduled, set.wanted);
+        if level.is_none() {
+            // The cluster may have a default level.
+            message += &format!("; if its Events name PodSecurity, label the namespace with {ENFORCE}=privileged");
+        }
+        message
     } else if set.updated < set.wanted {
         format!("an upgrade is not finished; nodes with the new pod: {} of {}", set.updated, set.wanted)
     } else {
@@ -108,6 +128,7 @@ fn other_load_balancers(snapshot: &Snapshot, found: &mut Findings) {
     for object in snapshot.openelb.iter().chain(&snapshot.late_openelb) {
         found.add(Reason::OpenElbRunning, object, "");
     }
+
     let mut ours = snapshot.services.values().filter(|service| snapshot.settings.serves(service));
     let is_shared = ours.any(|service| snapshot.also_served_by(service).is_some());
     let reason = if is_shared { Reason::OtherLoadBalancer } else { Reason::OtherLoadBalancerFound };

@@ -21,10 +21,14 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
     let pools = Pools::new(snapshot);
     for ServiceState { service, assigned, announced } in service_states(snapshot, &ironlb.missing) {
         let object = ObjectRef::Service(service.id.clone());
-        match ironlb.refusals.get(&service.id).filter(|_| assigned.reason == Reason::StatusNotWritten) {
-            Some(refusal) => found.add(Reason::StatusNotWritten, &object, refusal),
-            None => found.add_condition(&object, &assigned),
+        if assigned.reason == Reason::StatusNotWritten
+            && let Some(refusal) = ironlb.refusals.get(&service.id)
+        {
+            found.add(Reason::StatusNotWritten, &object, refusal);
+        } else {
+            found.add_condition(&object, &assigned);
         }
+
         match announced {
             // One case for all owners, so that the case of the Eip, which names the subnets, is printed too.
             Some(announced) if announced.reason == Reason::AddressOutsideSubnet => {
@@ -37,12 +41,14 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
             Some(announced) => found.add_condition(&object, &announced),
             None => {}
         }
+
         let mut eips = service.addresses().filter_map(|address| pools.eip_of(address, &service.id));
         let has_affinity = ironlb.services.get(&service.id).is_some_and(|details| details.has_affinity);
         if has_affinity && snapshot.nodes.len() > 1 && eips.any(|eip| pools.eip(eip).in_bgp()) {
             found.add(Reason::AffinityBehindEcmp, object, "");
         }
     }
+
     // Without the controller's settings, it is not known which Services are ours.
     if ironlb.has(&[Part::Controller]) {
         unserved(snapshot, ironlb, &pools, found);
@@ -109,7 +115,8 @@ fn blocked_deletion(service: &Service, ironlb: &Installation) -> Option<String> 
     let suspect = finalizers.iter().find(|name| *name == CLOUD_PROVIDER_FINALIZER).or(finalizers.first())?;
     // The API server accepts only qualified names as finalizers, so the name has no quotes.
     let patch = format!(r#"{{"metadata":{{"$deleteFromPrimitiveList/finalizers":["{suspect}"]}}}}"#);
-    let (namespace, name) = (&service.id.namespace, &service.id.name);
+    let namespace = &service.id.namespace;
+    let name = &service.id.name;
     Some(format!(
         "it waits for {}; `kubectl -n {namespace} patch service {name} --patch '{patch}'`",
         named(finalizers.iter())

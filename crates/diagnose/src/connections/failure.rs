@@ -10,7 +10,8 @@ use super::{Attempt, Outcome, is_on_link, other_default_interface, shared_subnet
 const SECOND_NETWORK: &str = "docs/layer2.md#addresses-on-a-second-network";
 const CLIENTS_BESIDE_NODES: &str = "docs/routers.md#clients-in-the-subnet-of-the-nodes";
 const NODE_FIREWALL: &str = "check that the nodes' firewall allows forwarding";
-const FILTERS: &str = "look for a firewall rule that matches the address, or for a filter on the LAN: a hypervisor's anti-spoofing, Wi-Fi or ARP inspection";
+const FILTERS: &str = "look for a firewall rule that matches the address, or for a filter on the LAN: \
+                       a hypervisor's anti-spoofing, Wi-Fi or ARP inspection";
 
 /// A failed attempt, and all evidence about it.
 pub(super) struct Failure<'a> {
@@ -40,8 +41,8 @@ impl Failure<'_> {
         }
         if self.snapshot.services.get(&self.attempt.target.service).is_some_and(|service| service.is_always_announced) {
             // The snapshot may lack the endpoints, so it does not show whether the Service has pods.
-            let cause = "the Service has ironlb.io/announce: Always, so it may have no ready pod; check that its pods or other \
-                         software on the nodes accept connections";
+            let cause = "the Service has ironlb.io/announce: Always, so it may have no ready pod; \
+                         check that its pods or other software on the nodes accept connections";
             return (Reason::AddressUnreachable, cause.to_owned());
         }
         (
@@ -54,8 +55,9 @@ impl Failure<'_> {
     fn stalled(&self) -> String {
         if self.is_routed_beside_node() && self.gateway().is_none() {
             return format!(
-                "the router is probably a stateful firewall, and does not see the replies, because this machine is in the nodes' \
-                 subnet; first turn off ICMP redirects on the router, then put it into spec.gateways of the Eip ({CLIENTS_BESIDE_NODES})"
+                "the router is probably a stateful firewall, and does not see the replies, \
+                 because this machine is in the nodes' subnet; first turn off ICMP redirects on the router, \
+                 then put it into spec.gateways of the Eip ({CLIENTS_BESIDE_NODES})"
             );
         }
         if let Some(cause) = self.redirect_past_gateway() {
@@ -85,6 +87,7 @@ impl Failure<'_> {
             }
             return (Reason::ServiceUnreachable, "another port of the address works".to_owned());
         }
+
         let mut causes = match self.cause_on_path() {
             Some(cause) if self.has_node_port_answered() => cause,
             Some(cause) => format!("{cause}; then {NODE_FIREWALL}"),
@@ -96,6 +99,7 @@ impl Failure<'_> {
             // Firewalls often close the node ports. So the pods are neither suspected first nor ruled out.
             causes.push_str("; then check NetworkPolicies");
         }
+
         if !self.has_route_to_cluster() {
             return (Reason::ConnectionNotVerified, format!("check the routes to the nodes and back; {causes}"));
         }
@@ -132,13 +136,16 @@ impl Failure<'_> {
                 "this machine is in the address's subnet and needs Layer 2, but the Eip uses only BGP".to_owned(),
             );
         }
+
         if let Some(cause) = self.redirect_past_gateway() {
             return Some(cause);
         }
         if self.uses_bgp() {
-            return Some("check that the router has accepted the BGP route, that this machine uses that router, and that no firewall drops \
-                    the address".to_owned());
+            let cause = "check that the router has accepted the BGP route, that this machine uses that router, \
+                         and that no firewall drops the address";
+            return Some(cause.to_owned());
         }
+
         if let Some((report, interface)) = self.owner()
             && !is_on_link(&interface.prefixes, self.vip())
             && !self.eip().is_some_and(|eip| eip.names_network_of(self.vip()))
@@ -158,8 +165,8 @@ impl Failure<'_> {
             return None;
         }
         Some(format!(
-            "turn off ICMP redirects on the router {gateway}, and flush the route cache of this machine ({CLIENTS_BESIDE_NODES}); then \
-             check that the router has a route to the address"
+            "turn off ICMP redirects on the router {gateway}, and flush the route cache of this machine \
+             ({CLIENTS_BESIDE_NODES}); then check that the router has a route to the address"
         ))
     }
 
@@ -176,14 +183,16 @@ impl Failure<'_> {
         }
         if let Some(gateway) = self.gateway() {
             return Some(format!(
-                "check that {gateway} in spec.gateways of the Eip is the router that leads to this machine, and that no eBPF proxy handles the Service"
+                "check that {gateway} in spec.gateways of the Eip is the router that leads to this machine, \
+                 and that no eBPF proxy handles the Service"
             ));
         }
+
         let (report, interface) = self.owner()?;
         let other = other_default_interface(report, interface, self.vip())?;
         Some(format!(
-            "node {} has the address on {} and its default route on {}, so replies probably take another path, and a firewall or \
-             rp_filter drops the connection; set spec.gateways of the Eip ({SECOND_NETWORK})",
+            "node {} has the address on {} and its default route on {}, so replies probably take another path, \
+             and a firewall or rp_filter drops the connection; set spec.gateways of the Eip ({SECOND_NETWORK})",
             report.node, interface.name, other.name
         ))
     }

@@ -28,31 +28,48 @@ pub struct Capacity {
 impl Capacity {
     /// `pool` has the addresses that the Eip can allocate, `open` those without a reservation, and `used` those that Services hold.
     pub(super) fn all(eip: &Eip, pool: &Pool, open: &Pool, used: &[IpAddr]) -> Vec<Self> {
-        let avoid = eip.avoid_buggy_ips;
-        let of_family = |family| {
-            let size = |pool: &Pool| {
-                let ranges = pool.ranges().iter().filter(|range| range.family() == family);
-                ranges
-                    .map(|range| range.size() - if avoid { buggy_in(*range) } else { 0 })
-                    .fold(0, PoolSize::saturating_add)
-            };
-            let used = || used.iter().filter(|address| IpFamily::of(**address) == family);
-            let taken = used().filter(|address| open.contains(**address) && !(avoid && is_buggy(**address))).count();
-            let (size, open) = (size(pool), size(open));
-            let free = open.saturating_sub(PoolSize::try_from(taken).unwrap_or(PoolSize::MAX));
-            Self { family, size, used: used().count(), open, free, is_full_by_design: is_full_by_design(eip, open) }
-        };
-        let all = [IpFamily::V4, IpFamily::V6].into_iter().map(of_family);
+        let all = [IpFamily::V4, IpFamily::V6].into_iter().map(|family| Self::of_family(family, eip, pool, open, used));
         all.filter(|one| one.used > 0 || eip.span.size_of(one.family) > 0).collect()
     }
+
+    fn of_family(family: IpFamily, eip: &Eip, pool: &Pool, open: &Pool, used: &[IpAddr]) -> Self {
+        let used = used.iter().copied().filter(|address| IpFamily::of(*address) == family);
+        let is_avoided = |address| eip.avoid_buggy_ips && is_buggy(address);
+        let taken = used.clone().filter(|address| open.contains(*address) && !is_avoided(*address)).count();
+
+        let open_size = usable_size(open, family, eip);
+        Self {
+            family,
+            size: usable_size(pool, family, eip),
+            used: used.count(),
+            open: open_size,
+            free: open_size.saturating_sub(PoolSize::try_from(taken).unwrap_or(PoolSize::MAX)),
+            is_full_by_design: is_full_by_design(eip, open_size),
+        }
+    }
+}
+
+/// The number of addresses of this family in `pool`, without those that the Eip avoids.
+fn usable_size(pool: &Pool, family: IpFamily, eip: &Eip) -> PoolSize {
+    let mut size: PoolSize = 0;
+    for range in pool.ranges().iter().filter(|range| range.family() == family) {
+        let avoided = if eip.avoid_buggy_ips { buggy_in(*range) } else { 0 };
+        size = size.saturating_add(range.size() - avoided);
+    }
+    size
 }
 
 /// True if nobody expects free addresses in an Eip of this size: it is small, lists only single addresses, or gives out no new ones.
 #[must_use]
 fn is_full_by_design(eip: &Eip, size: PoolSize) -> bool {
-    let is_single = |part: &str| {
-        let prefix = part.split_once('/').map(|(address, length)| (address.contains(':'), length.trim()));
-        !part.contains('-') && matches!(prefix, None | Some((false, "32") | (true, "128")))
-    };
-    size < SMALL || eip.disabled || eip.deleting || eip.address_text.split(',').all(is_single)
+    size < SMALL || eip.disabled || eip.deleting || eip.address_text.split(',').all(is_single_address)
+}
+
+fn is_single_address(text: &str) -> bool {
+    if text.contains('-') {
+        return false;
+    }
+    let Some((address, length)) = text.split_once('/') else { return true };
+    let full_length = if address.contains(':') { "128" } else { "32" };
+    length.trim() == full_length
 }

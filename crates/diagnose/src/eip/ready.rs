@@ -1,6 +1,6 @@
 //! Whether an Eip works: it has addresses, and the configuration lets nodes announce them.
 //!
-//! Failed nodes and routers do not count, because tools such as Flux stop at an object that is not Ready.
+//! Failed nodes and routers are ignored, because tools such as Flux stop at an object that is not Ready.
 
 use ironlb_ipam::AllocatablePools;
 use ironlb_model::well_known::condition::ACCEPTED;
@@ -47,6 +47,7 @@ pub(super) fn readiness(
     if eip.disabled {
         return Ok(format!("spec.disable is set, so {NO_NEW_ADDRESS}"));
     }
+
     let unavailable = unavailable(pools, index).unwrap_or_default();
     // An Eip whose addresses are in `externalIPs` is only full. No tenant may make it unready.
     if pools.pool(index).is_empty() && !pools.is_blocked_by_service(index) {
@@ -54,6 +55,7 @@ pub(super) fn readiness(
         let message = "each of its addresses is excluded, belongs to another Eip, or is used by the network";
         return Err((reason, format!("{message}{unavailable}; change spec.address")));
     }
+
     // An address of a node needs neither an interface nor a router.
     let on_nodes =
         eip.node_addresses.iter().filter(|address| snapshot.node_with(**address, Some(eip), false).is_some());
@@ -106,6 +108,7 @@ fn check_sessions(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
     if !is_bgp_configured(snapshot) {
         return Err((Reason::BgpNotConfigured, NO_CONF.to_owned()));
     }
+
     let allowed = snapshot.bgp_peers.values().filter(|peer| eip.routes.allows(&peer.name));
     let mut peerings: Vec<&Peering> = allowed.filter_map(|peer| peer.peering.as_ref()).collect();
     if !snapshot.nodes.is_empty() {
@@ -117,6 +120,7 @@ fn check_sessions(snapshot: &Snapshot, eip: &Eip) -> Result<(), Found> {
             "no BgpPeer selects one of its nodes; compare their spec.nodeSelector".to_owned(),
         ));
     }
+
     // With both protocols, Layer 2 is enough for a family.
     let mut families = peerings.iter().flat_map(|peering| peering.families.keys());
     if !eip.in_layer2() && !families.any(|family| eip.span.size_of(*family) > 0) {
@@ -134,6 +138,7 @@ pub(crate) fn check_interface(snapshot: &Snapshot, eip: &Eip) -> Result<(), Foun
     if !eip.in_layer2() || names.is_empty() || snapshot.speakers.is_empty() {
         return Ok(());
     }
+
     let reported = snapshot.speakers.values().flat_map(|report| &report.interfaces);
     let exists =
         reported.flat_map(|one| one.alternative_names.iter().chain([&one.name])).any(|one| names.contains(one));

@@ -33,6 +33,7 @@ pub(crate) fn nodes(
         return Vec::new();
     }
     let Some(eip) = announcers.causes.eip(vip) else { return Vec::new() };
+
     let advertising = announcers.advertising(vip);
     let is_advertised = !advertising.is_empty();
     let is_answered = announcers.is_answered(vip);
@@ -83,6 +84,7 @@ impl ObstacleSearch<'_, '_> {
         if let Some(obstacle) = self.in_any_protocol(node) {
             return Some(obstacle);
         }
+
         // No node has the subnet, so this node does not need it.
         if on_subnet.is_empty() {
             return None;
@@ -127,15 +129,24 @@ fn without_endpoint(snapshot: &Snapshot, node: &Node, service: &Service, family:
 }
 
 fn in_bgp(report: &SpeakerReport, node: &Node, eip: &Eip, others_do: bool) -> Obstacle {
-    without_session(report, eip).unwrap_or(match node.drain {
-        Some(cause) if others_do => Obstacle::Draining(cause),
-        None if others_do && (node.cordoned || node.excluded || node.network_unavailable) => Obstacle::OthersPreferred,
-        None if others_do && report.bgp.booting => Obstacle::NodeBooting,
-        _ if report.bgp.advertised_count > u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX) => {
-            Obstacle::NotListed
+    if let Some(obstacle) = without_session(report, eip) {
+        return obstacle;
+    }
+
+    if others_do {
+        if let Some(cause) = node.drain {
+            return Obstacle::Draining(cause);
         }
-        _ => Obstacle::NotYetAnnounced,
-    })
+        if node.cordoned || node.excluded || node.network_unavailable {
+            return Obstacle::OthersPreferred;
+        }
+        if report.bgp.booting {
+            return Obstacle::NodeBooting;
+        }
+    }
+
+    let listed = u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
+    if report.bgp.advertised_count > listed { Obstacle::NotListed } else { Obstacle::NotYetAnnounced }
 }
 
 #[cfg(test)]
