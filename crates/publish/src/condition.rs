@@ -9,15 +9,22 @@ use ironlb_model::{Condition, ConditionWrite, TimedCondition, WallTime};
 
 /// The changes after which a Service shows `wanted`. The conditions in `anew` get a new time even if their status stays the same.
 pub(crate) fn changes(shown: &[Condition], wanted: &[Condition], anew: &[&str]) -> Vec<ConditionWrite> {
-    let now = |kind: &str| shown.iter().find(|c| c.kind == kind);
-    let set = wanted.iter().filter_map(|condition| {
-        let before = now(&condition.kind);
-        let transition = anew.contains(&condition.kind.as_str()) || before.is_none_or(|b| b.status != condition.status);
-        (transition || before != Some(condition))
-            .then(|| ConditionWrite::Set { condition: condition.clone(), transition })
-    });
-    let gone = shown.iter().filter(|c| wanted.iter().all(|w| w.kind != c.kind));
-    set.chain(gone.map(|c| ConditionWrite::Remove { kind: c.kind.to_string() })).collect()
+    let mut writes = Vec::new();
+    for condition in wanted {
+        let before = shown.iter().find(|before| before.kind == condition.kind);
+        let transition =
+            anew.contains(&condition.kind.as_str()) || before.is_none_or(|before| before.status != condition.status);
+        if transition || before != Some(condition) {
+            writes.push(ConditionWrite::Set { condition: condition.clone(), transition });
+        }
+    }
+
+    for old in shown {
+        if wanted.iter().all(|condition| condition.kind != old.kind) {
+            writes.push(ConditionWrite::Remove { kind: old.kind.to_string() });
+        }
+    }
+    writes
 }
 
 /// True if ironlb's own conditions are exactly `wanted`.
@@ -32,12 +39,14 @@ pub(crate) fn replacement(
     times: &BTreeMap<String, WallTime>,
     wanted: &[Condition],
 ) -> Vec<TimedCondition> {
-    let others = shown.iter().filter(|c| !is_own_condition(&c.kind));
-    let since = |c: &Condition| {
-        let is_same = shown.iter().any(|s| s.kind == c.kind && s.status == c.status);
-        times.get(c.kind.as_str()).copied().filter(|_| is_same)
-    };
-    wanted.iter().chain(others).map(|c| TimedCondition { condition: c.clone(), since: since(c) }).collect()
+    let foreign = shown.iter().filter(|condition| !is_own_condition(&condition.kind));
+    let mut all = Vec::new();
+    for condition in wanted.iter().chain(foreign) {
+        let keeps_status = shown.iter().any(|old| old.kind == condition.kind && old.status == condition.status);
+        let since = if keeps_status { times.get(condition.kind.as_str()).copied() } else { None };
+        all.push(TimedCondition { condition: condition.clone(), since });
+    }
+    all
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ironlb_diagnose::{EipProjection, counted};
 use ironlb_model::well_known::condition::ACCEPTED;
 use ironlb_model::{
-    ConditionStatus, EipPatch, EipStatusText, Event, EventType, IpFamily, ObjectRef, Reason, ServiceId,
+    Condition, ConditionStatus, Eip, EipPatch, EipStatusText, Event, EventType, IpFamily, ObjectRef, Reason, ServiceId,
 };
 
 use crate::condition::{are_shown, replacement};
@@ -14,14 +14,20 @@ use crate::condition::{are_shown, replacement};
 pub(crate) fn patch(wanted: &EipProjection<'_>) -> Option<EipPatch> {
     let shown = &wanted.eip.status;
     let status = text(wanted);
-    let is_same = (shown.occupied, shown.usage, shown.pool_size) == (status.occupied, status.usage, status.pool_size)
+    let shown_used = shown.used.iter().flat_map(|(address, holders)| holders.iter().map(|id| (*address, id)));
+    let is_same = shown.occupied == status.occupied
+        && shown.usage == status.usage
+        && shown.pool_size == status.pool_size
         && shown.first_ip == status.first_ip
         && shown.last_ip == status.last_ip
-        && (shown.v4, shown.ready, shown.has_unreadable_used) == (status.v4, status.ready, false)
-        && shown.used.iter().flat_map(|(a, ids)| ids.iter().map(|id| (*a, id))).eq(wanted.used.iter().copied());
+        && shown.v4 == status.v4
+        && shown.ready == status.ready
+        && !shown.has_unreadable_used
+        && shown_used.eq(wanted.used.iter().copied());
     if is_same && !shown.has_outdated_conditions && are_shown(&shown.conditions, &wanted.conditions) {
         return None;
     }
+
     let conditions = replacement(&shown.conditions, &shown.condition_times, &wanted.conditions);
     Some(EipPatch {
         eip: wanted.eip.name.clone(),
@@ -34,13 +40,6 @@ pub(crate) fn patch(wanted: &EipProjection<'_>) -> Option<EipPatch> {
 /// The Events that follow the patch.
 pub(crate) fn events(wanted: &EipProjection<'_>) -> Vec<Event> {
     let eip = wanted.eip;
-    let event = |kind, reason, message| Event {
-        object: ObjectRef::Eip(eip.name.clone()),
-        uid: eip.uid.clone(),
-        kind,
-        reason,
-        message,
-    };
     let mut events = Vec::new();
     let is_from_openelb = eip.has_openelb_finalizer || eip.status.first_ip.is_some();
     if is_from_openelb && eip.status.conditions.is_empty() {
@@ -50,32 +49,41 @@ pub(crate) fn events(wanted: &EipProjection<'_>) -> Vec<Event> {
             counted(wanted.usage, "address"),
             counted(holders.len(), "Service")
         );
-        events.push(event(EventType::Normal, Reason::TakenOver.name(), message));
-    }
-    let wanted = |kind: Reason| wanted.conditions.iter().find(|c| c.kind == kind);
-    if let Some(conflict) = wanted(Reason::AddressConflict).filter(|conflict| !eip.status.conditions.contains(conflict))
-    {
-        events.push(event(EventType::Warning, Reason::AddressConflict.name(), conflict.message.clone()));
-    }
-    let is_shown = eip.status.conditions.iter().any(|c| c.kind == Reason::DiscardRouteMissing);
-    if let Some(missing) = wanted(Reason::DiscardRouteMissing).filter(|_| !is_shown) {
-        events.push(event(EventType::Warning, Reason::DiscardRouteMissing.name(), missing.message.clone()));
+        events.push(event(eip, EventType::Normal, Reason::TakenOver, message));
     }
 
-    // The message also changes with Services and nodes, and only an edit of the Eip needs an Event.
-    let is_edited = eip.status.conditions.is_empty() || eip.status.has_outdated_conditions;
-    if let Some(ignored) = wanted(Reason::FieldIgnored)
-        && is_edited
-        && !eip.status.conditions.contains(ignored)
-    {
-        events.push(event(EventType::Warning, Reason::FieldIgnored.name(), ignored.message.clone()));
+    for reason in [Reason::AddressConflict, Reason::DiscardRouteMissing, Reason::FieldIgnored] {
+        if let Some(problem) = wanted.conditions.iter().find(|condition| condition.kind == reason)
+            && needs_warning(eip, problem)
+        {
+            events.push(event(eip, EventType::Warning, reason, problem.message.clone()));
+        }
     }
     events
 }
 
+/// True if the problem is news, compared with the conditions that the Eip shows.
+fn needs_warning(eip: &Eip, problem: &Condition) -> bool {
+    let shown = &eip.status.conditions;
+    if shown.contains(problem) {
+        return false;
+    }
+    match Reason::named(&problem.kind) {
+        Reason::DiscardRouteMissing => shown.iter().all(|condition| condition.kind != problem.kind),
+        // The message also changes with Services and nodes, and only an edit of the Eip needs an Event.
+        Reason::FieldIgnored => shown.is_empty() || eip.status.has_outdated_conditions,
+        _ => true,
+    }
+}
+
+pub(crate) fn event(eip: &Eip, kind: EventType, reason: Reason, message: String) -> Event {
+    Event { object: ObjectRef::Eip(eip.name.clone()), uid: eip.uid.clone(), kind, reason: reason.name(), message }
+}
+
 /// The status without `used` and conditions. Their texts are made only for a write.
 fn text(wanted: &EipProjection<'_>) -> EipStatusText {
-    let (first, last) = (wanted.eip.span.first(), wanted.eip.span.last());
+    let first = wanted.eip.span.first();
+    let last = wanted.eip.span.last();
     EipStatusText {
         occupied: wanted.occupied,
         usage: wanted.usage,

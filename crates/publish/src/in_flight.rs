@@ -41,8 +41,15 @@ pub struct Write {
 impl Write {
     /// A write of an object with this version.
     pub(crate) fn new(sent: ResourceVersion, aim: Aim) -> Self {
-        let (events, addresses, conditions) = (Vec::new(), Vec::new(), Vec::new());
-        Self { sent, state: WriteState::Sent, aim, events, addresses, conditions, uid: None }
+        Self {
+            sent,
+            state: WriteState::Sent,
+            aim,
+            events: Vec::new(),
+            addresses: Vec::new(),
+            conditions: Vec::new(),
+            uid: None,
+        }
     }
 
     /// True if an object with this version shows the result of the write.
@@ -115,28 +122,35 @@ impl InFlight {
 
     /// Forgets the writes whose result the snapshot shows. Returns the Events of those that had no answer and were carried out.
     pub(crate) fn observe(&mut self, snapshot: &Snapshot) -> Vec<Event> {
-        let mut events = Vec::new();
-        self.writes.retain(|object, write| {
-            version_of(object, snapshot)
-                .map_or(write.state == WriteState::Sent, |version| !write.is_settled_by(version))
+        self.writes.retain(|object, write| match version_of(object, snapshot) {
+            Some(version) => !write.is_settled_by(version),
+            None => write.state == WriteState::Sent,
         });
+
+        let mut events = Vec::new();
         self.unanswered.retain(|object, write| {
             let Some(version) = version_of(object, snapshot) else { return false };
             // The newer version may be that of a retry, which has the same Events.
             if version <= write.sent || self.writes.contains_key(object) {
                 return true;
             }
-            let shows = |wanted: &Condition| match object {
-                ObjectRef::Service(id) => snapshot.services[id].condition(&wanted.kind) == Some(wanted),
-                ObjectRef::Eip(name) => snapshot.eips[name].status.conditions.contains(wanted),
-                _ => true,
-            };
-            if write.conditions.iter().all(shows) {
+
+            let was_carried_out = write.conditions.iter().all(|wanted| shows_condition(object, wanted, snapshot));
+            if was_carried_out {
                 events.append(&mut write.events);
             }
             false
         });
         events
+    }
+}
+
+/// The object must be in the snapshot.
+fn shows_condition(object: &ObjectRef, wanted: &Condition, snapshot: &Snapshot) -> bool {
+    match object {
+        ObjectRef::Service(id) => snapshot.services[id].condition(&wanted.kind) == Some(wanted),
+        ObjectRef::Eip(name) => snapshot.eips[name].status.conditions.contains(wanted),
+        _ => true,
     }
 }
 

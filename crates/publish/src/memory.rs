@@ -21,7 +21,8 @@ use rewrites::Rewrites;
 use warnings::Warnings;
 
 use crate::action::ActionId;
-use crate::in_flight::{InFlight, Write, WriteState, version_of};
+use crate::eip;
+use crate::in_flight::{InFlight, Write, WriteState};
 use crate::sessions::KnownSessions;
 
 /// Time limits that the controller uses.
@@ -29,7 +30,7 @@ use crate::sessions::KnownSessions;
 pub struct Limits {
     /// The controller gives up a request after this time. The API server may carry out the request up to this time later.
     pub request_timeout: Duration,
-    /// An address conflict counts for this time after a node last heard the other host.
+    /// An address conflict lasts for this time after a node last heard the other host.
     pub conflict_counts: Duration,
 }
 
@@ -49,8 +50,10 @@ pub struct Memory {
     conflicts: ConflictMemory,
     warnings: Warnings,
     sessions: KnownSessions,
-    /// The reason of the last Events about OpenELB, and the Eips with such an Event.
-    reported_openelb: (Option<RefusalCause>, BTreeSet<EipName>),
+    /// The cause in the last Events about OpenELB.
+    openelb_cause: Option<RefusalCause>,
+    /// The Eips that have an Event with this cause.
+    warned_eips: BTreeSet<EipName>,
 }
 
 impl Memory {
@@ -70,7 +73,8 @@ impl Memory {
             conflicts: ConflictMemory::default(),
             warnings: Warnings::default(),
             sessions: KnownSessions::default(),
-            reported_openelb: Default::default(),
+            openelb_cause: None,
+            warned_eips: BTreeSet::new(),
         }
     }
 
@@ -92,7 +96,8 @@ impl Memory {
                 self.retries.remove(&object);
                 self.in_flight.unanswered.remove(&object);
                 self.events.append(&mut write.events);
-                if self.rewrites.on_written(&object, &write, now) {
+                let is_first_delayed = self.rewrites.on_written(&object, &write, now);
+                if is_first_delayed {
                     self.report_rewrites(&object, &write);
                 }
                 write.state = WriteState::Written(version);
@@ -145,14 +150,10 @@ impl Memory {
     /// Forgets facts that the snapshot now shows. Returns the facts that the snapshot does not show yet.
     pub(crate) fn observe(&mut self, snapshot: &Snapshot, now: Timestamp) -> Overlay {
         self.events.extend(self.in_flight.observe(snapshot));
-        self.retries.retain(|object, retry| {
-            let is_recreated =
-                |id| snapshot.services.get(id).zip(retry.uid.as_ref()).is_some_and(|(now, uid)| now.uid != *uid);
-            version_of(object, snapshot).is_some_and(|version| retry.stale.is_none_or(|stale| version <= stale))
-                && !matches!(object, ObjectRef::Service(id) if is_recreated(id))
-        });
+        self.retries.retain(|object, retry| retry.still_applies(object, snapshot));
         self.rewrites.forget_old(now);
         self.status_not_before.retain(|_, not_before| *not_before > now);
+
         let contended = self.rewrites.contended(snapshot, now);
         let contended =
             contended.filter(|(service, _)| !self.in_flight.contains(&ObjectRef::Service(service.id.clone())));
@@ -192,7 +193,10 @@ impl Memory {
 
     /// Error if the last write of this object's status was too recent. The time is the end of the wait.
     pub(crate) fn may_write_status(&self, object: &ObjectRef, now: Timestamp) -> Result<(), Timestamp> {
-        self.status_not_before.get(object).filter(|at| **at > now).map_or(Ok(()), |at| Err(*at))
+        match self.status_not_before.get(object) {
+            Some(at) if *at > now => Err(*at),
+            _ => Ok(()),
+        }
     }
 
     /// Delays the next write of this object's status until `not_before`.
@@ -223,25 +227,21 @@ impl Memory {
     ///
     /// A condition would be a write on an object that OpenELB still manages. Services get no Event, because there may be 10,000 of them.
     pub(crate) fn report_openelb(&mut self, snapshot: &Snapshot) {
-        let reason = match (&snapshot.openelb[..], &snapshot.late_openelb[..]) {
+        let cause = match (&snapshot.openelb[..], &snapshot.late_openelb[..]) {
             ([], []) => None,
             ([], what) => Some(RefusalCause::OpenElbAfterTakeOver { what: what.to_vec() }),
             (what, _) => Some(RefusalCause::OpenElbRunning { what: what.to_vec() }),
         };
-        if self.reported_openelb.0 != reason {
-            self.reported_openelb = (reason, BTreeSet::new());
+        if self.openelb_cause != cause {
+            self.openelb_cause = cause;
+            self.warned_eips.clear();
         }
-        let (Some(reason), eips) = &mut self.reported_openelb else { return };
-        for eip in snapshot.eips.values().filter(|eip| !eips.contains(&eip.name)) {
-            self.events.push(Event {
-                object: ObjectRef::Eip(eip.name.clone()),
-                uid: eip.uid.clone(),
-                kind: EventType::Warning,
-                reason: Reason::OpenElbRunning.name(),
-                message: reason.to_string(),
-            });
+
+        let Some(cause) = &self.openelb_cause else { return };
+        for eip in snapshot.eips.values().filter(|eip| !self.warned_eips.contains(&eip.name)) {
+            self.events.push(eip::event(eip, EventType::Warning, Reason::OpenElbRunning, cause.to_string()));
         }
-        eips.extend(snapshot.eips.keys().cloned());
+        self.warned_eips.extend(snapshot.eips.keys().cloned());
     }
 
     /// Notes Events about BGP sessions. Returns the removed nodes that objects still mention, and the time of the next check.
@@ -269,7 +269,7 @@ impl Memory {
         self.retries.retain(|object, _| is_due(object));
     }
 
-    /// The time at which the first address conflict no longer counts.
+    /// The time at which the first address conflict expires.
     pub(crate) fn first_conflict_end(&self, now: Timestamp) -> Option<Timestamp> {
         self.conflicts.first_end(self.limits.conflict_counts, now)
     }
@@ -291,30 +291,32 @@ impl Memory {
     }
 
     fn report_rewrites(&mut self, object: &ObjectRef, write: &Write) {
-        let message = "another controller keeps undoing the label, annotation or status that ironlb writes, so ironlb writes them less \
-                       and less often; let that controller ignore the status, label eip.openelb.kubesphere.io/v1alpha2 and annotation ironlb.io/allocation";
-        self.events.extend(write.uid.clone().map(|uid| Event {
-            object: object.clone(),
-            uid,
-            kind: EventType::Warning,
-            reason: Reason::WritesReverted.name(),
-            message: message.to_owned(),
-        }));
+        let message = "another controller keeps undoing the label, annotation or status that ironlb writes, \
+                       so ironlb writes them less and less often; let that controller ignore the status, \
+                       label eip.openelb.kubesphere.io/v1alpha2 and annotation ironlb.io/allocation";
+        self.warn_owner(object, write, Reason::WritesReverted, message.to_owned());
     }
 
     /// Sends an Event for the first refusal with this message. A condition cannot report it, because the API server would refuse that write
     /// too.
     fn report_refusal(&mut self, object: &ObjectRef, write: &Write, message: &str) {
         let is_known = self.retries.get(object).is_some_and(|retry| retry.message == message);
-        if let (false, Some(uid)) = (is_known, &write.uid) {
-            self.events.push(Event {
-                object: object.clone(),
-                uid: uid.clone(),
-                kind: EventType::Warning,
-                reason: Reason::StatusNotWritten.name(),
-                message: format!("the status could not be written and is tried again: {message}"),
-            });
+        if !is_known {
+            let message = format!("the status could not be written and is tried again: {message}");
+            self.warn_owner(object, write, Reason::StatusNotWritten, message);
         }
+    }
+
+    /// Sends an Event if the write is that of a Service which ironlb serves.
+    fn warn_owner(&mut self, object: &ObjectRef, write: &Write, reason: Reason, message: String) {
+        let Some(uid) = write.uid.clone() else { return };
+        self.events.push(Event {
+            object: object.clone(),
+            uid,
+            kind: EventType::Warning,
+            reason: reason.name(),
+            message,
+        });
     }
 }
 

@@ -23,26 +23,31 @@ pub(crate) struct ServiceProjection {
 
 /// What this Service should show. `None` if ironlb writes nothing on the Service.
 pub(crate) fn project(service: &Service, verdict: &Verdict, announcers: &Announcers<'_>) -> Option<ServiceProjection> {
-    let ingress = ingress(service, verdict);
     if verdict.ours.is_err() {
-        // The conditions are wrong now. Label and record stay unless the owner has left, because the settings may be a mistake.
-        let (label, record) = if verdict.no_longer_ours {
-            Default::default()
-        } else {
-            (service.eip_label.clone(), service.record.clone())
-        };
-        let is_written = verdict.no_longer_ours || !service.conditions.is_empty() || service.has_openelb_finalizer;
-        return is_written.then(|| ServiceProjection { ingress, label, record, conditions: Vec::new() });
+        return project_unserved(service, verdict);
     }
+
     let (assigned, announced) = service_conditions(service, verdict, announcers);
     let record = announcers.without_announced(verdict.record(service), verdict);
     let conditions = [Some(assigned), announced, opted_in(service), request_ignored(&record)];
     Some(ServiceProjection {
-        ingress,
+        ingress: ingress(service, verdict),
         label: label(service, verdict),
         record,
         conditions: conditions.into_iter().flatten().collect(),
     })
+}
+
+/// Removes ironlb's conditions from a Service that it does not serve. `None` if there is nothing to clean up.
+fn project_unserved(service: &Service, verdict: &Verdict) -> Option<ServiceProjection> {
+    if !verdict.no_longer_ours && service.conditions.is_empty() && !service.has_openelb_finalizer {
+        return None;
+    }
+
+    // Label and record stay unless the owner has left, because the settings may be a mistake.
+    let label = if verdict.no_longer_ours { None } else { service.eip_label.clone() };
+    let record = if verdict.no_longer_ours { Record::default() } else { service.record.clone() };
+    Some(ServiceProjection { ingress: ingress(service, verdict), label, record, conditions: Vec::new() })
 }
 
 /// This condition tells a later change of the annotation from a change of ironlb's settings. Only the first releases the addresses.
@@ -85,19 +90,22 @@ pub(crate) fn patch_service(
     removes_finalizers: bool,
 ) -> Option<(ServicePatch, Vec<Event>)> {
     let remove_finalizer = service.has_openelb_finalizer && removes_finalizers;
-    let moves = wanted.ingress != service.ingress;
+    let changes_ingress = wanted.ingress != service.ingress;
+    let changes_label = wanted.label != service.eip_label;
+    let changes_record = wanted.record != service.record;
     // The time of this condition is the time at which the addresses were allocated.
-    let conditions = changes(&service.conditions, &wanted.conditions, if moves { &[ADDRESS_ASSIGNED] } else { &[] });
-    let is_same = service.eip_label == wanted.label && service.record == wanted.record;
-    if is_same && !moves && conditions.is_empty() && !remove_finalizer {
+    let with_new_time: &[&str] = if changes_ingress { &[ADDRESS_ASSIGNED] } else { &[] };
+    let conditions = changes(&service.conditions, &wanted.conditions, with_new_time);
+    if !changes_ingress && !changes_label && !changes_record && conditions.is_empty() && !remove_finalizer {
         return None;
     }
+
     let patch = ServicePatch {
         id: service.id.clone(),
         version: service.version,
-        ingress: moves.then(|| wanted.ingress.to_vec()),
-        label: (service.eip_label != wanted.label).then(|| wanted.label.clone().map_or(Change::Remove, Change::Set)),
-        record: (service.record != wanted.record).then(|| wanted.record.clone()),
+        ingress: changes_ingress.then(|| wanted.ingress.to_vec()),
+        label: changes_label.then(|| wanted.label.clone().map_or(Change::Remove, Change::Set)),
+        record: changes_record.then(|| wanted.record.clone()),
         conditions,
         remove_finalizer,
     };
@@ -117,6 +125,7 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
     for vip in verdict.vips.iter().filter(|vip| vip.is_new) {
         events.push(event(service, EventType::Normal, Reason::Assigned, format!("assigned address {}", vip.address)));
     }
+
     if let Some(assigned) = changed(service, wanted, ADDRESS_ASSIGNED) {
         if !verdict.unmet.is_empty() {
             events.push(event(service, EventType::Warning, verdict.reason(), assigned.message.clone()));
@@ -130,6 +139,7 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
             }
         }
     }
+
     if let Some(announced) = changed(service, wanted, ANNOUNCED)
         && let Some(kind) = announcement_event(service.condition(ANNOUNCED), announced)
     {

@@ -33,7 +33,32 @@ struct Pending {
 }
 
 impl KnownSessions {
+    /// The Events that are due, and when the next ones are.
     pub(crate) fn observe(&mut self, snapshot: &Snapshot, now: Timestamp) -> (Vec<Event>, Option<Timestamp>) {
+        self.record_changes(snapshot);
+        self.next_event_at.retain(|peer, until| *until > now && snapshot.bgp_peers.contains_key(peer));
+
+        let mut events = Vec::new();
+        for (name, pending) in std::mem::take(&mut self.pending) {
+            let Some(peer) = snapshot.bgp_peers.get(&name) else { continue };
+            if pending.is_empty() {
+                continue;
+            }
+            let must_wait = self.next_event_at.contains_key(&name);
+            if must_wait {
+                self.pending.insert(name, pending);
+            } else {
+                events.extend(pending.events(peer));
+                self.next_event_at.insert(name, now + EVENT_INTERVAL);
+            }
+        }
+
+        let wake_at = self.pending.keys().filter_map(|name| self.next_event_at.get(name)).min();
+        (events, wake_at.copied())
+    }
+
+    /// Adds the sessions that came up or went down since the last round to `pending`.
+    fn record_changes(&mut self, snapshot: &Snapshot) {
         let mut known = BTreeMap::new();
         for (peer, object) in &snapshot.bgp_peers {
             let sessions = sessions(snapshot, peer);
@@ -46,24 +71,11 @@ impl KnownSessions {
                     self.pending.entry(peer.clone()).or_default().note(node, was_up, *session);
                 }
             }
+
             let states = sessions.into_iter().map(|(node, session)| (node.clone(), session.is_ok()));
             known.insert(peer.clone(), states.collect());
         }
         self.known = Some(known);
-        self.next_event_at.retain(|peer, until| *until > now && snapshot.bgp_peers.contains_key(peer));
-        let (mut events, mut wake_at) = (Vec::new(), None);
-        let next_event_at = &mut self.next_event_at;
-        self.pending.retain(|name, pending| {
-            let Some(peer) = snapshot.bgp_peers.get(name).filter(|_| !pending.is_empty()) else { return false };
-            if let Some(until) = next_event_at.get(name) {
-                wake_at = [wake_at, Some(*until)].into_iter().flatten().min();
-                return true;
-            }
-            events.extend(pending.events(peer));
-            next_event_at.insert(name.clone(), now + EVENT_INTERVAL);
-            false
-        });
-        (events, wake_at)
     }
 
     /// The nodes that were removed long enough ago and that still have a Speaker. The time is that of the next check.
@@ -75,6 +87,7 @@ impl KnownSessions {
         let missing = snapshot.speakers.keys().filter(|node| !snapshot.nodes.contains_key(*node));
         let since = |node: &NodeName| self.missing_since.get(node).copied().unwrap_or(now);
         self.missing_since = missing.map(|node| (node.clone(), since(node))).collect();
+
         let ends = self.missing_since.values().map(|since| *since + REMOVE_AFTER).filter(|at| *at > now).min();
         let gone = self.missing_since.iter().filter(|(_, since)| **since + REMOVE_AFTER <= now);
         (gone.map(|(node, _)| node.clone()).collect(), ends)
@@ -110,6 +123,7 @@ impl Pending {
         };
         let mut events = Vec::new();
         let more = |all: usize| if all > MAX_NAMED { format!(", and {} more", all - MAX_NAMED) } else { String::new() };
+
         if !self.down.is_empty() {
             let nodes: Vec<String> =
                 self.down.iter().take(MAX_NAMED).map(|(node, why)| format!("{node} ({why})")).collect();

@@ -7,7 +7,10 @@ use ironlb_diagnose::{
     Announcers, EipProjection, conf_conditions, conf_nodes, is_own_condition, peer_conditions, peer_nodes, project_eips,
 };
 use ironlb_ipam::{Overlay, Plan, ServiceVerdict, plan};
-use ironlb_model::{ObjectPatch, ObjectRef, ResourceVersion, ServiceId, ShownNodes, Snapshot, Timestamp, WallTime};
+use ironlb_model::{
+    EipPatch, Event, ObjectPatch, ObjectRef, ResourceVersion, ServiceId, ServicePatch, ShownNodes, Snapshot, Timestamp,
+    WallTime,
+};
 
 use crate::action::{Action, Planned};
 use crate::condition::{are_shown, replacement};
@@ -55,34 +58,42 @@ pub fn step(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) -> Step {
     let overlay = memory.observe(snapshot, now);
     let plan = plan(snapshot, &overlay);
     let only_observes = !snapshot.openelb.is_empty();
+
+    memory.report_openelb(snapshot);
     let mut due = DueWrites { snapshot, memory, now, actions: Vec::new(), wake: None, failed: BTreeSet::new() };
     let mut has_more = false;
-    due.memory.report_openelb(snapshot);
     if !only_observes {
         has_more = due.services(&plan);
         due.eips(&plan, &overlay);
         due.bgp_objects_and_speakers();
-        let DueWrites { memory, failed, .. } = &mut due;
-        memory.forget_failures(|object| failed.contains(object));
-        due.wake_at(due.memory.first_contention_end(snapshot, now));
-        due.wake_at(due.memory.first_conflict_end(now));
-        let restore_ends = due.memory.note_restores(&plan, now);
-        due.wake_at(restore_ends);
-        let warnings_due = due.memory.report_warnings(snapshot, &plan, now);
-        due.wake_at(warnings_due);
+        due.update_memory(&plan);
     }
+
     if has_more {
         due.wake_at(Some(now));
     } else {
         // Events come last: a Service that waits for an address is more urgent.
         due.events();
     }
+
     let DueWrites { actions, wake, .. } = due;
     Step { actions, next_wake: wake, relist_after: memory.relist_after(), plan, overlay, only_observes }
 }
 
 /// The order of the patches of Services: those that change addresses come first, then the oldest Service, then the name decides.
-type Urgency<'a> = (bool, WallTime, &'a ServiceId);
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Urgency<'a> {
+    keeps_addresses: bool,
+    created: WallTime,
+    id: &'a ServiceId,
+}
+
+struct DueService<'a> {
+    entry: &'a ServiceVerdict,
+    wanted: ServiceProjection,
+    patch: ServicePatch,
+    events: Vec<Event>,
+}
 
 /// The writes of one round.
 struct DueWrites<'a> {
@@ -96,83 +107,104 @@ struct DueWrites<'a> {
 }
 
 impl DueWrites<'_> {
-    /// True if more patches of Services are due than one round makes.
+    /// Adds the most urgent patches of Services. Returns true if more are due than one round makes.
     fn services(&mut self, plan: &Plan) -> bool {
         let announcers = Announcers::new(self.snapshot);
-        let mut due: BTreeMap<Urgency<'_>, _> = BTreeMap::new();
+        let mut due: BTreeMap<Urgency<'_>, DueService<'_>> = BTreeMap::new();
         let awaited = std::mem::take(&mut self.memory.awaited_reports);
         let mut has_more = false;
+
         for entry in &plan.services {
-            let (service, verdict) = (&entry.service, &entry.verdict);
-            let object = || ObjectRef::Service(service.id.clone());
+            let service = &entry.service;
+            let at_best = Urgency { keeps_addresses: false, created: service.created, id: &service.id };
             // A full round has no room for this Service, even if its addresses change.
-            let must_wait =
-                has_more && due.last_key_value().is_some_and(|(last, _)| *last < (false, service.created, &service.id));
-            if verdict.in_flight || must_wait {
-                self.note_failure(&object());
+            let must_wait = has_more && due.last_key_value().is_some_and(|(last, _)| *last < at_best);
+            if entry.verdict.in_flight || must_wait {
+                self.note_failure(&ObjectRef::Service(service.id.clone()));
                 continue;
             }
-            let Some(wanted) = project(service, verdict, &announcers) else { continue };
-            let Some((patch, events)) = patch_service(service, verdict, &wanted, self.removes_finalizers()) else {
-                continue;
-            };
-            if only_loses_its_cause(service, &patch) && self.waits_for_report(&service.id, &awaited) {
-                continue;
-            }
-            if !self.may_write(&object()) || self.is_undone(&object(), || aim(entry, &wanted)) {
-                continue;
-            }
-            due.insert((patch.ingress.is_none(), service.created, &service.id), (entry, wanted, patch, events));
+
+            let Some(write) = self.prepare_service_write(entry, &announcers, &awaited) else { continue };
+
+            due.insert(Urgency { keeps_addresses: write.patch.ingress.is_none(), ..at_best }, write);
             if due.len() > SERVICES_AT_ONCE {
                 // The least urgent one. A later round finds it again.
                 due.pop_last();
                 has_more = true;
             }
         }
-        for (entry, wanted, patch, events) in due.into_values() {
-            let (ServiceVerdict { service, verdict }, aim) = (entry, aim(entry, &wanted));
-            let write = Write {
-                addresses: if verdict.no_longer_ours { Vec::new() } else { verdict.addresses().collect() },
-                conditions: wanted.conditions,
-                events,
-                uid: verdict.ours.is_ok().then(|| service.uid.clone()),
-                ..Write::new(service.version, aim)
-            };
-            self.add(write, Action::PatchService(patch));
+
+        for write in due.into_values() {
+            self.add_service_write(write);
         }
         has_more
     }
 
-    /// Begins or continues the wait for [`NEXT_REPORT_WITHIN`]. `before` has the waits of the last round.
-    fn waits_for_report(&mut self, id: &ServiceId, before: &BTreeMap<ServiceId, Timestamp>) -> bool {
-        let end = before.get(id).copied().unwrap_or(self.now + NEXT_REPORT_WITHIN);
-        self.memory.awaited_reports.insert(id.clone(), end);
-        let waits = self.now < end;
-        self.wake_at(waits.then_some(end));
-        waits
+    /// `None` if the Service needs no write, or if the write must wait. The end of a wait starts a new round.
+    fn prepare_service_write<'p>(
+        &mut self,
+        entry: &'p ServiceVerdict,
+        announcers: &Announcers<'_>,
+        awaited: &BTreeMap<ServiceId, Timestamp>,
+    ) -> Option<DueService<'p>> {
+        let ServiceVerdict { service, verdict } = entry;
+        let wanted = project(service, verdict, announcers)?;
+        let (patch, events) = patch_service(service, verdict, &wanted, self.removes_finalizers())?;
+
+        if only_loses_its_cause(service, &patch) {
+            let end = awaited.get(&service.id).copied().unwrap_or(self.now + NEXT_REPORT_WITHIN);
+            self.memory.awaited_reports.insert(service.id.clone(), end);
+            if self.now < end {
+                self.wake_at(Some(end));
+                return None;
+            }
+        }
+
+        let is_admitted = self.admit_or_defer(&ObjectRef::Service(service.id.clone()), || aim(entry, &wanted));
+        is_admitted.then_some(DueService { entry, wanted, patch, events })
+    }
+
+    fn add_service_write(&mut self, DueService { entry, wanted, patch, events }: DueService<'_>) {
+        let ServiceVerdict { service, verdict } = entry;
+        let aim = aim(entry, &wanted);
+        let write = Write {
+            addresses: if verdict.no_longer_ours { Vec::new() } else { verdict.addresses().collect() },
+            conditions: wanted.conditions,
+            events,
+            uid: verdict.ours.is_ok().then(|| service.uid.clone()),
+            ..Write::new(service.version, aim)
+        };
+        self.add(write, Action::PatchService(patch));
     }
 
     fn eips(&mut self, plan: &Plan, overlay: &Overlay) {
         for projection in project_eips(self.snapshot, overlay) {
-            let (eip, object) = (projection.eip, ObjectRef::Eip(projection.name().clone()));
+            let eip = projection.eip;
+            let object = ObjectRef::Eip(eip.name.clone());
             let patch = if is_record_needed(&projection, plan) { None } else { eip::patch(&projection) };
-            if patch.is_some() {
-                self.note_failure(&object);
-            }
+
             if let Some(patch) = patch
-                && self.may_write_status(&object)
+                && self.admit_or_defer_status(&object)
             {
-                let aim = Aim::new("PatchEip", &(&eip.uid, eip.generation, &patch.status));
-                if self.may_write(&object) && !self.is_undone(&object, || aim) {
-                    self.memory.delay_status(&object, self.now + interval(projection.bytes()));
-                    let conditions = patch.status.conditions.iter().map(|timed| timed.condition.clone()).collect();
-                    let write = Write { events: eip::events(&projection), conditions, ..Write::new(eip.version, aim) };
-                    self.add(write, Action::PatchEip(patch));
-                }
+                self.add_eip_patch(&object, &projection, patch);
             } else if eip.has_openelb_finalizer && self.removes_finalizers() {
                 self.add_if_due(eip.version, Action::RemoveFinalizer { object, version: eip.version });
             }
         }
+    }
+
+    /// Adds the patch, unless it must wait.
+    fn add_eip_patch(&mut self, object: &ObjectRef, projection: &EipProjection<'_>, patch: EipPatch) {
+        let eip = projection.eip;
+        let aim = Aim::new("PatchEip", &(&eip.uid, eip.generation, &patch.status));
+        if !self.admit_or_defer(object, || aim) {
+            return;
+        }
+
+        self.memory.delay_status(object, self.now + interval(projection.bytes()));
+        let conditions = patch.status.conditions.iter().map(|timed| timed.condition.clone()).collect();
+        let write = Write { events: eip::events(projection), conditions, ..Write::new(eip.version, aim) };
+        self.add(write, Action::PatchEip(patch));
     }
 
     /// True if ironlb removes OpenELB's finalizers. A running OpenELB would set each one again at once.
@@ -180,7 +212,9 @@ impl DueWrites<'_> {
         self.snapshot.late_openelb.is_empty()
     }
 
-    fn may_write_status(&mut self, object: &ObjectRef) -> bool {
+    /// True if the last write of this status is long enough ago. If not, schedules a round for the end of the wait.
+    fn admit_or_defer_status(&mut self, object: &ObjectRef) -> bool {
+        self.note_failure(object);
         let wait = self.memory.may_write_status(object, self.now).err();
         self.wake_at(wait);
         wait.is_none()
@@ -228,11 +262,7 @@ impl DueWrites<'_> {
     fn bgp_object(&mut self, patch: ObjectPatch, is_due: bool, has_finalizer: bool) {
         let object = patch.object.clone();
         let version = patch.version;
-        if is_due {
-            self.note_failure(&object);
-        }
-
-        if is_due && self.may_write_status(&object) {
+        if is_due && self.admit_or_defer_status(&object) {
             self.add_if_due(version, Action::PatchObject(patch));
         } else if has_finalizer && self.removes_finalizers() {
             self.add_if_due(version, Action::RemoveFinalizer { object, version });
@@ -241,7 +271,8 @@ impl DueWrites<'_> {
 
     /// Adds a write without Events, unless it must wait.
     fn add_if_due(&mut self, version: ResourceVersion, action: Action) {
-        let (object, kind) = (action.object(), action.category());
+        let object = action.object();
+        let kind = action.category();
         let aim = match &action {
             Action::PatchObject(patch) => {
                 let conditions = patch.conditions.iter().map(|timed| &timed.condition);
@@ -250,7 +281,8 @@ impl DueWrites<'_> {
             }
             _ => Aim::new(kind, &()),
         };
-        if self.may_write(&object) && !self.is_undone(&object, || aim) {
+
+        if self.admit_or_defer(&object, || aim) {
             if matches!(action, Action::PatchObject(_)) {
                 self.memory.delay_status(&object, self.now + BGP_STATUS_INTERVAL);
             }
@@ -258,11 +290,17 @@ impl DueWrites<'_> {
         }
     }
 
-    /// True if this write waits, because another controller keeps undoing it.
-    fn is_undone(&mut self, object: &ObjectRef, aim: impl Fn() -> Aim) -> bool {
-        let not_before = self.memory.rewrite_not_before(object, aim, self.now);
-        self.wake_at(not_before);
-        not_before.is_some()
+    /// Forgets failures that no longer matter, queues warnings, and schedules a round for the first wait that ends.
+    fn update_memory(&mut self, plan: &Plan) {
+        self.memory.forget_failures(|object| self.failed.contains(object));
+        self.wake_at(self.memory.first_contention_end(self.snapshot, self.now));
+        self.wake_at(self.memory.first_conflict_end(self.now));
+
+        let restore_ends = self.memory.note_restores(plan, self.now);
+        self.wake_at(restore_ends);
+
+        let warnings_due = self.memory.report_warnings(self.snapshot, plan, self.now);
+        self.wake_at(warnings_due);
     }
 
     fn events(&mut self) {
@@ -279,16 +317,18 @@ impl DueWrites<'_> {
         }
     }
 
-    /// True if an object that needs a write may be written now.
-    fn may_write(&mut self, object: &ObjectRef) -> bool {
+    /// True if an object that needs a write may be written now. If not, schedules a round for the end of the wait.
+    fn admit_or_defer(&mut self, object: &ObjectRef, aim: impl Fn() -> Aim) -> bool {
         self.note_failure(object);
-        match self.memory.may_write(object, self.now) {
-            Ok(()) => true,
-            Err(at) => {
-                self.wake_at(at);
-                false
-            }
+        if let Err(retry_at) = self.memory.may_write(object, self.now) {
+            self.wake_at(retry_at);
+            return false;
         }
+
+        // Another controller may keep undoing this write.
+        let not_before = self.memory.rewrite_not_before(object, aim, self.now);
+        self.wake_at(not_before);
+        not_before.is_none()
     }
 
     fn add(&mut self, write: Write, action: Action) {
@@ -302,8 +342,8 @@ impl DueWrites<'_> {
 }
 
 fn aim(ServiceVerdict { service, verdict }: &ServiceVerdict, wanted: &ServiceProjection) -> Aim {
-    // The API server clears the status if the type changes. The write after that must end a row of repetitions, too.
-    if wanted.ingress != service.ingress || verdict.no_longer_ours && !verdict.released.is_empty() {
+    // The API server clears the status if the type changes. The write after that must end a series of repetitions, too.
+    if wanted.ingress != service.ingress || (verdict.no_longer_ours && !verdict.released.is_empty()) {
         Aim::addresses(service, &verdict.addresses().collect::<Vec<_>>())
     } else {
         Aim::new("PatchService", &(&service.uid, wanted))
@@ -319,12 +359,18 @@ fn interval(bytes: usize) -> Duration {
 /// the record.
 fn is_record_needed(projection: &EipProjection<'_>, plan: &Plan) -> bool {
     let status = &projection.eip.status;
-    status.conditions.is_empty()
-        && status.used.iter().any(|(address, holders)| {
-            holders.iter().filter_map(|id| plan.verdict(id)).any(|verdict| {
-                verdict.vips.iter().any(|vip| vip.address == *address && (vip.is_new || verdict.in_flight))
-            })
-        })
+    if !status.conditions.is_empty() {
+        return false;
+    }
+
+    for (address, holders) in &status.used {
+        for verdict in holders.iter().filter_map(|id| plan.verdict(id)) {
+            if verdict.vips.iter().any(|vip| vip.address == *address && (vip.is_new || verdict.in_flight)) {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 #[cfg(test)]

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use ironlb_model::{ObjectRef, ResourceVersion, Timestamp, fnv};
+use ironlb_model::{ObjectRef, ResourceVersion, Snapshot, Timestamp, fnv};
+
+use crate::in_flight::version_of;
 
 /// The first wait. Chosen: longer than a request, and too short for a user to notice.
 const FIRST: Duration = Duration::from_millis(200);
@@ -32,6 +34,18 @@ impl Retry {
     ) -> Self {
         let attempts = earlier.map_or(0, |retry| retry.attempts).saturating_add(1);
         Self { attempts, until: now + delay(&object.to_string(), attempts), message, stale, uid: None }
+    }
+
+    /// True unless the object is gone, has the newer version that the write needed, or was created again.
+    pub(super) fn still_applies(&self, object: &ObjectRef, snapshot: &Snapshot) -> bool {
+        let Some(version) = version_of(object, snapshot) else { return false };
+        if self.stale.is_some_and(|stale| version > stale) {
+            return false;
+        }
+        match (object, &self.uid) {
+            (ObjectRef::Service(id), Some(uid)) => snapshot.services.get(id).is_some_and(|service| service.uid == *uid),
+            _ => true,
+        }
     }
 }
 

@@ -62,11 +62,15 @@ pub(super) struct Rewrites(BTreeMap<(ObjectRef, &'static str), LastWrite>);
 impl Rewrites {
     /// Notes a write that succeeded. True if it is the first one that had to wait.
     pub(super) fn on_written(&mut self, object: &ObjectRef, write: &Write, now: Timestamp) -> bool {
-        let (aim, key) = (write.aim, (object.clone(), write.aim.kind));
+        let aim = write.aim;
+        let key = (object.clone(), aim.kind);
         let last = self.0.get(&key).filter(|last| last.aim == aim);
         let repetitions = last.map_or(0, |last| last.repetitions.saturating_add(1));
-        let doubled = |times| FIRST.saturating_mul(2_u32.saturating_pow(times)).min(LONGEST);
-        let not_before = now + repetitions.checked_sub(AT_ONCE).map_or(Duration::ZERO, doubled);
+
+        let not_before = match repetitions.checked_sub(AT_ONCE) {
+            Some(doublings) => now + FIRST.saturating_mul(2_u32.saturating_pow(doublings)).min(LONGEST),
+            None => now,
+        };
         self.0.insert(key, LastWrite { aim, addresses: write.addresses.clone(), repetitions, not_before });
         repetitions == AT_ONCE + 1
     }

@@ -17,7 +17,7 @@ impl TestCluster {
     fn new() -> Self {
         let mut snapshot = snapshot(&[eip("a", "10.0.0.1-10.0.0.9").default_eip()], &[service("n/s")]);
         // The status of the Eip is already correct, so it needs no write.
-        let text = crate::eip::patch(&ironlb_diagnose::project_eips(&snapshot, &Overlay::default())[0])
+        let text = eip::patch(&ironlb_diagnose::project_eips(&snapshot, &Overlay::default())[0])
             .expect("never written")
             .status;
         let eip = Arc::make_mut(snapshot.eips.get_mut(&EipName::from("a")).unwrap());

@@ -12,15 +12,17 @@ use crate::service::event;
 
 /// Chosen: the API server keeps an Event for an hour by default.
 const REPEAT: Duration = Duration::from_mins(50);
-/// At most this number of Events in this time. Chosen: thousands of such Services must not fill the queue of the other Events.
-const PACE: (usize, Duration) = (20, Duration::from_secs(1));
+/// At most this number of Events in one [`PERIOD`]. Chosen: thousands of such Services must not fill the queue of the other Events.
+const MAX_PER_PERIOD: usize = 20;
+const PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Warnings {
     /// The last Event of each Service, and when it is due again.
-    told: BTreeMap<ServiceId, (Event, Timestamp)>,
-    /// The number of Events in the present period of [`PACE`], and the end of the period.
-    period: (usize, Option<Timestamp>),
+    sent: BTreeMap<ServiceId, (Event, Timestamp)>,
+    sent_in_period: usize,
+    /// A period begins with its first Event.
+    period_end: Option<Timestamp>,
 }
 
 impl Warnings {
@@ -31,26 +33,33 @@ impl Warnings {
         plan: &Plan,
         now: Timestamp,
     ) -> (Vec<Event>, Option<Timestamp>) {
-        if self.period.1.is_some_and(|end| end <= now) {
-            self.period = (0, None);
+        if self.period_end.is_some_and(|end| end <= now) {
+            self.sent_in_period = 0;
+            self.period_end = None;
         }
-        let (mut before, mut events, mut has_more) = (std::mem::take(&mut self.told), Vec::new(), false);
+
+        let mut before = std::mem::take(&mut self.sent);
+        let mut events = Vec::new();
+        let mut resume_at = None;
         let ignored = ignored_fields(snapshot);
         for entry in &plan.services {
             let id = &entry.service.id;
             let Some(event) = warning(entry, ignored.get(id).copied(), snapshot) else { continue };
-            if let Some(told) = before.remove(id).filter(|(last, due)| *last == event && *due > now) {
-                self.told.insert(id.clone(), told);
-            } else if self.period.0 < PACE.0 {
-                self.period = (self.period.0 + 1, self.period.1.or(Some(now + PACE.1)));
-                self.told.insert(id.clone(), (event.clone(), now + REPEAT));
+            let recent = before.remove(id).filter(|(last, due)| *last == event && *due > now);
+            if let Some(recent) = recent {
+                self.sent.insert(id.clone(), recent);
+            } else if self.sent_in_period < MAX_PER_PERIOD {
+                self.sent_in_period += 1;
+                self.period_end.get_or_insert(now + PERIOD);
+                self.sent.insert(id.clone(), (event.clone(), now + REPEAT));
                 events.push(event);
             } else {
-                has_more = true;
+                resume_at = self.period_end;
             }
         }
-        let repeated = self.told.values().map(|(.., due)| *due);
-        (events, repeated.chain(self.period.1.filter(|_| has_more)).min())
+
+        let repetitions = self.sent.values().map(|(_, due)| *due);
+        (events, repetitions.chain(resume_at).min())
     }
 }
 
