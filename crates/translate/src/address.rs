@@ -26,7 +26,9 @@ pub(crate) enum AddressError {
     TooLong(usize),
     #[error("the list has {0} parts, and the limit is {MAX_PARTS}: use prefixes and ranges, or several Eips")]
     TooManyParts(usize),
-    #[error("it is empty: write an address, a prefix such as 192.0.2.0/24, or a range such as 192.0.2.10-192.0.2.20")]
+    #[error(
+        "it is empty: expected an address, a prefix such as 192.0.2.0/24, or a range such as 192.0.2.10-192.0.2.20"
+    )]
     Empty,
     #[error("part {0} of the list is empty: remove the extra comma")]
     EmptyPart(usize),
@@ -36,13 +38,13 @@ pub(crate) enum AddressError {
     Zone(String),
     #[error("{} is an IPv4 address in IPv6 form: write {plain}", quoted(text))]
     Mapped { text: String, plain: Ipv4Addr },
-    #[error("{} has no valid prefix length: 0 to {most} are possible", quoted(text))]
+    #[error("{} has no valid prefix length: expected 0 to {most}", quoted(text))]
     PrefixLength { text: String, most: u8 },
-    #[error("{} has a mask where the prefix length belongs: write {prefix}", quoted(text))]
+    #[error("{} has a netmask instead of a prefix length: write {prefix}", quoted(text))]
     Mask { text: String, prefix: Prefix },
     #[error("{} has more than one dash: a range is first-last", quoted(.0))]
     ManyDashes(String),
-    #[error("{} mixes IPv4 and IPv6: both ends of a range are of one family", quoted(.0))]
+    #[error("{} mixes IPv4 and IPv6: both ends of a range must have the same IP family", quoted(.0))]
     MixedFamilies(String),
     #[error("the range {first}-{last} is reversed: write {last}-{first}")]
     Reversed { first: IpAddr, last: IpAddr },

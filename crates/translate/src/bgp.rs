@@ -126,7 +126,7 @@ mod tests {
         );
         assert_eq!(
             issues[1].message,
-            "it is \"65001\" and spec.config.peerAs (its older spelling) is \"65002\": ironlb uses the first one, remove the other"
+            "it is \"65001\" and spec.config.peerAs (its v1alpha1 name) is \"65002\": ironlb uses the first one, remove the other"
         );
     }
 }

@@ -185,7 +185,7 @@ fn node_addresses(is_allowed: Option<bool>, include: &[AddressRange], problems: 
 
     let single: BTreeSet<IpAddr> = include.iter().filter(|range| range.size() == 1).map(AddressRange::first).collect();
     if single.is_empty() {
-        let message = "it has no effect on ranges: list the address of the node singly in spec.address";
+        let message = "it has no effect on ranges: list the address of the node individually in spec.address";
         problems.add("spec.allowNodeAddresses", IssueReason::Ignored, message.to_owned());
     }
     single
@@ -204,7 +204,7 @@ fn read_exclude(exclude: &[String], problems: &mut Problems) -> (Vec<AddressRang
         let field = format!("spec.exclude[{index}]");
         report_host_bits(&field, text, problems);
         for problem in bad {
-            problems.invalid(&field, format!("{problem}; until this is corrected the Eip gives out no address"));
+            problems.invalid(&field, format!("{problem}; until this is corrected, the Eip allocates no addresses"));
         }
     }
     (excluded, unreadable)
@@ -218,7 +218,7 @@ fn read_quota(given: Option<&api::Quota>, problems: &mut Problems) -> Option<u64
         problems.invalid(
             "spec.quota.addressesPerNamespace",
             format!(
-                "{limit} is treated as 0: write how many addresses a namespace may hold, or remove the field for no limit"
+                "{limit} is treated as 0: set the number of addresses per namespace, or remove the field for no limit"
             ),
         );
         0
@@ -251,8 +251,10 @@ fn is_default(text: Option<&str>, problems: &mut Problems) -> bool {
         None | Some("" | "false") => false,
         Some(other) => {
             let field = metadata::annotation_path(annotation::DEFAULT_EIP);
-            problems
-                .invalid(&field, format!("{} does not make this the default Eip: write true or false", quoted(other)));
+            problems.invalid(
+                &field,
+                format!("{} does not make this the default Eip: expected true or false", quoted(other)),
+            );
             false
         }
     }
@@ -267,7 +269,7 @@ fn read_sharing(text: Option<&str>, problems: &mut Problems) -> Sharing {
         Some(other) => {
             problems.invalid(
                 "spec.sharing",
-                format!("{} is treated as Never: write Cluster, Namespace or Never", quoted(other)),
+                format!("{} is treated as Never: expected Cluster, Namespace or Never", quoted(other)),
             );
             Sharing::Never
         }
@@ -281,7 +283,7 @@ fn read_conflict_detection(text: Option<&str>, problems: &mut Problems) -> Confl
         Some("Warn") => ConflictDetection::Warn,
         Some("Disabled") => ConflictDetection::Disabled,
         Some(other) => {
-            let message = format!("{} is treated as Enforce: write Enforce, Warn or Disabled", quoted(other));
+            let message = format!("{} is treated as Enforce: expected Enforce, Warn or Disabled", quoted(other));
             problems.invalid("spec.layer2.conflictDetection", message);
             ConflictDetection::Enforce
         }

@@ -14,17 +14,17 @@ const MAX_ALTERNATIVE_NAME: usize = 127;
 /// An error in an interface, and what to write instead.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum InterfaceError {
-    #[error("{} is longer than an interface name can be here ({max} characters)", quoted(.name))]
+    #[error("{} is longer than the limit of {max} characters for an interface name", quoted(.name))]
     TooLong { name: String, max: usize },
     /// The name has a space or a slash, or is `.` or `..`.
-    #[error("{} is not an interface name: write one such as eth0, or can_reach:192.0.2.1", quoted(.0))]
+    #[error("{} is not an interface name: expected a name such as eth0, or can_reach:192.0.2.1", quoted(.0))]
     NotAName(String),
     #[error("{} is neither an interface name nor can_reach:IP", quoted(.0))]
     UnknownForm(String),
     /// The loopback interface reaches no other host.
-    #[error("lo reaches no neighbour: write the interface of the network the addresses belong to")]
+    #[error("lo cannot reach other hosts: use the interface of the network that the addresses belong to")]
     Loopback,
-    #[error("what follows can_reach: must be an IP address; {0}")]
+    #[error("can_reach: must be followed by an IP address; {0}")]
     CanReach(AddressError),
 }
 
@@ -96,7 +96,7 @@ mod tests {
         assert!(parse_short_name("enp0s31f6-longe").is_ok() && parse_short_name("enp0s31f6-longer").is_err());
         let long = "e".repeat(128);
         for (text, want) in [
-            ("lo", "lo reaches no neighbour"),
+            ("lo", "lo cannot reach other hosts"),
             (long.as_str(), "longer than"),
             ("eth0 eth1", "not an interface name"),
             ("a/b", "not an interface name"),

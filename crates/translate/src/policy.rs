@@ -66,7 +66,7 @@ pub fn policy(config_map: &str, text: &str) -> (Option<Policy>, Vec<Issue>) {
         if NOT_OF_POLICIES.iter().any(|table| is_in_table(&key, table)) {
             problems.add(&key, IssueReason::Ignored, "ironlb does not support this key and ignores it");
         } else {
-            problems.add(&key, IssueReason::InvalidField, "there is no such key");
+            problems.add(&key, IssueReason::InvalidField, "unknown key");
         }
     }
 
@@ -108,7 +108,7 @@ fn statements(list: &str, names: &[String], file: &File, sets: &Sets, problems: 
     for name in names {
         let Some(policy) = file.policy_definitions.iter().find(|policy| policy.name == *name) else {
             let place = format!("global.apply-policy.config.{list}-policy-list");
-            let problem = format!("there is no policy {} among policy-definitions", quoted(name));
+            let problem = format!("there is no policy {} in policy-definitions", quoted(name));
             problems.add(&place, IssueReason::InvalidField, &problem);
             continue;
         };

@@ -41,7 +41,7 @@ impl Problems {
             && new != old
         {
             let message = format!(
-                "it is {} and {old_field} (its older spelling) is {}: ironlb uses the first one, remove the other",
+                "it is {} and {old_field} (its v1alpha1 name) is {}: ironlb uses the first one, remove the other",
                 quoted(&new.to_string()),
                 quoted(&old.to_string())
             );
@@ -64,7 +64,10 @@ impl Problems {
         let read = T::try_from(given).ok().filter(|number| bounds.contains(number));
         if read.is_none() {
             let (least, most) = bounds.into_inner();
-            self.invalid(field, format!("{given} is not in {least} to {most}; until this is corrected, {instead}"));
+            self.invalid(
+                field,
+                format!("{given} is outside the range {least} to {most}; until this is corrected, {instead}"),
+            );
         }
         read
     }
@@ -81,7 +84,7 @@ impl Problems {
     pub(crate) fn selector(&mut self, field: &str, given: Option<&LabelSelector>) -> Option<Selector> {
         given.map(|given| {
             selector::read(given).unwrap_or_else(|message| {
-                self.invalid(field, format!("{message}; until this is corrected the selector selects nothing"));
+                self.invalid(field, format!("{message}; until this is corrected, the selector selects nothing"));
                 Selector::never()
             })
         })

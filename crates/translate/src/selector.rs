@@ -18,7 +18,7 @@ fn requirement(given: &LabelSelectorRequirement) -> Result<Requirement, String> 
         "NotIn" => Operator::NotIn,
         "Exists" => Operator::Exists,
         "DoesNotExist" => Operator::DoesNotExist,
-        other => return Err(format!("{} is no operator: write In, NotIn, Exists or DoesNotExist", quoted(other))),
+        other => return Err(format!("invalid operator {}: expected In, NotIn, Exists or DoesNotExist", quoted(other))),
     };
 
     let needs_values = matches!(operator, Operator::In | Operator::NotIn);

@@ -109,7 +109,7 @@ fn wanted_protocol(meta: &ObjectMeta, problems: &mut Problems) -> Option<Announc
         "layer2" => Some(Announcement::Layer2),
         "vip" => Some(Announcement::Vip),
         other => {
-            let message = format!("{} is no protocol and is ignored: write bgp, layer2 or vip", quoted(other));
+            let message = format!("ignoring invalid protocol {}: expected bgp, layer2 or vip", quoted(other));
             problems.invalid(&metadata::annotation_path(annotation::PROTOCOL), message);
             None
         }
@@ -136,7 +136,7 @@ fn is_always_announced(meta: &ObjectMeta, problems: &mut Problems) -> bool {
     // No schema checks an annotation, so the case does not matter.
     let is_always = value.eq_ignore_ascii_case("Always");
     if !is_always && !value.is_empty() {
-        let message = format!("{} is ignored: write Always, or remove the annotation", quoted(value));
+        let message = format!("{} is ignored: set it to Always, or remove the annotation", quoted(value));
         problems.invalid(&metadata::annotation_path(annotation::ANNOUNCE), message);
     }
     is_always

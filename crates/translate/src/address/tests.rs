@@ -33,8 +33,8 @@ fn every_form_of_openelb_and_lists_of_them_are_read() {
 #[test]
 fn a_problem_says_which_part_and_what_to_write() {
     for (text, want) in [
-        ("", "it is empty: write an address"),
-        (" ", "it is empty: write an address"),
+        ("", "it is empty: expected an address"),
+        (" ", "it is empty: expected an address"),
         ("192.0.2.1,,192.0.2.2", "part 2 of the list is empty"),
         ("192.0.2.1,", "part 2 of the list is empty"),
         ("example.org", "\"example.org\" is not an IP address"),
@@ -43,12 +43,12 @@ fn a_problem_says_which_part_and_what_to_write() {
         ("192.0.2", "\"192.0.2\" is not an IP address"),
         ("fe80::1%eth0", "leave out everything from the '%'"),
         ("::ffff:192.0.2.1", "write 192.0.2.1"),
-        ("192.0.2.0/33", "0 to 32 are possible"),
-        ("192.0.2.0/", "0 to 32 are possible"),
-        ("192.0.2.0/+8", "0 to 32 are possible"),
-        ("2001:db8::/129", "0 to 128 are possible"),
+        ("192.0.2.0/33", "expected 0 to 32"),
+        ("192.0.2.0/", "expected 0 to 32"),
+        ("192.0.2.0/+8", "expected 0 to 32"),
+        ("2001:db8::/129", "expected 0 to 128"),
         ("192.0.2.9/255.255.255.0", "write 192.0.2.0/24"),
-        ("192.0.2.9/255.0.255.0", "0 to 32 are possible"),
+        ("192.0.2.9/255.0.255.0", "expected 0 to 32"),
         ("192.0.2.1-192.0.2.2-192.0.2.3", "more than one dash"),
         ("192.0.2.20-192.0.2.10", "is reversed: write 192.0.2.10-192.0.2.20"),
         ("192.0.2.1-2001:db8::1", "mixes IPv4 and IPv6"),

@@ -46,12 +46,13 @@ pub(super) fn local_config(spec: &api::BgpConfSpec, problems: &mut Problems) -> 
 
 /// A BGP identifier is any number except 0, written as an IPv4 address (RFC 6286 section 2.1).
 fn read_router_id(text: Option<&str>, problems: &mut Problems) -> Option<Ipv4Addr> {
-    const INSTEAD: &str = "each node's first IPv4 InternalIP is its identifier";
+    const INSTEAD: &str = "each node's first IPv4 InternalIP is its router ID";
     match problems.address("spec.routerId", text, INSTEAD)? {
         IpAddr::V4(id) if !id.is_unspecified() => Some(id),
         other => {
             let message = format!(
-                "{other} is no BGP identifier: write an IPv4 address other than 0.0.0.0; until then, {INSTEAD}"
+                "invalid router ID {other}: expected an IPv4 address other than 0.0.0.0; \
+                 until this is corrected, {INSTEAD}"
             );
             problems.invalid("spec.routerId", message);
             None
@@ -101,7 +102,7 @@ fn read_families(numbers: &[i64], problems: &mut Problems) -> BTreeSet<IpFamily>
             0 => _ = families.insert(IpFamily::V4),
             1 => _ = families.insert(IpFamily::V6),
             other => {
-                let message = format!("family {other} is not served: 0 is IPv4 unicast and 1 is IPv6 unicast");
+                let message = format!("family {other} is not supported: 0 is IPv4 unicast and 1 is IPv6 unicast");
                 problems.add(&format!("spec.families[{index}]"), IssueReason::Ignored, message);
             }
         }

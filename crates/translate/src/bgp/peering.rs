@@ -171,8 +171,10 @@ fn read_peer_as(number: Option<Asn>, dynamic: Option<&str>, problems: &mut Probl
         return None;
     };
     if word != "External" {
-        problems
-            .invalid(DYNAMIC, format!("{} is not External; until this is corrected there is no session", quoted(word)));
+        problems.invalid(
+            DYNAMIC,
+            format!("invalid value {}: expected External; until this is corrected, there is no session", quoted(word)),
+        );
         return None;
     }
     Some(PeerAs::External)
@@ -234,12 +236,12 @@ fn read_neighbor(
 /// Fails if the address is not unicast, or if it is link-local and has no interface.
 fn neighbor_at(address: IpAddr, interface: Option<InterfaceName>) -> Result<Neighbor, String> {
     if address.is_unspecified() || address.is_multicast() {
-        return Err(format!("{address} is not the address of a host: write the address of the peer"));
+        return Err(format!("{address} is not the address of a host: use the address of the peer"));
     }
     match address {
         IpAddr::V6(address) if address.is_unicast_link_local() => match interface {
             Some(interface) => Ok(Neighbor::LinkLocal { address, interface }),
-            None => Err(format!("{address} is link-local: name its interface in spec.conf.neighborInterface")),
+            None => Err(format!("{address} is link-local: set its interface in spec.conf.neighborInterface")),
         },
         _ => Ok(Neighbor::Address(address)),
     }
@@ -254,12 +256,12 @@ fn read_password(
     let plain = plain.filter(|text| !text.is_empty());
     if let Some(PasswordSecretRef { name, key }) = secret {
         let Some(name) = name.clone().filter(|name| !name.is_empty()) else {
-            let message = "name the Secret; until this is corrected there is no session".to_owned();
+            let message = "the name of the Secret is missing; until this is corrected, there is no session".to_owned();
             problems.invalid("spec.passwordSecretRef.name", message);
             return Err(Reported);
         };
         if plain.is_some() {
-            let message = "ironlb uses spec.passwordSecretRef: remove the clear text".to_owned();
+            let message = "ironlb uses spec.passwordSecretRef: remove the plain text password".to_owned();
             problems.add("spec.conf.authPassword", IssueReason::Ignored, message);
         }
         let key = key.clone().filter(|key| !key.is_empty());
@@ -269,15 +271,15 @@ fn read_password(
     match plain {
         Some(text) if text.len() > MAX_PASSWORD => {
             let message = format!(
-                "it has {} bytes, and the limit is {MAX_PASSWORD}; until this is corrected there is no session",
+                "it has {} bytes, and the limit is {MAX_PASSWORD}; until this is corrected, there is no session",
                 text.len()
             );
             problems.invalid("spec.conf.authPassword", message);
             Err(Reported)
         }
         Some(text) => {
-            let message = "every user with read access to BgpPeers can read this password: put the password into a Secret and name the \
-                        Secret in spec.passwordSecretRef";
+            let message = "every user with read access to BgpPeers can read this password: \
+                           move it to a Secret and set spec.passwordSecretRef";
             problems.add("spec.conf.authPassword", IssueReason::ClearTextPassword, message.to_owned());
             Ok(Some(Password::Plain(text.to_owned())))
         }
@@ -299,7 +301,7 @@ fn read_source_address(
     if let Some(peer @ (Neighbor::Address(_) | Neighbor::DefaultGateway { .. })) = neighbor
         && own.is_ipv4() != peer.is_ipv4()
     {
-        problems.invalid(FIELD, format!("{own} cannot reach {peer}, which is of the other family"));
+        problems.invalid(FIELD, format!("{own} cannot reach {peer}, which has a different IP family"));
         return Err(Reported);
     }
     Ok(Some(own))
@@ -327,7 +329,7 @@ fn read_source_interface(
         // No packet of a LAN arrives on `lo`, but it is the usual place for a routed address.
         Err(interface::InterfaceError::Loopback) => Ok(Some(text.into())),
         Err(problem) => {
-            problems.invalid(FIELD, format!("{problem}; until this is corrected there is no session"));
+            problems.invalid(FIELD, format!("{problem}; until this is corrected, there is no session"));
             Err(Reported)
         }
     }
@@ -367,7 +369,8 @@ fn read_timers(given: Option<&Timers>, problems: &mut Problems) -> SessionTimers
         problems.seconds(&format!("{PATH}.holdTime"), hold_time.as_deref(), 0..=longest, default.hold_time);
     // RFC 4271 section 4.2: "The calculated value MUST be either zero or at least three seconds."
     if (1..3).contains(&hold_time.as_secs()) {
-        let message = "a hold time is 0 or at least 3 seconds; until this is corrected, ironlb uses 3".to_owned();
+        let message =
+            "the hold time must be 0 or at least 3 seconds; until this is corrected, ironlb uses 3".to_owned();
         problems.invalid(&format!("{PATH}.holdTime"), message);
         hold_time = Duration::from_secs(3);
     }
@@ -415,7 +418,7 @@ fn read_families(
     }
 
     if read.is_empty() {
-        let message = "none of the families is served; without one there is no session".to_owned();
+        let message = "none of the families is supported, so there is no session".to_owned();
         problems.invalid("spec.afiSafis", message);
     }
     read
@@ -430,7 +433,7 @@ fn families_of_entry(config: Option<&AfiSafiConfig>, neighbor: &Neighbor) -> Res
         ("AFI_IP", "SAFI_UNICAST" | "") => Ok([IpFamily::V4].into()),
         ("AFI_IP6", "SAFI_UNICAST" | "") => Ok([IpFamily::V6].into()),
         (afi, safi) => Err(format!(
-            "{} with {} is not served: write AFI_IP or AFI_IP6 with SAFI_UNICAST",
+            "{} with {} is not supported: expected AFI_IP or AFI_IP6 with SAFI_UNICAST",
             quoted(afi),
             quoted(safi)
         )),
@@ -456,8 +459,10 @@ fn read_private_as(word: Option<&str>, problems: &mut Problems) -> PrivateAs {
         "REPLACE" => PrivateAs::Replace,
         _ => {
             // The user wants to hide private numbers, so an unknown word removes them.
-            let message =
-                format!("{} is none of NONE, ALL, REPLACE; until this is corrected, ironlb uses ALL", quoted(word));
+            let message = format!(
+                "invalid value {}: expected NONE, ALL or REPLACE; until this is corrected, ironlb uses ALL",
+                quoted(word)
+            );
             problems.invalid(FIELD, message);
             PrivateAs::Remove
         }

@@ -92,7 +92,7 @@ pub(crate) fn community(text: &str) -> Result<u32, String> {
     let halves = text.split_once(':').and_then(|(high, low)| Some((high.parse().ok()?, low.parse().ok()?)));
     halves.map(|(high, low): (u16, u16)| (u32::from(high) << 16) | u32::from(low)).ok_or_else(|| {
         format!(
-            "{} is no community: write two numbers up to 65535 such as 65000:1, or a name such as no-export",
+            "invalid community {}: expected two numbers up to 65535 such as 65000:1, or a name such as no-export",
             quoted(text)
         )
     })
@@ -102,7 +102,7 @@ pub(crate) fn large_community(text: &str) -> Result<[u32; 3], String> {
     let parts: Option<Vec<u32>> = text.split(':').map(|part| part.parse().ok()).collect();
     parts
         .and_then(|parts| parts.try_into().ok())
-        .ok_or_else(|| format!("{} is no large community: write three numbers such as 64496:1:2", quoted(text)))
+        .ok_or_else(|| format!("invalid large community {}: expected three numbers such as 64496:1:2", quoted(text)))
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Probl
         let api::Reservation { address, namespace, name, service_selector } = given;
         let reservee =
             reservee(namespace.as_deref(), name.as_deref(), service_selector.as_ref()).unwrap_or_else(|error| {
-                let message = format!("{error}; until this is corrected no Service gets the address");
+                let message = format!("{error}; until this is corrected, no Service gets the address");
                 problems.invalid(&format!("spec.reservations[{index}]"), message);
                 Reservee::Unreadable
             });
@@ -28,7 +28,7 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Probl
         let (ranges, bad) = address::parse_list(address.as_deref().unwrap_or_default());
         unreadable |= !bad.is_empty();
         for problem in bad {
-            problems.invalid(&field, format!("{problem}; until this is corrected the Eip gives out no address"));
+            problems.invalid(&field, format!("{problem}; until this is corrected, the Eip allocates no addresses"));
         }
 
         let outside_pool = Pool::new(&ranges, pool.ranges());
@@ -37,7 +37,10 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Probl
         {
             problems.invalid(
                 &field,
-                format!("this Eip does not give out {outside}: add the address to spec.address, remove it from spec.exclude, or remove it here"),
+                format!(
+                    "this Eip does not allocate {outside}: \
+                     add the address to spec.address, remove it from spec.exclude, or remove it here"
+                ),
             );
         }
 
@@ -47,7 +50,8 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Probl
                 problems.invalid(
                     &field,
                     format!(
-                        "{shared} is also in spec.reservations[{first}], which has priority: remove it from one of the two"
+                        "{shared} is also in spec.reservations[{first}], which takes precedence: \
+                         remove it from one of the two"
                     ),
                 );
             }
@@ -62,9 +66,9 @@ pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Probl
 fn reservee(namespace: Option<&str>, name: Option<&str>, labels: Option<&LabelSelector>) -> Result<Reservee, String> {
     match (non_blank(namespace), non_blank(name), labels) {
         (Some(namespace), Some(name), None) => Ok(Reservee::Service(ServiceId::new(namespace, name))),
-        (None, Some(_), None) => Err("a name without a namespace names no Service: add namespace".into()),
+        (None, Some(_), None) => Err("a name without a namespace does not identify a Service: add namespace".into()),
         (_, Some(_), Some(_)) => Err("it has both name and serviceSelector: remove one of them".into()),
-        (_, None, None) => Err("it names no Service: add namespace and name, or serviceSelector".into()),
+        (_, None, None) => Err("it does not identify a Service: add namespace and name, or serviceSelector".into()),
         (namespace, None, Some(labels)) => {
             Ok(Reservee::Selected { namespace: namespace.map(Into::into), selector: selector::read(labels)? })
         }

@@ -110,7 +110,9 @@ fn an_invalid_field_is_reported_and_gives_no_address_away() {
     let (bad, issues) = read(json!({"address": "192.0.2.0/30", "exclude": ["192.0.2.1", "192.0.2.300"]}));
     assert_eq!(
         issues,
-        ["spec.exclude[1]: \"192.0.2.300\" is not an IP address; until this is corrected the Eip gives out no address"]
+        [
+            "spec.exclude[1]: \"192.0.2.300\" is not an IP address; until this is corrected, the Eip allocates no addresses"
+        ]
     );
     assert!(bad.withholds, "the Eip gives out no address");
     assert_eq!((ranges(&bad.pool).len(), ranges(&bad.span)), (2, vec!["192.0.2.0-192.0.2.3".to_owned()]));
@@ -180,12 +182,12 @@ fn an_invalid_reservation_is_reported_and_blocks_its_address() {
     for (entry, message, reservee_is_known, withholds) in [
         (web("192.0.2.300"), "[1].address: \"192.0.2.300\" is not an IP address; until", true, true),
         (json!({"namespace": "shop", "name": "web"}), "[1].address: it is empty", true, true),
-        (web("198.51.100.1"), "[1].address: this Eip does not give out 198.51.100.1", true, false),
-        (web("192.0.2.6-192.0.2.9"), "[1].address: this Eip does not give out 192.0.2.8-192.0.2.9", true, false),
-        (web("192.0.2.2"), "[1].address: this Eip does not give out 192.0.2.2", true, false),
+        (web("198.51.100.1"), "[1].address: this Eip does not allocate 198.51.100.1", true, false),
+        (web("192.0.2.6-192.0.2.9"), "[1].address: this Eip does not allocate 192.0.2.8-192.0.2.9", true, false),
+        (web("192.0.2.2"), "[1].address: this Eip does not allocate 192.0.2.2", true, false),
         (web("192.0.2.0-192.0.2.1"), "[1].address: 192.0.2.1 is also in spec.reservations[0]", true, false),
-        (json!({"address": "192.0.2.3"}), "[1]: it names no Service", false, false),
-        (json!({"address": "192.0.2.3", "namespace": "shop"}), "[1]: it names no Service", false, false),
+        (json!({"address": "192.0.2.3"}), "[1]: it does not identify a Service", false, false),
+        (json!({"address": "192.0.2.3", "namespace": "shop"}), "[1]: it does not identify a Service", false, false),
         (json!({"address": "192.0.2.3", "name": "web"}), "[1]: a name without a namespace", false, false),
         (
             json!({"address": "192.0.2.3", "namespace": "n", "name": "web", "serviceSelector": {}}),
@@ -195,7 +197,7 @@ fn an_invalid_reservation_is_reported_and_blocks_its_address() {
         ),
         (
             json!({"address": "192.0.2.3", "serviceSelector": {"matchExpressions": [{"key": "a", "operator": "Like"}]}}),
-            "[1]: \"Like\" is no operator",
+            "[1]: invalid operator \"Like\"",
             false,
             false,
         ),

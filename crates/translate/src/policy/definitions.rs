@@ -74,7 +74,7 @@ fn conditions(given: &Conditions, sets: &Sets) -> Result<Vec<RouteCondition>, St
             "eq" => Comparison::Equal,
             "ge" => Comparison::AtLeast,
             "le" => Comparison::AtMost,
-            other => return Err(format!("{} is none of eq, ge, le", quoted(other))),
+            other => return Err(format!("invalid operator {}: expected eq, ge or le", quoted(other))),
         };
         all.push(RouteCondition::AsPathLength(comparison, length.value));
     }
@@ -83,7 +83,7 @@ fn conditions(given: &Conditions, sets: &Sets) -> Result<Vec<RouteCondition>, St
         "" | "none" => (),
         "local" => all.push(RouteCondition::IsLocal(true)),
         "internal" | "external" => all.push(RouteCondition::IsLocal(false)),
-        other => return Err(format!("{} is none of local, internal, external", quoted(other))),
+        other => return Err(format!("invalid route-type {}: expected local, internal or external", quoted(other))),
     }
 
     if !given.next_hop_in_list.is_empty() {
@@ -107,7 +107,7 @@ fn match_option(word: &str) -> Result<MatchOption, String> {
         "" | "any" => Ok(MatchOption::Any),
         "all" => Ok(MatchOption::All),
         "invert" => Ok(MatchOption::Invert),
-        other => Err(format!("{} is none of any, all, invert", quoted(other))),
+        other => Err(format!("invalid match-set-options {}: expected any, all or invert", quoted(other))),
     }
 }
 
@@ -135,9 +135,9 @@ fn actions(given: &BgpActions) -> Result<Vec<RouteAction>, String> {
     if let Some(set) = &given.set_as_path_prepend {
         let number = match set.asn.as_str() {
             "last-as" => None,
-            text => {
-                Some(text.parse().ok().and_then(Asn::new).ok_or_else(|| format!("{} is no AS number", quoted(text)))?)
-            }
+            text => Some(
+                text.parse().ok().and_then(Asn::new).ok_or_else(|| format!("invalid AS number {}", quoted(text)))?,
+            ),
         };
         all.push(RouteAction::Prepend(number, set.repeat_n));
     }
@@ -165,7 +165,7 @@ fn med(text: &str) -> Result<Option<RouteAction>, String> {
     } else {
         text.parse().ok().map(RouteAction::Med)
     };
-    action.map(Some).ok_or_else(|| format!("{} is no MED: write a number such as 100, +10 or -10", quoted(text)))
+    action.map(Some).ok_or_else(|| format!("invalid MED {}: expected a number such as 100, +10 or -10", quoted(text)))
 }
 
 fn set_option(word: &str) -> Result<SetOption, String> {
@@ -173,7 +173,7 @@ fn set_option(word: &str) -> Result<SetOption, String> {
         "add" => Ok(SetOption::Add),
         "remove" => Ok(SetOption::Remove),
         "replace" => Ok(SetOption::Replace),
-        other => Err(format!("{} is none of add, remove, replace", quoted(other))),
+        other => Err(format!("invalid options {}: expected add, remove or replace", quoted(other))),
     }
 }
 
@@ -186,7 +186,7 @@ fn members<T: Ord>(given: &[String], read: fn(&str) -> Result<T, String>) -> Res
 fn ext_community(text: &str) -> Result<[u8; 8], String> {
     const EXAMPLES: &str = "rt:65000:1, soo:65000:1 or lb:65000:1250000";
     encode_ext_community(text)
-        .ok_or_else(|| format!("{} is no extended community: write for example {EXAMPLES}", quoted(text)))
+        .ok_or_else(|| format!("invalid extended community {}: expected a value such as {EXAMPLES}", quoted(text)))
 }
 
 fn encode_ext_community(text: &str) -> Option<[u8; 8]> {

@@ -82,7 +82,7 @@ pub(super) fn prefix(text: &str) -> Result<Prefix, String> {
     if let Ok(address) = text.parse::<std::net::IpAddr>() {
         return Ok(address.into());
     }
-    text.parse::<Prefix>().map(|prefix| prefix.trunc()).map_err(|_| format!("{} is no prefix", quoted(text)))
+    text.parse::<Prefix>().map(|prefix| prefix.trunc()).map_err(|_| format!("invalid prefix {}", quoted(text)))
 }
 
 /// Reads a prefix and its `masklength-range`, written as `least..most`. Without a range only the prefix itself matches.
@@ -98,7 +98,7 @@ fn prefix_range(given: &ListedPrefix) -> Result<PrefixRange, String> {
         Some((least, most)) if least <= most && most <= prefix.max_prefix_len() => {
             Ok(PrefixRange { prefix, least, most })
         }
-        _ => Err(format!("{} is no range of lengths: write one such as 24..32", quoted(range))),
+        _ => Err(format!("invalid masklength-range {}: expected a range such as 24..32", quoted(range))),
     }
 }
 
@@ -125,7 +125,7 @@ fn ext_community(text: &str) -> Result<(u8, Pattern), String> {
         "rt" => 0x02,
         "soo" => 0x03,
         "lb" => 0x04,
-        _ => return Err(format!("{} begins with neither rt:, soo: nor lb:", quoted(text))),
+        _ => return Err(format!("{} must begin with rt:, soo: or lb:", quoted(text))),
     };
     Ok((kind, exact_or_pattern(value, 1)?))
 }

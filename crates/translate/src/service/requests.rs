@@ -23,7 +23,7 @@ pub(super) fn read(meta: &ObjectMeta, spec: &ServiceSpec, service: &mut Service,
     let eips = rank_annotations(meta, Request::Eip, &service.record, &mut details);
     if let Some((source, text)) = pick_winner(&eips, Request::Eip, &mut details) {
         if text.len() > MAX_REQUEST {
-            problems.invalid(&field(source), format!("only the first {MAX_REQUEST} bytes are read: name fewer Eips"));
+            problems.invalid(&field(source), format!("only the first {MAX_REQUEST} bytes are read: list fewer Eips"));
         }
         service.wanted_eip = eip_name(Some(cut(text, MAX_REQUEST)));
         service.eip_source = Some(source);

@@ -158,8 +158,8 @@ fn an_issue_names_the_service_the_field_and_the_correction() {
         [
             "Service shop/web: metadata.annotations[eip.openelb.kubesphere.io/v1alpha1]: the requested address cannot be read: \
              \"192.0.2.0/24\" is not an IP address",
-            "Service shop/web: metadata.annotations[protocol.openelb.kubesphere.io/v1alpha1]: \"ospf\" is no protocol and is \
-             ignored: write bgp, layer2 or vip",
+            "Service shop/web: metadata.annotations[protocol.openelb.kubesphere.io/v1alpha1]: ignoring invalid protocol \
+             \"ospf\": expected bgp, layer2 or vip",
         ]
     );
 }
