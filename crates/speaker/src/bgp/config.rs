@@ -16,7 +16,16 @@ const ADMIN_DOWN: &str = "spec.conf.adminDown of the BgpPeer is set";
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Wanted {
     pub(crate) setup: Setup,
-    pub(crate) unmet: BTreeMap<String, String>,
+    pub(crate) unmet: BTreeMap<String, Unmet>,
+}
+
+/// Why a session is not configured in the driver.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Unmet {
+    #[error("{0}")]
+    Config(String),
+    #[error("the speaker has exited")]
+    Exited,
 }
 
 /// Arguments: the name of a Secret and a key in it.
@@ -32,7 +41,7 @@ pub(crate) fn wanted(plan: &BgpPlan, node: Option<&Node>, passwords: Passwords<'
         let lacks_extended_next_hop = negotiated.is_some_and(|negotiated| !negotiated.extended_next_hop);
         match session(spec, own, node, passwords, lacks_extended_next_hop) {
             Ok(session) => _ = wanted.setup.sessions.insert(name.clone(), session),
-            Err(error) => _ = wanted.unmet.insert(name.clone(), error),
+            Err(error) => _ = wanted.unmet.insert(name.clone(), Unmet::Config(error)),
         }
     }
 

@@ -16,7 +16,7 @@ use ironlb_bgp_proto::{Down, DownReason, State};
 use ironlb_k8s::time::api_time;
 use ironlb_model::{Asn, BgpReport, IpFamily, Peering, Reason, RouterIdentity, SessionError, Timestamp, WallTime};
 
-pub(super) const EXITED: &str = "the speaker has exited";
+use super::config::Unmet;
 
 #[derive(Debug, Clone)]
 pub(crate) struct BgpFacts {
@@ -24,7 +24,7 @@ pub(crate) struct BgpFacts {
     own: Result<(Asn, Ipv4Addr), String>,
     peers: BTreeMap<String, PeerFacts>,
     /// The sessions that are not configured in the driver, each with the reason.
-    unmet: BTreeMap<String, String>,
+    unmet: BTreeMap<String, Unmet>,
     /// The name of the reason for each BgpPeer that selects this node but gets no session.
     refused: BTreeMap<String, &'static str>,
     status: Arc<Status>,
@@ -68,7 +68,7 @@ impl PartialEq for BgpFacts {
 }
 
 impl BgpFacts {
-    pub(crate) fn new(plan: &BgpPlan, unmet: &BTreeMap<String, String>, status: Arc<Status>) -> Self {
+    pub(crate) fn new(plan: &BgpPlan, unmet: &BTreeMap<String, Unmet>, status: Arc<Status>) -> Self {
         let mut peers = BTreeMap::new();
         for (name, spec) in &plan.sessions {
             peers.insert(name.clone(), PeerFacts::new(&spec.peering, spec.local_asn, spec.router));
@@ -80,13 +80,13 @@ impl BgpFacts {
             if let Some(peering) = &refusal.peer.peering {
                 peers.insert(name.clone(), PeerFacts::new(peering, refusal.local_asn, None));
             }
-            all_unmet.insert(name.clone(), refusal.reason.to_string());
+            all_unmet.insert(name.clone(), Unmet::Config(refusal.reason.to_string()));
             refused.insert(name.clone(), refusal.reason.reason().name());
         }
 
         for (name, error) in unmet {
             // `translate` has ruled out the other errors of a configuration.
-            if error != EXITED {
+            if *error != Unmet::Exited {
                 refused.insert(name.clone(), Reason::BgpPasswordMissing.name());
             }
         }
@@ -118,7 +118,7 @@ impl BgpFacts {
     /// Why the session does not come up, or why it went down.
     fn error(&self, peer: &str) -> Option<String> {
         if let Some(error) = self.unmet.get(peer) {
-            return Some(error.clone());
+            return Some(error.to_string());
         }
         let status = self.status.sessions.get(peer)?;
         let down = status.last_down.as_ref().map(describe);
@@ -138,7 +138,7 @@ impl BgpFacts {
     /// The kind of the newest error in [`BgpFacts::error`].
     fn error_kind(&self, peer: &str) -> Option<SessionError> {
         if let Some(error) = self.unmet.get(peer) {
-            return Some(if error == EXITED { SessionError::SpeakerExited } else { SessionError::Other });
+            return Some(if *error == Unmet::Exited { SessionError::SpeakerExited } else { SessionError::Other });
         }
         let status = self.status.sessions.get(peer)?;
         if status.trouble.is_some() && status.state != State::Established {

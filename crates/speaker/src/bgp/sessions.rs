@@ -11,7 +11,7 @@ use ironlb_model::{NodeName, Routes, Snapshot};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use super::config::{Passwords, Wanted, established, wanted};
+use super::config::{Passwords, Unmet, Wanted, established, wanted};
 use super::facts::BgpFacts;
 use super::metrics::Sessions;
 
@@ -23,7 +23,7 @@ pub(crate) struct BgpSessions {
     setup: Setup,
     routes: BTreeMap<String, Arc<Routes>>,
     /// Sessions that are not configured, and why.
-    unmet: BTreeMap<String, String>,
+    unmet: BTreeMap<String, Unmet>,
     /// The last status that [`BgpSessions::changed`] read. No other function may update it, or a change would not wake the caller.
     seen: Arc<Status>,
 }
@@ -73,7 +73,7 @@ impl BgpSessions {
         let node = snapshot.nodes.get(own).map(Arc::as_ref);
         let Wanted { setup, unmet } = wanted(plan, node, passwords, &self.seen);
         for (name, error) in unmet.iter().filter(|(name, error)| self.unmet.get(*name) != Some(error)) {
-            warn!(peer = name, error, "no session with this BgpPeer");
+            warn!(peer = name, error = error.to_string(), "no session with this BgpPeer");
         }
         self.unmet = unmet;
 
@@ -107,7 +107,7 @@ impl BgpSessions {
     /// Starts to end all sessions; the returned future completes that. The next [`BgpSessions::apply`] opens them again.
     pub(crate) fn leave(&mut self, leave: Leave) -> impl Future<Output = ()> + Send + use<> {
         // The speaker's last report is valid until its Lease expires. Without this reason, `doctor` would blame the router.
-        self.unmet.extend(self.setup.sessions.keys().map(|name| (name.clone(), super::facts::EXITED.to_owned())));
+        self.unmet.extend(self.setup.sessions.keys().map(|name| (name.clone(), Unmet::Exited)));
         self.setup = Setup::default();
         self.routes.clear();
         self.bgp.leave(leave)

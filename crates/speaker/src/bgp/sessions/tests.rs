@@ -111,7 +111,7 @@ fn session_without_its_password_stops_no_other_session() {
     let guarded = Peering { password: Some(secret), neighbor: Neighbor::Address(site::ip("192.0.2.253")), ..peering() };
     let Wanted { setup, unmet } = configured(&with_peers(&[("guarded", guarded), ("open", peering())]));
     assert_eq!(setup.sessions.keys().collect::<Vec<_>>(), ["open"]);
-    assert_eq!(unmet, [("guarded".to_owned(), "no s/k".to_owned())].into());
+    assert_eq!(unmet, [("guarded".to_owned(), Unmet::Config("no s/k".to_owned()))].into());
 }
 
 #[test]
