@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use ironlb_model::{OtherLoadBalancer, Product, WallTime};
+use k8s_openapi::Resource as _;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Container;
@@ -52,7 +53,7 @@ pub fn daemon_set(object: &DaemonSet) -> Option<OtherLoadBalancer> {
         }
         _ => return None,
     };
-    Some(OtherLoadBalancer { product, object: path("DaemonSet", meta), serves_classless })
+    Some(OtherLoadBalancer { product, object: path(DaemonSet::KIND, meta), serves_classless })
 }
 
 /// Recognizes kube-vip, if it renewed this Lease recently.
@@ -102,7 +103,7 @@ pub fn cilium(
     let has_pool_for_all = pools.iter().any(CiliumPool::serves_all_services);
     Some(OtherLoadBalancer {
         product: Product::Cilium,
-        object: path("DaemonSet", agents),
+        object: path(DaemonSet::KIND, agents),
         serves_classless: uses_node_ipam || (has_pool_for_all && !needs_class),
     })
 }
@@ -118,6 +119,13 @@ pub(crate) fn runs_service_lb(arguments: &str) -> bool {
     arguments.first().is_some_and(|command| command == "server") && !is_disabled
 }
 
+/// The namespace and the name of this load balancer's DaemonSet. `None` if it was found by another kind of object.
+#[must_use]
+pub fn daemon_set_name(other: &OtherLoadBalancer) -> Option<(&str, &str)> {
+    other.object.strip_prefix(DaemonSet::KIND)?.trim_start().split_once('/')
+}
+
+/// [`daemon_set_name`] reads this format.
 fn path(kind: &str, meta: &ObjectMeta) -> String {
     let namespace = meta.namespace.as_deref().unwrap_or_default();
     let name = meta.name.as_deref().unwrap_or_default();

@@ -34,8 +34,7 @@ pub async fn find(client: &Client, trusted: &TrustedNamespaces) -> Result<Vec<Ot
 
 /// Ends when the DaemonSet of one of these load balancers is gone.
 pub async fn wait_for_removal(client: &Client, trusted: &TrustedNamespaces, others: &[OtherLoadBalancer]) {
-    let watched: Vec<_> =
-        others.iter().filter_map(|other| other.object.strip_prefix("DaemonSet ")?.split_once('/')).collect();
+    let watched: Vec<_> = others.iter().filter_map(recognize::daemon_set_name).collect();
     if watched.is_empty() {
         return std::future::pending().await;
     }
