@@ -63,7 +63,8 @@ impl Running {
     pub(crate) fn trusted(&self) -> TrustedNamespaces {
         let controller = self.controller.as_ref();
         let own = controller.and_then(|c| c.deployment.split_once('/')).map_or(once::DEFAULT_NAMESPACE, |(own, _)| own);
-        let others = controller.and_then(|c| known(&c.arguments)).map(|known| known.other_load_balancer_namespaces);
+        let others =
+            controller.and_then(|c| parse_known_flags(&c.arguments)).map(|known| known.other_load_balancer_namespaces);
         let others = others.unwrap_or_else(|| USUAL_NAMESPACES.map(str::to_owned).into());
         TrustedNamespaces { own: own.to_owned(), others }
     }
@@ -80,10 +81,10 @@ impl Connection {
 
     /// The settings given on the command line, or else those of the running controller, or else the defaults.
     pub(crate) async fn settings(&self, client: &Client) -> Running {
-        self.over(once::controller(client, self.namespace()).await)
+        self.resolve_settings(once::controller(client, self.namespace()).await)
     }
 
-    fn over(&self, found: Result<Option<Controller>, Missing>) -> Running {
+    fn resolve_settings(&self, found: Result<Option<Controller>, Missing>) -> Running {
         let (controller, missing) = match found {
             Ok(controller) => (controller, None),
             Err(missing) => (None, Some(missing)),
@@ -123,14 +124,14 @@ fn running_settings<'c>(
     let Some(Controller { deployment, arguments, .. }) = controller else {
         return Err("there is no Deployment ironlb-controller".to_owned());
     };
-    match known(arguments) {
+    match parse_known_flags(arguments) {
         Some(flags) => Ok((flags.settings(), deployment)),
         None => Err(format!("the arguments of Deployment {deployment} cannot be read")),
     }
 }
 
 /// The settings in a controller's arguments. Other flags are ignored, because the controller may have another version.
-fn known(arguments: &[String]) -> Option<ClusterArgs> {
+fn parse_known_flags(arguments: &[String]) -> Option<ClusterArgs> {
     #[derive(Debug, Parser)]
     struct Known {
         #[command(flatten)]
@@ -178,19 +179,20 @@ mod tests {
                 ServiceSelection::Annotated,
             ),
         ] {
-            let running = connection().over(Ok(Some(controller(arguments))));
+            let running = connection().resolve_settings(Ok(Some(controller(arguments))));
             let Settings { load_balancer_class, service_selection } = running.settings;
             assert_eq!((load_balancer_class.as_str(), service_selection), (class, selection), "{arguments:?}");
             assert_eq!(running.source, "as Deployment ironlb-system/ironlb-controller runs");
         }
-        let running = connection().over(Ok(Some(controller(&["--service-selection=everything"]))));
+        let running = connection().resolve_settings(Ok(Some(controller(&["--service-selection=everything"]))));
         assert_eq!(running.settings, Settings::default());
         assert!(running.source.contains("cannot be read"), "{}", running.source);
     }
 
     #[test]
     fn the_trusted_namespaces_are_those_of_the_running_controller() {
-        let others = |arguments: &[&str]| connection().over(Ok(Some(controller(arguments)))).trusted().others;
+        let others =
+            |arguments: &[&str]| connection().resolve_settings(Ok(Some(controller(arguments)))).trusted().others;
         assert_eq!(others(&["--other-load-balancer-namespaces=a,b"]), ["a", "b"]);
         assert_eq!(others(&["--other-load-balancer-namespaces="]), [""], "the chart's empty list is not the default");
         assert_eq!(others(&[]), USUAL_NAMESPACES);
@@ -200,7 +202,7 @@ mod tests {
 
     #[test]
     fn chart_and_binary_serve_plain_services_by_default() {
-        assert_eq!(known(&[]).unwrap().settings(), Settings::default());
+        assert_eq!(parse_known_flags(&[]).unwrap().settings(), Settings::default());
         assert_eq!(Settings::default().service_selection, ServiceSelection::All);
         assert!(include_str!("../../../charts/ironlb/values.yaml").contains("\nserviceSelection: all\n"));
     }
@@ -208,7 +210,7 @@ mod tests {
     #[test]
     fn flags_of_the_command_override_the_running_settings() {
         let given = Connection { service_selection: Some(Selection::Annotated), ..connection() };
-        let running = given.over(Ok(Some(controller(&["--load-balancer-class=mine"]))));
+        let running = given.resolve_settings(Ok(Some(controller(&["--load-balancer-class=mine"]))));
         assert_eq!(running.settings.load_balancer_class, "mine");
         assert_eq!(running.settings.service_selection, ServiceSelection::Annotated);
         assert!(running.source.ends_with("except for the flags of this command"), "{}", running.source);
@@ -223,7 +225,7 @@ mod tests {
             is_not_found: false,
         };
         for (found, want) in [(Ok(None), "there is no Deployment"), (Err(missing), "cannot be read")] {
-            let running = connection().over(found);
+            let running = connection().resolve_settings(found);
             assert_eq!(running.settings, Settings::default());
             assert!(running.source.contains(want), "{}", running.source);
         }

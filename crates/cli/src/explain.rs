@@ -62,7 +62,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         bail!("{}", nothing_to_explain(&id, &view.snapshot, &missing, &clients.server));
     };
     let page = Page { explanation: &explanation, running: &running, missing: &missing };
-    Ok(print(&text::render(&page).coloured())?)
+    Ok(print(&text::render(&page).colored())?)
 }
 
 fn service_id(args: &Args, default_namespace: &str) -> anyhow::Result<ServiceId> {

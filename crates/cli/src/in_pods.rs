@@ -33,14 +33,16 @@ pub(crate) fn run(command: Command) -> anyhow::Result<()> {
         // Without a runtime, because a probe runs every few seconds on every node.
         Command::Probe { endpoint, admin_socket } => Ok(ironlb_telemetry::probe(&admin_socket, endpoint)?),
         Command::Controller(args) => {
-            runtime()?.block_on(async { ironlb_controller::run(args, COMMIT, shutdown()?).await })
+            runtime()?.block_on(async { ironlb_controller::run(args, COMMIT, shutdown_token()?).await })
         }
-        Command::Speaker(args) => runtime()?.block_on(async { ironlb_speaker::run(args, COMMIT, shutdown()?).await }),
+        Command::Speaker(args) => {
+            runtime()?.block_on(async { ironlb_speaker::run(args, COMMIT, shutdown_token()?).await })
+        }
     }
 }
 
 /// The first SIGTERM or SIGINT cancels the token, the second ends the process at once.
-fn shutdown() -> anyhow::Result<CancellationToken> {
+fn shutdown_token() -> anyhow::Result<CancellationToken> {
     let token = CancellationToken::new();
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;

@@ -62,7 +62,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitCode> {
     if !args.filename.is_empty() || args.values.is_some() {
-        return write(&convert_files(&args)?, None, &args.output_dir);
+        return write_results(&convert_files(&args)?, None, &args.output_dir);
     }
 
     let clients = args.connection.connect().await?;
@@ -76,13 +76,13 @@ pub(crate) async fn run(Command::Metallb(args): Command) -> anyhow::Result<ExitC
     let facts = ClusterFacts::read_overview(&args.connection, &clients).await;
     let converted = convert_cluster(&args, &client, &speakers, &facts).await?;
     // After the migration, the addresses are not those from before it.
-    let is_recorded = facts.has(&[Part::Services]) && is_before(&speakers, &facts);
-    let record = if is_recorded { Some(renewed(&args.output_dir, &facts.snapshot, &converted)?) } else { None };
-    write(&converted, record.as_ref(), &args.output_dir)
+    let is_recorded = facts.has(&[Part::Services]) && is_before_migration(&speakers, &facts);
+    let record = if is_recorded { Some(renew_record(&args.output_dir, &facts.snapshot, &converted)?) } else { None };
+    write_results(&converted, record.as_ref(), &args.output_dir)
 }
 
 /// True if ironlb has not taken over yet.
-fn is_before(speakers: &[Value], facts: &ClusterFacts) -> bool {
+fn is_before_migration(speakers: &[Value], facts: &ClusterFacts) -> bool {
     let trusted = facts.running.trusted();
     // A tenant can create a DaemonSet that looks like MetalLB's.
     let is_trusted = |namespace: &Value| *namespace == trusted.own || trusted.others.iter().any(|one| namespace == one);
@@ -100,7 +100,7 @@ fn convert_files(args: &Args) -> anyhow::Result<Converted> {
     }
 
     let directories: Vec<&Path> = args.filename.iter().map(PathBuf::as_path).filter(|path| path.is_dir()).collect();
-    valid(convert(&objects, None, &notes), &directories)
+    fail_on_errors(convert(&objects, None, &notes), &directories)
 }
 
 async fn convert_cluster(
@@ -118,11 +118,11 @@ async fn convert_cluster(
 
     let values = input::objects(client, speakers, args.connection.namespace()).await?;
     let notes = Notes::default();
-    valid(convert(&documents::objects_of_cluster(&values, &notes), Some(&cluster), &notes), &[])
+    fail_on_errors(convert(&documents::objects_of_cluster(&values, &notes), Some(&cluster), &notes), &[])
 }
 
 /// Prints the errors of a conversion, and fails if there is one.
-fn valid(converted: Converted, directories: &[&Path]) -> anyhow::Result<Converted> {
+fn fail_on_errors(converted: Converted, directories: &[&Path]) -> anyhow::Result<Converted> {
     let errors = converted.notes.iter().filter(|note| note.level == Level::Error).count();
     if errors == 0 {
         return Ok(converted);
@@ -141,7 +141,7 @@ fn valid(converted: Converted, directories: &[&Path]) -> anyhow::Result<Converte
     bail!("{}; nothing was written", counted(errors, "error"))
 }
 
-fn write(converted: &Converted, record: Option<&Record>, directory: &Path) -> anyhow::Result<ExitCode> {
+fn write_results(converted: &Converted, record: Option<&Record>, directory: &Path) -> anyhow::Result<ExitCode> {
     let mut files = render::files(converted)?;
     files.extend(record.map(|record| (RECORD, record.text())));
     save(directory, &files)?;
@@ -165,7 +165,7 @@ fn write(converted: &Converted, record: Option<&Record>, directory: &Path) -> an
         0 => screen.paragraph(Tone::Good, "Nothing is lost."),
         _ => screen.paragraph(Tone::Warning, &format!("Review {} before you migrate.", counted(lost, "item"))),
     }
-    print(&screen.coloured())?;
+    print(&screen.colored())?;
     Ok(if lost == 0 { ExitCode::SUCCESS } else { DIFFERS.into() })
 }
 
@@ -203,7 +203,7 @@ fn save(directory: &Path, files: &[(&str, String)]) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn recorded(directory: &Path) -> anyhow::Result<Option<Record>> {
+fn read_record(directory: &Path) -> anyhow::Result<Option<Record>> {
     let path = directory.join(RECORD);
     let text = match fs::read_to_string(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -214,8 +214,8 @@ fn recorded(directory: &Path) -> anyhow::Result<Option<Record>> {
     Ok(Some(record))
 }
 
-fn renewed(directory: &Path, snapshot: &Snapshot, converted: &Converted) -> anyhow::Result<Record> {
-    Ok(recorded(directory)?.unwrap_or_default().renewed(snapshot, converted.class.as_deref()))
+fn renew_record(directory: &Path, snapshot: &Snapshot, converted: &Converted) -> anyhow::Result<Record> {
+    Ok(read_record(directory)?.unwrap_or_default().renewed(snapshot, converted.class.as_deref()))
 }
 
 async fn check(args: &Args, client: &Client, speakers: &[Value], facts: ClusterFacts) -> anyhow::Result<ExitCode> {
@@ -230,13 +230,13 @@ async fn check(args: &Args, client: &Client, speakers: &[Value], facts: ClusterF
     }
 
     let mut screen = Screen::default();
-    let is_good = if is_before(speakers, &facts) {
+    let is_good = if is_before_migration(speakers, &facts) {
         let converted = convert_cluster(args, client, speakers, &facts).await?;
         check_before(&args.output_dir, &converted, facts, &mut screen)?
     } else {
         check_after(&args.output_dir, client, &facts, &mut screen).await?
     };
-    print(&screen.coloured())?;
+    print(&screen.colored())?;
     Ok(if is_good { ExitCode::SUCCESS } else { DIFFERS.into() })
 }
 
@@ -248,7 +248,7 @@ fn check_before(
     screen: &mut Screen,
 ) -> anyhow::Result<bool> {
     let mut snapshot = facts.snapshot;
-    let record = renewed(directory, &snapshot, converted)?;
+    let record = renew_record(directory, &snapshot, converted)?;
     save(directory, &[(RECORD, record.text())])?;
 
     let is_installed = facts.running.controller.is_some();
@@ -263,7 +263,7 @@ fn check_before(
 
     suppose(&mut snapshot, converted, has_settings);
     let interfaces = check::interfaces(&snapshot, is_installed);
-    Ok(show(&check::before(&record, snapshot), &interfaces, true, screen))
+    Ok(show_comparison(&check::before(&record, snapshot), &interfaces, true, screen))
 }
 
 /// Compares the cluster with the recorded addresses. Returns true if the user has nothing to fix.
@@ -275,7 +275,7 @@ async fn check_after(
 ) -> anyhow::Result<bool> {
     let controller = input::running_controller(client, &facts.running.trusted().others).await?;
     let path = directory.join(RECORD);
-    let Some(record) = recorded(directory)? else {
+    let Some(record) = read_record(directory)? else {
         bail!(
             "there is no {}, so the addresses before the migration are not known: give the same --output-dir as then",
             path.display()
@@ -284,7 +284,7 @@ async fn check_after(
 
     screen.line(Tone::Heading, &format!("After the migration, compared with {}", path.display()));
     let interfaces = check::interfaces(&facts.snapshot, facts.running.controller.is_some());
-    let is_good = show(&check::after(&record, &facts.snapshot), &interfaces, false, screen);
+    let is_good = show_comparison(&check::after(&record, &facts.snapshot), &interfaces, false, screen);
 
     if let Some((namespace, name)) = &controller {
         let fix = format!("kubectl -n {namespace} scale deployment {name} --replicas=0");
@@ -297,7 +297,7 @@ async fn check_after(
 }
 
 /// Adds the table and its sum to the screen. Returns true if the user has nothing to fix.
-fn show(rows: &[Row], interfaces: &[(Severity, String)], is_before: bool, screen: &mut Screen) -> bool {
+fn show_comparison(rows: &[Row], interfaces: &[(Severity, String)], is_before: bool, screen: &mut Screen) -> bool {
     let mut table = Table::new(&["SERVICE", "BEFORE", if is_before { "WITH IRONLB" } else { "NOW" }, "RESULT"]);
     for Row { service, before, after, severity, result } in rows {
         table.row(Tone::of(*severity), [service.to_string(), joined(before, ","), joined(after, ","), result.clone()]);
@@ -335,7 +335,7 @@ mod tests {
             );
             let notes = Notes::default();
             let objects = documents::objects(&[documents::File { path: "f.yaml".into(), text }], None, &notes);
-            _ = write(&convert(&objects, None, &notes), None, &directory).unwrap();
+            _ = write_results(&convert(&objects, None, &notes), None, &directory).unwrap();
             directory.join(render::SECRETS).exists()
         };
         let found = [has_script(", password: x"), has_script("")];
@@ -354,7 +354,7 @@ mod tests {
 
     #[test]
     fn only_an_error_about_an_interface_fails_the_check() {
-        let is_good = |severity| show(&[], &[(severity, String::new())], true, &mut Screen::default());
+        let is_good = |severity| show_comparison(&[], &[(severity, String::new())], true, &mut Screen::default());
         assert_eq!([Severity::Error, Severity::Warning].map(is_good), [false, true]);
     }
 }

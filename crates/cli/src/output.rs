@@ -21,10 +21,10 @@ pub(crate) enum Output {
 }
 
 impl Output {
-    /// Prints one of the two forms. The text has colour only on a terminal, and never with `NO_COLOR`.
+    /// Prints one of the two forms. The text has color only on a terminal, and never with `NO_COLOR`.
     pub(crate) fn print(self, text: impl FnOnce() -> Screen, json: impl FnOnce() -> Value) -> io::Result<()> {
         print(&match self {
-            Self::Text => text().coloured(),
+            Self::Text => text().colored(),
             Self::Json => json_text(&json()),
         })
     }
@@ -38,7 +38,7 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
     }
 }
 
-/// The meaning of a line. It decides the colour, and the words of the line say the same.
+/// The meaning of a line. It decides the color, and the words of the line say the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tone {
     Plain,
@@ -72,7 +72,7 @@ impl Tone {
     }
 }
 
-/// Lines for people. `Display` gives them without colour.
+/// Lines for people. `Display` gives them without color.
 #[derive(Debug, Default)]
 pub(crate) struct Screen {
     lines: Vec<(Tone, String)>,
@@ -107,7 +107,7 @@ impl Screen {
         }
     }
 
-    pub(crate) fn coloured(&self) -> String {
+    pub(crate) fn colored(&self) -> String {
         let mut all = String::new();
         for (tone, text) in &self.lines {
             let style = tone.style();
@@ -163,10 +163,10 @@ mod tests {
     }
 
     #[test]
-    fn colour_adds_nothing_but_colour() {
+    fn color_adds_nothing_but_color() {
         let mut screen = Screen::default();
         screen.section("Eips", [(Tone::Bad, "bad".to_owned()), (Tone::Plain, "plain".to_owned())]);
-        assert_eq!(screen.coloured(), "\u{1b}[1mEips\u{1b}[0m\n\u{1b}[31m  bad\u{1b}[0m\n  plain\n");
+        assert_eq!(screen.colored(), "\u{1b}[1mEips\u{1b}[0m\n\u{1b}[31m  bad\u{1b}[0m\n  plain\n");
         assert_eq!(screen.to_string(), "Eips\n  bad\n  plain\n");
     }
 }

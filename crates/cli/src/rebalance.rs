@@ -34,7 +34,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let clients = args.connection.connect().await?;
     let client = &clients.ordinary;
     let running = args.connection.settings(client).await;
-    let snapshot = read(client, &running).await?;
+    let snapshot = read_snapshot(client, &running).await?;
     let speakers = read_speaker_set(client, &running.trusted()).await.map_err(|missing| anyhow!("{missing}"))?;
     let moves = rebalance(&snapshot, ExcludeLabel::from_arguments(&speakers.unwrap_or_default().arguments));
 
@@ -51,7 +51,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
 
     let writer = Writer::new(client.clone());
     let outcome = tokio::select! {
-        outcome = take(&writer, client, &running, &moves) => outcome,
+        outcome = move_addresses(&writer, client, &running, &moves) => outcome,
         _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
     };
 
@@ -72,7 +72,7 @@ fn print_plan(snapshot: &Snapshot, moves: &[Move]) {
         return;
     }
 
-    print!("{}", plan(moves));
+    print!("{}", plan_table(moves));
     if moves.iter().any(|found| has_unlisted(snapshot, &found.from)) {
         println!(
             "\nOne node answers for more addresses than its Speaker object lists. \
@@ -104,7 +104,7 @@ fn has_unlisted(snapshot: &Snapshot, node: &NodeName) -> bool {
     snapshot.speakers.get(node).is_some_and(|report| report.unlisted() > 0)
 }
 
-async fn read(client: &Client, running: &Running) -> anyhow::Result<Snapshot> {
+async fn read_snapshot(client: &Client, running: &Running) -> anyhow::Result<Snapshot> {
     let view = read_cluster(client, &running.settings, &running.trusted(), EndpointsOf::All).await;
     match view.missing.first() {
         Some(missing) => bail!("you need the permission to {} ({})", missing.part.permission(), missing.error),
@@ -112,7 +112,7 @@ async fn read(client: &Client, running: &Running) -> anyhow::Result<Snapshot> {
     }
 }
 
-fn plan(moves: &[Move]) -> String {
+fn plan_table(moves: &[Move]) -> String {
     let mut table = Table::new(&["ADDRESS", "SERVICE", "FROM", "TO"]);
     for Move { vip, service, from, to, .. } in moves {
         table.row(Tone::Plain, [vip.to_string(), service.to_string(), from.to_string(), to.to_string()]);
@@ -123,7 +123,7 @@ fn plan(moves: &[Move]) -> String {
 }
 
 /// Lets the new owners take the addresses, and waits until their speakers report them.
-async fn take(writer: &Writer, client: &Client, running: &Running, moves: &[Move]) -> anyhow::Result<()> {
+async fn move_addresses(writer: &Writer, client: &Client, running: &Running, moves: &[Move]) -> anyhow::Result<()> {
     let mut taken: BTreeMap<&NodeName, Vec<IpAddr>> = BTreeMap::new();
     for found in moves {
         taken.entry(&found.to).or_default().push(found.vip);
@@ -134,7 +134,7 @@ async fn take(writer: &Writer, client: &Client, running: &Running, moves: &[Move
 
     let deadline = tokio::time::Instant::now() + MOVED_WITHIN;
     loop {
-        let snapshot = read(client, running).await?;
+        let snapshot = read_snapshot(client, running).await?;
         let pending: Vec<&Move> = moves.iter().filter(|found| !has_moved(&snapshot, found)).collect();
         let Some(Move { vip, to, .. }) = pending.first() else { return Ok(()) };
         if tokio::time::Instant::now() > deadline {

@@ -48,7 +48,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
 
     let clients = args.connection.connect().await?;
     let facts = ClusterFacts::read_all(&args.connection, &clients).await;
-    let (collected, left_out) = collect(&clients.ordinary, &facts).await;
+    let (collected, left_out) = collect_files(&clients.ordinary, &facts).await;
     let archive = archive(&name, now, collected)?;
 
     if is_piped {
@@ -76,7 +76,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
 type ReadFile = (String, Result<Content, WatchError>);
 
 /// The files of the report, still with secrets, and a line for each file that could not be read.
-async fn collect(client: &Client, facts: &ClusterFacts) -> (Collected, Vec<String>) {
+async fn collect_files(client: &Client, facts: &ClusterFacts) -> (Collected, Vec<String>) {
     let mut collected = summary_files(client, facts).await;
     let mut left_out = Vec::new();
     for (name, content) in read_objects_and_logs(client, facts).await {
@@ -191,7 +191,7 @@ async fn read_log(client: &Client, namespace: &str, log: Log) -> ReadFile {
 /// A compressed tar file with the files in one directory, without their secrets.
 fn archive(directory: &str, now: Timestamp, collected: Collected) -> std::io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
-    for (name, text) in secrets::removed(collected) {
+    for (name, text) in secrets::redact(collected) {
         let mut header = tar::Header::new_gnu();
         header.set_size(u64::try_from(text.len()).unwrap_or(u64::MAX));
         header.set_mode(0o600);

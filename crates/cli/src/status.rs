@@ -110,7 +110,7 @@ fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missi
     let lacks = |part| missing.iter().any(|missing| missing.part == part);
     let mut screen = Screen::default();
     screen.section("Controller", controller(snapshot, running, leader, missing));
-    screen.section("Other load balancers", others(snapshot));
+    screen.section("Other load balancers", other_load_balancers(snapshot));
     if !lacks(Part::Speakers) {
         screen.section("Speakers", speakers(snapshot, !lacks(Part::Nodes)));
     }
@@ -118,7 +118,7 @@ fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missi
         screen.section("Eips", eips(snapshot));
     }
     if !lacks(Part::Services) {
-        services(&mut screen, snapshot, missing);
+        show_services(&mut screen, snapshot, missing);
     }
     screen.section("Left out", missing.iter().map(|missing| (Tone::Warning, missing.to_string())));
     screen
@@ -135,7 +135,9 @@ fn controller(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, m
     };
 
     let (tone, leads) = match leader {
-        Some(leader) => (Tone::good_if(!leader.is_late() && controller.ready >= controller.wanted), leads(leader)),
+        Some(leader) => {
+            (Tone::good_if(!leader.is_late() && controller.ready >= controller.wanted), describe_leader(leader))
+        }
         None if missing.iter().any(|missing| missing.part == Part::Leader) => {
             (Tone::Warning, "the leader is not known".to_owned())
         }
@@ -153,7 +155,7 @@ fn controller(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, m
     lines
 }
 
-fn others(snapshot: &Snapshot) -> Lines {
+fn other_load_balancers(snapshot: &Snapshot) -> Lines {
     let mut lines = Vec::new();
     if !snapshot.late_openelb.is_empty() {
         let cause = ironlb_ipam::RefusalCause::OpenElbAfterTakeOver { what: snapshot.late_openelb.clone() };
@@ -173,7 +175,7 @@ fn others(snapshot: &Snapshot) -> Lines {
 }
 
 /// The leader by its Lease. The leader may have stopped since, so the text shows the age of the Lease.
-fn leads(leader: &Leader) -> String {
+fn describe_leader(leader: &Leader) -> String {
     let holder = &leader.holder;
     let Some(renewed_ago) = leader.renewed_ago else { return format!("{holder} is the leader") };
 
@@ -209,7 +211,7 @@ fn by_node(
     })
 }
 
-fn speaker_is(report: Option<&SpeakerReport>) -> &'static str {
+fn speaker_state(report: Option<&SpeakerReport>) -> &'static str {
     match report {
         Some(report) if report.ready => "ready",
         Some(_) => "not ready",
@@ -257,7 +259,7 @@ fn node_row(name: &NodeName, state: &str, report: Option<&SpeakerReport>) -> [St
         ],
         _ => Default::default(),
     };
-    [name.to_string(), state.to_owned(), speaker_is(report).to_owned(), members, answers, advertises, conflicts]
+    [name.to_string(), state.to_owned(), speaker_state(report).to_owned(), members, answers, advertises, conflicts]
 }
 
 /// True unless the fault is probably at this node. All nodes miss a dead one until its report expires.
@@ -348,18 +350,18 @@ impl Served {
     }
 }
 
-fn services(screen: &mut Screen, snapshot: &Snapshot, missing: &[Missing]) {
+fn show_services(screen: &mut Screen, snapshot: &Snapshot, missing: &[Missing]) {
     let Served { all, without_address, not_announced } = Served::of(snapshot, missing);
     let with_address = all - without_address.len();
     let summary =
         format!("{with_address} of {all} have their address; {} of those are not announced", not_announced.len());
     let tone = Tone::good_if(without_address.is_empty() && not_announced.is_empty());
     screen.section("Services that ironlb serves", [(tone, summary)]);
-    screen.section("Services without their address", listed(&without_address));
-    screen.section("Services with an address that is not announced", listed(&not_announced));
+    screen.section("Services without their address", service_table(&without_address));
+    screen.section("Services with an address that is not announced", service_table(&not_announced));
 }
 
-fn listed(services: &[Lacking]) -> Lines {
+fn service_table(services: &[Lacking]) -> Lines {
     if services.is_empty() {
         return Vec::new();
     }

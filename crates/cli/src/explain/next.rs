@@ -15,9 +15,9 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
     }
 
     if let Err(why) = page.explanation.verdict.ours {
-        steps.extend(opt_in(why, page));
+        steps.extend(opt_in_advice(why, page));
     } else {
-        steps.extend(controller(page));
+        steps.extend(controller_advice(page));
         if page.is_decided() {
             let service = &page.explanation.service;
             let verdict = &page.explanation.verdict;
@@ -25,7 +25,7 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
             steps.extend(verdict.notes.iter().map(|note| words::with_names(note, service)));
             steps.extend(verdict.advice.clone());
         }
-        steps.extend(announcing(page));
+        steps.extend(announcement_problem(page));
         steps.extend(conflicts(page));
     }
 
@@ -35,7 +35,7 @@ pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
     steps
 }
 
-fn opt_in(why: NotOurs, page: &Page<'_>) -> Option<String> {
+fn opt_in_advice(why: NotOurs, page: &Page<'_>) -> Option<String> {
     let service = &page.explanation.service;
     let namespace = &service.id.namespace;
     let name = &service.id.name;
@@ -60,7 +60,7 @@ fn opt_in(why: NotOurs, page: &Page<'_>) -> Option<String> {
 }
 
 /// What is wrong with the controller, or that the controller is about to write the address.
-fn controller(page: &Page<'_>) -> Option<String> {
+fn controller_advice(page: &Page<'_>) -> Option<String> {
     if page.running.missing.is_some() {
         return None;
     }
@@ -85,7 +85,7 @@ fn controller(page: &Page<'_>) -> Option<String> {
     None
 }
 
-fn announcing(page: &Page<'_>) -> Option<String> {
+fn announcement_problem(page: &Page<'_>) -> Option<String> {
     let has_address = page.explanation.verdict.vips.iter().any(|vip| !vip.is_new);
     if !has_address || !page.knows_speakers() || !page.is_decided() {
         return None;

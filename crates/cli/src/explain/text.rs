@@ -21,7 +21,7 @@ pub(crate) fn render(page: &Page<'_>) -> Screen {
     screen.section("Served by ironlb", plain([words::served(page), format!("settings: {}", next::settings(page))]));
     screen.section("Requests", plain(words::requests(&explanation.service)));
     if page.is_decided() {
-        eips(&mut screen, page);
+        show_eips(&mut screen, page);
     }
     screen.section("Address", plain(addresses(page)));
     if !explanation.verdict.vips.is_empty() {
@@ -43,7 +43,7 @@ fn plain(lines: impl IntoIterator<Item = String>) -> impl Iterator<Item = (Tone,
 }
 
 /// The search for an address of each family, with every Eip.
-fn eips(screen: &mut Screen, page: &Page<'_>) {
+fn show_eips(screen: &mut Screen, page: &Page<'_>) {
     for search in &page.explanation.families {
         let mut table = Table::new(&["EIP", "MATCH", "IN USE", "RESULT"]);
         for report in &search.eips {
@@ -134,8 +134,8 @@ fn by_nodes(report: &VipReport) -> Vec<String> {
         format!("{vip} by node {node} since {}{cause}", api_time(taken.since).0)
     });
 
-    let mut lines = cut(taken, &format!("{vip} by"));
-    lines.extend(cut(advertising, &format!("{vip} by")));
+    let mut lines = limit_nodes(taken, &format!("{vip} by"));
+    lines.extend(limit_nodes(advertising, &format!("{vip} by")));
     lines.extend(not_announcing_nodes(report));
     lines
 }
@@ -151,7 +151,7 @@ fn not_announcing_nodes(report: &VipReport) -> Vec<String> {
     let lines = nodes
         .into_iter()
         .map(|(node, reason, why)| format!("{vip} {} by node {node}: {reason}: {why}", negation(report, node)));
-    cut(lines, &format!("{vip} not by"))
+    limit_nodes(lines, &format!("{vip} not by"))
 }
 
 /// Says what the node does not do. With both protocols, it may still announce the vip in the other one.
@@ -179,7 +179,7 @@ fn preference(report: &VipReport) -> Option<String> {
 }
 
 /// The first of these lines, and how many more nodes there are.
-fn cut(mut lines: impl ExactSizeIterator<Item = String>, begins: &str) -> Vec<String> {
+fn limit_nodes(mut lines: impl ExactSizeIterator<Item = String>, begins: &str) -> Vec<String> {
     let mut shown: Vec<String> = lines.by_ref().take(MAX_NODES).collect();
     if lines.len() > 0 {
         shown.push(format!("{begins} {}", counted(lines.len(), "more node")));

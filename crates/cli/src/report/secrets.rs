@@ -28,12 +28,12 @@ pub(super) enum Content {
     Json(Value),
     /// Objects of the API server.
     Objects(Vec<Value>),
-    /// A policy file. It may be a whole configuration of GoBGP, with the passwords of its neighbours.
+    /// A policy file. It may be a whole configuration of GoBGP, with the passwords of its neighbors.
     Policy(String),
 }
 
 /// The text of each file, without secrets and without control characters.
-pub(super) fn removed(collected: Collected) -> Vec<(String, String)> {
+pub(super) fn redact(collected: Collected) -> Vec<(String, String)> {
     let passwords = passwords(&collected);
     collected.into_iter().map(|(name, content)| (name, redact_content(content, &passwords))).collect()
 }
@@ -43,7 +43,7 @@ fn redact_content(content: Content, passwords: &[String]) -> String {
         Content::Text(text) => redact_text(&text, passwords),
         Content::Json(value) => redact_json(value, passwords),
         Content::Objects(mut objects) => {
-            objects.iter_mut().for_each(empty);
+            objects.iter_mut().for_each(clear_secret_fields);
             redact_json(objects.into(), passwords)
         }
         Content::Policy(text) => match ironlb_translate::policy("", &text).0 {
@@ -54,11 +54,11 @@ fn redact_content(content: Content, passwords: &[String]) -> String {
 }
 
 fn redact_text(text: &str, passwords: &[String]) -> String {
-    without(text, passwords).lines().map(|line| escaped(line) + "\n").collect()
+    replace_passwords(text, passwords).lines().map(|line| escaped(line) + "\n").collect()
 }
 
 fn redact_json(mut value: Value, passwords: &[String]) -> String {
-    remove_in(&mut value, passwords);
+    replace_passwords_in_json(&mut value, passwords);
     json_text(&value)
 }
 
@@ -71,7 +71,7 @@ fn passwords(collected: &Collected) -> Vec<String> {
         match content {
             Content::Objects(objects) => {
                 for peer in objects.iter().filter(|object| object["kind"] == "BgpPeer") {
-                    find_in(peer, &mut found);
+                    find_passwords(peer, &mut found);
                 }
             }
             // By lines, because the file may be invalid.
@@ -103,26 +103,28 @@ fn escape_for_json(text: &str) -> Option<String> {
 }
 
 /// Finds the passwords in a BgpPeer, also in the manifests in its annotations.
-fn find_in(value: &Value, found: &mut Vec<String>) {
+fn find_passwords(value: &Value, found: &mut Vec<String>) {
     match value {
-        Value::Array(items) => items.iter().for_each(|item| find_in(item, found)),
+        Value::Array(items) => items.iter().for_each(|item| find_passwords(item, found)),
         Value::Object(fields) => {
             match fields.get(PASSWORD) {
                 None | Some(Value::Null) => {}
                 Some(Value::String(password)) => found.push(password.clone()),
                 Some(other) => found.push(other.to_string()),
             }
-            fields.values().for_each(|field| find_in(field, found));
+            fields.values().for_each(|field| find_passwords(field, found));
         }
-        Value::String(text) if text.starts_with('{') => find_in(&serde_json::from_str(text).unwrap_or_default(), found),
+        Value::String(text) if text.starts_with('{') => {
+            find_passwords(&serde_json::from_str(text).unwrap_or_default(), found)
+        }
         _ => {}
     }
 }
 
 /// Empties the places of an object that can have a secret.
-fn empty(value: &mut Value) {
+fn clear_secret_fields(value: &mut Value) {
     if let Value::Array(items) = value {
-        items.iter_mut().for_each(empty);
+        items.iter_mut().for_each(clear_secret_fields);
     }
 
     for (name, field) in value.as_object_mut().into_iter().flatten() {
@@ -149,9 +151,9 @@ fn empty(value: &mut Value) {
                         container.retain(|name, _| name == "name" || name == "image");
                     }
                 }
-                empty(field);
+                clear_secret_fields(field);
             }
-            _ => empty(field),
+            _ => clear_secret_fields(field),
         }
     }
 }
@@ -164,16 +166,16 @@ fn is_ours(annotation: &str) -> bool {
         || Request::is_annotation(annotation)
 }
 
-fn remove_in(value: &mut Value, passwords: &[String]) {
+fn replace_passwords_in_json(value: &mut Value, passwords: &[String]) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(|item| remove_in(item, passwords)),
-        Value::Object(fields) => fields.values_mut().for_each(|field| remove_in(field, passwords)),
-        Value::String(text) => *text = without(text, passwords),
+        Value::Array(items) => items.iter_mut().for_each(|item| replace_passwords_in_json(item, passwords)),
+        Value::Object(fields) => fields.values_mut().for_each(|field| replace_passwords_in_json(field, passwords)),
+        Value::String(text) => *text = replace_passwords(text, passwords),
         _ => {}
     }
 }
 
-fn without(text: &str, passwords: &[String]) -> String {
+fn replace_passwords(text: &str, passwords: &[String]) -> String {
     passwords.iter().fold(text.to_owned(), |text, password| text.replace(password, REMOVED))
 }
 
@@ -218,7 +220,7 @@ mod tests {
             Content::Text(log),
             Content::Json(json!({"message": "SECRET-policy"})),
         ];
-        let files = removed(collected.map(|content| (String::new(), content)).into());
+        let files = redact(collected.map(|content| (String::new(), content)).into());
         let all: String = files.into_iter().map(|(_, text)| text).collect();
         assert!(!all.contains("SECR") && !all.contains('\u{1b}'), "{all}");
         for kept in [

@@ -3,7 +3,7 @@
 use ironlb_model::{Condition, Eip, Leader, Missing, NodeName, Part, Snapshot, SpeakerReport};
 use serde_json::{Value, json};
 
-use super::{Lacking, Served, by_node, speaker_is};
+use super::{Lacking, Served, by_node, speaker_state};
 use crate::cluster::Running;
 
 pub(crate) fn render(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, missing: &[Missing]) -> Value {
@@ -55,7 +55,7 @@ fn speaker(node: &NodeName, node_state: &str, report: Option<&SpeakerReport>) ->
     json!({
         "node": node.to_string(),
         "nodeIs": node_state,
-        "speaker": speaker_is(report),
+        "speaker": speaker_state(report),
         "hears": report.map(|report| report.lans.iter().map(|(interface, lan)| json!({
             "interface": interface.to_string(), "speakers": lan.heard_count, "missing": lan.missing,
         })).collect::<Vec<_>>()),
