@@ -61,7 +61,7 @@ pub struct Announcers<'a> {
     /// Sorted by vip, then node.
     withheld: Vec<Withholding<'a>>,
     /// A node whose report does not list all its vips.
-    cut: Option<&'a NodeName>,
+    truncated_node: Option<&'a NodeName>,
     /// True if a list of owned vips was cut below its limit, because the Speaker was too large. That cut does not spare new vips.
     may_omit_new_vips: bool,
     /// The vips that an expired report of a Ready node lists, with this node.
@@ -102,7 +102,7 @@ impl<'a> Announcers<'a> {
             advertised: BTreeSet::new(),
             limited: snapshot.eips.values().filter_map(|eip| Some((&eip.name, eip.routes.peers.as_ref()?))).collect(),
             withheld: Vec::new(),
-            cut: None,
+            truncated_node: None,
             may_omit_new_vips: false,
             expired: BTreeMap::new(),
             causes: Causes::new(snapshot),
@@ -130,7 +130,7 @@ impl<'a> Announcers<'a> {
 
             let advertised = u64::try_from(report.bgp.advertised.len()).unwrap_or(u64::MAX);
             if report.unlisted() > 0 || report.bgp.advertised_count > advertised {
-                all.cut = all.cut.or(Some(node));
+                all.truncated_node = all.truncated_node.or(Some(node));
             }
         }
 
@@ -202,12 +202,12 @@ impl<'a> Announcers<'a> {
     /// The nodes that advertise this vip in BGP, with the BgpPeers that may have the route.
     pub(crate) fn advertising(&self, vip: &Vip) -> Vec<(NodeName, BTreeSet<String>)> {
         let advertising = self.current.iter().filter(|report| report.bgp.advertised.contains(&vip.address));
-        let names = |peers| self.may_have(vip, peers).map(str::to_owned).collect();
+        let names = |peers| self.eligible_peers(vip, peers).map(str::to_owned).collect();
         advertising.map(|report| (report.node.clone(), names(&report.bgp.established))).collect()
     }
 
     /// The BgpPeers of these sessions that carry the family of this vip, and to which its Eip is advertised.
-    fn may_have<'t>(&self, vip: &Vip, sessions: &'t Sessions) -> impl Iterator<Item = &'t str> {
+    fn eligible_peers<'t>(&self, vip: &Vip, sessions: &'t Sessions) -> impl Iterator<Item = &'t str> {
         let limit = vip.eip.as_ref().and_then(|eip| self.limited.get(eip)).copied();
         let family = IpFamily::of(vip.address);
         let carrying = sessions.iter().filter(move |(_, families)| families.contains(&family));
@@ -244,18 +244,18 @@ impl<'a> Announcers<'a> {
             return self.finding_for_both(of);
         }
         let protocol = if eip.is_some_and(Eip::in_bgp) { Protocol::Bgp } else { Protocol::Layer2 };
-        self.answered(of).or_else(|| self.advertised(of)).unwrap_or_else(|| self.missing(of, protocol))
+        self.layer2_finding(of).or_else(|| self.bgp_finding(of)).unwrap_or_else(|| self.why_unannounced(of, protocol))
     }
 
     /// With both protocols, the status is `True` only if both work, because each has its own clients.
     fn finding_for_both(&self, of: &Vip) -> VipFinding<'a> {
-        let layer2 = self.answered(of).unwrap_or_else(|| self.missing(of, Protocol::Layer2));
+        let layer2 = self.layer2_finding(of).unwrap_or_else(|| self.why_unannounced(of, Protocol::Layer2));
         if !self.is_answered(of) && !self.is_advertised(of) && self.reasons(of, Protocol::Bgp).next().is_none() {
             // Both protocols have this reason, or BGP waits for the probe of a new vip.
             return layer2;
         }
 
-        let bgp = self.advertised(of).unwrap_or_else(|| self.missing(of, Protocol::Bgp));
+        let bgp = self.bgp_finding(of).unwrap_or_else(|| self.why_unannounced(of, Protocol::Bgp));
         let message = format!("Layer 2: {}; BGP: {}", layer2.message, bgp.message);
         if bgp.reason == Reason::AddressFamilyNotEnabled {
             // An Eip with both families is often routed only in IPv4.
@@ -271,7 +271,7 @@ impl<'a> Announcers<'a> {
     }
 
     /// `None` if no node answers for the vip in Layer 2.
-    fn answered(&self, of: &Vip) -> Option<VipFinding<'a>> {
+    fn layer2_finding(&self, of: &Vip) -> Option<VipFinding<'a>> {
         let vip = of.address;
         let answering = of_vip(&self.answering, vip, |(vip, ..)| *vip);
         let first = answering.first()?;
@@ -282,7 +282,7 @@ impl<'a> Announcers<'a> {
             && let Some((reason, cause)) = self.on_other_lan(of, first)
         {
             let message = format!("{}, but clients do not ask there: {cause}", answers(answering.iter()));
-            return Some(found(ConditionStatus::False, self.of_placement(of, reason), message));
+            return Some(found(ConditionStatus::False, self.reason_for_tenant(of, reason), message));
         }
 
         let answers = answers(reached.iter().copied());
@@ -318,18 +318,18 @@ impl<'a> Announcers<'a> {
     }
 
     /// `None` if no node advertises the vip by BGP.
-    fn advertised(&self, of: &Vip) -> Option<VipFinding<'a>> {
+    fn bgp_finding(&self, of: &Vip) -> Option<VipFinding<'a>> {
         self.is_advertised(of).then(|| found(ConditionStatus::True, Reason::Bgp, ADVERTISED.to_owned()))
     }
 
     /// The reason for the condition. If a working node is on the subnet of a vip, a `Local` Service only lacks an endpoint there.
     /// The reason of the nodes would fire a critical alert, although a tenant chooses where its pods run.
-    fn of_placement(&self, of: &Vip, reason: Reason) -> Reason {
+    fn reason_for_tenant(&self, of: &Vip, reason: Reason) -> Reason {
         if reason == Reason::NodeNotOnSubnet && self.causes.is_local(of) { Reason::NoLocalEndpoint } else { reason }
     }
 
     /// Why no node announces the vip in this protocol.
-    fn missing(&self, of: &Vip, protocol: Protocol) -> VipFinding<'a> {
+    fn why_unannounced(&self, of: &Vip, protocol: Protocol) -> VipFinding<'a> {
         // `PortConflict` names other Services that hold the vip. The owner of this Service must not read their names.
         let mut reports: Vec<Withholding<'a>> =
             self.reasons(of, protocol).filter(|one| one.why.reason != Reason::PortConflict).collect();
@@ -342,7 +342,10 @@ impl<'a> Announcers<'a> {
 
         // A missing session on one node is not the cause while another node has a session.
         if self.has_session_elsewhere(of, &reports) {
-            if reports.iter().all(Withholding::lacks_session) && self.cut.is_none() && self.causes.is_local(of) {
+            if reports.iter().all(Withholding::lacks_session)
+                && self.truncated_node.is_none()
+                && self.causes.is_local(of)
+            {
                 let message = format!(
                     "no node announces it: externalTrafficPolicy is Local, \
                      and no node with a BGP session has an endpoint ({})",
@@ -355,8 +358,8 @@ impl<'a> Announcers<'a> {
 
         // The objects of all nodes can say more than one speaker. But without any report, a node with a cut list may announce the vip.
         let reported = most_frequent(&reports);
-        let is_certain = !self.current.is_empty() && (reported.is_some() || self.cut.is_none());
-        if is_certain && let Some((reason, cause)) = self.causes.of(of, protocol, reported) {
+        let is_certain = !self.current.is_empty() && (reported.is_some() || self.truncated_node.is_none());
+        if is_certain && let Some((reason, cause)) = self.causes.find_cause(of, protocol, reported) {
             return found(ConditionStatus::False, reason, format!("no node announces it ({cause})"));
         }
         match reported {
@@ -373,7 +376,7 @@ impl<'a> Announcers<'a> {
             return false;
         }
         let mut others = self.causes.speakers_of(of).filter(|report| !lacking.contains(&report.node));
-        others.any(|report| self.may_have(of, &report.bgp.established).next().is_some())
+        others.any(|report| self.eligible_peers(of, &report.bgp.established).next().is_some())
     }
 
     /// Quotes the nodes that report the reason with this name.
@@ -388,7 +391,7 @@ impl<'a> Announcers<'a> {
         }
 
         let mut message = format!("no node announces it ({})", parts.join("; "));
-        let reason = self.of_placement(of, Reason::named(name));
+        let reason = self.reason_for_tenant(of, Reason::named(name));
         if reason == Reason::NoLocalEndpoint {
             // The controller does not know the endpoints.
             message.push_str("; ironlb explain shows the nodes with endpoints");
@@ -407,7 +410,7 @@ impl<'a> Announcers<'a> {
 
     /// The state of a vip that no current report mentions.
     fn without_report(&self, vip: IpAddr) -> VipFinding<'a> {
-        if let Some(node) = self.cut {
+        if let Some(node) = self.truncated_node {
             let message =
                 format!("not among the vips listed in Speaker {node}, whose list is cut; see that node's metrics");
             return found(ConditionStatus::Unknown, Reason::StatusTruncated, message);

@@ -98,7 +98,7 @@ pub fn peer_conditions(snapshot: &Snapshot, peer: &BgpPeer) -> Vec<Condition> {
     let issues = issues(snapshot, &object);
 
     let state = match &peer.peering {
-        Some(peering) => check_fields(&issues).and_then(|()| use_by_nodes(snapshot, &peer.name, peering)),
+        Some(peering) => check_fields(&issues).and_then(|()| check_used_by_nodes(snapshot, &peer.name, peering)),
         None => Err((Reason::named(&accepted.reason), accepted.message.clone())),
     };
     [accepted, ready(state)].into_iter().chain(established).chain(issues).collect()
@@ -106,7 +106,7 @@ pub fn peer_conditions(snapshot: &Snapshot, peer: &BgpPeer) -> Vec<Condition> {
 
 /// Fails unless a node tries to have this session. The state of the session is ignored, because tools such as Flux would stop
 /// while a router is down.
-fn use_by_nodes(snapshot: &Snapshot, peer: &str, peering: &Peering) -> Result<String, Found> {
+fn check_used_by_nodes(snapshot: &Snapshot, peer: &str, peering: &Peering) -> Result<String, Found> {
     if !is_bgp_configured(snapshot) {
         return Err((Reason::BgpNotConfigured, NO_CONF.to_owned()));
     }
@@ -177,7 +177,7 @@ fn established(snapshot: &Snapshot, peer: &str) -> Condition {
     if down.len() > MAX_NAMED {
         errors.push(format!("and {}", counted(down.len() - MAX_NAMED, "more node")));
     }
-    let reason = match refusal(snapshot, peer, &sessions) {
+    let reason = match common_refusal(snapshot, peer, &sessions) {
         // If no node can have a session, the speakers' reason says more.
         Some(reason) if up == 0 && is_condition_reason(reason) => reason,
         _ => Reason::BgpSessionDown.name(),
@@ -186,7 +186,7 @@ fn established(snapshot: &Snapshot, peer: &str) -> Condition {
 }
 
 /// The reason why none of these nodes can have a session. `None` if the nodes have different reasons.
-fn refusal<'a>(
+fn common_refusal<'a>(
     snapshot: &'a Snapshot,
     peer: &str,
     sessions: &BTreeMap<&NodeName, Result<(), &str>>,
@@ -234,7 +234,7 @@ pub(crate) fn check_identity(snapshot: &Snapshot, own: &LocalBgpConfig) -> Resul
     if !has_as_number(own) {
         return Err((Reason::BgpNotConfigured, "BGP is off: there is no AS number in spec.as".to_owned()));
     }
-    let Some((id, nodes)) = clash(snapshot) else { return Ok(()) };
+    let Some((id, nodes)) = duplicate_router_id(snapshot) else { return Ok(()) };
 
     let named: Vec<&str> = nodes.iter().take(MAX_NAMED).map(|node| node.as_str()).collect();
     let more = if nodes.len() > named.len() { ", ..." } else { "" };
@@ -251,7 +251,7 @@ pub(crate) fn check_identity(snapshot: &Snapshot, own: &LocalBgpConfig) -> Resul
 }
 
 /// The first BGP identifier that several nodes have.
-pub(crate) fn clash(snapshot: &Snapshot) -> Option<(Ipv4Addr, Vec<&NodeName>)> {
+pub(crate) fn duplicate_router_id(snapshot: &Snapshot) -> Option<(Ipv4Addr, Vec<&NodeName>)> {
     let mut by_id: BTreeMap<Ipv4Addr, Vec<&NodeName>> = BTreeMap::new();
     for (node, own) in identities(snapshot) {
         by_id.entry(own.id).or_default().push(node);

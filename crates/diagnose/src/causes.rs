@@ -82,23 +82,23 @@ impl<'a> Causes<'a> {
     }
 
     /// Why no node announces the vip. `None` if the objects do not say it better than the reason that a speaker has `reported`.
-    pub(crate) fn of(&self, vip: &Vip, protocol: Protocol, reported: Option<&str>) -> Option<Found> {
+    pub(crate) fn find_cause(&self, vip: &Vip, protocol: Protocol, reported: Option<&str>) -> Option<Found> {
         let (eip, [in_layer2, in_bgp]) = self.eips.get(vip.eip.as_ref()?)?;
         let cached = if protocol == Protocol::Bgp { in_bgp } else { in_layer2 };
-        let of_eip = || cached.get_or_init(|| self.of_all_nodes(eip, protocol)).clone();
+        let of_eip = || cached.get_or_init(|| self.cause_on_all_nodes(eip, protocol)).clone();
 
         match reported.map(Reason::named) {
-            None => {
-                of_eip().or_else(|| self.of_subnet(vip, protocol)).or_else(|| self.in_incomplete_report(vip.address))
-            }
+            None => of_eip()
+                .or_else(|| self.cause_on_subnet(vip, protocol))
+                .or_else(|| self.in_incomplete_report(vip.address)),
             Some(Reason::NodeNotSelected) => of_eip(),
-            Some(Reason::NodeNotOnSubnet | Reason::InterfaceNotFound) => self.of_subnet(vip, protocol),
+            Some(Reason::NodeNotOnSubnet | Reason::InterfaceNotFound) => self.cause_on_subnet(vip, protocol),
             Some(_) => None,
         }
     }
 
     /// The cause in Layer 2 if interfaces have the subnet of the vip, and none of them is usable.
-    fn of_subnet(&self, vip: &Vip, protocol: Protocol) -> Option<Found> {
+    fn cause_on_subnet(&self, vip: &Vip, protocol: Protocol) -> Option<Found> {
         if protocol == Protocol::Bgp {
             return None;
         }
@@ -106,7 +106,7 @@ impl<'a> Causes<'a> {
         if nics.is_empty() || nics.iter().any(|nic| is_usable(self.snapshot, nic)) {
             return None;
         }
-        Some(only_on(self.snapshot, &nics))
+        Some(describe_subnet_nics(self.snapshot, &nics))
     }
 
     /// True if only nodes with an endpoint may announce the vip. Then the owner of the Service chooses these nodes.
@@ -132,7 +132,7 @@ impl<'a> Causes<'a> {
     }
 
     /// The cause if each node that the Eip selects has an obstacle. It names the nodes that are nearest to announcing.
-    fn of_all_nodes(&self, eip: &Eip, protocol: Protocol) -> Option<Found> {
+    fn cause_on_all_nodes(&self, eip: &Eip, protocol: Protocol) -> Option<Found> {
         let mut obstacles = Vec::new();
         for node in self.snapshot.nodes.values().filter(|node| is_selected(node, eip)) {
             obstacles.push((&node.name, obstacle(self.snapshot, node, eip, protocol)?));
@@ -177,7 +177,7 @@ impl<'a> Causes<'a> {
         let nics = self.on_subnet(vip);
         let is_in_doubt =
             is_chosen || subnets(&own.prefixes).next().is_none() || nics.is_empty() || nics.iter().any(is_beside);
-        (!is_in_doubt).then(|| only_on(self.snapshot, &nics))
+        (!is_in_doubt).then(|| describe_subnet_nics(self.snapshot, &nics))
     }
 
     /// The interfaces that have a subnet with this vip, and on which its Eip lets the nodes answer. Empty without Layer 2 and for `can_reach`.
@@ -226,7 +226,7 @@ fn is_usable(snapshot: &Snapshot, (node, nic): &Nic<'_>) -> bool {
 }
 
 /// Names the interfaces that have the subnet of a vip, and what is wrong with them.
-fn only_on(snapshot: &Snapshot, nics: &[Nic<'_>]) -> Found {
+fn describe_subnet_nics(snapshot: &Snapshot, nics: &[Nic<'_>]) -> Found {
     let named = nics.iter().take(MAX_NAMED).map(|(node, nic)| {
         let state = match (snapshot.is_alive(node), nic.up) {
             (false, _) => ", which is not Ready",

@@ -16,7 +16,7 @@ pub fn condition(kind: &str, status: ConditionStatus, reason: &str, message: Str
     // Unlike `all`, a fold has no early exit, so the compiler can check many bytes at once.
     let is_plain = message.bytes().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(&byte));
     let message = if is_plain { message } else { escaped(&message) };
-    Condition { kind: kind.into(), status, reason: reason.into(), message: cut(message) }
+    Condition { kind: kind.into(), status, reason: reason.into(), message: truncate_message(message) }
 }
 
 /// The condition `Ready`, from what works or from the first problem.
@@ -35,7 +35,7 @@ pub(crate) fn check_fields(issues: &[Condition]) -> Result<(), (Reason, String)>
     }
 }
 
-fn cut(mut message: String) -> String {
+fn truncate_message(mut message: String) -> String {
     const MARK: &str = " ...";
     if message.len() > MAX_MESSAGE {
         let end = message.floor_char_boundary(MAX_MESSAGE - MARK.len());

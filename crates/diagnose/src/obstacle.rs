@@ -131,17 +131,17 @@ pub(crate) fn preferred_nodes(snapshot: &Snapshot, eip: &Eip) -> Vec<Vec<NodeNam
 
 /// What keeps this node from announcing any address of the Eip in this protocol.
 pub(crate) fn obstacle(snapshot: &Snapshot, node: &Node, eip: &Eip, protocol: Protocol) -> Option<Obstacle> {
-    if let Some(obstacle) = unable(snapshot, node, eip) {
+    if let Some(obstacle) = node_obstacle(snapshot, node, eip) {
         return Some(obstacle);
     }
     match protocol {
         Protocol::Layer2 => None,
-        Protocol::Bgp => without_session(snapshot.speakers.get(&node.name)?, eip),
+        Protocol::Bgp => session_obstacle(snapshot.speakers.get(&node.name)?, eip),
     }
 }
 
 /// What keeps this node from announcing any address of the Eip, whatever the protocol.
-pub(crate) fn unable(snapshot: &Snapshot, node: &Node, eip: &Eip) -> Option<Obstacle> {
+pub(crate) fn node_obstacle(snapshot: &Snapshot, node: &Node, eip: &Eip) -> Option<Obstacle> {
     match snapshot.speakers.get(&node.name) {
         None => Some(Obstacle::NoSpeaker),
         Some(_) if !snapshot.is_alive(node) => Some(Obstacle::NodeNotReady),
@@ -150,7 +150,7 @@ pub(crate) fn unable(snapshot: &Snapshot, node: &Node, eip: &Eip) -> Option<Obst
     }
 }
 
-pub(crate) fn without_session(report: &SpeakerReport, eip: &Eip) -> Option<Obstacle> {
+pub(crate) fn session_obstacle(report: &SpeakerReport, eip: &Eip) -> Option<Obstacle> {
     let may_have = |peer: &String| eip.routes.allows(peer);
     if report.bgp.established.keys().any(may_have) {
         return None;

@@ -12,7 +12,7 @@ use ironlb_model::{
 };
 
 use crate::announcers::Announcers;
-use crate::bgp::clash;
+use crate::bgp::duplicate_router_id;
 use crate::eip::{Capacity, EipProjection, project_eips};
 use crate::service::current_conditions;
 
@@ -176,7 +176,7 @@ fn problems(
     }
 
     for conf in snapshot.bgp_confs.values() {
-        if conf.local_config.is_some() && clash(snapshot).is_some() {
+        if conf.local_config.is_some() && duplicate_router_id(snapshot).is_some() {
             *counts.entry(("BgpConf", Reason::DuplicateRouterId)).or_default() += 1;
         }
     }

@@ -20,14 +20,14 @@ pub fn service_conditions(
 ) -> (Condition, Option<Condition>) {
     let remarks =
         verdict.unmet.iter().chain(&verdict.notes).map(|cause| cause.message(service)).chain(verdict.advice.clone());
-    let vips = joined(verdict.vips.iter().map(|vip| held(vip, service)), ", ");
+    let vips = joined(verdict.vips.iter().map(|vip| describe_vip(vip, service)), ", ");
     let message = joined(std::iter::once(vips).filter(|text| !text.is_empty()).chain(remarks), "; ");
 
     let status = if verdict.is_assigned(service) { ConditionStatus::True } else { ConditionStatus::False };
     (condition(ADDRESS_ASSIGNED, status, verdict.reason().name(), message), announcers.condition(verdict))
 }
 
-fn held(vip: &Vip, service: &Service) -> String {
+fn describe_vip(vip: &Vip, service: &Service) -> String {
     let mut text = vip.address.to_string();
     if let Some(eip) = &vip.eip {
         text.push_str(" from Eip ");

@@ -81,13 +81,13 @@ fn check_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findin
         for one in &details.sessions {
             let peering = snapshot.bgp_peers.get(&one.peer).and_then(|peer| peer.peering.as_ref());
             if !peering.is_some_and(|peering| peering.admin_down) {
-                session(snapshot, report, one, peering, found);
+                check_session(snapshot, report, one, peering, found);
             }
         }
     }
 }
 
-fn session(
+fn check_session(
     snapshot: &Snapshot,
     report: &SpeakerReport,
     session: &SessionDetails,

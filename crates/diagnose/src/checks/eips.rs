@@ -30,7 +30,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         add_conditions(&projection, found);
 
         // Addresses of nodes and external addresses need neither an interface nor a router.
-        let node_addresses = on_nodes(snapshot, eip, found);
+        let node_addresses = check_node_addresses(snapshot, eip, found);
         if node_addresses == eip.pool.size() || eip.is_external() {
             continue;
         }
@@ -40,7 +40,7 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         {
             found.add(reason, &object, message);
         } else if !snapshot.speakers.is_empty() {
-            placement(eip, &lans, found);
+            check_placement(eip, &lans, found);
         }
 
         if let Some(message) = missing_gateway(snapshot, eip) {
@@ -69,7 +69,7 @@ fn object(eip: &Eip) -> ObjectRef {
 }
 
 /// Checks the addresses that are on a node on purpose, and returns their number.
-fn on_nodes(snapshot: &Snapshot, eip: &Eip, found: &mut Findings) -> PoolSize {
+fn check_node_addresses(snapshot: &Snapshot, eip: &Eip, found: &mut Findings) -> PoolSize {
     let mut count = 0;
     for address in eip.node_addresses.iter().filter(|address| eip.pool.contains(**address)) {
         let Some(node) = snapshot.node_with(*address, Some(eip), false) else { continue };
@@ -135,7 +135,7 @@ fn suggested_subnets(subnets: &BTreeMap<Prefix, SubnetUse>, family: IpFamily) ->
 }
 
 /// Layer 2 is for addresses on a LAN of the nodes, and BGP for the others.
-fn placement(eip: &Eip, lans: &BTreeMap<Prefix, SubnetUse>, found: &mut Findings) {
+fn check_placement(eip: &Eip, lans: &BTreeMap<Prefix, SubnetUse>, found: &mut Findings) {
     for range in eip.pool.ranges() {
         let lan_of_first = lans.keys().find(|lan| lan.contains(&range.first()));
         let lan_of_last = lans.keys().find(|lan| lan.contains(&range.last()));

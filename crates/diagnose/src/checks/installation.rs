@@ -8,11 +8,11 @@ use crate::finding::{Findings, Installation};
 const ENFORCE: &str = "pod-security.kubernetes.io/enforce";
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
-    unread(ironlb, found);
-    controller(ironlb, found);
-    speaker_set(snapshot, ironlb, found);
+    check_missing_parts(ironlb, found);
+    check_controller(ironlb, found);
+    check_speaker_set(snapshot, ironlb, found);
     check_pods(ironlb, found);
-    other_load_balancers(snapshot, found);
+    check_other_load_balancers(snapshot, found);
     add_issues(snapshot, found);
 }
 
@@ -41,7 +41,7 @@ fn add_issues(snapshot: &Snapshot, found: &mut Findings) {
     }
 }
 
-fn unread(ironlb: &Installation, found: &mut Findings) {
+fn check_missing_parts(ironlb: &Installation, found: &mut Findings) {
     // Services and Nodes need no CRD. If both fail, the cause is the same for all parts.
     let failure = |part| ironlb.missing.iter().find(|missing| missing.part == part && !missing.is_forbidden);
     if let Some(missing) = failure(Part::Services).and(failure(Part::Nodes)) {
@@ -59,7 +59,7 @@ fn unread(ironlb: &Installation, found: &mut Findings) {
     }
 }
 
-fn controller(ironlb: &Installation, found: &mut Findings) {
+fn check_controller(ironlb: &Installation, found: &mut Findings) {
     let Some(controller) = &ironlb.controller else {
         if ironlb.has(&[Part::Controller]) {
             found.add(
@@ -91,7 +91,7 @@ fn lease_problem(ironlb: &Installation) -> Option<String> {
     Some(format!("{} has not renewed it for {} s{doubt}", leader.holder, leader.renewed_ago?.as_secs()))
 }
 
-fn speaker_set(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
+fn check_speaker_set(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     let namespace = ironlb.namespace.as_str();
     let object = format!("DaemonSet {namespace}/ironlb-speaker");
     let Some(set) = &ironlb.daemon_set else {
@@ -124,7 +124,7 @@ fn speaker_set(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings)
     found.add(Reason::PodNotReady, object, message);
 }
 
-fn other_load_balancers(snapshot: &Snapshot, found: &mut Findings) {
+fn check_other_load_balancers(snapshot: &Snapshot, found: &mut Findings) {
     for object in snapshot.openelb.iter().chain(&snapshot.late_openelb) {
         found.add(Reason::OpenElbRunning, object, "");
     }

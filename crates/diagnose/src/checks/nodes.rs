@@ -12,7 +12,7 @@ use crate::text::named;
 
 pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     if ironlb.has(&[Part::Speakers, Part::Nodes]) {
-        missing_speakers(snapshot, ironlb, found);
+        check_missing_speakers(snapshot, ironlb, found);
     }
 
     let current = snapshot.speakers.values().filter(|report| report.ready);
@@ -30,11 +30,11 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
         if has_kube_proxy && report.kube_proxy == Some(false) {
             found.add(Reason::KubeProxyDown, &node, "");
         }
-        maintenance(snapshot, report, details, found);
+        check_maintenance(snapshot, report, details, found);
     }
 
-    duplicate_addresses(snapshot, found);
-    exclude_labels(snapshot, ironlb, found);
+    check_duplicate_addresses(snapshot, found);
+    check_exclude_labels(snapshot, ironlb, found);
 }
 
 fn object(node: &NodeName) -> ObjectRef {
@@ -52,7 +52,7 @@ fn check_lan_members(snapshot: &Snapshot, report: &SpeakerReport, found: &mut Fi
 }
 
 /// What the reboot of a cordoned or drained node would interrupt.
-fn maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &SpeakerDetails, found: &mut Findings) {
+fn check_maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &SpeakerDetails, found: &mut Findings) {
     let node = object(&report.node);
     let is_cordoned = snapshot.nodes.get(&report.node).is_some_and(|node| node.cordoned);
     if let Some(cause) = &details.drain {
@@ -80,7 +80,7 @@ fn maintenance(snapshot: &Snapshot, report: &SpeakerReport, details: &SpeakerDet
     }
 }
 
-fn missing_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
+fn check_missing_speakers(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     let has_all_pods = ironlb.daemon_set.as_ref().is_some_and(|set| set.scheduled >= set.wanted);
     let not_selected = "the DaemonSet does not select it; see speaker.nodeSelector and speaker.tolerations";
 
@@ -108,7 +108,7 @@ fn is_heard(snapshot: &Snapshot, node: &NodeName) -> bool {
     current.flat_map(|report| report.lans.values()).any(|lan| lan.unexpected.contains(node))
 }
 
-fn duplicate_addresses(snapshot: &Snapshot, found: &mut Findings) {
+fn check_duplicate_addresses(snapshot: &Snapshot, found: &mut Findings) {
     let mut by_address: BTreeMap<IpAddr, Vec<&NodeName>> = BTreeMap::new();
     // The Node object of a replaced machine may still have the address.
     for node in snapshot.nodes.values().filter(|node| snapshot.is_alive(node)) {
@@ -128,7 +128,7 @@ fn duplicate_addresses(snapshot: &Snapshot, found: &mut Findings) {
     }
 }
 
-fn exclude_labels(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
+fn check_exclude_labels(snapshot: &Snapshot, ironlb: &Installation, found: &mut Findings) {
     let Some(set) = &ironlb.daemon_set else { return };
     let mode = set.arguments.iter().rev().find_map(|argument| argument.strip_prefix("--exclude-label="));
     let nodes = snapshot.nodes.values().filter(|node| snapshot.speakers.contains_key(&node.name));

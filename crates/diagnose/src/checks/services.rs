@@ -51,12 +51,12 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
 
     // Without the controller's settings, it is not known which Services are ours.
     if ironlb.has(&[Part::Controller]) {
-        unserved(snapshot, ironlb, &pools, found);
+        check_unserved(snapshot, ironlb, &pools, found);
     }
 }
 
 /// Lists the stuck Services that ironlb does not serve. Most are warnings, because ironlb cannot detect every other load balancer.
-fn unserved(snapshot: &Snapshot, ironlb: &Installation, pools: &Pools<'_>, found: &mut Findings) {
+fn check_unserved(snapshot: &Snapshot, ironlb: &Installation, pools: &Pools<'_>, found: &mut Findings) {
     // Packets for these addresses reach a node anyway, and kube-proxy does the rest.
     let ours = snapshot.services.values().filter(|service| snapshot.settings.serves(service));
     let mut reachable: BTreeSet<IpAddr> = ours.flat_map(|service| service.addresses()).collect();

@@ -12,7 +12,7 @@ use ironlb_model::{
 use super::capacity::Capacity;
 use super::ready::{accepted, readiness};
 use crate::condition::{add_problem, condition, ready};
-use crate::obstacle::{preferred_nodes, unable};
+use crate::obstacle::{node_obstacle, preferred_nodes};
 use crate::text::{MAX_NAMED, counted, joined, named};
 
 /// Facts for the conditions of an Eip, except its usage.
@@ -133,7 +133,7 @@ fn unusable_gateway(snapshot: &Snapshot, eip: &Eip) -> Option<String> {
     if eip.gateways.is_empty() {
         return None;
     }
-    let able = snapshot.nodes.values().filter(|node| unable(snapshot, node, eip).is_none());
+    let able = snapshot.nodes.values().filter(|node| node_obstacle(snapshot, node, eip).is_none());
     let mut reports = able
         .filter_map(|node| Some((&node.name, snapshot.speakers.get(&node.name)?.unusable_gateways.get(&eip.name)?)));
     let (node, message) = reports.next()?;

@@ -10,7 +10,7 @@ use ironlb_model::{
 
 use crate::announcers::Announcers;
 use crate::causes::Nic;
-use crate::obstacle::{Obstacle, Protocol, unable, without_session};
+use crate::obstacle::{Obstacle, Protocol, node_obstacle, session_obstacle};
 
 /// True if a reason may differ from node to node.
 fn is_of_one_node(why: &WithheldVip) -> bool {
@@ -98,7 +98,7 @@ impl ObstacleSearch<'_, '_> {
         }
     }
 
-    fn why_not_advertised(&self, node: &Node, others_do: bool) -> Option<Obstacle> {
+    fn why_not_advertised(&self, node: &Node, others_advertise: bool) -> Option<Obstacle> {
         if self.has_reported(node, Protocol::Bgp) {
             return None;
         }
@@ -106,7 +106,7 @@ impl ObstacleSearch<'_, '_> {
             return Some(obstacle);
         }
         let report = self.snapshot.speakers.get(&node.name)?;
-        Some(in_bgp(report, node, self.eip, others_do))
+        Some(bgp_obstacle(report, node, self.eip, others_advertise))
     }
 
     fn has_reported(&self, node: &Node, protocol: Protocol) -> bool {
@@ -115,11 +115,12 @@ impl ObstacleSearch<'_, '_> {
 
     fn in_any_protocol(&self, node: &Node) -> Option<Obstacle> {
         let family = IpFamily::of(self.vip.address);
-        unable(self.snapshot, node, self.eip).or_else(|| without_endpoint(self.snapshot, node, self.service, family))
+        node_obstacle(self.snapshot, node, self.eip)
+            .or_else(|| endpoint_obstacle(self.snapshot, node, self.service, family))
     }
 }
 
-fn without_endpoint(snapshot: &Snapshot, node: &Node, service: &Service, family: IpFamily) -> Option<Obstacle> {
+fn endpoint_obstacle(snapshot: &Snapshot, node: &Node, service: &Service, family: IpFamily) -> Option<Obstacle> {
     let endpoints = snapshot.endpoints.get(&service.id)?;
     if !endpoints.any_usable(family) {
         return (!service.is_always_announced).then_some(Obstacle::NoEndpoints);
@@ -128,12 +129,12 @@ fn without_endpoint(snapshot: &Snapshot, node: &Node, service: &Service, family:
         .then_some(Obstacle::NoLocalEndpoint)
 }
 
-fn in_bgp(report: &SpeakerReport, node: &Node, eip: &Eip, others_do: bool) -> Obstacle {
-    if let Some(obstacle) = without_session(report, eip) {
+fn bgp_obstacle(report: &SpeakerReport, node: &Node, eip: &Eip, others_advertise: bool) -> Obstacle {
+    if let Some(obstacle) = session_obstacle(report, eip) {
         return obstacle;
     }
 
-    if others_do {
+    if others_advertise {
         if let Some(cause) = node.drain {
             return Obstacle::Draining(cause);
         }
