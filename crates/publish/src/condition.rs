@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use ironlb_diagnose::is_own_condition;
 use ironlb_model::{Condition, ConditionWrite, TimedCondition, WallTime};
 
-/// The changes after which a Service shows `wanted`. The conditions in `anew` get a new time even if their status stays the same.
-pub(crate) fn changes(shown: &[Condition], wanted: &[Condition], anew: &[&str]) -> Vec<ConditionWrite> {
+/// The changes after which a Service shows `wanted`. The conditions in `with_new_time` get a new time even if their status stays the same.
+pub(crate) fn changes(shown: &[Condition], wanted: &[Condition], with_new_time: &[&str]) -> Vec<ConditionWrite> {
     let mut writes = Vec::new();
     for condition in wanted {
         let before = shown.iter().find(|before| before.kind == condition.kind);
-        let transition =
-            anew.contains(&condition.kind.as_str()) || before.is_none_or(|before| before.status != condition.status);
+        let transition = with_new_time.contains(&condition.kind.as_str())
+            || before.is_none_or(|before| before.status != condition.status);
         if transition || before != Some(condition) {
             writes.push(ConditionWrite::Set { condition: condition.clone(), transition });
         }

@@ -105,19 +105,19 @@ impl Memory {
             }
             // The next round would find the same write due, so it has to wait.
             WriteOutcome::Unchanged { .. } => {
-                self.fail(&object, &write, "the write changed nothing".to_owned(), None, now)
+                self.schedule_retry(&object, &write, "the write changed nothing".to_owned(), None, now)
             }
             WriteOutcome::Conflict => {
-                self.fail(&object, &write, "the object had changed".to_owned(), Some(write.sent), now)
+                self.schedule_retry(&object, &write, "the object had changed".to_owned(), Some(write.sent), now)
             }
             // The write was not carried out, and the object is not the reason.
             WriteOutcome::Refused { code: WriteOutcome::TOO_MANY_REQUESTS, .. } | WriteOutcome::Unreachable { .. } => {}
             WriteOutcome::Refused { message, .. } => {
                 self.report_refusal(&object, &write, &message);
-                self.fail(&object, &write, message, None, now);
+                self.schedule_retry(&object, &write, message, None, now);
             }
             WriteOutcome::Unknown { .. } => {
-                self.fail(&object, &write, "no answer".to_owned(), None, now);
+                self.schedule_retry(&object, &write, "no answer".to_owned(), None, now);
                 self.in_flight.unanswered.insert(object.clone(), write.clone());
                 // No other Service may get the addresses meanwhile. Other writes are repeated if they are still due.
                 if matches!(object, ObjectRef::Service(_)) {
@@ -166,7 +166,7 @@ impl Memory {
     }
 
     /// Notes which Services wait for the Eip of their old address. Returns the time at which the next wait ends.
-    pub(crate) fn note_restores(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
+    pub(crate) fn track_restores(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
         self.restores.note(plan, now)
     }
 
@@ -278,7 +278,7 @@ impl Memory {
         self.rewrites.contended(snapshot, now).map(|(_, until)| until).min()
     }
 
-    fn fail(
+    fn schedule_retry(
         &mut self,
         object: &ObjectRef,
         write: &Write,

@@ -68,7 +68,7 @@ impl KnownSessions {
                 let before = self.known.as_ref().and_then(|known| known.get(peer));
                 for (node, session) in &sessions {
                     let was_up = before.and_then(|nodes| nodes.get(*node)).copied().unwrap_or(false);
-                    self.pending.entry(peer.clone()).or_default().note(node, was_up, *session);
+                    self.pending.entry(peer.clone()).or_default().record_change(node, was_up, *session);
                 }
             }
 
@@ -95,7 +95,7 @@ impl KnownSessions {
 }
 
 impl Pending {
-    fn note(&mut self, node: &NodeName, was_up: bool, session: Result<(), &str>) {
+    fn record_change(&mut self, node: &NodeName, was_up: bool, session: Result<(), &str>) {
         match session {
             Ok(()) if !was_up => {
                 self.down.remove(node);

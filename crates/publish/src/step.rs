@@ -63,9 +63,9 @@ pub fn step(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) -> Step {
     let mut due = DueWrites { snapshot, memory, now, actions: Vec::new(), wake: None, failed: BTreeSet::new() };
     let mut has_more = false;
     if !only_observes {
-        has_more = due.services(&plan);
-        due.eips(&plan, &overlay);
-        due.bgp_objects_and_speakers();
+        has_more = due.add_service_writes(&plan);
+        due.add_eip_writes(&plan, &overlay);
+        due.add_bgp_and_speaker_writes();
         due.update_memory(&plan);
     }
 
@@ -73,7 +73,7 @@ pub fn step(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) -> Step {
         due.wake_at(Some(now));
     } else {
         // Events come last: a Service that waits for an address is more urgent.
-        due.events();
+        due.add_events();
     }
 
     let DueWrites { actions, wake, .. } = due;
@@ -108,7 +108,7 @@ struct DueWrites<'a> {
 
 impl DueWrites<'_> {
     /// Adds the most urgent patches of Services. Returns true if more are due than one round makes.
-    fn services(&mut self, plan: &Plan) -> bool {
+    fn add_service_writes(&mut self, plan: &Plan) -> bool {
         let announcers = Announcers::new(self.snapshot);
         let mut due: BTreeMap<Urgency<'_>, DueService<'_>> = BTreeMap::new();
         let awaited = std::mem::take(&mut self.memory.awaited_reports);
@@ -120,7 +120,7 @@ impl DueWrites<'_> {
             // A full round has no room for this Service, even if its addresses change.
             let must_wait = has_more && due.last_key_value().is_some_and(|(last, _)| *last < at_best);
             if entry.verdict.in_flight || must_wait {
-                self.note_failure(&ObjectRef::Service(service.id.clone()));
+                self.keep_failure(&ObjectRef::Service(service.id.clone()));
                 continue;
             }
 
@@ -177,7 +177,7 @@ impl DueWrites<'_> {
         self.add(write, Action::PatchService(patch));
     }
 
-    fn eips(&mut self, plan: &Plan, overlay: &Overlay) {
+    fn add_eip_writes(&mut self, plan: &Plan, overlay: &Overlay) {
         for projection in project_eips(self.snapshot, overlay) {
             let eip = projection.eip;
             let object = ObjectRef::Eip(eip.name.clone());
@@ -214,14 +214,14 @@ impl DueWrites<'_> {
 
     /// True if the last write of this status is long enough ago. If not, schedules a round for the end of the wait.
     fn admit_or_defer_status(&mut self, object: &ObjectRef) -> bool {
-        self.note_failure(object);
+        self.keep_failure(object);
         let wait = self.memory.may_write_status(object, self.now).err();
         self.wake_at(wait);
         wait.is_none()
     }
 
     /// Writes the statuses of BgpConfs and BgpPeers, and deletes the Speakers of removed nodes.
-    fn bgp_objects_and_speakers(&mut self) {
+    fn add_bgp_and_speaker_writes(&mut self) {
         let snapshot = self.snapshot;
         for conf in snapshot.bgp_confs.values() {
             let wanted = conf_conditions(snapshot, conf);
@@ -234,7 +234,7 @@ impl DueWrites<'_> {
                 conditions: replacement(&conf.conditions, &conf.condition_times, &wanted),
                 nodes: ShownNodes::Conf(nodes),
             };
-            self.bgp_object(patch, is_due, conf.has_openelb_finalizer);
+            self.add_bgp_write(patch, is_due, conf.has_openelb_finalizer);
         }
 
         for peer in snapshot.bgp_peers.values() {
@@ -248,7 +248,7 @@ impl DueWrites<'_> {
                 conditions: replacement(&peer.conditions, &peer.condition_times, &wanted),
                 nodes: ShownNodes::Peer(nodes),
             };
-            self.bgp_object(patch, is_due, peer.has_openelb_finalizer);
+            self.add_bgp_write(patch, is_due, peer.has_openelb_finalizer);
         }
 
         let (removed, check_again_at) = self.memory.observe_nodes(snapshot, self.now);
@@ -259,7 +259,7 @@ impl DueWrites<'_> {
     }
 
     /// Adds at most one write. The next one is due when the snapshot shows this one.
-    fn bgp_object(&mut self, patch: ObjectPatch, is_due: bool, has_finalizer: bool) {
+    fn add_bgp_write(&mut self, patch: ObjectPatch, is_due: bool, has_finalizer: bool) {
         let object = patch.object.clone();
         let version = patch.version;
         if is_due && self.admit_or_defer_status(&object) {
@@ -296,14 +296,14 @@ impl DueWrites<'_> {
         self.wake_at(self.memory.first_contention_end(self.snapshot, self.now));
         self.wake_at(self.memory.first_conflict_end(self.now));
 
-        let restore_ends = self.memory.note_restores(plan, self.now);
+        let restore_ends = self.memory.track_restores(plan, self.now);
         self.wake_at(restore_ends);
 
         let warnings_due = self.memory.report_warnings(self.snapshot, plan, self.now);
         self.wake_at(warnings_due);
     }
 
-    fn events(&mut self) {
+    fn add_events(&mut self) {
         for event in self.memory.take_events() {
             let id = self.memory.new_id();
             self.actions.push(Planned { id, action: Action::Emit(event) });
@@ -311,7 +311,7 @@ impl DueWrites<'_> {
     }
 
     /// Keeps the failure of the last write, because the object still needs one.
-    fn note_failure(&mut self, object: &ObjectRef) {
+    fn keep_failure(&mut self, object: &ObjectRef) {
         if self.memory.has_failed(object) {
             self.failed.insert(object.clone());
         }
@@ -319,7 +319,7 @@ impl DueWrites<'_> {
 
     /// True if an object that needs a write may be written now. If not, schedules a round for the end of the wait.
     fn admit_or_defer(&mut self, object: &ObjectRef, aim: impl Fn() -> Aim) -> bool {
-        self.note_failure(object);
+        self.keep_failure(object);
         if let Err(retry_at) = self.memory.may_write(object, self.now) {
             self.wake_at(retry_at);
             return false;

@@ -21,7 +21,7 @@ const FIRST: Duration = Duration::from_secs(5);
 const LONGEST: Duration = Duration::from_mins(10);
 /// A write is forgotten if no repetition follows within this time after its wait. Chosen: slower controllers cause no load, and a wait
 /// would only leave the Service without its address for longer.
-const HOLDS: Duration = Duration::from_secs(20);
+const FORGET_AFTER: Duration = Duration::from_secs(20);
 
 /// The kind of a write that changes the addresses of a Service.
 const ADDRESSES: &str = "Addresses";
@@ -100,6 +100,6 @@ impl Rewrites {
     }
 
     pub(super) fn forget_old(&mut self, now: Timestamp) {
-        self.0.retain(|_, last| last.not_before + HOLDS > now);
+        self.0.retain(|_, last| last.not_before + FORGET_AFTER > now);
     }
 }
