@@ -179,29 +179,36 @@ fn problems_of_the_installation_are_found() {
             serves_classless,
         });
     }
-    let rows: [(Change, &str); 16] = [
-        (|f| f.installation.controller = None, "Error ControllerNotReady"),
+    let rows: [(&str, Change, &str); 16] = [
+        ("no Deployment", |f| f.installation.controller = None, "Error ControllerNotReady"),
         (
+            "scaled to zero",
             |f| f.installation.controller.iter_mut().for_each(|one| (one.wanted, one.ready) = (0, 0)),
             "Error ControllerNotReady",
         ),
-        (|f| f.installation.controller.as_mut().unwrap().ready = 1, "Error ControllerNotReady"),
-        (|f| f.installation.leader = None, "Error ControllerNotReady"),
         (
+            "one replica is not ready",
+            |f| f.installation.controller.as_mut().unwrap().ready = 1,
+            "Error ControllerNotReady",
+        ),
+        ("no leader", |f| f.installation.leader = None, "Error ControllerNotReady"),
+        (
+            "expired Lease",
             |f| f.installation.leader.as_mut().unwrap().renewed_ago = Some(Duration::from_secs(16)),
             "Error ControllerNotReady",
         ),
-        (|f| f.installation.daemon_set = None, "Error PodNotReady"),
-        (|f| set(f).wanted = 0, "Error PodNotReady"),
-        (|f| set(f).scheduled = 1, "Error PodNotReady"),
-        (|f| set(f).updated = 1, "Error PodNotReady"),
-        (|f| pod(f).trouble = Some("ImagePullBackOff".to_owned()), "Error PodNotReady"),
-        (|f| pod(f).was_out_of_memory = true, "Warning OOMKilled"),
-        (|f| f.snapshot.openelb.push("Deployment".to_owned()), "Error OpenElbRunning"),
-        (|f| f.snapshot.late_openelb.push("Deployment".to_owned()), "Error OpenElbRunning"),
-        (|f| metallb(f, true), "Error OtherLoadBalancer"),
-        (|f| metallb(f, false), ""),
+        ("no DaemonSet", |f| f.installation.daemon_set = None, "Error PodNotReady"),
+        ("no node selected", |f| set(f).wanted = 0, "Error PodNotReady"),
+        ("a node has no pod", |f| set(f).scheduled = 1, "Error PodNotReady"),
+        ("unfinished upgrade", |f| set(f).updated = 1, "Error PodNotReady"),
+        ("image not pulled", |f| pod(f).trouble = Some("ImagePullBackOff".to_owned()), "Error PodNotReady"),
+        ("out of memory", |f| pod(f).was_out_of_memory = true, "Warning OOMKilled"),
+        ("OpenELB runs", |f| f.snapshot.openelb.push("Deployment".to_owned()), "Error OpenElbRunning"),
+        ("OpenELB is back", |f| f.snapshot.late_openelb.push("Deployment".to_owned()), "Error OpenElbRunning"),
+        ("MetalLB serves our Services", |f| metallb(f, true), "Error OtherLoadBalancer"),
+        ("MetalLB has a class", |f| metallb(f, false), ""),
         (
+            "MetalLB without Services",
             |f| {
                 metallb(f, true);
                 f.snapshot.services.clear();
@@ -209,10 +216,10 @@ fn problems_of_the_installation_are_found() {
             "Warning OtherLoadBalancerFound",
         ),
     ];
-    for (row, (change, want)) in rows.into_iter().enumerate() {
+    for (name, change, want) in rows {
         let mut facts = facts(&json!({}));
         change(&mut facts);
-        assert_eq!(names(&facts), want, "row {row}");
+        assert_eq!(names(&facts), want, "{name}");
     }
     let level = |level: &str| json!({"Namespace ironlb-system": {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": level}}}});
     assert_rows([(level("baseline"), "Error PodSecurityViolation"), (level("privileged"), "")]);

@@ -66,12 +66,12 @@ fn withhold(site: &mut Snapshot, node: &str, vip: &str, reason: &str) {
     report(site, node).withheld.push(WithheldVip { vip: ip(vip), reason: reason.to_owned(), message: "m".to_owned() });
 }
 
-/// A change of a site, whether the vip counts as announced, the reason, and a part of the message.
-type Row = (fn(&mut Snapshot), bool, &'static str, &'static str);
+/// A name, a change of a site, whether the vip counts as announced, the reason, and a part of the message.
+type Row = (&'static str, fn(&mut Snapshot), bool, &'static str, &'static str);
 
 /// Both nodes are on one LAN, and only n1 is on the LAN of the vip.
 fn check_on_two_lans(rows: &[Row]) {
-    for (n, (change, is_announced, reason, text)) in rows.iter().enumerate() {
+    for (name, change, is_announced, reason, text) in rows {
         let mut site = holding(&["10.0.0.1"]);
         add_node(&mut site, "n1", "192.0.2.1", &[("eth0", &["192.0.2.1/24"]), ("eth1", &["10.0.0.201/24"])]);
         add_node(&mut site, "n2", "192.0.2.2", &[("eth0", &["192.0.2.2/24"]), ("eth1", &[])]);
@@ -79,7 +79,7 @@ fn check_on_two_lans(rows: &[Row]) {
         change(&mut site);
         let found = announced(&site).unwrap();
         let status = if *is_announced { ConditionStatus::True } else { ConditionStatus::False };
-        assert!(found.0 == status && found.1 == *reason && found.2.contains(text), "row {n}: {found:?}");
+        assert!(found.0 == status && found.1 == *reason && found.2.contains(text), "{name}: {found:?}");
     }
 }
 
@@ -99,46 +99,65 @@ fn condition_tells_of_both_protocols_and_is_true_only_if_both_work() {
     }
     let both = "Layer 2: node n1 answers on eth1; BGP: advertised by at least one node";
     check_on_two_lans(&[
-        (|site| in_both(site, true, true), true, "Layer2AndBgp", both),
-        (|site| in_both(site, true, false), false, "NotYetAnnounced", "answers on eth1; BGP: no node has reported yet"),
+        ("both work", |site| in_both(site, true, true), true, "Layer2AndBgp", both),
         (
+            "BGP not reported yet",
+            |site| in_both(site, true, false),
+            false,
+            "NotYetAnnounced",
+            "answers on eth1; BGP: no node has reported yet",
+        ),
+        (
+            "session down",
             |site| reported(site, true, false, &["BgpSessionDown"]),
             false,
             "BgpSessionDown",
             "eth1; BGP: no node announces it (n2: m)",
         ),
         (
+            "family not routed",
             |site| reported(site, true, false, &["AddressFamilyNotEnabled"]),
             true,
             "Layer2",
             "eth1; BGP: no node announces it",
         ),
         (
+            "only advertised",
             |site| reported(site, false, true, &["BgpSessionDown"]),
             false,
             "NotYetAnnounced",
             "; BGP: advertised by at least one node",
         ),
         (
+            "advertised, no interface",
             |site| reported(site, false, true, &["InterfaceNotFound", "BgpSessionDown"]),
             false,
             "InterfaceNotFound",
             "(n2: m); BGP: advertised",
         ),
         (
+            "both fail",
             |site| reported(site, false, false, &["InterfaceNotFound", "BgpSessionDown"]),
             false,
             "InterfaceNotFound",
             "(n2: m); BGP: no node",
         ),
         (
+            "session down, Layer 2 not reported yet",
             |site| reported(site, false, false, &["BgpSessionDown"]),
             false,
             "BgpSessionDown",
             "Layer 2: no node has reported yet",
         ),
-        (|site| reported(site, false, false, &["NoEndpoints"]), false, "NoEndpoints", "no node announces it (m)"),
         (
+            "no endpoints",
+            |site| reported(site, false, false, &["NoEndpoints"]),
+            false,
+            "NoEndpoints",
+            "no node announces it (m)",
+        ),
+        (
+            "no BgpPeer",
             |site| {
                 in_both(site, true, false);
                 report(site, "n2").bgp.established.clear();
@@ -148,6 +167,7 @@ fn condition_tells_of_both_protocols_and_is_true_only_if_both_work() {
             "answers on eth1; BGP: no node announces it (n1: ",
         ),
         (
+            "deleted Eip",
             |site| {
                 in_both(site, true, true);
                 site.eips.clear();
@@ -177,8 +197,9 @@ fn vip_that_only_bgp_announces_is_no_longer_new() {
 #[test]
 fn answer_on_another_lan_does_not_count_unless_clients_may_be_there() {
     check_on_two_lans(&[
-        (|site| answer(site, "n2", "eth0"), false, "NodeNotOnSubnet", "is on eth1 of node n1"),
+        ("owner on another LAN", |site| answer(site, "n2", "eth0"), false, "NodeNotOnSubnet", "is on eth1 of node n1"),
         (
+            "subnet only on a bridge",
             |site| {
                 answer(site, "n2", "eth0");
                 // An unused bridge of containers.
@@ -190,6 +211,7 @@ fn answer_on_another_lan_does_not_count_unless_clients_may_be_there() {
             "node n2",
         ),
         (
+            "interface on the subnet is down",
             |site| {
                 answer(site, "n2", "eth0");
                 report(site, "n1").interfaces[1].up = false;
@@ -199,6 +221,7 @@ fn answer_on_another_lan_does_not_count_unless_clients_may_be_there() {
             "eth1 of node n1, where it is down",
         ),
         (
+            "an owner on each LAN",
             |site| {
                 answer(site, "n1", "eth1");
                 answer(site, "n2", "eth0");
@@ -207,8 +230,15 @@ fn answer_on_another_lan_does_not_count_unless_clients_may_be_there() {
             "Layer2",
             "node n1 answers on eth1",
         ),
-        (|site| answer(site, "n2", "eth1"), true, "AddressOutsideSubnet", "which is fine if"),
         (
+            "interface without a subnet",
+            |site| answer(site, "n2", "eth1"),
+            true,
+            "AddressOutsideSubnet",
+            "which is fine if",
+        ),
+        (
+            "no node has the subnet",
             |site| {
                 answer(site, "n2", "eth0");
                 report(site, "n1").interfaces.pop();
@@ -218,6 +248,7 @@ fn answer_on_another_lan_does_not_count_unless_clients_may_be_there() {
             "node n2 answers on eth0",
         ),
         (
+            "Eip names the interface",
             |site| {
                 answer(site, "n2", "eth0");
                 the_eip(site).interfaces = vec!["eth0".into()];
@@ -227,6 +258,7 @@ fn answer_on_another_lan_does_not_count_unless_clients_may_be_there() {
             "",
         ),
         (
+            "interfaces share a subnet",
             |site| {
                 answer(site, "n2", "eth0");
                 report(site, "n1").interfaces[1].prefixes.push("192.0.2.9/24".parse().unwrap());
@@ -236,6 +268,7 @@ fn answer_on_another_lan_does_not_count_unless_clients_may_be_there() {
             "",
         ),
         (
+            "interfaces share hellos",
             |site| {
                 answer(site, "n2", "eth0");
                 report(site, "n1").lans = [("eth1".into(), lan(&["n2"], &[]))].into();
@@ -253,9 +286,10 @@ fn condition_names_the_cause_that_no_speaker_reports() {
         the_eip(site).node_selector = Some(ironlb_model::Selector::labels([("edge".into(), "yes".into())].into()));
     }
     check_on_two_lans(&[
-        (|_| (), false, "NotYetAnnounced", ""),
-        (select, false, "NodeNotSelected", "matches no node"),
+        ("no cause", |_| (), false, "NotYetAnnounced", ""),
+        ("selector matches no node", select, false, "NodeNotSelected", "matches no node"),
         (
+            "selected node has no speaker",
             |site| {
                 select(site);
                 withhold(site, "n2", "10.0.0.1", "NodeNotSelected");
@@ -267,6 +301,7 @@ fn condition_names_the_cause_that_no_speaker_reports() {
             "(n1: ",
         ),
         (
+            "interface down",
             |site| {
                 withhold(site, "n2", "10.0.0.1", "NodeNotOnSubnet");
                 report(site, "n1").interfaces[1].up = false;
@@ -275,8 +310,9 @@ fn condition_names_the_cause_that_no_speaker_reports() {
             "InterfaceDown",
             "eth1 of node n1",
         ),
-        (|site| cut_power(site, "n1"), false, "NodeNotReady", "node n1"),
+        ("node on the subnet is dead", |site| cut_power(site, "n1"), false, "NodeNotReady", "node n1"),
         (
+            "session refused",
             |site| {
                 the_eip(site).announcement = ironlb_model::Announcement::Bgp;
                 report(site, "n2").bgp.down.insert("leaf".to_owned(), Some("connection refused".to_owned()));
@@ -286,6 +322,7 @@ fn condition_names_the_cause_that_no_speaker_reports() {
             "(n2: no session is established (leaf: connection refused))",
         ),
         (
+            "owner is dead",
             |site| {
                 answer(site, "n2", "eth1");
                 cut_power(site, "n2");
@@ -294,7 +331,7 @@ fn condition_names_the_cause_that_no_speaker_reports() {
             "NodeNotReady",
             "(n2: ",
         ),
-        (|site| report(site, "n1").withheld_count = 101, false, "NotAnnounced", "n1"),
+        ("full list of reasons", |site| report(site, "n1").withheld_count = 101, false, "NotAnnounced", "n1"),
     ]);
 }
 
@@ -491,29 +528,34 @@ fn reason_of_one_node_is_not_the_cause_while_another_node_could_announce() {
     }
     for lack in ["BgpNotConfigured", "NoBgpPeer", "BgpSessionDown", "AddressFamilyNotEnabled"] {
         type Change = fn(&mut Snapshot);
-        let rows: [(Change, &str); 7] = [
-            (|_| (), "NoLocalEndpoint"),
-            (|site| site.services = holding(&["10.0.0.1"]).services, "NotYetAnnounced"),
-            (|site| report(site, "n1").bgp.advertised_count = 5000, "StatusTruncated"),
-            (|site| withhold(site, "n1", "10.0.0.1", "RejectedByPolicy"), "RejectedByPolicy"),
+        let rows: [(&str, Change, &str); 7] = [
+            ("policy Local", |_| (), "NoLocalEndpoint"),
+            ("policy Cluster", |site| site.services = holding(&["10.0.0.1"]).services, "NotYetAnnounced"),
+            ("truncated report", |site| report(site, "n1").bgp.advertised_count = 5000, "StatusTruncated"),
+            ("rejected by policy", |site| withhold(site, "n1", "10.0.0.1", "RejectedByPolicy"), "RejectedByPolicy"),
             // No node could advertise the vip.
-            (|site| report(site, "n1").bgp.established = [("leaf".to_owned(), [IpFamily::V6].into())].into(), lack),
-            (|site| the_eip(site).routes.peers = Some(["other".to_owned()].into()), lack),
-            (|site| report(site, "n1").ready = false, lack),
+            (
+                "session of another family",
+                |site| report(site, "n1").bgp.established = [("leaf".to_owned(), [IpFamily::V6].into())].into(),
+                lack,
+            ),
+            ("Eip for another peer", |site| the_eip(site).routes.peers = Some(["other".to_owned()].into()), lack),
+            ("expired report", |site| report(site, "n1").ready = false, lack),
         ];
-        for (n, (change, reason)) in rows.into_iter().enumerate() {
+        for (name, change, reason) in rows {
             let mut site = holding(&["10.0.0.1"]);
             the_eip(&mut site).announcement = ironlb_model::Announcement::Bgp;
             local(&mut site);
             advertise(&mut site, "n1", &[], &["leaf"]);
             add_speaker(&mut site, "n2", &[], &[("10.0.0.1", lack, "m")]);
             change(&mut site);
-            assert_eq!(announced(&site).unwrap().1, reason, "row {n} with {lack}");
+            assert_eq!(announced(&site).unwrap().1, reason, "{name} with {lack}");
         }
     }
     check_on_two_lans(&[
-        (off_subnet, false, "NoLocalEndpoint", "(n2: m)"),
+        ("endpoint off the subnet", off_subnet, false, "NoLocalEndpoint", "(n2: m)"),
         (
+            "local owner on another LAN",
             |site| {
                 local(site);
                 answer(site, "n2", "eth0");
@@ -523,6 +565,7 @@ fn reason_of_one_node_is_not_the_cause_while_another_node_could_announce() {
             "is on eth1 of node n1",
         ),
         (
+            "local, and interface down",
             |site| {
                 off_subnet(site);
                 report(site, "n1").interfaces[1].up = false;
