@@ -12,15 +12,15 @@ use kube::Client;
 /// Which cluster to read, and with which user.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Kubeconfig {
-    /// A kubeconfig file; without it KUBECONFIG, ~/.kube/config, or the pod's service account.
+    /// Path to the kubeconfig file. Defaults to KUBECONFIG, ~/.kube/config, or the pod's service account.
     #[arg(long, value_name = "PATH")]
     kubeconfig: Option<PathBuf>,
 
-    /// The context in the kubeconfig; without it the current context.
+    /// The kubeconfig context to use. Defaults to the current context.
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
 
-    /// ironlb's namespace, needed only if you may not search for it. The command covers the whole cluster in any case.
+    /// ironlb's namespace, needed only if you lack the permission to search for it. The command always covers the whole cluster.
     #[arg(long, short, value_name = "NAMESPACE")]
     namespace: Option<String>,
 }
@@ -38,11 +38,11 @@ pub(crate) struct Connection {
     #[command(flatten)]
     cluster: Kubeconfig,
 
-    /// Answer as if the controller had this class; without it, the class of the running controller.
+    /// Answer as if the controller had this class. Defaults to the class of the running controller.
     #[arg(long, hide = true, value_name = "CLASS")]
     load_balancer_class: Option<String>,
 
-    /// Answer as if the controller had this selection; without it, the selection of the running controller.
+    /// Answer as if the controller had this selection. Defaults to the selection of the running controller.
     #[arg(long, hide = true, value_enum)]
     service_selection: Option<Selection>,
 }

@@ -8,12 +8,12 @@ use ironlb_k8s::write::objects::apply_objects;
 use ironlb_k8s::{Clients, Source};
 use kube::api::DynamicObject;
 
-/// The custom resource definitions.
+/// Manage the custom resource definitions (CRDs).
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Install them in the cluster, and replace OpenELB's. A newer version in the cluster stays.
+    /// Install or upgrade the CRDs, replacing OpenELB's. Newer CRDs in the cluster are kept.
     Apply {
-        /// A kubeconfig file; without it KUBECONFIG, or the pod's service account.
+        /// Path to the kubeconfig file. Defaults to KUBECONFIG, or the pod's service account.
         #[arg(long, value_name = "PATH")]
         kubeconfig: Option<PathBuf>,
     },

@@ -17,7 +17,7 @@ pub(crate) use self::findings::Findings;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Open no TCP connections to the announced addresses.
+    /// Do not open TCP connections to the announced addresses.
     #[arg(long)]
     no_connect: bool,
 

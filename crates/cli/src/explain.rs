@@ -13,9 +13,11 @@ use crate::cluster::{Connection, Running};
 use crate::output::print;
 
 #[derive(Debug, clap::Args)]
-#[command(mut_arg("namespace", |flag| flag.help("The Service's namespace; without it that of the kubeconfig's context")))]
+#[command(mut_arg("namespace", |flag| flag.help(
+    "The Service's namespace. Defaults to the namespace of the kubeconfig context"
+)))]
 pub(crate) struct Args {
-    /// service or svc, also with the name: svc/web.
+    /// The resource type (service or svc), optionally with the name, as in svc/web.
     #[arg(value_name = "TYPE[/NAME]")]
     kind: String,
 

@@ -16,7 +16,7 @@ pub(crate) enum Command {
     /// Announce addresses from this node (the DaemonSet ironlb-speaker).
     #[command(hide = true)]
     Speaker(ironlb_speaker::Args),
-    /// Ask an ironlb process for its state. The exit code is 0 if the answer is yes.
+    /// Check the liveness or readiness of an ironlb process. The exit code is 0 on success.
     #[command(hide = true)]
     Probe {
         /// The probe: whether the process is alive, or whether it is ready.

@@ -48,38 +48,38 @@ enum Command {
     #[cfg(target_os = "linux")]
     #[command(flatten)]
     InPod(in_pods::Command),
-    /// Why a Service has its addresses, or none.
+    /// Explain how a Service got its addresses, or why it has none.
     #[command(after_help = help_footer(
         &["explain svc/web -n shop", "explain service shop/web"],
         "command-line.md#explain",
     ))]
     Explain(explain::Args),
-    /// Whether ironlb works in this cluster, and which Services have no address or no announcement.
+    /// Show whether ironlb works in this cluster, and which Services have no address or no announcement.
     #[command(after_help = help_footer(&["status", "status --wait --timeout 2m"], "command-line.md#status"))]
     Status(status::Args),
     /// List problems and how to fix them, and connect to each announced address. The exit code is 1 for an error, and 3 if a check has no result.
     #[command(after_help = help_footer(&["doctor", "doctor --no-connect -o json"], "command-line.md#doctor"))]
     Doctor(doctor::Args),
-    /// The BGP sessions: one line for each node and peer.
+    /// List the BGP sessions, one line for each node and peer.
     #[command(after_help = help_footer(&["bgp", "bgp -o json"], "command-line.md#bgp"))]
     Bgp(bgp::Args),
-    /// Write one archive for a bug report, without secrets.
+    /// Create an archive for a bug report, without secrets.
     #[command(after_help = help_footer(&["report", "report --file report.tar.gz"], "command-line.md#report"))]
     Report(report::Args),
     /// Convert the configuration of another load balancer, and check the migration.
     #[command(subcommand)]
     Migrate(migrate::Command),
-    /// Print the script that completes commands and flags in a shell.
+    /// Print a shell completion script.
     #[command(after_help = help_footer(&["completion bash"], "command-line.md#install-the-binary"))]
     Completion {
         /// The shell.
         #[arg(value_enum)]
         shell: clap_complete::Shell,
     },
-    /// Move addresses in Layer 2 so that all nodes answer for about the same number.
+    /// Spread Layer 2 addresses evenly across the nodes.
     #[command(after_help = help_footer(&["rebalance", "rebalance --yes"], "layer2.md"))]
     Rebalance(rebalance::Args),
-    /// The custom resource definitions.
+    /// Manage the custom resource definitions (CRDs).
     #[command(subcommand)]
     Crds(crds::Command),
     /// Print the version of this binary.

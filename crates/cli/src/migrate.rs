@@ -29,7 +29,7 @@ const DIFFERS: u8 = 3;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Write the chart's values and ironlb's objects for a MetalLB. The exit code is 3 if something is lost.
+    /// Convert MetalLB's configuration into chart values and ironlb objects. The exit code is 3 if something is lost.
     #[command(after_help = help_footer(
         &["migrate metallb", "migrate metallb -f pools.yaml --output-dir moved", "migrate metallb --check"],
         "migration-from-metallb.md",
@@ -38,9 +38,11 @@ pub(crate) enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-#[command(mut_arg("namespace", |flag| flag.help("MetalLB's namespace; without it that of its speakers, or the only one in the files")))]
+#[command(mut_arg("namespace", |flag| flag.help(
+    "MetalLB's namespace. Defaults to the namespace of its speakers, or to the only one in the files"
+)))]
 pub(crate) struct Args {
-    /// Read rendered YAML from this file or directory instead of the cluster; - is standard input. May be given several times.
+    /// Read rendered YAML from this file or directory instead of the cluster; - is standard input. Can be repeated.
     #[arg(long, short, value_name = "FILE|DIRECTORY", conflicts_with = "check")]
     filename: Vec<PathBuf>,
 
@@ -52,7 +54,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "DIRECTORY", default_value = "from-metallb")]
     output_dir: PathBuf,
 
-    /// Before the migration: whether an address or its sharing would change. After it: whether each address is the same and announced.
+    /// Before the migration, check whether an address or its sharing would change. After it, check that each address is unchanged and announced.
     #[arg(long)]
     check: bool,
 

@@ -14,9 +14,9 @@ use crate::table::Table;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Output {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// For programs.
+    /// Machine-readable JSON.
     Json,
 }
 

@@ -31,7 +31,7 @@ const PARALLEL_LOGS: usize = 8;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// The archive to create, or - for standard output; without it ironlb-report-TIME.tar.gz.
+    /// The archive to create, or - for standard output. Defaults to ironlb-report-TIME.tar.gz.
     #[arg(long, value_name = "PATH")]
     file: Option<PathBuf>,
 

@@ -38,7 +38,7 @@ pub(crate) struct Args {
     #[arg(long)]
     wait: bool,
 
-    /// The longest wait, such as 90s or 10m. With 0s the command looks once.
+    /// How long to wait, such as 90s or 10m. With 0s, the command checks once.
     #[arg(long, default_value = "5m", requires = "wait", value_name = "TIME", value_parser = ironlb_k8s::duration)]
     timeout: Duration,
 
