@@ -281,7 +281,7 @@ impl<'a> Announcers<'a> {
         if reached.is_empty()
             && let Some((reason, cause)) = self.on_other_lan(of, first)
         {
-            let message = format!("{}, but clients do not ask there: {cause}", answers(answering.iter()));
+            let message = format!("{}, but the clients are on another LAN: {cause}", answers(answering.iter()));
             return Some(found(ConditionStatus::False, self.reason_for_tenant(of, reason), message));
         }
 
@@ -411,8 +411,9 @@ impl<'a> Announcers<'a> {
     /// The state of a vip that no current report mentions.
     fn without_report(&self, vip: IpAddr) -> VipFinding<'a> {
         if let Some(node) = self.truncated_node {
-            let message =
-                format!("not among the vips listed in Speaker {node}, whose list is cut; see that node's metrics");
+            let message = format!(
+                "not among the vips listed in Speaker {node}, whose list is truncated; see that node's metrics"
+            );
             return found(ConditionStatus::Unknown, Reason::StatusTruncated, message);
         }
         if let Some(node) = self.expired.get(&vip) {

@@ -16,7 +16,7 @@ use crate::text::{MAX_NAMED, counted};
 
 /// The error of each session in an expired report.
 const EXPIRED: &str =
-    "its speaker has exited or cannot reach the API server; if the node is to have no speaker, delete its Speaker";
+    "its speaker has exited or cannot reach the API server; if the node should not run a speaker, delete its Speaker";
 
 pub(crate) const NO_CONF: &str = "there is no BgpConf named default with an AS number";
 const NOT_REPORTED: &str = "no node that it selects has reported a session yet";
@@ -239,7 +239,7 @@ pub(crate) fn check_identity(snapshot: &Snapshot, own: &LocalBgpConfig) -> Resul
     let named: Vec<&str> = nodes.iter().take(MAX_NAMED).map(|node| node.as_str()).collect();
     let more = if nodes.len() > named.len() { ", ..." } else { "" };
     let fix = if own.router_id.is_some() {
-        "leave out spec.routerId, and each node uses its own address"
+        "remove spec.routerId, so that each node uses its own address"
     } else {
         "give each node its own InternalIP"
     };

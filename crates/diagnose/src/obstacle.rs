@@ -69,12 +69,12 @@ impl Obstacle {
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NodeNotReady => f.write_str("the node is not Ready, so its last report does not count"),
+            Self::NodeNotReady => f.write_str("the node is not Ready, so its last report is ignored"),
             Self::NoSpeaker => {
                 f.write_str("no speaker of this node has reported: see the pods of the DaemonSet ironlb-speaker")
             }
             Self::SpeakerNotReady => f.write_str(
-                "the report of this node does not count: its speaker starts, has exited, \
+                "the report of this node is ignored: its speaker is starting, has exited, \
                  or cannot reach the API server",
             ),
             Self::NodeNotSelected(eip) => write!(f, "the nodeSelector of Eip {eip} does not match this node"),

@@ -302,7 +302,7 @@ impl Memory {
     fn report_refusal(&mut self, object: &ObjectRef, write: &Write, message: &str) {
         let is_known = self.retries.get(object).is_some_and(|retry| retry.message == message);
         if !is_known {
-            let message = format!("the status could not be written and is tried again: {message}");
+            let message = format!("the status could not be written, and ironlb will retry: {message}");
             self.warn_owner(object, write, Reason::StatusNotWritten, message);
         }
     }

@@ -69,7 +69,7 @@ fn overlap(pools: &AllocatablePools<'_>, index: EipIndex) -> Option<String> {
     let (first, more) = pools.overlaps(index).split_first()?;
     let more = if more.is_empty() { String::new() } else { format!(" (and {})", counted(more.len(), "more range")) };
     Some(format!(
-        "{}{more} is also in Eip {}, which comes first and gives it out; remove it from one of the two",
+        "{}{more} is also in Eip {}, which takes precedence and allocates it; remove it from one of the two",
         first.range,
         pools.eip(first.owner).name
     ))
@@ -82,7 +82,7 @@ fn second_default(eip: &Eip, first_defaults: &[(IpFamily, &Eip)]) -> Option<Stri
     let (family, first) =
         first_defaults.iter().find(|(family, first)| eip.span.size_of(*family) > 0 && first.name != eip.name)?;
     Some(format!(
-        "Eip {} is also the default for {family} and comes first; remove the annotation from one of the two",
+        "Eip {} is also the default for {family} and takes precedence; remove the annotation from one of the two",
         first.name
     ))
 }
@@ -171,8 +171,8 @@ fn exhausted(pool: &Pool, capacities: &[Capacity]) -> Condition {
         return condition(kind, ConditionStatus::False, Reason::Ready.name(), "there are free addresses".to_owned());
     }
 
-    let text = if full.is_empty() { "it has no address to give out".to_owned() } else { full.join("; ") };
-    let message = format!("{text}; enlarge spec.address, or add an Eip for the Services that wait");
+    let text = if full.is_empty() { "it has no address to allocate".to_owned() } else { full.join("; ") };
+    let message = format!("{text}; enlarge spec.address, or add an Eip for the pending Services");
     condition(kind, ConditionStatus::True, Reason::EipExhausted.name(), message)
 }
 
@@ -198,7 +198,7 @@ fn conflict_message(detection: ConflictDetection, conflicts: &[(IpAddr, &Address
     text.push_str(match detection {
         ConflictDetection::Enforce => "no other Service gets it until no node has heard the host for a while",
         ConflictDetection::Warn | ConflictDetection::Disabled => {
-            "ironlb gives out the address anyway (spec.layer2.conflictDetection)"
+            "ironlb allocates the address anyway (spec.layer2.conflictDetection)"
         }
     });
     Some(text)

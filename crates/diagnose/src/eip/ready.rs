@@ -29,7 +29,7 @@ pub(super) fn readiness(
     index: EipIndex,
     issues: &[Condition],
 ) -> Result<String, Found> {
-    const NO_NEW_ADDRESS: &str = "it gives out no new addresses; Services keep the addresses that they have";
+    const NO_NEW_ADDRESS: &str = "it allocates no new addresses; Services keep the addresses that they have";
     let eip = pools.eip(index);
     check_fields(issues)?;
     if eip.span.is_empty() {

@@ -403,7 +403,7 @@ fn conflict_names_the_address_and_the_host() {
         "{said}"
     );
     let said = message(with(Warn), &["10.0.0.1"]).unwrap();
-    assert!(said.starts_with(head) && said.contains("ironlb gives out the address anyway"), "{said}");
+    assert!(said.starts_with(head) && said.contains("ironlb allocates the address anyway"), "{said}");
     assert_eq!(message(with(Disabled), &["10.0.0.1"]), None);
     assert_eq!(message(with(Enforce), &["10.0.0.3"]), None, "the address is in no Eip");
     let said = message(eip("a", "10.0.0.0/24"), &["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.5"]).unwrap();

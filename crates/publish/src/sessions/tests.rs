@@ -166,7 +166,7 @@ fn bgp_conf_names_nodes_with_equal_identifiers() {
     let message = "2 nodes have the BGP identifier 192.0.2.1 (n1, n3): give each node its own InternalIP";
     assert_eq!(ready(local_config(), &same), said(ConditionStatus::False, "DuplicateRouterId", message));
     let fixed = LocalBgpConfig { router_id: Some("192.0.2.1".parse().unwrap()), ..local_config() };
-    assert!(ready(fixed, &same).2.contains("leave out spec.routerId"));
+    assert!(ready(fixed, &same).2.contains("remove spec.routerId"));
     let gone = [("n1", "192.0.2.1"), ("n9", "192.0.2.1")];
     assert_eq!(ready(local_config(), &gone).1, "Ready", "node n9 was deleted");
     assert_eq!(ready(LocalBgpConfig::default(), &[]).1, "BgpNotConfigured");
