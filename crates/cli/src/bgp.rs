@@ -68,12 +68,12 @@ impl<'a> Session<'a> {
     /// Why the session is not established.
     pub(crate) fn why_down(self) -> Option<String> {
         let Some(session) = self.current() else {
-            return Some("the report of this node does not count: its speaker is not ready".to_owned());
+            return Some("the report of this node is ignored: its speaker is not ready".to_owned());
         };
         if self.is_established() {
             return None;
         }
-        Some(ironlb_translate::why_down(session).unwrap_or_else(|| "no answer of the router yet".to_owned()))
+        Some(ironlb_translate::why_down(session).unwrap_or_else(|| "no response from the router yet".to_owned()))
     }
 
     /// Why BFD is not up, if the session has BFD.
@@ -81,7 +81,7 @@ impl<'a> Session<'a> {
         let bfd = self.current()?.bfd.as_ref().filter(|bfd| bfd.state.as_deref() != Some("Up"))?;
         let why = match (&bfd.message, bfd.remote_state.as_deref(), &bfd.diagnostic) {
             (Some(message), _, _) => message.clone(),
-            (None, Some("AdminDown"), _) => "the router has switched it off".to_owned(),
+            (None, Some("AdminDown"), _) => "the router has disabled it".to_owned(),
             (None, _, Some(diagnostic)) if bfd.downs > Some(0) => format!("it ended: {diagnostic}"),
             _ => "it was never up".to_owned(),
         };

@@ -90,7 +90,7 @@ impl Connection {
             Err(missing) => (None, Some(missing)),
         };
         let (mut settings, mut source) = match running_settings(controller.as_ref(), missing.as_ref()) {
-            Ok((settings, deployment)) => (settings, format!("as Deployment {deployment} runs")),
+            Ok((settings, deployment)) => (settings, format!("from Deployment {deployment}")),
             Err(why) => (Settings::default(), format!("the defaults, because {why}")),
         };
 
@@ -182,7 +182,7 @@ mod tests {
             let running = connection().resolve_settings(Ok(Some(controller(arguments))));
             let Settings { load_balancer_class, service_selection } = running.settings;
             assert_eq!((load_balancer_class.as_str(), service_selection), (class, selection), "{arguments:?}");
-            assert_eq!(running.source, "as Deployment ironlb-system/ironlb-controller runs");
+            assert_eq!(running.source, "from Deployment ironlb-system/ironlb-controller");
         }
         let running = connection().resolve_settings(Ok(Some(controller(&["--service-selection=everything"]))));
         assert_eq!(running.settings, Settings::default());

@@ -73,7 +73,7 @@ fn service_id(args: &Args, default_namespace: &str) -> anyhow::Result<ServiceId>
         None => args.kind.split_once('/'),
     };
     let Some(("service" | "services" | "svc", name)) = kind_and_name else {
-        bail!("name a Service: write svc/NAME, service NAME, or service NAMESPACE/NAME");
+        bail!("specify a Service: expected svc/NAME, service NAME, or service NAMESPACE/NAME");
     };
 
     let namespace = args.connection.namespace();
@@ -82,12 +82,12 @@ fn service_id(args: &Args, default_namespace: &str) -> anyhow::Result<ServiceId>
     }
 
     let Some(id) = ServiceId::parse(name) else {
-        bail!("\"{name}\" is no Service: write NAMESPACE/NAME, or NAME with --namespace NAMESPACE");
+        bail!("invalid Service name \"{name}\": expected NAMESPACE/NAME, or NAME with --namespace NAMESPACE");
     };
     if let Some(namespace) = namespace
         && id.namespace.as_str() != namespace
     {
-        bail!("{id} is not in namespace {namespace}: leave --namespace out");
+        bail!("{id} is not in namespace {namespace}: omit --namespace");
     }
     Ok(id)
 }
@@ -113,7 +113,7 @@ fn nothing_to_explain(id: &ServiceId, snapshot: &Snapshot, missing: &[Missing], 
     if similar.is_empty() {
         return format!("there is no Service {id}");
     }
-    format!("there is no Service {id}; of type LoadBalancer there are {}", similar.join(", "))
+    format!("there is no Service {id}; similar LoadBalancer Services: {}", similar.join(", "))
 }
 
 #[cfg(test)]

@@ -212,7 +212,7 @@ fn read_record(directory: &Path) -> anyhow::Result<Option<Record>> {
         result => result.with_context(|| format!("cannot read {}", path.display()))?,
     };
     let record = Record::parse(&text)
-        .map_err(|line| anyhow!("{}:{line}: write NAMESPACE/NAME and its addresses", path.display()))?;
+        .map_err(|line| anyhow!("{}:{line}: expected NAMESPACE/NAME and its addresses", path.display()))?;
     Ok(Some(record))
 }
 
@@ -279,7 +279,7 @@ async fn check_after(
     let path = directory.join(RECORD);
     let Some(record) = read_record(directory)? else {
         bail!(
-            "there is no {}, so the addresses before the migration are not known: give the same --output-dir as then",
+            "there is no {}, so the addresses before the migration are not known: use the same --output-dir as before",
             path.display()
         );
     };
@@ -292,7 +292,7 @@ async fn check_after(
         let fix = format!("kubectl -n {namespace} scale deployment {name} --replicas=0");
         screen.paragraph(
             Tone::Bad,
-            &format!("MetalLB's controller still runs, and clears all addresses when its pools go: {fix}"),
+            &format!("MetalLB's controller still runs, and clears all addresses when its pools are deleted: {fix}"),
         );
     }
     Ok(is_good && controller.is_none())

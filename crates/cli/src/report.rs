@@ -44,7 +44,10 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
     let name = format!("ironlb-report-{}", now.strftime("%Y%m%d-%H%M%S"));
     let path = args.file.unwrap_or_else(|| format!("{name}.tar.gz").into());
     let is_piped = path.as_os_str() == "-";
-    ensure!(!is_piped || !std::io::stdout().is_terminal(), "the archive is no text: redirect it into a file");
+    ensure!(
+        !is_piped || !std::io::stdout().is_terminal(),
+        "refusing to write the archive to a terminal: redirect it to a file"
+    );
 
     let clients = args.connection.connect().await?;
     let facts = ClusterFacts::read_all(&args.connection, &clients).await;
@@ -58,7 +61,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<()> {
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
         let written = file.and_then(|mut file| file.write_all(&archive));
         written.with_context(|| {
-            format!("cannot create {}; give another --file, or - for standard output", path.display())
+            format!("cannot create {}; specify another --file, or - for standard output", path.display())
         })?;
         eprintln!(
             "Wrote {}. It has no passwords, but names and addresses: read it before you share it.",

@@ -141,7 +141,7 @@ fn controller(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, m
         None if missing.iter().any(|missing| missing.part == Part::Leader) => {
             (Tone::Warning, "the leader is not known".to_owned())
         }
-        None => (Tone::Bad, "no controller leads, so nothing is decided".to_owned()),
+        None => (Tone::Bad, "there is no leader, so no addresses are allocated".to_owned()),
     };
 
     let Controller { deployment, ready, wanted, .. } = controller;
@@ -149,7 +149,7 @@ fn controller(snapshot: &Snapshot, running: &Running, leader: Option<&Leader>, m
     if !snapshot.openelb.is_empty() {
         lines.push((
             Tone::Bad,
-            format!("it only observes, because OpenELB is still here: {}", snapshot.openelb.join(", ")),
+            format!("it only observes, because OpenELB is still installed: {}", snapshot.openelb.join(", ")),
         ));
     }
     lines
@@ -183,7 +183,8 @@ fn describe_leader(leader: &Leader) -> String {
     let lasts = leader.lasts.as_secs();
     if leader.is_expired() {
         format!(
-            "no controller leads, so nothing is decided: {holder} renewed its Lease {ago} s ago, and it lasts {lasts} s"
+            "there is no leader, so no addresses are allocated: {holder} renewed its Lease {ago} s ago, \
+             and it lasts {lasts} s"
         )
     } else if leader.is_late() {
         format!("{holder} holds the Lease, but has not renewed it for {ago} s of {lasts} s (or the clocks are skewed)")

@@ -11,7 +11,7 @@ use crate::explain::{Page, words};
 pub(crate) fn steps(page: &Page<'_>) -> Vec<String> {
     let mut steps = Vec::new();
     for missing in page.missing.iter().filter(|missing| missing.is_forbidden) {
-        steps.push(format!("to see all, ask for the permission to {}", missing.part.permission()));
+        steps.push(format!("for the full output, ask for the permission to {}", missing.part.permission()));
     }
 
     if let Err(why) = page.explanation.verdict.ours {
@@ -54,7 +54,10 @@ fn opt_in_advice(why: NotOurs, page: &Page<'_>) -> Option<String> {
         ),
         NotOurs::OtherAnnotation => format!("to have it served by ironlb: {annotate}"),
         NotOurs::NotAnnotated => {
-            format!("to have it served by ironlb: {annotate}; or serve all by the chart's value serviceSelection: all")
+            format!(
+                "to have it served by ironlb: {annotate}; or serve all Services with the chart value serviceSelection: \
+                 all"
+            )
         }
     })
 }
@@ -73,7 +76,7 @@ fn controller_advice(page: &Page<'_>) -> Option<String> {
     let deployment = &controller.deployment;
     if controller.ready == 0 {
         return Some(format!(
-            "no replica of Deployment {deployment} is ready, so nothing is decided: see its pods and their logs"
+            "no replica of Deployment {deployment} is ready, so no addresses are allocated: see its pods and their logs"
         ));
     }
     if page.is_decided() && page.explanation.verdict.vips.iter().any(|vip| vip.is_new) {
@@ -99,7 +102,9 @@ fn conflicts<'p>(page: &'p Page<'_>) -> impl Iterator<Item = String> + 'p {
     page.explanation.vips.iter().filter_map(|report| {
         let mac = report.conflict.as_ref()?.mac;
         let address = report.vip.address;
-        Some(format!("find the host with MAC address {mac} and take {address} from it; the Service keeps the address"))
+        Some(format!(
+            "find the host with MAC address {mac} and remove {address} from it; the Service keeps the address"
+        ))
     })
 }
 

@@ -56,7 +56,7 @@ fn snapshot(manifests: &str) -> Snapshot {
 fn running() -> Running {
     Running {
         settings: Settings::default(),
-        source: "as Deployment ironlb-system/ironlb-controller runs".to_owned(),
+        source: "from Deployment ironlb-system/ironlb-controller".to_owned(),
         controller: Some(Controller {
             deployment: "ironlb-system/ironlb-controller".to_owned(),
             arguments: Vec::new(),
@@ -382,7 +382,7 @@ fn the_namespace_is_in_the_name_or_in_a_flag() {
 fn the_error_for_a_missing_service_names_similar_services() {
     let id = ServiceId::new("shop", "wbe");
     let message = nothing_to_explain(&id, &objects(&[web("", "", "")]), &[], "https://localhost");
-    assert_eq!(message, "there is no Service shop/wbe; of type LoadBalancer there are shop/web");
+    assert_eq!(message, "there is no Service shop/wbe; similar LoadBalancer Services: shop/web");
     let missing =
         |is_forbidden| Missing { part: Part::Services, error: "why".to_owned(), is_forbidden, is_not_found: false };
     let message = nothing_to_explain(&id, &Snapshot::default(), &[missing(true)], "https://localhost");

@@ -48,7 +48,7 @@ fn not_ours(why: NotOurs, service: &Service, settings: &Settings) -> String {
             format!("its spec.loadBalancerClass is {class}, and ironlb serves {}", settings.load_balancer_class)
         }
         NotOurs::OtherAnnotation => {
-            format!("annotation {} is there and not {}", annotation::OPT_IN, annotation::OPT_IN_IRONLB)
+            format!("annotation {} has a value other than {}", annotation::OPT_IN, annotation::OPT_IN_IRONLB)
         }
         NotOurs::NotAnnotated => format!(
             "it names no class, has no annotation {}, and --service-selection is {}",
@@ -72,7 +72,7 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
     let mut lines = Vec::new();
     lines.push(match (&service.requested_unreadable, service.requested.as_slice()) {
         (Some(text), _) => format!("{text:?}, which cannot be read ({source})"),
-        (None, []) if service.request_source.is_some() => format!("any address ({source} is there and empty)"),
+        (None, []) if service.request_source.is_some() => format!("any address ({source} is empty)"),
         (None, []) => {
             format!("any address (neither annotation {} nor spec.loadBalancerIP)", annotation::ADDRESSES)
         }
@@ -90,7 +90,7 @@ pub(crate) fn requests(service: &Service) -> Vec<String> {
             lines.push(format!("not {}: it had another address first ({source})", list(addresses)));
         }
         if let Some((winner, other)) = details.disagreement {
-            lines.push(format!("not what {other} says, because {winner} counts"));
+            lines.push(format!("{other} is ignored, because {winner} takes precedence"));
         }
     }
     if let Some(protocol) = service.wanted_protocol {
@@ -182,7 +182,7 @@ pub(crate) fn finding(report: &EipReport, search: &AddressSearch, service: &Serv
         }
         EipFinding::Gives(address) => format!("gives {address}"),
         EipFinding::Refused(reason) => with_names(reason, service),
-        EipFinding::AfterGiver => "not tried: one before it gives an address".to_owned(),
+        EipFinding::AfterGiver => "not tried: an earlier Eip gives an address".to_owned(),
         EipFinding::AfterOffer(offer) => {
             let those = match offer {
                 Offer::Named => "the Eips that the Service names",

@@ -67,7 +67,7 @@ fn the_age_of_the_lease_decides_whether_its_holder_leads() {
         (Some(16), "; abc holds the Lease, but has not renewed it for 16 s of 15 s (or the clocks are skewed)\n"),
         (
             Some(900),
-            "; no controller leads, so nothing is decided: abc renewed its Lease 900 s ago, and it lasts 15 s\n",
+            "; there is no leader, so no addresses are allocated: abc renewed its Lease 900 s ago, and it lasts 15 s\n",
         ),
     ] {
         assert!(shown(ago).ends_with(says), "{}", shown(ago));
@@ -154,7 +154,7 @@ fn long_lists_are_cut_and_counted() {
     }
     let text = render(&cluster, &running(1), None, &[]).to_string();
     assert!(text.contains("0 of 27 have their address") && text.contains("  and 7 more\n"), "{text}");
-    assert!(text.contains("1 of 2 replicas ready; no controller leads, so nothing is decided"), "{text}");
+    assert!(text.contains("1 of 2 replicas ready; there is no leader, so no addresses are allocated"), "{text}");
 }
 
 #[test]

@@ -33,7 +33,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
 
     contains(&exec(ns, "status --wait --timeout 100s", 0).await?, &[" is the leader", "warnings in ironlb doctor"])?;
     let explained = exec(ns, &format!("explain service {}/web", ns.name()), 0).await?;
-    contains(&explained, &["as Deployment ironlb-system/ironlb-controller runs", "endpoints: 1 of 1 ready"])?;
+    contains(&explained, &["from Deployment ironlb-system/ironlb-controller", "endpoints: 1 of 1 ready"])?;
     ensure!(!explained.contains("Left out"), "{explained}");
     let sessions = exec(ns, "bgp", 0).await?;
     ensure!(sessions.matches("ESTABLISHED").count() == site.nodes().len() * site.routers().len(), "{sessions}");

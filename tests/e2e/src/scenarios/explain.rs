@@ -52,7 +52,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         &held,
         &[
             "yes: annotation lb.kubesphere.io/v1alpha1 is openelb",
-            "as Deployment ironlb-system/ironlb-controller runs",
+            "from Deployment ironlb-system/ironlb-controller",
             &format!("from Eip {pool} (annotation eip.openelb.kubesphere.io/v1alpha2)"),
             &format!("{vip}, from Eip {pool}, held"),
             "NoEndpoints: no node announces it",
