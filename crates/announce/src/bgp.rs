@@ -69,32 +69,38 @@ pub(crate) fn plan<'v>(
     let own = identity::own(snapshot, view);
     let (sessions, refused) = match &own {
         Ok(own) => {
-            let awaited = if vips.clone().next().is_none() { sessions::awaited(snapshot) } else { None };
+            let has_vips = vips.clone().next().is_some();
+            let awaited = if has_vips { None } else { sessions::awaited(snapshot) };
             sessions::sessions(snapshot, view, memory, own, awaited)
         }
         Err(_) => (BTreeMap::new(), BTreeMap::new()),
     };
-    let (mut advertised_vips, mut withheld, mut wake_at) = (BTreeMap::new(), BTreeMap::new(), None);
     let policy = policy_of(snapshot);
+
     let mut reported = BTreeSet::new();
     // With `asPerRack`, other nodes may have an AS number.
     if own == Err(WithholdCause::BgpNotConfigured) && identity::default_conf(snapshot).is_some() {
         reported.extend(vips.clone().map(|vip| vip.address));
     }
-    match own.as_ref().err().or(policy.as_ref().err()) {
-        Some(reason) => withheld.extend(vips.map(|vip| (vip.address, reason.clone()))),
-        None => {
-            for (vip, outcome) in advertised(vips, snapshot, view, memory, &sessions, &mut reported, now) {
-                match outcome {
-                    Ok(route) => {
-                        wake_at = [wake_at, route.withdraw_at].into_iter().flatten().min();
-                        advertised_vips.insert(vip, route);
-                    }
-                    Err(reason) => _ = withheld.insert(vip, with_refused_peers(reason, &refused, snapshot)),
+
+    let mut advertised_vips = BTreeMap::new();
+    let mut withheld = BTreeMap::new();
+    if let Some(cause) = own.as_ref().err().or(policy.as_ref().err()) {
+        withheld.extend(vips.map(|vip| (vip.address, cause.clone())));
+    } else {
+        for (vip, outcome) in advertised(vips, snapshot, view, memory, &sessions, &mut reported, now) {
+            match outcome {
+                Ok(route) => {
+                    advertised_vips.insert(vip, route);
+                }
+                Err(cause) => {
+                    withheld.insert(vip, with_refused_peers(cause, &refused, snapshot));
                 }
             }
         }
     }
+
+    let wake_at = advertised_vips.values().filter_map(|route| route.withdraw_at).min();
     let policy = policy.ok().flatten();
     let is_booting = memory.boot.is_some() && own.is_ok();
     let plan = BgpPlan { own, sessions, refused, vips: advertised_vips, policy, is_booting };
@@ -117,8 +123,10 @@ fn with_refused_peers(
 /// The policy that the BgpConf names. If that policy is missing, this node advertises nothing, because the policy might reject any route.
 fn policy_of(snapshot: &Snapshot) -> Result<Option<Arc<Policy>>, WithholdCause> {
     let Some(name) = identity::default_conf(snapshot).and_then(|conf| conf.policy.as_ref()) else { return Ok(None) };
-    let read = snapshot.policies.get(name).cloned();
-    read.map(Some).ok_or_else(|| WithholdCause::PolicyUnreadable { config_map: name.clone() })
+    match snapshot.policies.get(name) {
+        Some(policy) => Ok(Some(Arc::clone(policy))),
+        None => Err(WithholdCause::PolicyUnreadable { config_map: name.clone() }),
+    }
 }
 
 #[cfg(test)]

@@ -35,7 +35,9 @@ impl Boot {
         // Some clusters have no health server. The report of this node may be from before the boot.
         let mut others = snapshot.speakers.values().filter(|report| report.ready && report.node != view.node);
         let awaits_health = view.kube_proxy != Some(true) && others.any(|report| report.kube_proxy == Some(true));
-        let latest = now + self.delay + if awaits_health { HEALTH_WAIT } else { Duration::ZERO };
+        let health_wait = if awaits_health { HEALTH_WAIT } else { Duration::ZERO };
+
+        let latest = now + self.delay + health_wait;
         let ends_at = self.ends_at.map_or(latest, |at| at.min(latest));
         (ends_at > now).then_some(Self { ends_at: Some(ends_at), ..self })
     }

@@ -82,7 +82,7 @@ pub(crate) struct Candidates<'a> {
     indexes: BTreeMap<&'a NodeName, usize>,
     /// This node's index in `nodes`, if it is a candidate.
     pub(crate) own: Option<usize>,
-    /// The reason if this node is no candidate.
+    /// The reason if this node is not a candidate.
     pub(crate) why_not_candidate: WithholdCause,
     pub(crate) all: NodeSet,
     /// The nodes of each preference, best first.
@@ -113,12 +113,13 @@ pub(crate) struct Candidates<'a> {
 
 impl<'a> Candidates<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot, view: &'a LocalView, memory: &Memory, now: Timestamp) -> Self {
-        let nodes = list(snapshot, view, memory, now);
+        let nodes = list_candidates(snapshot, view, memory, now);
         let indexes: BTreeMap<&NodeName, usize> = nodes.iter().enumerate().map(|(n, one)| (one.name, n)).collect();
         // Some clusters have no kube-proxy at all.
         let has_kube_proxy = nodes.iter().any(|one| one.kube_proxy == Some(true));
         let with_proxy = NodeSet::of(&nodes, |one| !has_kube_proxy || one.kube_proxy != Some(false));
         let preferences = [Preference::Healthy, Preference::Impaired, Preference::Excluded, Preference::Disconnected];
+
         Self {
             own: indexes.get(&view.node).copied(),
             why_not_candidate: why_not_candidate(snapshot, view),
@@ -140,11 +141,12 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    /// The groups of equally good owners for this Eip, best first. Health counts most, then a usable gateway, then the preference.
+    /// The groups of equally good owners for this Eip, best first. Health matters most, then a usable gateway, then the preference.
     pub(crate) fn tiers_for(&self, eip: &Eip) -> Rc<[NodeSet]> {
         if eip.preferred_nodes.is_empty() && eip.gateways.is_empty() {
             return Rc::clone(&self.tiers);
         }
+
         let mut tiers = BTreeMap::new();
         for (health, tier) in self.tiers.iter().enumerate() {
             for n in tier.iter() {
@@ -161,13 +163,31 @@ impl<'a> Candidates<'a> {
         self.indexes.get(node).copied()
     }
 
+    /// `None` if this node is not a candidate.
+    pub(crate) fn own_node(&self) -> Option<&'a Node> {
+        Some(self.nodes.get(self.own?)?.node)
+    }
+
+    pub(crate) fn union<'s>(&self, sets: impl Iterator<Item = &'s NodeSet>) -> NodeSet {
+        let mut union = self.none();
+        for set in sets {
+            union.unite(set);
+        }
+        union
+    }
+
     pub(crate) fn none(&self) -> NodeSet {
         NodeSet::none(self.nodes.len())
     }
 }
 
 /// The candidates in the order of their names.
-fn list<'a>(snapshot: &'a Snapshot, view: &'a LocalView, memory: &Memory, now: Timestamp) -> Vec<Candidate<'a>> {
+fn list_candidates<'a>(
+    snapshot: &'a Snapshot,
+    view: &'a LocalView,
+    memory: &Memory,
+    now: Timestamp,
+) -> Vec<Candidate<'a>> {
     let is_majority_down = is_majority_down(snapshot);
     let mut candidates = Vec::with_capacity(view.candidates.len());
     for name in &view.candidates {
@@ -175,12 +195,14 @@ fn list<'a>(snapshot: &'a Snapshot, view: &'a LocalView, memory: &Memory, now: T
         if is_never_candidate(node, view) {
             continue;
         }
+
         let is_down = is_down(node, memory, now) && !is_majority_down;
         let preference = if is_disconnected(node, memory, now) {
             Preference::Disconnected
         } else {
             preference(node, view.exclude_label, is_down)
         };
+
         // The view of this node is newer than its report.
         let is_own = *name == view.node;
         let report = snapshot.speakers.get(name).map(Arc::as_ref);
@@ -211,7 +233,7 @@ fn why_not_candidate(snapshot: &Snapshot, view: &LocalView) -> WithholdCause {
 fn tiers(nodes: &[Candidate<'_>], with_proxy: &NodeSet) -> Rc<[NodeSet]> {
     let mut tiers = BTreeMap::new();
     for (n, candidate) in nodes.iter().enumerate() {
-        // The smallest key is best, and its first part counts most.
+        // The smallest key is best, and its first part takes precedence.
         let key = (candidate.has_fault, candidate.preference, !with_proxy.contains(n));
         tiers.entry(key).or_insert_with(|| NodeSet::none(nodes.len())).insert(n);
     }
@@ -224,6 +246,7 @@ fn cordons(nodes: &[Candidate<'_>], view: &LocalView) -> BTreeMap<IpFamily, Cord
         // That proxy may bypass connection draining, so a move could reset connections.
         return cordons;
     }
+
     for family in IpFamily::ALL {
         let cordoned = NodeSet::of(nodes, |one| one.node.cordoned && one.forwards(family));
         if !cordoned.is_empty() {

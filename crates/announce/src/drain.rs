@@ -27,6 +27,7 @@ pub fn drain(snapshot: &Snapshot, node: &NodeName, announcements: &Announcements
     // A vip with both protocols counts once.
     let kept: BTreeSet<_> =
         remarks.filter(|(_, all)| all.contains(&Remark::DrainRefusedLast)).map(|(vip, _)| vip).collect();
+
     Some(Drain {
         cause,
         kept: kept.len(),

@@ -64,9 +64,13 @@ impl Gateways {
                 // No client arrives on that interface, or this node is the router itself.
                 continue;
             }
+
             let answering = group.vips.iter().find_map(|vip| owned.get(vip)).map(|spec| &spec.interface);
-            let outcome =
-                nic.ok_or(GatewayProblem::NotOnLink).and_then(|nic| gateways.add_path(&group, nic, answering));
+            let outcome = match nic {
+                Some(nic) => gateways.add_path(&group, nic, answering),
+                None => Err(GatewayProblem::NotOnLink),
+            };
+
             // A node without the VLAN of an Eip has no problem, because it never announces that Eip.
             if outcome.is_ok() || answering.is_some() || group.vips.iter().any(|vip| bgp.vips.contains_key(vip)) {
                 gateways.in_use.insert((group.eip.name.clone(), group.gateway), outcome);
@@ -96,6 +100,7 @@ impl Gateways {
                 vips: vips.clone(),
             });
         }
+
         match answering {
             Some(of_vip) if *of_vip != nic.name && !eip.in_bgp() => {
                 Err(GatewayProblem::OtherInterface { of_gateway: nic.name.clone(), of_vip: of_vip.clone() })
@@ -122,26 +127,37 @@ impl Gateways {
     ) -> BTreeMap<EipName, (IpAddr, GatewayProblem)> {
         let mut problems = BTreeMap::new();
         for ((eip, gateway), interface) in &self.in_use {
-            let nic = interface.as_ref().ok().and_then(|name| interfaces.by_name.get(name));
-            let problem = if let Err(problem) = interface {
-                problem.clone()
-            } else if let Some(problem) = of_rules(*gateway) {
-                problem
-            } else if gateway.is_ipv4()
-                && let Some(filter) = nic.and_then(|nic| BadReturnPath::of_far_clients(nic, kernel))
-            {
-                GatewayProblem::Filter(filter)
-            } else if kernel.lacks_default_route(IpFamily::of(*gateway)) {
-                GatewayProblem::NoDefaultRoute
-            } else if gateway.is_ipv4() && nic.is_some_and(|nic| kernel.drops_marked_replies(nic, interfaces)) {
-                GatewayProblem::SourceValidMark
-            } else {
-                continue;
+            let problem = match interface {
+                Ok(name) => of_rules(*gateway).or_else(|| problem_of_kernel(*gateway, name, interfaces, kernel)),
+                Err(problem) => Some(problem.clone()),
             };
-            problems.entry(eip.clone()).or_insert((*gateway, problem));
+            if let Some(problem) = problem {
+                problems.entry(eip.clone()).or_insert((*gateway, problem));
+            }
         }
         problems
     }
+}
+
+/// The first sysctl or missing route that breaks the path through this gateway.
+fn problem_of_kernel(
+    gateway: IpAddr,
+    interface: &InterfaceName,
+    interfaces: &Interfaces,
+    kernel: &KernelPaths,
+) -> Option<GatewayProblem> {
+    // IPv6 has no `rp_filter`.
+    let filtered_nic = if gateway.is_ipv4() { interfaces.by_name.get(interface) } else { None };
+    if let Some(filter) = filtered_nic.and_then(|nic| BadReturnPath::of_far_clients(nic, kernel)) {
+        return Some(GatewayProblem::Filter(filter));
+    }
+    if kernel.lacks_default_route(IpFamily::of(gateway)) {
+        return Some(GatewayProblem::NoDefaultRoute);
+    }
+    if filtered_nic.is_some_and(|nic| kernel.drops_marked_replies(nic, interfaces)) {
+        return Some(GatewayProblem::SourceValidMark);
+    }
+    None
 }
 
 /// The oldest Eip comes first, so a new one does not take its number.
@@ -165,6 +181,7 @@ fn interface_to_gateway<'a>(group: &Group<'_>, interfaces: &'a Interfaces) -> Op
         let has_subnet_of_vips = vips.first().is_some_and(|vip| on_subnet_of(*vip, eip, interfaces).is_some());
         return if has_subnet_of_vips { by_subnet } else { by_subnet.or_else(|| named_by(eip, interfaces)) };
     }
+
     // Each interface has the link-local subnet. So the vips, the IPv4 gateway, or a name in the Eip must show the interface.
     let by_subnet = vips.iter().take(1).chain(&eip.gateways).find_map(|hint| on_subnet_of(*hint, eip, interfaces));
     by_subnet.or_else(|| named_by(eip, interfaces))

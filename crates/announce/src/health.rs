@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ironlb_model::{Carrier, Health, IpFamily, NodeName, Timestamp, TrafficPolicy, seeded_fnv};
+use ironlb_model::{Carrier, Health, IpFamily, NodeName, Service, Timestamp, TrafficPolicy, seeded_fnv};
 
 use crate::candidates::Candidates;
 use crate::node_set::NodeSet;
@@ -23,16 +23,28 @@ pub(crate) struct Faults<'a> {
     reallocated: BTreeSet<IpAddr>,
 }
 
+/// The facts about one vip that are the same for all nodes.
+struct VipFacts<'a> {
+    owner: Option<&'a NodeName>,
+    is_local: bool,
+    is_reallocated: bool,
+    /// True if a node that is not isolated has an endpoint.
+    has_reachable_endpoint: bool,
+    has_endpoint_with_carrier: bool,
+}
+
 impl<'a> Faults<'a> {
     pub(crate) fn new(view: &'a LocalView, memory: &Memory, now: Timestamp) -> Self {
-        let is_unseen = |(owner, at): &(NodeName, Timestamp)| {
-            may_replace(view, owner) && view.faults.get(owner).is_some_and(|health| now.since(*at) <= health.stale_for)
-        };
-        Self {
-            view,
-            had_api_server: view.current_since.is_some_and(|since| now.since(since) >= Health::CUT_OFF_AFTER),
-            reallocated: memory.reallocated.iter().filter(|(_, found)| is_unseen(found)).map(|(vip, _)| *vip).collect(),
+        let mut reallocated = BTreeSet::new();
+        for (vip, (owner, at)) in &memory.reallocated {
+            let was_stale_then = view.faults.get(owner).is_some_and(|health| now.since(*at) <= health.stale_for);
+            if was_stale_then && may_replace(view, owner) {
+                reallocated.insert(*vip);
+            }
         }
+
+        let had_api_server = view.current_since.is_some_and(|since| now.since(since) >= Health::CUT_OFF_AFTER);
+        Self { view, had_api_server, reallocated }
     }
 
     pub(crate) fn carrier(&self, node: &NodeName) -> Carrier {
@@ -48,10 +60,12 @@ impl<'a> Faults<'a> {
     /// Such an owner may still serve. So this is the last rule: a node that any other rule excludes does not get the vip.
     pub(crate) fn successors(&self, vip: &Vip<'_>, candidates: &Candidates<'_>) -> Option<NodeSet> {
         let owner = self.view.owners.get(&vip.address).filter(|owner| self.is_cut_off(owner))?;
-        let has_endpoint = vip.has_endpoint_besides(|node| self.is_isolated(node));
-        let is_other = |n: usize| candidates.nodes.get(n).is_some_and(|candidate| candidate.name != owner);
-        has_endpoint
-            .then(|| NodeSet::filtered(candidates.nodes.len(), |n| is_other(n) && candidates.with_proxy.contains(n)))
+        if !vip.has_endpoint_besides(|node| self.is_isolated(node)) {
+            return None;
+        }
+        let mut successors = NodeSet::of(&candidates.nodes, |candidate| candidate.name != owner);
+        successors.intersect(&candidates.with_proxy);
+        Some(successors)
     }
 
     fn is_isolated(&self, node: &NodeName) -> bool {
@@ -63,25 +77,39 @@ impl<'a> Faults<'a> {
         if self.view.faults.is_empty() {
             return None;
         }
-        let owner = self.view.owners.get(&vip.address);
-        let is_lost = |node: &NodeName| self.carrier(node) == Carrier::Lost;
-        let is_isolated = |node: &NodeName| self.is_isolated(node);
-        let is_cut_off = |node: &NodeName| owner != Some(node) && self.is_cut_off(node);
-        let (is_local, is_reallocated) = (vip.is_local(), self.reallocated.contains(&vip.address));
-        let has_good_endpoint = vip.has_endpoint_besides(is_isolated);
-        let has_linked_endpoint = vip.has_endpoint_besides(is_lost);
-        let is_able = |node: &NodeName| match self.carrier(node) {
-            _ if is_reallocated && owner == Some(node) => false,
-            _ if is_local => !is_cut_off(node),
-            // The only pods may still run on an isolated node, and serve the clients that reach that node.
-            carrier if !has_good_endpoint => {
-                vip.has_endpoint_on(node) || has_linked_endpoint && carrier != Carrier::Lost
-            }
-            Carrier::Up => !is_cut_off(node),
-            Carrier::Recovering => !is_cut_off(node) && owner.is_none_or(|owner| owner == node || is_isolated(owner)),
-            Carrier::Lost => false,
+        let facts = VipFacts {
+            owner: self.view.owners.get(&vip.address),
+            is_local: vip.is_local(),
+            is_reallocated: self.reallocated.contains(&vip.address),
+            has_reachable_endpoint: vip.has_endpoint_besides(|node| self.is_isolated(node)),
+            has_endpoint_with_carrier: vip.has_endpoint_besides(|node| self.carrier(node) == Carrier::Lost),
         };
-        Some(NodeSet::filtered(candidates.nodes.len(), |n| candidates.nodes.get(n).is_some_and(|c| is_able(c.name))))
+        Some(NodeSet::of(&candidates.nodes, |candidate| self.can_serve(candidate.name, vip, &facts)))
+    }
+
+    fn can_serve(&self, node: &NodeName, vip: &Vip<'_>, facts: &VipFacts<'_>) -> bool {
+        let is_owner = facts.owner == Some(node);
+        if is_owner && facts.is_reallocated {
+            return false;
+        }
+
+        // `Faults::successors` decides about an owner without the API server.
+        let is_cut_off = !is_owner && self.is_cut_off(node);
+        if facts.is_local {
+            return !is_cut_off;
+        }
+
+        let carrier = self.carrier(node);
+        if !facts.has_reachable_endpoint {
+            // The only pods may still run on an isolated node, and serve the clients that reach that node.
+            return vip.has_endpoint_on(node) || (facts.has_endpoint_with_carrier && carrier != Carrier::Lost);
+        }
+        match carrier {
+            Carrier::Up => !is_cut_off,
+            // Such a node keeps its vips, but takes none from a working owner.
+            Carrier::Recovering => !is_cut_off && (is_owner || facts.owner.is_none_or(|owner| self.is_isolated(owner))),
+            Carrier::Lost => false,
+        }
     }
 
     /// True if routers should prefer the routes of other nodes to this vip.
@@ -99,23 +127,34 @@ pub(crate) fn may_replace(view: &LocalView, owner: &NodeName) -> bool {
 
 /// When this node can begin to judge the nodes without the API server.
 pub(crate) fn next_change(view: &LocalView) -> Option<Timestamp> {
-    view.current_since.filter(|_| !view.faults.is_empty()).map(|since| since + Health::CUT_OFF_AFTER)
+    if view.faults.is_empty() {
+        return None;
+    }
+    view.current_since.map(|since| since + Health::CUT_OFF_AFTER)
 }
 
 /// Updates [`Memory::services`] and [`Memory::reallocated`].
 pub(crate) fn remember_services(vips: &[Vip<'_>], view: &LocalView, memory: &mut Memory, now: Timestamp) {
-    let hash = |Vip { service, .. }: &Vip<'_>| {
-        let name = service.id.namespace.as_str().bytes().chain([b'/']).chain(service.id.name.bytes());
-        seeded_fnv(service.created.0.cast_unsigned(), name)
-    };
-    let services: Vec<(IpAddr, u64)> = vips.iter().map(|vip| (vip.address, hash(vip))).collect();
     memory.reallocated.retain(|vip, (owner, _)| view.owners.get(vip) == Some(owner));
-    for before in memory.services.iter().filter(|before| **before != services) {
+
+    let services: Vec<(IpAddr, u64)> = vips.iter().map(|vip| (vip.address, identity_hash(vip.service))).collect();
+    if let Some(before) = &memory.services
+        && *before != services
+    {
         let changed = services.iter().filter(|service| before.binary_search(service).is_err());
-        let owned = changed.filter_map(|(vip, _)| Some((*vip, (view.owners.get(vip)?.clone(), now))));
-        memory.reallocated.extend(owned);
+        for (vip, _) in changed {
+            if let Some(owner) = view.owners.get(vip) {
+                memory.reallocated.insert(*vip, (owner.clone(), now));
+            }
+        }
     }
     memory.services = Some(services);
+}
+
+/// A Service that is created again with the same name gets another hash.
+fn identity_hash(service: &Service) -> u64 {
+    let name = service.id.namespace.as_str().bytes().chain([b'/']).chain(service.id.name.bytes());
+    seeded_fnv(service.created.0.cast_unsigned(), name)
 }
 
 impl Vip<'_> {

@@ -57,6 +57,10 @@ impl Nic<'_> {
         self.prefixes.iter().any(|prefix| prefix.addr() == address)
     }
 
+    fn has_address_of(&self, node: &Node) -> bool {
+        node.addresses.iter().any(|address| self.has(*address))
+    }
+
     fn is_called(&self, name: &InterfaceName) -> bool {
         self.name == name || self.alternative_names.contains(name)
     }
@@ -87,9 +91,11 @@ pub(crate) fn wired_nics<'a>(report: &'a SpeakerReport, view: &'a LocalView) -> 
 /// The interface that reaches `target` without a router: the interface that has the address, or else the interface with the narrowest subnet
 /// that contains the address.
 fn on_link<'n>(nics: &[Nic<'n>], target: IpAddr) -> Option<Nic<'n>> {
-    let up = || nics.iter().filter(|nic| nic.up);
-    let on_subnet = || up().filter(|nic| nic.narrowest(target).is_some()).max_by_key(|nic| nic.narrowest(target));
-    up().find(|nic| nic.has(target)).or_else(on_subnet).copied()
+    if let Some(nic) = nics.iter().find(|nic| nic.up && nic.has(target)) {
+        return Some(*nic);
+    }
+    let on_subnet = nics.iter().filter(|nic| nic.up && nic.narrowest(target).is_some());
+    on_subnet.max_by_key(|nic| nic.narrowest(target)).copied()
 }
 
 /// How an Eip chooses interfaces.
@@ -136,14 +142,14 @@ impl<'a> Choice<'a> {
 
     /// The allowed interface for a vip that is on no subnet.
     pub(crate) fn off_subnet<'n>(&self, allowed: &[Nic<'n>], node: &Node, family: Option<IpFamily>) -> Option<Nic<'n>> {
-        match self {
-            Self::Any if chosen_by_node(allowed, node).is_none() => {
-                let mut own = node.addresses.iter().filter(|a| family.is_none_or(|family| IpFamily::of(**a) == family));
-                let of_family = own.find_map(|address| allowed.iter().find(|nic| nic.has(*address)));
-                of_family.or_else(|| allowed.iter().find(|nic| node.addresses.iter().any(|a| nic.has(*a)))).copied()
-            }
-            Self::Any | Self::Named(_) | Self::CanReach(_) => allowed.first().copied(),
+        if *self != Self::Any || chosen_by_node(allowed, node).is_some() {
+            return allowed.first().copied();
         }
+
+        // The user has chosen no interface, so an address of the node decides, if possible in this family.
+        let mut own = node.addresses.iter().filter(|own| family.is_none_or(|family| IpFamily::of(**own) == family));
+        let of_family = own.find_map(|address| allowed.iter().find(|nic| nic.has(*address)));
+        of_family.or_else(|| allowed.iter().find(|nic| nic.has_address_of(node))).copied()
     }
 
     /// The allowed interface on which the node answers for the vip.
@@ -159,38 +165,42 @@ impl<'a> Choice<'a> {
             // Of two interfaces on one subnet, the kernel usually routes through the one with the node's own address, and a strict
             // `rp_filter` drops what arrives on the other. Otherwise the first name wins.
             Self::Any | Self::CanReach(_) => {
-                let is_own = |nic: &Nic<'_>| node.addresses.iter().any(|address| nic.has(*address));
-                with_vip.min_by_key(|nic| Reverse((nic.narrowest(vip), is_own(nic)))).copied()
+                with_vip.min_by_key(|nic| Reverse((nic.narrowest(vip), nic.has_address_of(node)))).copied()
             }
         }
     }
 
     /// Why this node has no allowed interface.
     pub(crate) fn reason(&self, view: &LocalView) -> WithholdCause {
-        let known = |name: &InterfaceName| view.interfaces.by_name.values().find(|i| i.is_called(name));
-        let unusable = |interface: &Interface| {
-            let interface_name = interface.name.clone();
-            if is_suitable(interface) {
-                WithholdCause::InterfaceDown { interface: interface_name }
-            } else {
-                WithholdCause::InterfaceUnsuitable { interface: interface_name }
-            }
-        };
         match self {
             Self::Any => WithholdCause::NoSubnet,
-            Self::Named(names) => match names.iter().find_map(|name| known(name)) {
-                Some(interface) => unusable(interface),
+            Self::Named(names) => match names.iter().find_map(|name| find_by_name(&view.interfaces, name)) {
+                Some(interface) => why_unusable(interface),
                 None => WithholdCause::InterfaceMissing { wanted: names.iter().copied().cloned().collect() },
             },
             Self::CanReach(target) => {
-                let all = view.interfaces.by_name.values();
-                let having = all.filter(|i| is_suitable(i)).find(|i| Nic::from(*i).has(*target));
-                match having.or_else(|| view.can_reach.get(target).and_then(known)) {
-                    Some(interface) if !interface.loopback => unusable(interface),
+                let mut suitable = view.interfaces.by_name.values().filter(|interface| is_suitable(interface));
+                let with_target = suitable.find(|interface| Nic::from(*interface).has(*target));
+                let of_route = view.can_reach.get(target).and_then(|name| find_by_name(&view.interfaces, name));
+                match with_target.or(of_route) {
+                    Some(interface) if !interface.loopback => why_unusable(interface),
                     _ => WithholdCause::CannotReach { target: *target },
                 }
             }
         }
+    }
+}
+
+/// Also finds an interface by an alternative name.
+fn find_by_name<'a>(interfaces: &'a Interfaces, name: &InterfaceName) -> Option<&'a Interface> {
+    interfaces.by_name.values().find(|interface| interface.is_called(name))
+}
+
+fn why_unusable(interface: &Interface) -> WithholdCause {
+    if is_suitable(interface) {
+        WithholdCause::InterfaceDown { interface: interface.name.clone() }
+    } else {
+        WithholdCause::InterfaceUnsuitable { interface: interface.name.clone() }
     }
 }
 
@@ -214,9 +224,9 @@ pub(crate) fn to_report<'a>(
     is_named: impl Fn(&InterfaceName) -> bool + 'a,
 ) -> impl Iterator<Item = &'a Interface> + 'a {
     interfaces.by_name.values().filter(move |interface| {
-        let has_address = || interface.prefixes.iter().any(|prefix| !is_link_local(prefix));
+        let has_address = interface.prefixes.iter().any(|prefix| !is_link_local(prefix));
         let mut names = iter::once(&interface.name).chain(&interface.alternative_names);
-        is_suitable(interface) && (has_address() || names.any(&is_named))
+        is_suitable(interface) && (has_address || names.any(&is_named))
     })
 }
 

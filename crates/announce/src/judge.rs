@@ -5,15 +5,16 @@
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use ironlb_model::{Announcement, Eip, InterfaceName, IpFamily, Node, Prefix, Snapshot, TrafficPolicy, is_subnet};
+use ironlb_model::{
+    Announcement, Eip, Endpoints, InterfaceName, IpFamily, Node, Prefix, Snapshot, TrafficPolicy, is_subnet,
+};
 
-use crate::candidates::{Candidates, Cordon, is_never_candidate};
+use crate::candidates::{Candidate, Candidates, Cordon, is_never_candidate};
 use crate::cause::Remark;
 use crate::interface::{Choice, Nic, chosen_by_node, wired_nics};
 use crate::node_set::NodeSet;
@@ -21,7 +22,7 @@ use crate::vips::Vip;
 use crate::{LocalView, WithholdCause};
 
 /// The rules for a node, in order: the first rule that the node fails gives the reason. BGP has only `Selector` and `Endpoint`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rule {
     /// The `nodeSelector` of the Eip matches the node.
     Selector,
@@ -57,21 +58,44 @@ pub(crate) struct Judgement<'j> {
     /// The rank of this node after all of `nodes`, if only a rule excludes it that can be ignored.
     pub(crate) last_rank: Option<usize>,
     pub(crate) remarks: BTreeSet<Remark>,
+    pub(crate) eip: &'j Arc<Eip>,
     /// The nodes that pass each rule.
     rules: Vec<(Rule, Cow<'j, NodeSet>)>,
     vip: &'j Vip<'j>,
-    eip: &'j EipRules<'j>,
+    eip_rules: &'j EipRules<'j>,
     candidates: &'j Candidates<'j>,
 }
 
-impl Judgement<'_> {
-    /// Applies a rule that holds even if no node passes it.
-    fn require(&mut self, rule: Rule, passing: &NodeSet) {
-        self.nodes.intersect(passing);
-        // `Judge::judge` checks the interface of the owner at the end.
-        if rule != Rule::Interface {
-            self.owner.take_if(|owner| !passing.contains(*owner));
+impl<'j> Judgement<'j> {
+    /// Narrows `nodes` by each rule in turn, and drops an owner that may no longer announce the vip.
+    fn apply(&mut self, rules: Vec<(Rule, Cow<'j, NodeSet>)>, snapshot: &Snapshot, view: &LocalView) {
+        for (rule, passing) in &rules {
+            match rule {
+                Rule::Selector | Rule::Endpoint => self.require(passing),
+                // These two rules leave the owner to the check below.
+                Rule::Interface => self.nodes.intersect(passing),
+                Rule::Subnet => self.require_subnet(passing, snapshot, view),
+                Rule::Health
+                | Rule::Network
+                | Rule::Drain
+                | Rule::Label
+                | Rule::Proxy
+                | Rule::Cordon
+                | Rule::Contact => {
+                    self.prefer(*rule, passing);
+                }
+            }
         }
+        self.rules = rules;
+
+        // This node cannot see the interfaces of some nodes. If such a node is the owner, it has a suitable one.
+        self.owner = self.owner.filter(|owner| self.nodes.contains(*owner) || self.eip_rules.unknown.contains(*owner));
+    }
+
+    /// Applies a rule that holds even if no node passes it.
+    fn require(&mut self, passing: &NodeSet) {
+        self.nodes.intersect(passing);
+        self.owner = self.owner.filter(|owner| passing.contains(*owner));
     }
 
     /// Keeps the nodes on the subnet of the vip, or else those on the LAN where clients look for it.
@@ -80,13 +104,14 @@ impl Judgement<'_> {
             self.nodes = nodes;
             return;
         }
+
         self.remarks.insert(Remark::OffSubnet);
         if self.nodes.is_empty() {
             return;
         }
-        if let Some(subnets) = self.eip.lan_of(self.vip.address, snapshot, view) {
+        if let Some(subnets) = self.eip_rules.lan_of(self.vip.address, snapshot, view) {
             // Only nodes that cannot announce have the subnet. They still show which LAN it is on.
-            self.nodes.intersect(&self.eip.on_subnets(self.candidates, subnets));
+            self.nodes.intersect(&self.eip_rules.on_subnets(self.candidates, subnets));
         } else if let Some(own) = self.candidates.own
             && self.nodes.contains(own)
         {
@@ -112,6 +137,7 @@ impl Judgement<'_> {
             }
             return;
         }
+
         // If the rule excludes this node, it ranks after all remaining nodes, in the order of the names.
         if let Some(own) = self.candidates.own
             && self.nodes.contains(own)
@@ -119,31 +145,37 @@ impl Judgement<'_> {
         {
             self.last_rank = Some(remaining.len() + self.nodes.iter().take_while(|n| *n < own).count());
         }
+
         self.nodes = remaining;
-        self.owner.take_if(|owner| !passing.contains(*owner));
+        self.owner = self.owner.filter(|owner| passing.contains(*owner));
     }
 
     /// The nodes on the LAN on which `node` would answer for the vip.
     pub(crate) fn on_lan_of(&self, node: usize) -> NodeSet {
-        self.eip.on_same_lan(self.candidates, node, self.vip.address)
+        self.eip_rules.on_same_lan(self.candidates, node, self.vip.address)
     }
 
     /// The order of all candidates in the election for this vip.
     pub(crate) fn tiers(&self) -> Rc<[NodeSet]> {
-        Rc::clone(&self.eip.tiers)
+        Rc::clone(&self.eip_rules.tiers)
     }
 
     /// The nodes that pass the most rules. If no node may announce the vip, their reason is the one to correct.
     pub(crate) fn nearest(&self) -> NodeSet {
-        let mut passed = self.rules.iter().map(|(_, passing)| passing);
-        passed
-            .try_fold(self.candidates.all.clone(), |nodes, passing| nodes.both(passing).ok_or(nodes))
-            .unwrap_or_else(|nodes| nodes)
+        let mut nodes = self.candidates.all.clone();
+        for (_, passing) in &self.rules {
+            let Some(remaining) = nodes.both(passing) else { break };
+            nodes = remaining;
+        }
+        nodes
     }
 
     /// Why this node may not announce the vip. `None` if it may, or if the only reason is that it is not on the owner's LAN.
     pub(crate) fn of_own(&self) -> Option<WithholdCause> {
-        self.candidates.own.map_or_else(|| Some(self.candidates.why_not_candidate.clone()), |own| self.of(own))
+        match self.candidates.own {
+            Some(own) => self.of(own),
+            None => Some(self.candidates.why_not_candidate.clone()),
+        }
     }
 
     /// Why a candidate may not announce the vip. If its interface is missing, the reason is the one that this node would have.
@@ -151,10 +183,11 @@ impl Judgement<'_> {
         if self.nodes.contains(node) {
             return None;
         }
+
         let (rule, _) = self.rules.iter().find(|(_, passing)| !passing.contains(node))?;
         Some(match rule {
-            Rule::Selector => WithholdCause::NodeNotSelected { eip: self.eip.eip.name.clone() },
-            Rule::Interface => self.eip.no_interface.clone(),
+            Rule::Selector => WithholdCause::NodeNotSelected { eip: self.eip.name.clone() },
+            Rule::Interface => self.eip_rules.no_interface.clone(),
             Rule::Endpoint => WithholdCause::NoLocalEndpoint { service: self.vip.service.id.clone() },
             Rule::Subnet => WithholdCause::NotOnSubnet,
             Rule::Health => WithholdCause::NoCarrier,
@@ -189,8 +222,9 @@ impl<'a> Judge<'a> {
 
     /// The nodes that may announce this vip. The error is a reason that all nodes have.
     pub(crate) fn judge(&mut self, vip: &'a Vip<'a>) -> Result<Judgement<'_>, WithholdCause> {
-        let eip = self.check(vip)?;
-        let Self { snapshot, view, candidates, is_layer2, .. } = *self;
+        let Self { snapshot, view, candidates, .. } = *self;
+        let eip = self.check_announceable(vip)?;
+
         let mut remarks = BTreeSet::new();
         if vip.is_eip_deleted {
             remarks.insert(Remark::PoolMissing);
@@ -198,59 +232,63 @@ impl<'a> Judge<'a> {
         if eip.announcement == Announcement::Vip {
             remarks.insert(Remark::VipAsLayer2);
         }
-        let with_endpoint = with_endpoints(candidates, vip, &mut remarks)?;
-        let eip =
-            &*self.eips.entry(Arc::as_ptr(eip)).or_insert_with(|| EipRules::new(eip, is_layer2, candidates, view));
+
+        let with_endpoint = nodes_with_endpoint(candidates, vip, &mut remarks)?;
         let owner = view.owners.get(&vip.address).and_then(|node| candidates.index_of(node));
-        let rules = eip.rules(candidates, vip, owner, with_endpoint);
+        let eip_rules = self.cached_rules_of(eip);
+        let rules = eip_rules.for_vip(candidates, vip, owner, with_endpoint);
 
         let nodes = candidates.all.clone();
         let mut judgement =
-            Judgement { nodes, owner, last_rank: None, remarks, rules: Vec::new(), vip, eip, candidates };
-        for (rule, passing) in &rules {
-            match rule.cmp(&Rule::Subnet) {
-                Ordering::Less => judgement.require(*rule, passing),
-                Ordering::Equal => judgement.require_subnet(passing, snapshot, view),
-                Ordering::Greater => judgement.prefer(*rule, passing),
-            }
-        }
-        // This node cannot see the interfaces of some nodes. If such a node is the owner, it has a suitable one.
-        judgement.owner.take_if(|owner| !judgement.nodes.contains(*owner) && !eip.unknown.contains(*owner));
-        Ok(Judgement { rules, ..judgement })
+            Judgement { nodes, owner, last_rank: None, remarks, eip, rules: Vec::new(), vip, eip_rules, candidates };
+        judgement.apply(rules, snapshot, view);
+        Ok(judgement)
     }
 
-    /// The Eip of the vip. The error is a reason that all nodes have.
-    fn check(&self, vip: &'a Vip<'a>) -> Result<&'a Arc<Eip>, WithholdCause> {
+    fn cached_rules_of(&mut self, eip: &'a Arc<Eip>) -> &EipRules<'a> {
+        let entry = self.eips.entry(Arc::as_ptr(eip));
+        entry.or_insert_with(|| EipRules::new(eip, self.is_layer2, self.candidates, self.view))
+    }
+
+    /// Returns the Eip of the vip. The error is a reason that all nodes have.
+    fn check_announceable(&self, vip: &'a Vip<'a>) -> Result<&'a Arc<Eip>, WithholdCause> {
         if let Some(workload) = self.snapshot.openelb.first() {
             return Err(WithholdCause::OpenElbRunning { workload: workload.clone() });
         }
         let eip = vip.eip.as_ref().ok_or(WithholdCause::NoPool)?;
-        if let Some(host) = self.view.used.get(&vip.address).filter(|_| vip.is_new) {
+        if vip.is_new
+            && let Some(host) = self.view.used.get(&vip.address)
+        {
             return Err(WithholdCause::InConflict { host: *host });
         }
         // A node that announced this address would take the traffic of the node that has the address.
-        vip.node.map_or(Ok(eip), |node| Err(WithholdCause::NodeAddress { node: node.clone() }))
+        if let Some(node) = vip.node {
+            return Err(WithholdCause::NodeAddress { node: node.clone() });
+        }
+        Ok(eip)
     }
 
     /// The interfaces of this node on which it could answer for an address of an Eip, each with such an address.
     pub(crate) fn own_interfaces(&mut self) -> Vec<(IpAddr, InterfaceName)> {
-        let Self { snapshot, view, candidates, is_layer2, .. } = *self;
-        let Some(node) = candidates.own.and_then(|own| candidates.nodes.get(own)) else { return Vec::new() };
-        let mut interfaces = Vec::new();
+        let Self { snapshot, view, candidates, .. } = *self;
+        let Some(node) = candidates.own_node() else { return Vec::new() };
         let wired = snapshot.speakers.get(&view.node).map(|report| wired_nics(report, view)).unwrap_or_default();
+
+        let mut interfaces = Vec::new();
         for eip in snapshot.eips.values().filter(|eip| eip.in_layer2()) {
-            let eip =
-                self.eips.entry(Arc::as_ptr(eip)).or_insert_with(|| EipRules::new(eip, is_layer2, candidates, view));
+            let rules = self.cached_rules_of(eip);
+            let allowed_and_wired = rules.allowed_nics(&wired, node);
             // The first and the last address stand for their range. `layer2.rs` adds the interface of each vip.
-            let ends = eip.eip.span.ranges().iter().flat_map(|range| [range.first(), range.last()]);
-            // An interface stays while it is down. So the report shows which LAN has the subnet of the Eip. A bridge may have no LAN.
-            let is_down =
-                |nic: &Nic<'_>| view.interfaces.by_name.get(nic.name).is_some_and(|own| !own.up && !own.bridge);
-            let wired = eip.allowed(&wired, node.node);
-            for address in ends {
-                let down = eip.choice.take(&wired, node.node, address).filter(is_down);
-                let taken = eip.choice.take(&eip.own_nics, node.node, address);
-                interfaces.extend(taken.into_iter().chain(down).map(|nic| (address, nic.name.clone())));
+            for address in eip.span.ranges().iter().flat_map(|range| [range.first(), range.last()]) {
+                if let Some(nic) = rules.choice.take(&rules.own_nics, node, address) {
+                    interfaces.push((address, nic.name.clone()));
+                }
+                // An interface stays while it is down. So the report shows which LAN has the subnet of the Eip. A bridge may have no LAN.
+                if let Some(nic) = rules.choice.take(&allowed_and_wired, node, address)
+                    && view.interfaces.by_name.get(nic.name).is_some_and(|own| !own.up && !own.bridge)
+                {
+                    interfaces.push((address, nic.name.clone()));
+                }
             }
         }
         interfaces
@@ -258,22 +296,22 @@ impl<'a> Judge<'a> {
 
     /// True if the subnet of the vip is on another LAN than this interface of this node.
     pub(crate) fn is_on_other_lan(&self, vip: &Vip<'_>, interface: &InterfaceName) -> bool {
-        let eip = vip.eip.as_ref().and_then(|eip| self.eips.get(&Arc::as_ptr(eip)));
-        let lan = eip.and_then(|eip| eip.lan_of(vip.address, self.snapshot, self.view));
-        let own = self.view.interfaces.by_name.get(interface).map(Nic::from);
-        lan.zip(own).is_some_and(|(lan, own)| !own.subnets().any(|subnet| lan.contains(&subnet)))
+        let Some(rules) = vip.eip.as_ref().and_then(|eip| self.eips.get(&Arc::as_ptr(eip))) else { return false };
+        let Some(lan) = rules.lan_of(vip.address, self.snapshot, self.view) else { return false };
+        let Some(own) = self.view.interfaces.by_name.get(interface) else { return false };
+        !Nic::from(own).subnets().any(|subnet| lan.contains(&subnet))
     }
 
     /// The interface on which this node answers for a vip that this node may announce.
     pub(crate) fn interface(&self, vip: &Vip<'_>) -> Option<&'a InterfaceName> {
-        let eip = self.eips.get(&Arc::as_ptr(vip.eip.as_ref()?))?;
-        let node = self.candidates.nodes.get(self.candidates.own?)?.node;
-        Some(eip.choice.take(&eip.own_nics, node, vip.address)?.name)
+        let rules = self.eips.get(&Arc::as_ptr(vip.eip.as_ref()?))?;
+        let nic = rules.choice.take(&rules.own_nics, self.candidates.own_node()?, vip.address)?;
+        Some(nic.name)
     }
 }
 
 /// The nodes on which a connection to the vip finds an endpoint of one of its Services.
-fn with_endpoints<'a>(
+fn nodes_with_endpoint<'a>(
     candidates: &'a Candidates<'_>,
     vip: &Vip<'_>,
     remarks: &mut BTreeSet<Remark>,
@@ -281,22 +319,14 @@ fn with_endpoints<'a>(
     if vip.is_served_without_endpoints {
         return Ok(Cow::Borrowed(&candidates.all));
     }
+
     let family = IpFamily::of(vip.address);
     let mut union: Option<Cow<'_, NodeSet>> = None;
     for (service, endpoints) in &vip.served {
         let Some(endpoints) = endpoints.filter(|e| e.any_usable(family)) else { continue };
         let nodes = match service.traffic_policy {
             TrafficPolicy::Cluster => Cow::Borrowed(&candidates.all),
-            TrafficPolicy::Local => {
-                let (mut nodes, mut named) = (candidates.none(), endpoints.usable_nodes(family));
-                let size = candidates.nodes.len();
-                named.by_ref().take(size).filter_map(|node| candidates.index_of(node)).for_each(|n| nodes.insert(n));
-                // An EndpointSlice may name any number of nodes that do not exist.
-                if named.next().is_some() {
-                    nodes = NodeSet::filtered(size, |n| endpoints.usable_on(candidates.nodes[n].name, family));
-                }
-                Cow::Owned(nodes)
-            }
+            TrafficPolicy::Local => Cow::Owned(nodes_with_local_endpoint(candidates, endpoints, family)),
         };
         match &mut union {
             None => union = Some(nodes),
@@ -308,6 +338,20 @@ fn with_endpoints<'a>(
         }
     }
     union.ok_or_else(|| WithholdCause::NoEndpoints { service: vip.service.id.clone(), family })
+}
+
+fn nodes_with_local_endpoint(candidates: &Candidates<'_>, endpoints: &Endpoints, family: IpFamily) -> NodeSet {
+    let mut nodes = candidates.none();
+    for (seen, name) in endpoints.usable_nodes(family).enumerate() {
+        if seen == candidates.nodes.len() {
+            // An EndpointSlice may name any number of nodes that do not exist. So the candidates limit the work.
+            return NodeSet::of(&candidates.nodes, |candidate| endpoints.usable_on(candidate.name, family));
+        }
+        if let Some(n) = candidates.index_of(name) {
+            nodes.insert(n);
+        }
+    }
+    nodes
 }
 
 pub(crate) fn selects(eip: &Eip, node: &Node) -> bool {
@@ -344,11 +388,10 @@ struct EipRules<'a> {
 impl<'a> EipRules<'a> {
     fn new(eip: &'a Eip, is_layer2: bool, candidates: &Candidates<'a>, view: &LocalView) -> Self {
         let choice = Choice::of(eip);
-        let is_selected = |n: usize| candidates.nodes.get(n).is_some_and(|c| selects(eip, c.node));
         let mut rules = Self {
             eip,
             is_layer2,
-            selected: NodeSet::filtered(candidates.nodes.len(), is_selected),
+            selected: NodeSet::of(&candidates.nodes, |candidate| selects(eip, candidate.node)),
             tiers: candidates.tiers_for(eip),
             with_off_subnet: candidates.none(),
             lans: BTreeMap::new(),
@@ -360,6 +403,7 @@ impl<'a> EipRules<'a> {
             no_interface: choice.reason(view),
             choice,
         };
+
         if is_layer2 {
             rules.find_interfaces(candidates, view);
         }
@@ -367,37 +411,43 @@ impl<'a> EipRules<'a> {
     }
 
     fn find_interfaces(&mut self, candidates: &Candidates<'a>, view: &LocalView) {
-        let add = |to: &mut BTreeMap<Prefix, NodeSet>, subnet: Prefix, n| {
-            to.entry(subnet.trunc()).or_insert_with(|| candidates.none()).insert(n);
-        };
         for (n, candidate) in candidates.nodes.iter().enumerate().filter(|(n, _)| self.selected.contains(*n)) {
-            let allowed = if let Some(chosen) = chosen_by_node(&candidate.nics, candidate.node) {
-                if Some(n) == candidates.own {
-                    self.own_nics.clone_from(&chosen);
-                }
-                chosen
-            } else if Some(n) == candidates.own {
-                let route = if let Choice::CanReach(target) = self.choice { view.can_reach.get(&target) } else { None };
-                self.own_nics = self.choice.allows_own(&candidate.nics, route);
-                self.own_nics.clone()
-            } else if let Some(allowed) = self.choice.allows_other(&candidate.nics) {
-                allowed
-            } else {
+            let Some(allowed) = self.nics_of_candidate(candidate, view) else {
                 self.unknown.insert(n);
                 continue;
             };
+
             if let Some(nic) = self.choice.off_subnet(&allowed, candidate.node, None) {
                 self.with_off_subnet.insert(n);
-                nic.subnets().for_each(|subnet| add(&mut self.lans, subnet, n));
+                for subnet in nic.subnets() {
+                    self.lans.entry(subnet.trunc()).or_insert_with(|| candidates.none()).insert(n);
+                }
             }
-            let own = allowed.iter().flat_map(|nic| nic.prefixes).copied().filter(is_subnet);
-            own.for_each(|subnet| add(&mut self.subnets, subnet, n));
+            for subnet in allowed.iter().flat_map(|nic| nic.prefixes).filter(|prefix| is_subnet(prefix)) {
+                self.subnets.entry(subnet.trunc()).or_insert_with(|| candidates.none()).insert(n);
+            }
+            if Some(n) == candidates.own {
+                self.own_nics = allowed;
+            }
         }
+
         self.lengths = self.subnets.keys().map(Prefix::prefix_len).collect();
     }
 
+    /// The interfaces on which a candidate may answer. `None` if this node cannot know them.
+    fn nics_of_candidate(&self, candidate: &Candidate<'a>, view: &LocalView) -> Option<Vec<Nic<'a>>> {
+        if let Some(chosen) = chosen_by_node(&candidate.nics, candidate.node) {
+            return Some(chosen);
+        }
+        if *candidate.name != view.node {
+            return self.choice.allows_other(&candidate.nics);
+        }
+        let route = if let Choice::CanReach(target) = self.choice { view.can_reach.get(&target) } else { None };
+        Some(self.choice.allows_own(&candidate.nics, route))
+    }
+
     /// Each rule in order, with the nodes that pass.
-    fn rules<'r>(
+    fn for_vip<'r>(
         &'r self,
         candidates: &'r Candidates<'_>,
         vip: &Vip<'_>,
@@ -409,7 +459,8 @@ impl<'a> EipRules<'a> {
         if !self.is_layer2 {
             return vec![selector, endpoint];
         }
-        let on_subnet = self.on_subnet(candidates, vip.address);
+
+        let on_subnet = candidates.union(self.subnets_with(vip.address));
         let mut with_interface = on_subnet.clone();
         with_interface.unite(&self.with_off_subnet);
         let mut rules = vec![
@@ -418,7 +469,10 @@ impl<'a> EipRules<'a> {
             endpoint,
             (Rule::Subnet, Cow::Owned(on_subnet)),
         ];
-        rules.extend(candidates.faults.able(vip, candidates).map(|able| (Rule::Health, Cow::Owned(able))));
+
+        if let Some(able) = candidates.faults.able(vip, candidates) {
+            rules.push((Rule::Health, Cow::Owned(able)));
+        }
         rules.push((Rule::Network, Cow::Borrowed(&candidates.connected)));
         rules.push((Rule::Drain, Cow::Borrowed(&candidates.not_drained)));
         if candidates.excluded_vips.contains(&vip.address) {
@@ -428,8 +482,12 @@ impl<'a> EipRules<'a> {
         if owner.is_some_and(|owner| candidates.stopped.contains(owner)) && !vip.is_local() {
             rules.push((Rule::Proxy, Cow::Borrowed(&candidates.healthy)));
         }
-        rules.extend(self.after_cordon(candidates, vip.address, owner).map(|nodes| (Rule::Cordon, Cow::Owned(nodes))));
-        rules.extend(candidates.faults.successors(vip, candidates).map(|nodes| (Rule::Contact, Cow::Owned(nodes))));
+        if let Some(successors) = self.after_cordon(candidates, vip.address, owner) {
+            rules.push((Rule::Cordon, Cow::Owned(successors)));
+        }
+        if let Some(successors) = candidates.faults.successors(vip, candidates) {
+            rules.push((Rule::Contact, Cow::Owned(successors)));
+        }
         rules
     }
 
@@ -437,11 +495,16 @@ impl<'a> EipRules<'a> {
     fn after_cordon(&self, candidates: &Candidates<'_>, vip: IpAddr, owner: Option<usize>) -> Option<NodeSet> {
         let Cordon { cordoned, healthy } = candidates.cordons.get(&IpFamily::of(vip))?;
         let Some(owner) = owner else { return Some(healthy.clone()) };
+        if !cordoned.contains(owner) {
+            return None;
+        }
+
         // Packets are forwarded to an address of the owner in the family of the vip.
         let of_family =
             self.lans.iter().filter(|(lan, _)| lan.prefix_len() > 0 && lan.addr().is_ipv4() == vip.is_ipv4());
         let mut subnets = self.subnets_with(vip).chain(of_family.map(|(_, nodes)| nodes));
-        let successors = subnets.find(|nodes| cordoned.contains(owner) && nodes.contains(owner))?.both(healthy)?;
+        let successors = subnets.find(|nodes| nodes.contains(owner))?.both(healthy)?;
+
         // Any of these nodes can take an offered vip, so one that cannot forward keeps the vip in place. A filter at the owner
         // counts too, because the packets of earlier owners pass through it.
         let blocked = candidates.blocked.get(&(&self.eip.name, IpFamily::of(vip)));
@@ -451,26 +514,21 @@ impl<'a> EipRules<'a> {
         Some(successors)
     }
 
-    fn on_subnet(&self, candidates: &Candidates<'_>, vip: IpAddr) -> NodeSet {
-        let mut nodes = candidates.none();
-        self.subnets_with(vip).for_each(|having| nodes.unite(having));
-        nodes
-    }
-
     /// The nodes on the LAN on which `node` would answer for this vip.
     fn on_same_lan(&self, candidates: &Candidates<'_>, node: usize, vip: IpAddr) -> NodeSet {
-        let mut nodes = candidates.none();
-        self.subnets_with(vip).filter(|having| having.contains(node)).for_each(|having| nodes.unite(having));
-        if nodes.is_empty() {
-            self.lans.values().filter(|having| having.contains(node)).for_each(|having| nodes.unite(having));
+        let on_subnet = candidates.union(self.subnets_with(vip).filter(|nodes| nodes.contains(node)));
+        if !on_subnet.is_empty() {
+            return on_subnet;
         }
-        nodes
+        candidates.union(self.lans.values().filter(|nodes| nodes.contains(node)))
     }
 
     /// The interfaces of a report on which its node may answer.
-    fn allowed<'n>(&self, nics: &[Nic<'n>], node: &Node) -> Vec<Nic<'n>> {
-        let allowed = || chosen_by_node(nics, node).or_else(|| self.choice.allows_other(nics));
-        selects(self.eip, node).then(allowed).flatten().unwrap_or_default()
+    fn allowed_nics<'n>(&self, nics: &[Nic<'n>], node: &Node) -> Vec<Nic<'n>> {
+        if !selects(self.eip, node) {
+            return Vec::new();
+        }
+        chosen_by_node(nics, node).or_else(|| self.choice.allows_other(nics)).unwrap_or_default()
     }
 
     /// All subnets on the LAN that has the subnet of this vip. `None` if no node has that subnet. Dead nodes and interfaces without a
@@ -490,7 +548,8 @@ impl<'a> EipRules<'a> {
             if is_never_candidate(node, view) {
                 continue;
             }
-            for nic in self.allowed(&wired_nics(report, view), node) {
+
+            for nic in self.allowed_nics(&wired_nics(report, view), node) {
                 for subnet in nic.prefixes.iter().filter(|prefix| self.is_subnet_with_vips(prefix)) {
                     // An interface without a subnet may be on any LAN.
                     let lan = lans.entry(subnet.trunc()).or_insert_with(|| [Prefix::default()].into());
@@ -518,9 +577,7 @@ impl<'a> EipRules<'a> {
 
     /// The nodes that would answer for a vip without a subnet on one of these subnets.
     fn on_subnets(&self, candidates: &Candidates<'_>, subnets: &BTreeSet<Prefix>) -> NodeSet {
-        let mut nodes = candidates.none();
-        subnets.iter().filter_map(|subnet| self.lans.get(subnet)).for_each(|having| nodes.unite(having));
-        nodes
+        candidates.union(subnets.iter().filter_map(|subnet| self.lans.get(subnet)))
     }
 
     /// For each subnet with this vip: the nodes that have it.

@@ -35,26 +35,28 @@ pub(crate) fn ask(
     let mut proxied = BTreeMap::new();
     let mut probes = BTreeSet::new();
     let Some(node) = snapshot.nodes.get(&view.node) else { return probes };
+
     for Vip { address: vip, served, .. } in vips {
-        let addresses = served.iter().filter_map(|served| address_to_ask(node, *served, *vip));
+        let addresses = served.iter().filter_map(|served| health_check_address(node, *served, *vip));
         let addresses: Vec<SocketAddr> = addresses.collect();
         if addresses.is_empty() {
             continue;
         }
+
         let is_announced = memory.advertised.contains(vip) || memory.answering.contains_key(vip);
-        let begins = if is_announced || follows_another { Proxied::Served } else { Proxied::WaitsSince(now) };
-        let mut state = before.get(vip).copied().unwrap_or(begins);
+        let initial = if is_announced || follows_another { Proxied::Served } else { Proxied::WaitsSince(now) };
+        let mut state = before.get(vip).copied().unwrap_or(initial);
         if let Proxied::WaitsSince(since) = state {
-            let asked = addresses.into_iter().map(|address| ProxyProbe { address, since });
-            let asked: Vec<ProxyProbe> = asked.collect();
-            if now.since(since) >= KUBE_PROXY_WAIT || asked.iter().all(|probe| view.proxy_serves.contains(probe)) {
+            let of_vip: Vec<ProxyProbe> = addresses.into_iter().map(|address| ProxyProbe { address, since }).collect();
+            if now.since(since) >= KUBE_PROXY_WAIT || of_vip.iter().all(|probe| view.proxy_serves.contains(probe)) {
                 state = Proxied::Served;
             } else {
-                probes.extend(asked);
+                probes.extend(of_vip);
             }
         }
         proxied.insert(*vip, state);
     }
+
     memory.proxied = proxied;
     probes
 }
@@ -63,10 +65,16 @@ pub(crate) fn ask(
 ///
 /// kube-proxy counts only ready endpoints, and has one server for each family. A terminating endpoint was ready before, so kube-proxy knows
 /// it already.
-fn address_to_ask(node: &Node, (service, endpoints): Served<'_>, vip: IpAddr) -> Option<SocketAddr> {
-    let port = service.health_check_node_port.filter(|_| service.traffic_policy == TrafficPolicy::Local)?;
+fn health_check_address(node: &Node, (service, endpoints): Served<'_>, vip: IpAddr) -> Option<SocketAddr> {
+    if service.traffic_policy != TrafficPolicy::Local {
+        return None;
+    }
+    let port = service.health_check_node_port?;
     let family = IpFamily::of(vip);
-    endpoints.filter(|all| all.any_ready(family) && all.usable_on(&node.name, family))?;
+    if !endpoints.is_some_and(|all| all.any_ready(family) && all.usable_on(&node.name, family)) {
+        return None;
+    }
+
     let address = node.addresses.iter().find(|address| IpFamily::of(**address) == family)?;
     Some(SocketAddr::new(*address, port))
 }
@@ -80,7 +88,10 @@ impl Memory {
 
     /// The time at which the first wait reaches [`KUBE_PROXY_WAIT`].
     pub(crate) fn kube_proxy_due(&self) -> Option<Timestamp> {
-        let since = |state: &Proxied| if let Proxied::WaitsSince(since) = state { Some(*since) } else { None };
-        self.proxied.values().filter_map(since).min().map(|since| since + KUBE_PROXY_WAIT)
+        let ends = self.proxied.values().filter_map(|state| match state {
+            Proxied::WaitsSince(since) => Some(*since + KUBE_PROXY_WAIT),
+            Proxied::Served => None,
+        });
+        ends.min()
     }
 }

@@ -58,6 +58,7 @@ pub(crate) fn decide(
     let mut round = Round::new(snapshot, view, memory, candidates);
     let (elections, standings): (Vec<_>, Vec<_>) =
         vips.iter().filter(|vip| vip.in_layer2()).map(|vip| round.judge(vip)).unzip();
+
     // One election covers all vips, because it balances their number on the nodes.
     let winners = elect(&elections, candidates);
     for ((election, standing), winner) in elections.iter().zip(standings).zip(winners) {
@@ -100,6 +101,7 @@ impl<'a> Round<'a> {
             takers.extend(candidate.node.takes.iter().map(|vip| (*vip, n)));
         }
         let with_api_server = NodeSet::of(&candidates.nodes, |candidate| !health::may_replace(view, candidate.name));
+
         let eip_interfaces = judge.own_interfaces();
         let interfaces = eip_interfaces.iter().map(|(_, name)| name.clone()).collect();
         let decision = Layer2Decision { eip_interfaces, interfaces, ..Layer2Decision::default() };
@@ -113,14 +115,17 @@ impl<'a> Round<'a> {
             // All nodes have this cause.
             Err(cause) => {
                 standing.refusal = Some(cause);
-                let (nodes, tiers) = (self.candidates.none(), Rc::clone(&self.candidates.tiers));
+                let nodes = self.candidates.none();
+                let tiers = Rc::clone(&self.candidates.tiers);
                 return (VipCandidates { vip: vip.address, nodes, tiers, owner: None }, standing);
             }
         };
+
         standing.refusal = judgement.of_own();
         if judgement.nodes.is_empty() {
             standing.nearest = Some(judgement.nearest());
         }
+
         // Better nodes may need many seconds to probe new vips. A stale one does not know them.
         let is_probed = vip.is_new && self.view.faults.is_empty();
         if let Some(rank) = judgement.last_rank
@@ -129,6 +134,7 @@ impl<'a> Round<'a> {
         {
             standing.last_resort = Some(Candidacy::LastResort { rank: u32::try_from(rank).unwrap_or(u32::MAX) });
         }
+
         let taker = self.takers.get(&vip.address).copied().filter(|taker| judgement.nodes.contains(*taker));
         let owner = taker.or(judgement.owner);
         let tiers = judgement.tiers();
@@ -151,11 +157,13 @@ impl<'a> Round<'a> {
         {
             self.decision.interfaces.insert(interface.clone());
         }
+
         let elected = winner.and_then(|winner| candidacy(election, winner, self.view, self.candidates));
         let Some(candidacy) = elected.or(standing.last_resort) else { return };
         if vip.is_new {
             self.decision.new.insert(vip.address);
         }
+
         if candidacy == Candidacy::HandsOver {
             // This node may have no suitable interface any more, so it stays on the present one.
             interface = self.memory.answering.get(&vip.address).or(interface);
@@ -184,6 +192,7 @@ impl<'a> Round<'a> {
         if is_reporter {
             self.decision.clashes.extend(vip.clashes.iter().map(|clash| (vip.address, clash.clone())));
         }
+
         if is_elected && let (Some(interface), Some(eip)) = (interface, &vip.eip) {
             let spec = Layer2Spec {
                 interface: interface.clone(),
@@ -194,6 +203,7 @@ impl<'a> Round<'a> {
             self.decision.owned.insert(vip.address, spec);
             return;
         }
+
         let owner = self.view.owners.get(&vip.address);
         let problem = self.problem_of_owner(vip.address, owner);
         let is_reported = is_reporter || problem.is_some();
@@ -227,9 +237,13 @@ fn candidacy(vip: &VipCandidates, elected: usize, view: &LocalView, candidates: 
         0
     } else if owner == Some(&view.node) {
         return Some(Candidacy::HandsOver);
+    } else if vip.owner.is_some() {
+        return None;
     } else {
-        rank(vip, candidates.own.filter(|own| vip.owner.is_none() && vip.nodes.contains(*own))?, elected, candidates)
+        let own = candidates.own.filter(|own| vip.nodes.contains(*own))?;
+        rank(vip, own, elected, candidates)
     };
+
     let replaces = owner.is_some_and(|owner| health::may_replace(view, owner));
     Some(if replaces { Candidacy::Replaces { rank } } else { Candidacy::Candidate { rank } })
 }

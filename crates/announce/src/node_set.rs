@@ -13,7 +13,9 @@ impl NodeSet {
 
     pub(crate) fn filtered(size: usize, which: impl Fn(usize) -> bool) -> Self {
         let mut set = Self::none(size);
-        (0..size).filter(|n| which(*n)).for_each(|n| set.insert(n));
+        for n in (0..size).filter(|n| which(*n)) {
+            set.insert(n);
+        }
         set
     }
 
@@ -61,6 +63,7 @@ impl NodeSet {
             let mut left = *word;
             std::iter::from_fn(move || {
                 let bit = usize::try_from(left.trailing_zeros()).ok().filter(|bit| *bit < 64)?;
+                // Clears the lowest set bit.
                 left &= left - 1;
                 Some(n * 64 + bit)
             })

@@ -37,11 +37,15 @@ impl Owners {
             let replaced = self.current.iter().filter(|owner| !is_current(owner));
             former.extend(replaced.map(|owner| (owner.clone(), now + DRAINING_TIME)));
         }
-        former.retain(|owner @ (vip, node), until| {
-            // The report of this node then keeps it in the rings of the other nodes.
+
+        // While packets still arrive, the report of this node must keep it in the rings of the other nodes.
+        for ((_, node), until) in &mut former {
             if *until <= now && *node == view.node && view.receives_forwarded {
                 *until = now + DRAINING_TIME;
             }
+        }
+
+        former.retain(|owner @ (vip, _), until| {
             *until > now && !is_current(owner) && vips.binary_search_by_key(vip, |vip| vip.address).is_ok()
         });
         Self { current, former }

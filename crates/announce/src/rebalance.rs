@@ -54,14 +54,33 @@ pub fn rebalance(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> 
     };
     let candidates = Candidates::new(snapshot, &view, &memory, Timestamp::ZERO);
     let vips = vips(snapshot, &memory);
-    let mut judge = Judge::layer2(snapshot, &view, &candidates);
+
+    let mut groups = group_by_best_nodes(&vips, snapshot, &view, &candidates);
+    groups.sort_by_key(|group| Reverse(group.owned.values().map(Vec::len).sum::<usize>()));
+    if let Some(largest) = groups.first_mut() {
+        let reports = candidates.nodes.iter().map(|candidate| snapshot.speakers.get(candidate.name));
+        largest.unlisted = reports.map(|report| report.map_or(0, |report| report.unlisted())).collect();
+    }
+
+    groups.into_iter().flat_map(|group| group.moves(&candidates)).collect()
+}
+
+/// Vips that have no owner, or that must not move, are left out.
+fn group_by_best_nodes<'a>(
+    vips: &'a [Vip<'a>],
+    snapshot: &Snapshot,
+    view: &LocalView,
+    candidates: &Candidates<'_>,
+) -> Vec<Group<'a>> {
+    let mut judge = Judge::layer2(snapshot, view, candidates);
     let mut groups: BTreeMap<NodeSet, Group<'_>> = BTreeMap::new();
     for vip in vips.iter().filter(|vip| vip.in_layer2()) {
         let Ok(judgement) = judge.judge(vip) else { continue };
         let Some(owner) = judgement.owner else { continue };
-        let mut nodes = judgement.nodes.clone();
-        let Some(eip) = &vip.eip else { continue };
+        let eip = judgement.eip;
         let has_preference = !eip.preferred_nodes.is_empty() || candidates.nodes[owner].lacks_gateway_of(eip);
+
+        let mut nodes = judgement.nodes.clone();
         // Without a subnet for the vip, the nodes may be on different LANs.
         if judgement.remarks.contains(&Remark::OffSubnet) {
             if !has_preference {
@@ -69,6 +88,7 @@ pub fn rebalance(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> 
             }
             nodes.intersect(&judgement.on_lan_of(owner));
         }
+
         let best = best_of(&nodes, &judgement.tiers());
         let group = groups.entry(best).or_insert_with_key(Group::of);
         if let Some(owned) = group.owned.get_mut(&owner) {
@@ -77,13 +97,7 @@ pub fn rebalance(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> 
             group.misplaced.push((vip, owner));
         }
     }
-    let mut groups: Vec<Group<'_>> = groups.into_values().collect();
-    groups.sort_by_key(|group| Reverse(group.owned.values().map(Vec::len).sum::<usize>()));
-    if let Some(largest) = groups.first_mut() {
-        let reports = candidates.nodes.iter().map(|candidate| snapshot.speakers.get(candidate.name));
-        largest.unlisted = reports.map(|report| report.map_or(0, |report| report.unlisted())).collect();
-    }
-    groups.into_iter().flat_map(|group| group.moves(&candidates)).collect()
+    groups.into_values().collect()
 }
 
 /// The vips that have the same best nodes.
@@ -104,11 +118,12 @@ impl<'a> Group<'a> {
     /// Gives one vip after another to the node with the fewest. So no vip moves twice.
     fn moves(mut self, candidates: &Candidates<'_>) -> Vec<Move> {
         let mut moves = Vec::new();
-        while let Some((fewest, to)) = self.loads().into_iter().min()
-            && let Some((vip, from, cause)) = self.take_next(fewest + 1)
-        {
+        while let Some((fewest, to)) = self.loads().into_iter().min() {
+            let Some((vip, from, cause)) = self.take_next(fewest + 1) else { break };
             self.owned.entry(to).or_default().push(vip);
-            let [from, to] = [from, to].map(|n| candidates.nodes[n].name.clone());
+
+            let from = candidates.nodes[from].name.clone();
+            let to = candidates.nodes[to].name.clone();
             moves.push(Move { vip: vip.address, service: vip.service.id.clone(), from, to, cause });
         }
         moves

@@ -38,7 +38,7 @@ pub(crate) fn report(
         gateways: view.gateways.clone(),
         bgp: bgp_report(bgp, view, advertised),
         withheld_count: u64::try_from(withheld.len()).unwrap_or(u64::MAX),
-        withheld: listed(withheld, vips)
+        withheld: fit_into_report(withheld, vips)
             .into_iter()
             .map(|(vip, reason)| WithheldVip {
                 vip,
@@ -53,9 +53,10 @@ pub(crate) fn report(
 
 /// The reasons that fit into the report, sorted by vip. The namespaces take turns, so one tenant cannot displace the reasons of others.
 /// `NoEndpoints` comes last in a namespace and in a turn, because many Services are scaled to zero on purpose.
-fn listed(mut withheld: Vec<(IpAddr, WithholdCause)>, vips: &[Vip<'_>]) -> Vec<(IpAddr, WithholdCause)> {
+fn fit_into_report(mut withheld: Vec<(IpAddr, WithholdCause)>, vips: &[Vip<'_>]) -> Vec<(IpAddr, WithholdCause)> {
     if withheld.len() > MAX_WITHHELD {
         withheld.sort_by_key(|(vip, reason)| (matches!(reason, WithholdCause::NoEndpoints { .. }), *vip));
+
         let mut turns: BTreeMap<Option<&NamespaceName>, usize> = BTreeMap::new();
         let mut in_turns = Vec::with_capacity(withheld.len());
         for entry in withheld {
@@ -64,6 +65,7 @@ fn listed(mut withheld: Vec<(IpAddr, WithholdCause)>, vips: &[Vip<'_>]) -> Vec<(
             *turn += 1;
             in_turns.push((*turn, entry));
         }
+
         in_turns.sort_by_key(|(turn, _)| *turn);
         withheld = in_turns.into_iter().take(MAX_WITHHELD).map(|(_, entry)| entry).collect();
     }

@@ -30,19 +30,23 @@ pub(crate) fn arrivals(layer2: &[(IpAddr, InterfaceName)], bgp: &BgpPlan, view: 
         let clients = all.entry(interface.clone()).or_default();
         if clients.len() < MAX_CLIENTS {
             clients.insert(*address);
-            clients.extend(address.is_ipv4().then_some(FAR));
+            if address.is_ipv4() {
+                clients.insert(FAR);
+            }
         }
     }
+
     // IPv4 addresses sort first. IPv6 has no `rp_filter`.
-    if bgp.vips.keys().next().is_some_and(IpAddr::is_ipv4) {
-        for session in view.established.values().filter(|session| session.families.contains(&IpFamily::V4)) {
-            let has_session = |nic: &&Interface| nic.prefixes.iter().any(|own| own.addr() == session.local_address);
-            // Packets do not arrive on the loopback or a dummy interface.
-            if let Some(nic) =
-                view.interfaces.by_name.values().find(has_session).filter(|nic| !nic.loopback && !nic.no_arp)
-            {
-                all.entry(nic.name.clone()).or_default().insert(FAR);
-            }
+    let advertises_ipv4 = bgp.vips.keys().next().is_some_and(IpAddr::is_ipv4);
+    if !advertises_ipv4 {
+        return all;
+    }
+    for session in view.established.values().filter(|session| session.families.contains(&IpFamily::V4)) {
+        let mut nics = view.interfaces.by_name.values();
+        let of_session = nics.find(|nic| nic.prefixes.iter().any(|own| own.addr() == session.local_address));
+        // Packets do not arrive on the loopback or a dummy interface.
+        if let Some(nic) = of_session.filter(|nic| !nic.loopback && !nic.no_arp) {
+            all.entry(nic.name.clone()).or_default().insert(FAR);
         }
     }
     all
@@ -78,7 +82,7 @@ impl KernelPaths {
     /// The loose mode is strict on an interface without an IPv4 address (`__fib_validate_source` in Linux).
     fn is_strict(&self, interface: &InterfaceName, has_address: bool) -> bool {
         let mode = self.filter_mode(interface);
-        mode == 1 || mode > 1 && !has_address
+        mode == 1 || (mode > 1 && !has_address)
     }
 
     pub(crate) fn lacks_default_route(&self, family: IpFamily) -> bool {
@@ -99,10 +103,12 @@ impl BadReturnPath {
     /// The most certain fault of these interfaces.
     #[must_use]
     pub fn find(arrivals: &Arrivals, interfaces: &Interfaces, kernel: &KernelPaths) -> Option<Self> {
-        let up = arrivals
-            .iter()
-            .filter_map(|(name, clients)| Some((interfaces.by_name.get(name).filter(|nic| nic.up)?, clients)));
-        up.flat_map(|(nic, clients)| clients.iter().filter_map(|client| Self::of(nic, *client, kernel))).min()
+        let mut problems = Vec::new();
+        for (name, clients) in arrivals {
+            let Some(nic) = interfaces.by_name.get(name).filter(|nic| nic.up) else { continue };
+            problems.extend(clients.iter().filter_map(|client| Self::of(nic, *client, kernel)));
+        }
+        problems.into_iter().min()
     }
 
     /// The filter that drops the IPv4 clients behind a router on this interface.
@@ -112,8 +118,10 @@ impl BadReturnPath {
 
     fn of(nic: &Interface, client: IpAddr, kernel: &KernelPaths) -> Option<Self> {
         let route = kernel.routes.get(&client).filter(|route| !route.contains(&nic.name))?;
-        let (interface, near) = (nic.name.clone(), Some(client).filter(|client| *client != FAR));
+        let interface = nic.name.clone();
+        let near = (client != FAR).then_some(client);
         let has_address = nic.ipv4().is_some();
+
         if kernel.is_strict(&interface, has_address) && client.is_ipv4() && !route.is_empty() {
             return Some(Self::Filter { mode: kernel.filter_mode(&interface), interface, client: near, has_address });
         }

@@ -96,24 +96,27 @@ impl RuleInputs<'_> {
         let vips = self.vips_with_rules();
         let external = self.external_interfaces();
         let mut plan = RulePlan::default();
+
         let is_cordoned = self.snapshot.nodes.get(&self.report.node).is_some_and(|node| node.cordoned);
         let drains = self.draining != ConnectionDraining::Never;
         if drains && is_cordoned && !self.step.announcements.layer2.is_empty() {
             plan.other_proxy = other_proxy(self.interfaces);
         }
+
+        let forwards = drains && self.proxy != ProxyMode::Unknown;
+        let rejects = self.is_current && !external.is_empty();
+        // The vips are sorted, so each family is one chunk.
         for vips in vips.chunk_by(|one, other| one.address.is_ipv4() == other.address.is_ipv4()) {
             let family = IpFamily::of(vips[0].address);
             let addresses: Vec<IpAddr> = vips.iter().map(|vip| vip.address).collect();
-            let own = external.iter().flat_map(|nic| &nic.prefixes).filter(|prefix| !is_link_local(prefix));
-            let retried = vips.iter().filter(|vip| has_pods_on_several_nodes(vip)).map(|vip| vip.address);
+            let hops = if forwards { Some(Rings::new(self, &external, family).hops(vips, &mut plan)) } else { None };
             let rules = Rules {
                 interfaces: external.iter().map(|nic| nic.index).collect(),
-                sources: sources(vips),
-                hops: (drains && self.proxy != ProxyMode::Unknown)
-                    .then(|| Rings::new(self, &external, family).hops(vips, &mut plan)),
-                retried: (self.proxy == ProxyMode::Netfilter).then(|| retried.collect()),
-                echo_address: own.map(Prefix::addr).find(|own| IpFamily::of(*own) == family),
-                rejected: (self.is_current && !external.is_empty()).then(|| self.rejected(&addresses, family)),
+                sources: allowed_sources(vips),
+                hops,
+                retried: (self.proxy == ProxyMode::Netfilter).then(|| retried_vips(vips).collect()),
+                echo_address: first_address(&external, family),
+                rejected: rejects.then(|| self.rejected(&addresses, family)),
                 replies: self.replies(family),
                 vips: addresses,
             };
@@ -124,12 +127,13 @@ impl RuleInputs<'_> {
 
     /// All vips except those that may belong to another host.
     fn vips_with_rules(&self) -> Vec<Vip<'_>> {
+        if !self.snapshot.openelb.is_empty() {
+            return Vec::new();
+        }
         let mut vips = vips(self.snapshot, &Memory::default());
         vips.retain(|vip| {
-            let reason = self.step.announcements.withheld.get(&vip.address);
-            let is_foreign =
-                vip.node.is_some() || matches!(reason, Some(WithholdCause::InConflict { .. } | WithholdCause::NoPool));
-            self.snapshot.openelb.is_empty() && !is_foreign
+            let cause = self.step.announcements.withheld.get(&vip.address);
+            vip.node.is_none() && !matches!(cause, Some(WithholdCause::InConflict { .. } | WithholdCause::NoPool))
         });
         vips
     }
@@ -139,7 +143,10 @@ impl RuleInputs<'_> {
         let decided = &self.step.announcements;
         let mut names: BTreeSet<&InterfaceName> = decided.interfaces.iter().chain(decided.arrivals.keys()).collect();
         let mut hosts = self.report.gateways.clone();
-        hosts.extend(self.snapshot.nodes.get(&self.report.node).iter().flat_map(|node| &node.addresses));
+        if let Some(node) = self.snapshot.nodes.get(&self.report.node) {
+            hosts.extend(&node.addresses);
+        }
+
         for session in decided.bgp.sessions.values() {
             match &session.peering.neighbor {
                 Neighbor::Address(address) => hosts.insert(*address),
@@ -147,13 +154,9 @@ impl RuleInputs<'_> {
                 Neighbor::DefaultGateway { .. } => continue,
             };
         }
-        // A single address may be on a dummy interface, where no packet arrives.
-        let has_host = |nic: &Interface| {
-            let mut own = nic.prefixes.iter().filter(|own| !is_link_local(own) && (!nic.no_arp || is_subnet(own)));
-            own.any(|own| hosts.iter().any(|host| own.contains(host)))
-        };
+
         let all = self.interfaces.by_name.values().filter(|nic| !nic.loopback);
-        all.filter(|nic| names.iter().any(|name| nic.is_called(name)) || has_host(nic)).collect()
+        all.filter(|nic| names.iter().any(|name| nic.is_called(name)) || leads_to_any(nic, &hosts)).collect()
     }
 
     fn replies(&self, family: IpFamily) -> Option<Replies> {
@@ -162,6 +165,7 @@ impl RuleInputs<'_> {
         if paths.is_empty() {
             return None;
         }
+
         let of_nodes = self.snapshot.nodes.values().flat_map(|node| node.addresses.iter().copied());
         let interfaces = self.snapshot.speakers.values().flat_map(|report| &report.interfaces);
         let of_interfaces = interfaces.flat_map(|nic| &nic.prefixes).map(Prefix::addr);
@@ -169,19 +173,31 @@ impl RuleInputs<'_> {
         Some(Replies { paths, nodes, numbers: self.numbers })
     }
 
-    fn rejected(&self, vips: &[IpAddr], family: IpFamily) -> Rejected {
-        let own = || self.interfaces.by_name.values().flat_map(|nic| &nic.prefixes);
+    fn own_prefixes(&self) -> impl Iterator<Item = &Prefix> {
+        self.interfaces.by_name.values().flat_map(|nic| &nic.prefixes)
+    }
+
+    /// The addresses in the advertised aggregates that cannot belong to another host.
+    fn exclusive_aggregates(&self, family: IpFamily) -> Pool {
         let advertised = self.step.announcements.bgp.aggregates().into_keys().map(AddressRange::prefix);
         let advertised: Vec<AddressRange> = advertised.filter(|range| range.family() == family).collect();
+
         // Other hosts may have the excluded addresses, and those in the subnets of this node.
-        let mut of_others: Vec<AddressRange> = own().copied().map(AddressRange::prefix).collect();
+        let mut of_others: Vec<AddressRange> = self.own_prefixes().copied().map(AddressRange::prefix).collect();
         for eip in self.snapshot.eips.values() {
-            of_others.extend(Pool::new(eip.span.ranges(), eip.pool.ranges()).ranges());
+            let excluded = Pool::new(eip.span.ranges(), eip.pool.ranges());
+            of_others.extend(excluded.ranges());
         }
-        let aggregates = Pool::new(&advertised, &of_others);
+        Pool::new(&advertised, &of_others)
+    }
+
+    /// This node rejects packets to the vips and the aggregates, except to the open ports and addresses.
+    fn rejected(&self, vips: &[IpAddr], family: IpFamily) -> Rejected {
+        let aggregates = self.exclusive_aggregates(family);
         let is_covered = |address: &IpAddr| vips.binary_search(address).is_ok() || aggregates.contains(*address);
+
         // The kernel decides about its own addresses. With IPVS, these are all vips.
-        let mut open_addresses: BTreeSet<IpAddr> = own().map(Prefix::addr).filter(is_covered).collect();
+        let mut open_addresses: BTreeSet<IpAddr> = self.own_prefixes().map(Prefix::addr).filter(is_covered).collect();
         let mut open_ports = Vec::new();
         for service in self.snapshot.services.values() {
             for address in service.addresses().chain(service.external_ips.iter().copied()).filter(is_covered) {
@@ -196,6 +212,23 @@ impl RuleInputs<'_> {
     }
 }
 
+/// True if a prefix of the interface contains one of the hosts.
+fn leads_to_any(nic: &Interface, hosts: &BTreeSet<IpAddr>) -> bool {
+    // A single address may be on a dummy interface, where no packet arrives.
+    let mut prefixes = nic.prefixes.iter().filter(|own| !is_link_local(own) && (!nic.no_arp || is_subnet(own)));
+    prefixes.any(|own| hosts.iter().any(|host| own.contains(host)))
+}
+
+/// Link-local addresses are skipped.
+fn first_address(nics: &[&Interface], family: IpFamily) -> Option<IpAddr> {
+    let prefixes = nics.iter().flat_map(|nic| &nic.prefixes).filter(|prefix| !is_link_local(prefix));
+    prefixes.map(Prefix::addr).find(|address| IpFamily::of(*address) == family)
+}
+
+fn retried_vips(vips: &[Vip<'_>]) -> impl Iterator<Item = IpAddr> {
+    vips.iter().filter(|vip| has_pods_on_several_nodes(vip)).map(|vip| vip.address)
+}
+
 /// True if a Service of the vip can lose a node with pods and still serve. With `Local`, a node uses only its own pods.
 fn has_pods_on_several_nodes(vip: &Vip<'_>) -> bool {
     let cluster = vip.served.iter().filter(|(service, _)| service.traffic_policy == TrafficPolicy::Cluster);
@@ -205,17 +238,18 @@ fn has_pods_on_several_nodes(vip: &Vip<'_>) -> bool {
 }
 
 /// A shared vip is visible to each source that one of its Services allows.
-fn sources(vips: &[Vip<'_>]) -> BTreeMap<IpAddr, Vec<Prefix>> {
+fn allowed_sources(vips: &[Vip<'_>]) -> BTreeMap<IpAddr, Vec<Prefix>> {
+    let mut sources = BTreeMap::new();
     let mut room = MAX_ELEMENTS;
     let restricted = vips.iter().filter(|vip| vip.served.iter().all(|(service, _)| service.source_ranges.is_some()));
-    let with_ranges = |vip: &Vip<'_>| {
+    for vip in restricted {
         let ranges = vip.served.iter().flat_map(|(service, _)| service.source_ranges.iter().flatten());
         let ranges = ranges.filter(|range| range.addr().is_ipv4() == vip.address.is_ipv4());
         let ranges: Vec<Prefix> = ranges.copied().take(room).collect();
         room -= ranges.len();
-        (vip.address, ranges)
-    };
-    restricted.map(with_ranges).collect()
+        sources.insert(vip.address, ranges);
+    }
+    sources
 }
 
 #[cfg(test)]

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ironlb_model::{Node, NodeName, Snapshot, Timestamp};
+use ironlb_model::{NodeName, Snapshot, Timestamp};
 
 use crate::decide::decide_on;
 use crate::owners::Owners;
-use crate::vips::{Vip, vips};
+use crate::vips::vips;
 use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyProbe, health, kube_proxy};
 
 /// One decision of a speaker.
@@ -26,18 +26,23 @@ pub struct Step {
 #[must_use]
 pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Timestamp) -> Step {
     let vips = vips(snapshot, memory);
-    remember(&vips, snapshot, memory, now);
+    memory.last_eip = vips.iter().filter_map(|vip| Some((vip.address, vip.eip.clone()?))).collect();
+    remember_node_conditions(snapshot, memory, now);
     remember_exclusion(snapshot, view, memory);
     health::remember_services(&vips, view, memory, now);
     memory.boot = memory.boot.and_then(|boot| boot.advanced(snapshot, view, now));
     let probes = kube_proxy::ask(&vips, snapshot, view, memory, now);
+
     let mut announcements = decide_on(&vips, snapshot, view, memory, now);
     remember_routes(&announcements, memory);
     memory.sessions.clone_from(&announcements.bgp.sessions);
+
     let before = memory.owners.take().unwrap_or_else(|| Arc::new(Owners::reported(snapshot, &view.node)));
-    let owners = Arc::clone(memory.owners.insert(Arc::new(before.updated(&vips, view, now))));
+    let owners = Arc::new(before.updated(&vips, view, now));
+    memory.owners = Some(Arc::clone(&owners));
     announcements.report.recently_owned =
         owners.all().filter(|(_, node)| **node == view.node).map(|(vip, _)| vip).collect();
+
     let boot_ends_at = memory.boot.and_then(|boot| boot.ends_at);
     let wake_at = [announcements.wake_at, memory.kube_proxy_due(), boot_ends_at, owners.next_change()]
         .into_iter()
@@ -57,23 +62,26 @@ fn remember_exclusion(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory
 }
 
 fn remember_routes(announcements: &Announcements, memory: &mut Memory) {
-    let routes = || announcements.bgp.vips.iter();
-    memory.advertised = routes().map(|(vip, _)| *vip).collect();
-    memory.leaving = routes().filter_map(|(vip, route)| Some((*vip, route.withdraw_at?))).collect();
+    let routes = &announcements.bgp.vips;
+    memory.advertised = routes.keys().copied().collect();
+    memory.leaving = routes.iter().filter_map(|(vip, route)| Some((*vip, route.withdraw_at?))).collect();
 }
 
-/// Updates the memory about vips and nodes, and forgets vips and nodes that no longer exist.
-fn remember(vips: &[Vip<'_>], snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) {
-    memory.last_eip = vips.iter().filter_map(|vip| Some((vip.address, vip.eip.clone()?))).collect();
-
+/// Records since when nodes are NotReady or without network, and forgets nodes that no longer exist.
+fn remember_node_conditions(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) {
     let since = |name: &NodeName| memory.not_ready_since.get(name).copied().unwrap_or(now);
     let not_ready = snapshot.nodes.values().filter(|node| !node.ready);
     memory.not_ready_since = not_ready.map(|node| (node.name.clone(), since(&node.name))).collect();
 
     let before = std::mem::take(&mut memory.disconnected_since);
-    let since = |node: &Node| Some(if node.network_unavailable { before.get(&node.name)?.or(Some(now)) } else { None });
-    memory.disconnected_since =
-        snapshot.nodes.values().filter_map(|node| Some((node.name.clone(), since(node)?))).collect();
+    for node in snapshot.nodes.values() {
+        // A node whose network has never worked gets no entry.
+        if !node.network_unavailable {
+            memory.disconnected_since.insert(node.name.clone(), None);
+        } else if let Some(since) = before.get(&node.name) {
+            memory.disconnected_since.insert(node.name.clone(), Some(since.unwrap_or(now)));
+        }
+    }
 }
 
 #[cfg(test)]

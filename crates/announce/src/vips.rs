@@ -47,7 +47,7 @@ impl Vip<'_> {
     }
 }
 
-/// Every vip, in the order of the addresses. A Service that is being deleted has none. An address is none if it is on a node on purpose, or
+/// Every vip, in the order of the addresses. A Service that is being deleted has none. An address is not a vip if it is on a node on purpose, or
 /// if other software announces it.
 pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
     let pools = Pools::new(snapshot);
@@ -83,6 +83,7 @@ fn holders(snapshot: &Snapshot) -> Vec<Holder<'_>> {
         if service.deleting || !snapshot.settings.serves(service) {
             continue;
         }
+
         // Both maps have the same order, so one pass over both replaces a search for each Service.
         while all_endpoints.next_if(|(other, _)| *other < id).is_some() {}
         let endpoints = all_endpoints.next_if(|(other, _)| *other == id).map(|(_, endpoints)| endpoints.as_ref());
@@ -92,6 +93,7 @@ fn holders(snapshot: &Snapshot) -> Vec<Holder<'_>> {
             }
         }
     }
+
     holders.sort_by_key(|holder| holder.address);
     holders
 }
@@ -117,7 +119,7 @@ fn vip_of<'a>(
     let address = holders.first()?.address;
     let all = holders.iter().map(|holder| (holder.service, holder.endpoints)).collect();
     // Only Services that share an address can clash.
-    let (served, clashes) = if holders.len() > 1 { by_ports(all) } else { (all, Vec::new()) };
+    let (served, clashes) = if holders.len() > 1 { resolve_port_clashes(all) } else { (all, Vec::new()) };
     let (service, _) = *served.first()?;
 
     // A vip outlives its Eip, with the last settings that this speaker has seen.
@@ -164,10 +166,12 @@ fn is_announced_by_us(service: &Service, vip: IpAddr) -> bool {
 ///
 /// Services may share an address while their ports are disjoint. But two leaders may allocate one address at the same time, and users
 /// change ports. Then the Service that got the address first is served.
-fn by_ports(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<WithholdCause>) {
+fn resolve_port_clashes(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<WithholdCause>) {
     holders.sort_by(|(a, _), (b, _)| a.compare_allocation_time(b));
     holders.dedup_by_key(|(service, _)| &service.id);
-    let (mut served, mut clashes): (Vec<Served<'_>>, Vec<WithholdCause>) = Default::default();
+
+    let mut served = Vec::new();
+    let mut clashes = Vec::new();
     let mut users: BTreeMap<Port, &Service> = BTreeMap::new();
     for (service, endpoints) in holders {
         if let Some((port, older)) = service.ports.iter().find_map(|port| Some((*port, users.get(port)?))) {
@@ -185,7 +189,10 @@ fn by_ports(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<WithholdCause
 ///
 /// Only the controller's condition proves that no Eip has the vip: a snapshot may have a Service and not yet its Eip.
 fn of_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr) -> Option<Eip> {
-    holder.condition(ADDRESS_ASSIGNED).filter(|condition| condition.reason == Reason::AddressNotInEip)?;
+    if holder.condition(ADDRESS_ASSIGNED)?.reason != Reason::AddressNotInEip {
+        return None;
+    }
+
     let prefixes = snapshot.speakers.values().flat_map(|report| &report.interfaces).flat_map(|nic| &nic.prefixes);
     let is_on_subnet = prefixes.filter(|prefix| is_subnet(prefix)).any(|prefix| prefix.contains(&vip));
     let also_bgp = holder.condition(ANNOUNCED).is_some_and(|condition| condition.reason == Reason::Layer2AndBgp);
@@ -255,7 +262,7 @@ mod tests {
             ..template.clone()
         };
         let services: Vec<Service> = (1..65_000).map(|n| with_port(n, n)).chain([with_port(65_000, 7)]).collect();
-        let (served, clashes) = by_ports(services.iter().map(|service| (service, None)).collect());
+        let (served, clashes) = resolve_port_clashes(services.iter().map(|service| (service, None)).collect());
         let [WithholdCause::PortClash { service, older, .. }] = clashes.as_slice() else { panic!("{clashes:?}") };
         assert_eq!((served.len(), service, older), (64_999, &services[64_999].id, &services[6].id));
     }

@@ -54,20 +54,28 @@ pub(crate) fn advertised<'v>(
     let mut judge = Judge::bgp(snapshot, view, &candidates);
     let inputs = Inputs::new(snapshot, view, memory, &candidates, sessions, now);
     // By the address of the Eip in memory. Never iterated.
-    let mut facts: BTreeMap<(*const Eip, IpFamily), EipFacts> = BTreeMap::new();
-    let mut route = |vip: &'v Vip<'v>| {
-        let judgement = judge.judge(vip)?;
-        let eip = vip.eip.as_ref().ok_or(WithholdCause::NoPool)?;
+    let mut facts_by_eip: BTreeMap<(*const Eip, IpFamily), EipFacts> = BTreeMap::new();
+
+    let mut outcomes = Vec::new();
+    for vip in vips {
+        let judgement = match judge.judge(vip) {
+            Ok(judgement) => judgement,
+            Err(cause) => {
+                outcomes.push((vip.address, Err(cause)));
+                continue;
+            }
+        };
+        let eip = judgement.eip;
         let family = IpFamily::of(vip.address);
-        let facts = facts.entry((Arc::as_ptr(eip), family)).or_insert_with(|| inputs.facts(eip, family));
-        if (judgement.nodes.is_empty() || !facts.has_session)
-            && reports_for(&judgement.nearest(), vip.address, &candidates, view)
-        {
+        let facts = facts_by_eip.entry((Arc::as_ptr(eip), family)).or_insert_with(|| inputs.eip_facts(eip, family));
+
+        let may_be_unannounced = judgement.nodes.is_empty() || !facts.has_session;
+        if may_be_unannounced && reports_for(&judgement.nearest(), vip.address, &candidates, view) {
             reported.insert(vip.address);
         }
-        inputs.vip(vip, eip, judgement, facts)
-    };
-    vips.map(|vip| (vip.address, route(vip))).collect()
+        outcomes.push((vip.address, inputs.route_for(vip, eip, judgement, facts)));
+    }
+    outcomes
 }
 
 /// Facts that are the same for all vips of one Eip and family.
@@ -107,30 +115,17 @@ impl<'a> Inputs<'a> {
         sessions: &'a BTreeMap<String, SessionSpec>,
         now: Timestamp,
     ) -> Self {
-        let size = candidates.nodes.len();
-        let node = |n: usize| candidates.nodes.get(n).map(|candidate| candidate.node);
-        let own_rack =
-            default_conf(snapshot).and_then(|conf| Some((conf, rack_of(candidates.own.and_then(node)?, conf)?)));
-        let better = better(candidates);
+        let better = better_nodes(candidates);
         let delays_routes = memory.boot.is_some() || view.is_returning;
-        let stand_ins = if delays_routes { working(candidates).both(&candidates.with_proxy) } else { None };
-        let mut without_session = candidates.none();
-        sessions
-            .values()
-            .flat_map(|session| &session.unselected)
-            .filter(|name| snapshot.speakers.get(*name).is_none_or(|report| !report.bgp.booting))
-            .filter_map(|name| candidates.index_of(name))
-            .for_each(|n| {
-                without_session.insert(n);
-            });
+        let stand_ins = if delays_routes { working_nodes(candidates).both(&candidates.with_proxy) } else { None };
+        let may_rely_on_others = !better.is_empty() || stand_ins.is_some();
+
         Self {
-            routers: (!better.is_empty() || stand_ins.is_some()).then(|| Routers::new(snapshot, candidates, sessions)),
+            routers: may_rely_on_others.then(|| Routers::new(snapshot, candidates, sessions)),
             better,
             stand_ins: stand_ins.unwrap_or_else(|| candidates.none()),
-            without_session,
-            of_rack: NodeSet::filtered(size, |n| {
-                own_rack.is_none_or(|(conf, rack)| node(n).and_then(|node| rack_of(node, conf)) == Some(rack))
-            }),
+            without_session: nodes_without_session(snapshot, candidates, sessions),
+            of_rack: nodes_of_own_rack(snapshot, candidates),
             view,
             memory,
             now,
@@ -139,26 +134,27 @@ impl<'a> Inputs<'a> {
         }
     }
 
-    fn facts(&self, eip: &Eip, family: IpFamily) -> EipFacts {
+    fn eip_facts(&self, eip: &Eip, family: IpFamily) -> EipFacts {
         let Self { view, candidates, .. } = *self;
-        let mut better_with_session =
-            self.routers.as_ref().map_or_else(|| candidates.none(), |all| all.others(eip, family, candidates));
+        let has_session = self.sessions.keys().any(|peer| eip.routes.allows(peer));
+        let Some(routers) = &self.routers else {
+            return EipFacts { has_session, served_by: Vec::new(), better_with_session: candidates.none() };
+        };
+
+        let mut better_with_session = routers.others(eip, family, candidates);
         better_with_session.intersect(&self.better);
-        EipFacts {
-            better_with_session,
-            has_session: self.sessions.keys().any(|peer| eip.routes.allows(peer)),
-            served_by: self.routers.iter().flat_map(|all| all.served_by(eip, family, view, candidates)).collect(),
-        }
+        EipFacts { has_session, served_by: routers.served_by(eip, family, view, candidates), better_with_session }
     }
 
-    fn vip(
+    /// The error is the reason why this node does not advertise the vip.
+    fn route_for(
         &self,
         vip: &Vip<'_>,
         eip: &Arc<Eip>,
         judgement: Judgement<'_>,
         facts: &EipFacts,
     ) -> Result<VipRoute, WithholdCause> {
-        let Self { view, memory, now, candidates, .. } = *self;
+        let Self { view, memory, candidates, .. } = *self;
         if let Some(reason) = judgement.of_own() {
             return Err(reason);
         }
@@ -173,29 +169,37 @@ impl<'a> Inputs<'a> {
         if memory.waits_for_kube_proxy(vip.address) {
             return Err(WithholdCause::KubeProxyNotReady { service: vip.service.id.clone() });
         }
+
         let mut withdraw_at = None;
         if let Some(reason) = self.leaves_to_others(own, &nodes, &facts.served_by) {
-            // A vip that was not advertised before needs no graceful shutdown.
-            let begins = memory.advertised.contains(&vip.address).then(|| now + SHUTDOWN_WAIT);
-            withdraw_at = memory.leaving.get(&vip.address).copied().or(begins).filter(|at| *at > now);
+            withdraw_at = self.end_of_graceful_shutdown(vip.address);
             if withdraw_at.is_none() {
                 return Err(reason);
             }
         } else if candidates.nodes.get(own).is_some_and(|candidate| candidate.node.drain.is_some()) {
             remarks.insert(Remark::DrainRefusedLast);
         }
+
         let is_local = vip.is_local();
         Ok(VipRoute {
             eip: Arc::clone(eip),
             service: vip.service.id.clone(),
             is_local,
             weight: (is_local && eip.routes.weighted).then(|| weight(view, vip)),
-            others: self.others(own, &nodes),
+            others: self.other_next_hops(own, &nodes),
             has_better_node: nodes.both(&facts.better_with_session).is_some(),
             is_last_resort: candidates.faults.lowers_preference(vip),
             withdraw_at,
             remarks: remarks.into_iter().collect(),
         })
+    }
+
+    /// `None` if the time has passed. A vip that was not advertised before needs no graceful shutdown.
+    fn end_of_graceful_shutdown(&self, vip: IpAddr) -> Option<Timestamp> {
+        if let Some(end) = self.memory.leaving.get(&vip) {
+            return (*end > self.now).then_some(*end);
+        }
+        self.memory.advertised.contains(&vip).then(|| self.now + SHUTDOWN_WAIT)
     }
 
     /// True if this node is booting or returning, and its routers have the vip from other nodes.
@@ -206,6 +210,7 @@ impl<'a> Inputs<'a> {
             // Waiting costs nothing yet, and the first session would get the route before the next decision.
             return served > 0;
         }
+
         // Old objects do not show whether the other nodes still advertise. A route that is out stays.
         let is_served = served > 0 && served == served_by.len() && self.view.current_since.is_some();
         is_served && !self.memory.advertised.contains(&vip)
@@ -223,10 +228,11 @@ impl<'a> Inputs<'a> {
     }
 
     /// The other nodes of the best preference that could take the vip. OpenELB advertised paths to all of them.
-    fn others(&self, own: usize, nodes: &NodeSet) -> BTreeSet<NodeName> {
+    fn other_next_hops(&self, own: usize, nodes: &NodeSet) -> BTreeSet<NodeName> {
         let mut others = nodes.clone();
         others.intersect(&self.of_rack);
         others.intersect(&self.candidates.not_drained);
+
         let mut best =
             self.candidates.by_preference.iter().find_map(|preferred| others.both(preferred)).unwrap_or(others);
         // In most clusters every node has its own session. So this set is small, although there are thousands of vips.
@@ -236,28 +242,47 @@ impl<'a> Inputs<'a> {
     }
 }
 
+/// All nodes if this node has no rack.
+fn nodes_of_own_rack(snapshot: &Snapshot, candidates: &Candidates<'_>) -> NodeSet {
+    if let Some(conf) = default_conf(snapshot)
+        && let Some(own) = candidates.own_node()
+        && let Some(rack) = rack_of(own, conf)
+    {
+        return NodeSet::of(&candidates.nodes, |candidate| rack_of(candidate.node, conf) == Some(rack));
+    }
+    candidates.all.clone()
+}
+
+fn nodes_without_session(
+    snapshot: &Snapshot,
+    candidates: &Candidates<'_>,
+    sessions: &BTreeMap<String, SessionSpec>,
+) -> NodeSet {
+    let mut nodes = candidates.none();
+    for name in sessions.values().flat_map(|session| &session.unselected) {
+        let is_booting = snapshot.speakers.get(name).is_some_and(|report| report.bgp.booting);
+        if !is_booting && let Some(n) = candidates.index_of(name) {
+            nodes.insert(n);
+        }
+    }
+    nodes
+}
+
 /// The nodes that are better than this one. If this node is drained: all nodes that are not drained and have a network. Otherwise: the
 /// nodes of a better preference.
-fn better(candidates: &Candidates<'_>) -> NodeSet {
+fn better_nodes(candidates: &Candidates<'_>) -> NodeSet {
     let Some(own) = candidates.own else { return candidates.none() };
-    let mut better = working(candidates);
+    let mut better = working_nodes(candidates);
     if candidates.not_drained.contains(own) {
-        let mut preferred = candidates.none();
-        candidates
-            .by_preference
-            .iter()
-            .take_while(|class| !class.contains(own))
-            .for_each(|class| preferred.unite(class));
-        better.intersect(&preferred);
+        let preferred = candidates.by_preference.iter().take_while(|class| !class.contains(own));
+        better.intersect(&candidates.union(preferred));
     }
     better
 }
 
 /// The nodes that are not drained, and have a network and a carrier.
-fn working(candidates: &Candidates<'_>) -> NodeSet {
-    let has_carrier =
-        |n: usize| candidates.nodes.get(n).is_some_and(|c| candidates.faults.carrier(c.name) == Carrier::Up);
-    let mut nodes = NodeSet::filtered(candidates.nodes.len(), has_carrier);
+fn working_nodes(candidates: &Candidates<'_>) -> NodeSet {
+    let mut nodes = NodeSet::of(&candidates.nodes, |one| candidates.faults.carrier(one.name) == Carrier::Up);
     nodes.intersect(&candidates.not_drained);
     nodes.intersect(&candidates.connected);
     nodes

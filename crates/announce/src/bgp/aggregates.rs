@@ -16,7 +16,7 @@ impl BgpPlan {
         let all = self.vips.iter().map(|(vip, route)| prefix(*vip, route));
         let mut aggregates = BTreeMap::new();
         for aggregate in all.filter(|aggregate| aggregate.prefix_len() < aggregate.max_prefix_len()) {
-            aggregates.entry(aggregate).or_insert_with(|| self.unused(aggregate));
+            aggregates.entry(aggregate).or_insert_with(|| self.outermost_unused_addresses(aggregate));
         }
         aggregates
     }
@@ -30,14 +30,16 @@ impl BgpPlan {
         })
     }
 
-    fn unused(&self, aggregate: Prefix) -> [IpAddr; 2] {
-        let ends = [aggregate.network(), aggregate.broadcast()];
-        let is_free = |address: &IpAddr| !self.vips.contains_key(address);
+    fn outermost_unused_addresses(&self, aggregate: Prefix) -> [IpAddr; 2] {
+        let first = aggregate.network();
+        let last = aggregate.broadcast();
         // The search takes at most one step more than there are vips, because each step except the last finds a vip.
-        let [lowest, highest] = ends.map(bits);
-        let up = (lowest..=highest).filter_map(|bits| address(bits, aggregate)).find(is_free);
-        let down = (lowest..=highest).rev().filter_map(|bits| address(bits, aggregate)).find(is_free);
-        [up.unwrap_or(ends[0]), down.unwrap_or(ends[1])]
+        let addresses = (bits(first)..=bits(last)).filter_map(|bits| address(bits, aggregate));
+        let mut unused = addresses.filter(|address| !self.vips.contains_key(address));
+
+        let lowest = unused.clone().next().unwrap_or(first);
+        let highest = unused.next_back().unwrap_or(last);
+        [lowest, highest]
     }
 }
 

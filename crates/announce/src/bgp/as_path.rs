@@ -8,13 +8,15 @@ use super::sessions::SessionSpec;
 
 /// The path that the peer would receive. Policies match this path.
 pub(super) fn complete(after_own: &[Asn], session: &SessionSpec) -> Vec<Asn> {
-    let own = (!session.is_internal()).then_some(session.local_asn);
-    own.into_iter().chain(after_own.iter().copied()).collect()
+    if session.is_internal() {
+        return after_own.to_vec();
+    }
+    [&[session.local_asn], after_own].concat()
 }
 
 /// The part of the path after our own AS number, with the settings of the BgpPeer.
 ///
-/// Our own number always stays first, because a router rejects a path that does not begin with its neighbour's number.
+/// Our own number always stays first, because a router rejects a path that does not begin with its neighbor's number.
 pub(super) fn after_own(path: &[Asn], session: &SessionSpec) -> Vec<Asn> {
     let own = session.local_asn;
     if session.is_internal() {

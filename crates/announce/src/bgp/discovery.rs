@@ -16,7 +16,7 @@ pub(super) fn resolve(
     view: &LocalView,
     running: Option<&SessionSpec>,
 ) -> Result<Peering, NoSession> {
-    // After a user has changed these fields, the old addresses do not count.
+    // After a user has changed these fields, the old addresses no longer apply.
     let in_use = match running {
         Some(session)
             if session.requested == requested.neighbor
@@ -26,6 +26,7 @@ pub(super) fn resolve(
         }
         _ => None,
     };
+
     let mut resolved = requested.clone();
     if let Neighbor::DefaultGateway { family, interface } = &requested.neighbor {
         let found = gateways(*family, interface.as_ref(), view);
@@ -34,6 +35,7 @@ pub(super) fn resolve(
         };
         resolved.neighbor = gateway;
     }
+
     // A session with a link-local gateway uses the link-local address of the same link.
     if let Some(interface) = &requested.source_interface
         && let Neighbor::Address(router) = resolved.neighbor
@@ -76,6 +78,7 @@ fn gateways(family: IpFamily, interface: Option<&InterfaceName>, view: &LocalVie
             address => Neighbor::Address(address),
         });
     }
+
     gateways.sort();
     gateways
 }

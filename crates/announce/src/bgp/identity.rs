@@ -28,10 +28,12 @@ pub(super) fn own(snapshot: &Snapshot, view: &LocalView) -> Result<BgpIdentity, 
     }
     let conf = default_conf(snapshot).ok_or(WithholdCause::BgpNotConfigured)?;
     let node = snapshot.nodes.get(&view.node).ok_or(WithholdCause::NodeMissing)?;
+
     let rack = rack_of(node, conf);
     let of_rack = rack.and_then(|rack| conf.as_per_rack.as_ref()?.get(rack).copied());
     // As in OpenELB: nodes of a rack with an AS number use their own router IDs.
     let configured = if rack.is_some() { None } else { conf.router_id };
+
     Ok(BgpIdentity {
         asn: of_rack.or(conf.asn).ok_or(WithholdCause::BgpNotConfigured)?,
         router_id: configured.unwrap_or_else(|| router_id(node)),
@@ -71,8 +73,11 @@ pub(super) fn fnv32(text: &str) -> u32 {
 /// over IPv6 (RFC 8950), unless the router is on the node.
 pub(super) fn has_next_hop(family: IpFamily, peering: &Peering, node: Option<&Node>) -> bool {
     let of_connection = if peering.neighbor.is_ipv4() { IpFamily::V4 } else { IpFamily::V6 };
-    let has_connection_hop = || !peering.is_on(node) || address(node, of_connection).is_some();
-    (family == IpFamily::V4 || family == of_connection) && has_connection_hop() || address(node, family).is_some()
+    let can_use_connection = family == IpFamily::V4 || family == of_connection;
+    if can_use_connection && (!peering.is_on(node) || address(node, of_connection).is_some()) {
+        return true;
+    }
+    address(node, family).is_some()
 }
 
 /// See [`Node::next_hop`].

@@ -28,8 +28,13 @@ pub(super) fn apply(
     addresses: SessionAddresses,
 ) -> Option<RouteAttributes> {
     let mut evaluation = Evaluation { prefix, attributes, addresses };
-    let is_accepted = evaluation.accepts(&policy.import) && evaluation.accepts(&policy.export);
-    is_accepted.then_some(evaluation.attributes)
+    for chain in [&policy.import, &policy.export] {
+        let disposition = evaluation.run_chain(chain);
+        if disposition != Disposition::Accept {
+            return None;
+        }
+    }
+    Some(evaluation.attributes)
 }
 
 struct Evaluation {
@@ -39,16 +44,19 @@ struct Evaluation {
 }
 
 impl Evaluation {
-    fn accepts(&mut self, chain: &Chain) -> bool {
+    fn run_chain(&mut self, chain: &Chain) -> Disposition {
         for statement in &chain.statements {
-            if statement.conditions.iter().all(|condition| self.matches(condition)) {
-                statement.actions.iter().for_each(|action| self.change(action));
-                if let Some(disposition) = statement.disposition {
-                    return disposition == Disposition::Accept;
-                }
+            if !statement.conditions.iter().all(|condition| self.matches(condition)) {
+                continue;
+            }
+            for action in &statement.actions {
+                self.apply_action(action);
+            }
+            if let Some(disposition) = statement.disposition {
+                return disposition;
             }
         }
-        chain.default == Disposition::Accept
+        chain.default
     }
 
     fn matches(&self, condition: &RouteCondition) -> bool {
@@ -58,13 +66,14 @@ impl Evaluation {
                 let is_in = ranges.iter().any(|range| {
                     (range.least..=range.most).contains(&length) && range.prefix.contains(&self.prefix.network())
                 });
-                is_in != (*option == MatchOption::Invert)
+                invert_if_requested(*option, is_in)
             }
-            // GoBGP: an empty set matches every neighbour.
+            // GoBGP: an empty set matches every neighbor.
             RouteCondition::Neighbor(_, prefixes) if prefixes.is_empty() => true,
-            RouteCondition::Neighbor(option, prefixes) => self.addresses.peer.is_some_and(|peer| {
-                prefixes.iter().any(|prefix| prefix.contains(&peer)) != (*option == MatchOption::Invert)
-            }),
+            RouteCondition::Neighbor(option, prefixes) => self
+                .addresses
+                .peer
+                .is_some_and(|peer| invert_if_requested(*option, prefixes.iter().any(|prefix| prefix.contains(&peer)))),
             RouteCondition::AsPathLength(comparison, length) => {
                 let own = u32::try_from(self.attributes.as_path.len()).unwrap_or(u32::MAX);
                 match comparison {
@@ -75,17 +84,17 @@ impl Evaluation {
             }
             RouteCondition::AsPath(option, patterns) => {
                 let path: Vec<String> = self.attributes.as_path.iter().map(ToString::to_string).collect();
-                found(*option, patterns, &[path.join(" ")])
+                patterns_match(*option, patterns, &[path.join(" ")])
             }
             RouteCondition::Community(option, patterns) => {
                 let texts: Vec<String> =
                     self.attributes.communities.iter().map(|c| format!("{}:{}", c >> 16, c & 0xFFFF)).collect();
-                found(*option, patterns, &texts)
+                patterns_match(*option, patterns, &texts)
             }
             RouteCondition::LargeCommunity(option, patterns) => {
                 let texts: Vec<String> =
                     self.attributes.large_communities.iter().map(|[a, b, c]| format!("{a}:{b}:{c}")).collect();
-                found(*option, patterns, &texts)
+                patterns_match(*option, patterns, &texts)
             }
             RouteCondition::ExtCommunity(option, patterns) => {
                 let texts: BTreeSet<(u8, String)> =
@@ -104,7 +113,7 @@ impl Evaluation {
         }
     }
 
-    fn change(&mut self, action: &RouteAction) {
+    fn apply_action(&mut self, action: &RouteAction) {
         let attributes = &mut self.attributes;
         match action {
             RouteAction::Communities(option, members) => option.change(&mut attributes.communities, members),
@@ -135,7 +144,11 @@ impl Evaluation {
     }
 }
 
-fn found(option: MatchOption, patterns: &[Pattern], texts: &[String]) -> bool {
+fn invert_if_requested(option: MatchOption, is_match: bool) -> bool {
+    if option == MatchOption::Invert { !is_match } else { is_match }
+}
+
+fn patterns_match(option: MatchOption, patterns: &[Pattern], texts: &[String]) -> bool {
     option.holds(patterns, |pattern| texts.iter().any(|text| pattern.is_match(text)))
 }
 

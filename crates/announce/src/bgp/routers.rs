@@ -38,9 +38,10 @@ impl<'a> Routers<'a> {
     ) -> Self {
         let mut others = Vec::new();
         for (n, candidate) in candidates.nodes.iter().enumerate().filter(|(n, _)| Some(*n) != candidates.own) {
-            // Hellos make a node a candidate, but only a report that counts shows its sessions. A booting node may not use them.
+            // Hellos make a node a candidate, but only a current report shows its sessions. A booting node may not use them.
             let report = snapshot.speakers.get(candidate.name).filter(|report| report.ready && !report.bgp.booting);
             let Some(report) = report else { continue };
+
             for (peer, families) in &report.bgp.established {
                 let peering = snapshot.bgp_peers.get(peer).and_then(|peer| peer.peering.as_ref());
                 let Some(peering) = peering.filter(|peering| peering.selects(candidate.node)) else { continue };
@@ -79,12 +80,14 @@ impl<'a> Routers<'a> {
         view: &LocalView,
         candidates: &Candidates<'_>,
     ) -> Vec<NodeSet> {
-        let (mut up, mut expected) = (Vec::new(), Vec::new());
+        let mut up = Vec::new();
+        let mut expected = Vec::new();
         for (peer, session) in self.own.iter().filter(|(peer, _)| eip.routes.allows(peer)) {
             let mut nodes = candidates.none();
             for other in self.carrying(eip, family).filter(|other| is_same_router(peer, session, other)) {
                 nodes.insert(other.node);
             }
+
             match view.established.get(peer) {
                 Some(established) if established.families.contains(&family) => up.push(nodes),
                 None if session.families.contains_key(&family) => expected.push(nodes),

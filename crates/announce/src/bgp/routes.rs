@@ -55,9 +55,13 @@ impl<'a> Export<'a> {
             Neighbor::LinkLocal { address, .. } => Some(address.into()),
             Neighbor::Interface(_) | Neighbor::DefaultGateway { .. } => None,
         };
-        let local = local.unwrap_or_else(|| local_address(session, node));
-        let is_on_node = session.peering.is_on(node);
-        let local = address(node, IpFamily::of(local)).filter(|_| is_on_node).unwrap_or(local);
+
+        let mut local = local.unwrap_or_else(|| local_address(session, node));
+        if session.peering.is_on(node) {
+            // The address of a connection within the node is not a usable next hop.
+            local = address(node, IpFamily::of(local)).unwrap_or(local);
+        }
+
         let addresses = policy::SessionAddresses { local, peer };
         Self { session, node, policy: plan.policy.as_deref(), addresses, attributes: BTreeMap::new() }
     }
@@ -79,6 +83,7 @@ impl<'a> Export<'a> {
         let attributes = Arc::clone(
             shared.or_insert_with(|| Arc::new(attributes(&vip.eip, self.session, standing, weight, next_hop))),
         );
+
         let Some(policy) = self.policy else { return Some(attributes) };
         // A policy matches the route that the peer receives.
         let own = NextHop::Address(self.own_address(key.family()));
@@ -87,6 +92,7 @@ impl<'a> Export<'a> {
             as_path: as_path::complete(&attributes.as_path, self.session),
             ..RouteAttributes::clone(&attributes)
         };
+
         let mut changed = policy::apply(policy, key.prefix, received, self.addresses)?;
         if key.path_id == 0 && changed.next_hop == own {
             changed.next_hop = NextHop::Own;
@@ -115,53 +121,65 @@ impl BgpPlan {
         };
         let node = snapshot.nodes.get(own).map(Arc::as_ref);
         let mut export = Export::new(self, session, local, node);
+
         for (vip, route) in self.vips.iter().filter(|(_, route)| route.eip.routes.allows(peer)) {
             let family = IpFamily::of(*vip);
             let Some(settings) = session.families.get(&family) else { continue };
             let prefix = prefix(*vip, route);
-            let mut add = |path_id: u32, next_hop: NextHop, weight: Option<u32>| {
-                let key = RouteKey { prefix, path_id };
-                if let Some(attributes) = export.attributes(key, route, next_hop, weight) {
+
+            if has_next_hop(family, &session.peering, node) {
+                let key = RouteKey::own(prefix);
+                if let Some(attributes) = export.attributes(key, route, NextHop::Own, route.weight) {
                     routes.entry(key).or_insert(attributes);
                 }
-            };
-            if has_next_hop(family, &session.peering, node) {
-                add(0, NextHop::Own, route.weight);
             }
+
             if settings.add_path_send > 1 {
-                let others = route.others.intersection(&session.unselected).map(|name| snapshot.nodes.get(name));
-                let others = others.filter_map(|node| address(node.map(Arc::as_ref), family));
-                for next_hop in others.take(usize::from(settings.add_path_send).saturating_sub(1)) {
-                    add(path_id(next_hop), NextHop::Address(next_hop), None);
+                let others = route.others.intersection(&session.unselected).filter_map(|name| snapshot.nodes.get(name));
+                let next_hops = others.filter_map(|other| other.next_hop(family));
+                for next_hop in next_hops.take(usize::from(settings.add_path_send).saturating_sub(1)) {
+                    let key = RouteKey { prefix, path_id: path_id(next_hop) };
+                    if let Some(attributes) = export.attributes(key, route, NextHop::Address(next_hop), None) {
+                        routes.entry(key).or_insert(attributes);
+                    }
                 }
             }
         }
-        // A path to another node is advertised only beside a path to this node. That path comes first: its path identifier is 0.
-        let mut has_own = None;
-        routes.retain(|key, _| {
-            if key.path_id == 0 {
-                has_own = Some(key.prefix);
-            }
-            has_own == Some(key.prefix)
-        });
+
+        retain_prefixes_with_own_path(&mut routes);
         routes
     }
 }
 
+/// A path to another node is advertised only beside a path to this node.
+fn retain_prefixes_with_own_path(routes: &mut Routes) {
+    let mut last_own_prefix = None;
+    routes.retain(|key, _| {
+        // The path to this node comes first, because its path identifier is 0.
+        if key.path_id == 0 {
+            last_own_prefix = Some(key.prefix);
+        }
+        last_own_prefix == Some(key.prefix)
+    });
+}
+
 /// The aggregate of the vip, or else the vip alone. A vip that only some nodes can serve is never in an aggregate.
 pub(super) fn prefix(vip: IpAddr, route: &VipRoute) -> Prefix {
-    route.eip.aggregate(vip).filter(|_| !route.is_local).unwrap_or_else(|| vip.into())
+    match route.eip.aggregate(vip) {
+        Some(aggregate) if !route.is_local => aggregate,
+        _ => vip.into(),
+    }
 }
 
 /// The address that this node will most likely use for the connection.
 fn local_address(session: &SessionSpec, node: Option<&Node>) -> IpAddr {
-    let is_ipv4 = session.peering.neighbor.is_ipv4();
-    let (family, unspecified): (_, IpAddr) = if is_ipv4 {
-        (IpFamily::V4, Ipv4Addr::UNSPECIFIED.into())
+    if let Some(source) = session.peering.source_address {
+        source
+    } else if session.peering.neighbor.is_ipv4() {
+        address(node, IpFamily::V4).unwrap_or(Ipv4Addr::UNSPECIFIED.into())
     } else {
-        (IpFamily::V6, Ipv6Addr::UNSPECIFIED.into())
-    };
-    session.peering.source_address.or_else(|| address(node, family)).unwrap_or(unspecified)
+        address(node, IpFamily::V6).unwrap_or(Ipv6Addr::UNSPECIFIED.into())
+    }
 }
 
 #[deny(unused_variables, reason = "a setting that reaches no route must not compile")]
@@ -187,9 +205,12 @@ fn attributes(
 
     let mut communities = communities.clone();
     let is_lowered = standing != Standing::Usual;
-    communities.extend(is_lowered.then_some(GRACEFUL_SHUTDOWN));
+    if is_lowered {
+        communities.insert(GRACEFUL_SHUTDOWN);
+    }
     let more = if standing == Standing::LastResort { LAST_RESORT_PREPEND } else { 0 };
     let prepend = if session.is_internal() { 0 } else { prepend.saturating_add(more) };
+
     RouteAttributes {
         // RFC 8326 section 3: a low local preference; "The RECOMMENDED value is 0."
         local_pref: if is_lowered { Some(0) } else { *local_pref },

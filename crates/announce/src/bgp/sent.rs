@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ironlb_model::{Eip, IpFamily, NextHop, Node, RouteKey};
 
+use super::advertised::VipRoute;
 use super::identity::has_next_hop;
 use super::routes::{Export, prefix};
 use crate::{BgpPlan, LocalView, WithholdCause};
@@ -23,31 +24,44 @@ impl BgpPlan {
     /// policy accepts it for one.
     pub(crate) fn sent(&self, view: &LocalView, node: Option<&Node>) -> (Vec<IpAddr>, Vec<(IpAddr, WithholdCause)>) {
         // By the address of the Eip in memory. Never iterated.
-        let mut carrying_sessions: BTreeMap<(*const Eip, IpFamily), Result<Vec<CarryingSession<'_>>, WithholdCause>> =
-            BTreeMap::new();
-        let (mut sent, mut unsent) = (Vec::new(), Vec::new());
+        let mut sessions_by_eip = BTreeMap::new();
+        let mut sent = Vec::new();
+        let mut unsent = Vec::new();
+
         for (vip, route) in &self.vips {
             let family = IpFamily::of(*vip);
-            let carrying_sessions = carrying_sessions
+            let sessions = sessions_by_eip
                 .entry((Arc::as_ptr(&route.eip), family))
                 .or_insert_with(|| self.carrying_sessions(&route.eip, family, view, node));
-            match carrying_sessions {
-                Err(reason) => unsent.push((*vip, reason.clone())),
-                Ok(carrying_sessions) => {
-                    let key = RouteKey::own(prefix(*vip, route));
-                    let mut accepts = |carrying: &mut CarryingSession<'_>| {
-                        carrying.export.attributes(key, route, NextHop::Own, route.weight).is_some()
-                    };
-                    if self.policy.is_none() || carrying_sessions.iter_mut().any(&mut accepts) {
-                        sent.push(*vip);
-                    } else {
-                        let peers = carrying_sessions.iter().map(|carrying| carrying.peer.to_owned()).collect();
-                        unsent.push((*vip, WithholdCause::RejectedByPolicy { peers }));
-                    }
-                }
+            let outcome = match sessions {
+                Ok(sessions) => self.check_policy(*vip, route, sessions),
+                Err(cause) => Err(cause.clone()),
+            };
+            match outcome {
+                Ok(()) => sent.push(*vip),
+                Err(cause) => unsent.push((*vip, cause)),
             }
         }
         (sent, unsent)
+    }
+
+    /// Fails if the policy rejects the route in all of these sessions.
+    fn check_policy(
+        &self,
+        vip: IpAddr,
+        route: &VipRoute,
+        sessions: &mut [CarryingSession<'_>],
+    ) -> Result<(), WithholdCause> {
+        if self.policy.is_none() {
+            return Ok(());
+        }
+        let key = RouteKey::own(prefix(vip, route));
+        for session in sessions.iter_mut() {
+            if session.export.attributes(key, route, NextHop::Own, route.weight).is_some() {
+                return Ok(());
+            }
+        }
+        Err(WithholdCause::RejectedByPolicy { peers: sessions.iter().map(|session| session.peer.to_owned()).collect() })
     }
 
     /// The sessions that can carry the vips of an Eip and family, at least one.
@@ -70,6 +84,7 @@ impl BgpPlan {
                 carrying_sessions.push(CarryingSession { peer, export });
             }
         }
+
         if peers.is_empty() {
             Err(WithholdCause::NoSession { peers: allowed().map(|(peer, _)| peer.clone()).collect() })
         } else if carrying_sessions.is_empty() {

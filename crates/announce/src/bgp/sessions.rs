@@ -51,7 +51,7 @@ pub struct RefusedPeer {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoSession {
-    /// Another BgpPeer has the session with this neighbour. A node has one session with each neighbour.
+    /// Another BgpPeer has the session with this neighbor. A node has one session with each neighbor.
     SameNeighbor { peer: String },
     /// The BgpPeer and the BgpConf have no family in common.
     NoCommonFamily { families: Vec<IpFamily> },
@@ -109,7 +109,7 @@ impl fmt::Display for NoSession {
     }
 }
 
-/// The sessions, and the BgpPeers that select this node but get no session, by name. If two BgpPeers have one neighbour, the name that
+/// The sessions, and the BgpPeers that select this node but get no session, by name. If two BgpPeers have one neighbor, the name that
 /// sorts first gets the session. While ironlb waits for the take-over of the address `awaited`, no BgpPeer gets one.
 pub(super) fn sessions(
     snapshot: &Snapshot,
@@ -123,12 +123,14 @@ pub(super) fn sessions(
     let Some((conf, node)) = default_conf(snapshot).zip(snapshot.nodes.get(&view.node)) else {
         return (sessions, refused);
     };
+
     for (name, peer) in &snapshot.bgp_peers {
         let Some(peering) = peer.peering.as_ref().filter(|peering| peering.selects(node)) else { continue };
         let local_asn = peering.local_asn.unwrap_or(own.asn);
         let last = memory.sessions.get(name);
         let running = if view.established.contains_key(name) { last } else { None };
         let families = common_families(peering, conf);
+
         // Discovery comes first, because a default gateway may be the neighbor of another BgpPeer.
         let resolved = discovery::resolve(peering, node, view, running);
         let resolved = match resolved.and_then(|resolved| admit(resolved, &families, &sessions, awaited)) {
@@ -138,11 +140,13 @@ pub(super) fn sessions(
                 continue;
             }
         };
+
         let mut unselected = BTreeSet::new();
         if families.values().any(|settings| settings.add_path_send > 1) {
             let others = snapshot.nodes.values().filter(|other| !peering.selects(other));
             unselected.extend(others.map(|other| other.name.clone()));
         }
+
         let session = SessionSpec {
             peering: resolved,
             requested: peering.neighbor.clone(),
@@ -203,9 +207,12 @@ fn known_router(
 ///
 /// A router accepts one session from a node. A session of ironlb without routes could replace that of the other load balancer.
 pub(super) fn awaited(snapshot: &Snapshot) -> Option<IpAddr> {
-    let mut eips = snapshot.eips.values().filter(|eip| eip.in_bgp()).peekable();
-    eips.peek()?;
+    let bgp_eips: Vec<_> = snapshot.eips.values().filter(|eip| eip.in_bgp()).collect();
+    if bgp_eips.is_empty() {
+        return None;
+    }
+
     let ours = snapshot.services.values().filter(|service| !service.deleting && snapshot.settings.serves(service));
     let mut foreign = ours.filter(|service| !service.is_assigned()).flat_map(|service| service.addresses());
-    foreign.find(|address| eips.clone().any(|eip| eip.pool.contains(*address)))
+    foreign.find(|address| bgp_eips.iter().any(|eip| eip.pool.contains(*address)))
 }

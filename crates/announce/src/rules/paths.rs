@@ -70,7 +70,8 @@ impl Path {
     }
 
     fn probe(&self, round: u8) -> PathProbe {
-        let (from, to) = (self.own_address, self.neighbor_address);
+        let from = self.own_address;
+        let to = self.neighbor_address;
         let target = self.targets[usize::from(round) % self.targets.len()];
         PathProbe { interface: self.interface, from, to, target, path: self.id(from, to), round }
     }
@@ -133,6 +134,7 @@ impl PathChecks {
         for check in self.running.values_mut() {
             check.has_failed_at_neighbor = check.path.has_failed_at_neighbor(inputs);
         }
+
         // A new speaker continues with the results of the last one.
         let blocked = self.blocked.get_or_insert_with(|| inputs.report.blocked_paths.clone());
         let requested: BTreeSet<&NodeName> =
@@ -140,14 +142,22 @@ impl PathChecks {
         if requested.is_empty() && blocked.is_empty() {
             return;
         }
+
         let paths = if inputs.draining == ConnectionDraining::Auto { paths(inputs) } else { Vec::new() };
         // A failure ends with its Eip, its node or its subnet.
         *blocked = paths.iter().map(Path::failure).filter(|failure| blocked.contains(failure)).collect();
         if requested.is_empty() {
             return;
         }
+
         self.last_request = requests.values().max().copied();
         self.had_failures = blocked_paths(inputs.snapshot, blocked).next().is_some();
+        self.start_checks(paths, &requested, inputs);
+    }
+
+    /// Checks the paths of the `requested` nodes, and each old failure between its sender and its witness.
+    fn start_checks(&mut self, paths: Vec<Path>, requested: &BTreeSet<&NodeName>, inputs: &RuleInputs<'_>) {
+        let blocked = self.blocked.get_or_insert_default();
         let witnesses = witnesses(inputs.snapshot);
         for path in paths {
             let is_requested = requested.contains(&inputs.report.node) || requested.contains(&path.neighbor);
@@ -159,7 +169,9 @@ impl PathChecks {
             let is_witness = witness == Some(&&inputs.report.node);
             let is_witnessed = witnesses.get(&(&path.eip, path.own_address)) == Some(&&path.neighbor);
             let is_checked = is_requested || is_witness || is_witnessed;
-            if !is_checked && witness.is_some() && blocked.remove(&path.failure()) {
+            let is_left_to_other_witness = !is_checked && witness.is_some();
+            if is_left_to_other_witness && blocked.contains(&path.failure()) {
+                blocked.remove(&path.failure());
                 self.running.remove(&id);
             }
 
@@ -191,11 +203,12 @@ impl PathChecks {
                 self.blocked.get_or_insert_default().insert(check.path.failure());
             }
         }
+
         self.running.retain(|_, check| check.rounds < LISTENING_ROUNDS);
         probes
     }
 
-    /// Notes a packet of a probe. A packet that no check expects has no effect.
+    /// Records a packet of a probe. A packet that no check expects has no effect.
     pub fn hear(&mut self, tag: ProbeTag) {
         let Some(check) = self.running.get_mut(&tag.path) else { return };
         if tag.is_control {
@@ -241,13 +254,16 @@ impl VipGroup<'_> {
 
 /// All paths on which this node may forward or receive packets. They are sorted by neighbor, so that a limit leaves out no Eip.
 fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
-    let (vips, external) = (inputs.vips_with_rules(), inputs.external_interfaces());
+    let vips = inputs.vips_with_rules();
+    let external = inputs.external_interfaces();
+
     let mut paths = Vec::new();
     for family in IpFamily::ALL {
         let rings = Rings::new(inputs, &external, family);
         let of_family = vips.iter().filter(|vip| IpFamily::of(vip.address) == family);
-        for ((_, interface), group) in group(of_family, &rings) {
-            let (eip, targets) = (group.eip, group.targets_in_turn());
+        for ((_, interface), group) in group_vips(of_family, &rings) {
+            let eip = group.eip;
+            let targets = group.targets_in_turn();
             let Some((_, lan)) = rings.lans_of(group.first).find(|(nic, _)| nic.index == interface) else { continue };
             for (neighbor, member) in lan {
                 if rings.may_include(&inputs.report.node, eip, lan)
@@ -267,12 +283,16 @@ fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
             }
         }
     }
+
     paths.sort_by(|one, other| one.neighbor.cmp(&other.neighbor));
     paths
 }
 
 /// Groups the vips by Eip and interface index. Vips without a TCP port, and BGP vips without a ring, are left out.
-fn group<'a>(vips: impl Iterator<Item = &'a Vip<'a>>, rings: &Rings<'a>) -> BTreeMap<(&'a EipName, u32), VipGroup<'a>> {
+fn group_vips<'a>(
+    vips: impl Iterator<Item = &'a Vip<'a>>,
+    rings: &Rings<'a>,
+) -> BTreeMap<(&'a EipName, u32), VipGroup<'a>> {
     let mut groups = BTreeMap::new();
     for vip in vips {
         let Some(eip) = vip.eip.as_deref() else { continue };
@@ -280,19 +300,18 @@ fn group<'a>(vips: impl Iterator<Item = &'a Vip<'a>>, rings: &Rings<'a>) -> BTre
             if !vip.in_layer2() && rings.is_too_large(vip, lan) {
                 continue;
             }
+
             let group =
                 groups.entry((&eip.name, nic.index)).or_insert(VipGroup { eip, first: vip, targets: BTreeMap::new() });
             for (service, _) in &vip.served {
                 for port in service.ports.iter().filter(|port| port.transport == Transport::Tcp) {
-                    group
-                        .targets
-                        .entry(&service.id.namespace)
-                        .or_default()
-                        .push(SocketAddr::new(vip.address, port.number));
+                    let targets = group.targets.entry(&service.id.namespace).or_default();
+                    targets.push(SocketAddr::new(vip.address, port.number));
                 }
             }
         }
     }
+
     groups.retain(|_, group| !group.targets.is_empty());
     groups
 }

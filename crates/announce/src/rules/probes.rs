@@ -60,7 +60,7 @@ impl NodeProbes {
         self.0.iter().filter_map(|((interface, address), target)| Some((interface, *address, target.destination()?)))
     }
 
-    /// Notes an answer. Returns true if the rules must change.
+    /// Records an answer. Returns true if the rules must change.
     pub fn hear(&mut self, interface: InterfaceName, address: IpAddr, source: MacAddr) -> bool {
         let was_dead = self.is_dead(&interface, address);
         if let Some(target) = self.0.get_mut(&(interface, address)) {

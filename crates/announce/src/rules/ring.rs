@@ -49,23 +49,16 @@ pub(super) struct Rings<'a> {
 
 impl<'a> Rings<'a> {
     pub(super) fn new(inputs: &'a RuleInputs<'a>, external: &[&'a Interface], family: IpFamily) -> Self {
-        let reports = || inputs.snapshot.speakers.values().filter(|report| report.node != inputs.report.node);
-        let member = |nic: &Interface, report: &'a SpeakerReport| {
-            let node = inputs.snapshot.nodes.get(&report.node)?;
-            let address = ring_address(node, report, &nic.prefixes, family)?;
-            let is_heard = inputs.heard.get(&nic.name).is_some_and(|heard| heard.contains(&report.node));
-            let is_dead = !is_heard && inputs.probes.is_dead(&nic.name, address);
-            let forwards = (is_heard || report.ready) && report.forwards.contains(&family);
-            Some((&report.node, Member { report, address, is_heard, is_dead, forwards }))
-        };
-        let lans = external.iter().map(|nic| (*nic, reports().filter_map(|report| member(nic, report)).collect()));
-        let current = reports().filter(|report| report.ready);
+        let lans = external.iter().map(|nic| (*nic, members_on(nic, family, inputs))).collect();
+
+        let current = reports_of_others(inputs).filter(|report| report.ready);
         let reported = current.flat_map(|report| report.recently_owned.iter().map(|vip| (*vip, &report.node)));
         let mut owners: Vec<_> = inputs.step.owners.all().chain(reported).collect();
         owners.sort();
         owners.dedup();
+
         let blocked = blocked_paths(inputs.snapshot, &inputs.report.blocked_paths);
-        Self { inputs, lans: lans.collect(), owners, blocked: blocked.map(|path| (path.address, &path.eip)).collect() }
+        Self { inputs, lans, owners, blocked: blocked.map(|path| (path.address, &path.eip)).collect() }
     }
 
     /// The interfaces on which packets for the vip can arrive, each with the other nodes there.
@@ -101,8 +94,10 @@ impl<'a> Rings<'a> {
     pub(super) fn hops(&self, vips: &[Vip<'_>], plan: &mut RulePlan) -> Vec<(IpAddr, Hop)> {
         let mut hops = Vec::new();
         for vip in vips {
-            for (nic, all) in self.lans_of(vip) {
-                hops.extend(self.hop(vip, nic, all, plan).map(|hop| (vip.address, hop)));
+            for (nic, lan) in self.lans_of(vip) {
+                if let Some(hop) = self.hop(vip, nic, lan, plan) {
+                    hops.push((vip.address, hop));
+                }
             }
         }
         hops
@@ -115,6 +110,7 @@ impl<'a> Rings<'a> {
             // The network drops what this node forwards. A reset is better than a connection that hangs.
             return Some(Hop { interface: nic.index, next: None, last: None, nodes: 1, resets });
         }
+
         let Some(ring) = self.ring(vip, lan) else {
             plan.too_many_nodes.get_or_insert(vip.address);
             return None;
@@ -124,12 +120,14 @@ impl<'a> Rings<'a> {
             // No other node can have a connection.
             return None;
         }
+
         // A node outside the ring gets no packets yet, and a LAN can have hundreds of such nodes. So it sends no probes.
         if ring.includes_own {
             for member in to_probe(&ring.others).chain(to_probe(&without_rules)) {
                 plan.probed.insert((nic.name.clone(), member));
             }
         }
+
         let alive = ring.others.iter().filter(|member| !member.is_dead).count();
         Some(Hop {
             interface: nic.index,
@@ -154,6 +152,7 @@ impl<'a> Rings<'a> {
         if others.len() > MAX_OTHERS {
             return None;
         }
+
         let before_own = others.partition_point(|member| member.report.node < own.node);
         others.rotate_left(before_own);
         Some(Ring { others, includes_own })
@@ -198,12 +197,33 @@ impl<'a> Rings<'a> {
         let has_pod = |(service, endpoints): &Served<'_>| {
             service.traffic_policy == TrafficPolicy::Cluster || endpoints.is_some_and(|all| all.any_on(&report.node))
         };
-        let is_selected = || {
-            let node = self.inputs.snapshot.nodes.get(&report.node);
-            vip.eip.as_ref().zip(node).is_none_or(|(eip, node)| self.may_announce(node, eip))
-        };
-        (vip.is_served_without_endpoints || vip.served.iter().any(has_pod)) && is_selected()
+        if !vip.is_served_without_endpoints && !vip.served.iter().any(has_pod) {
+            return false;
+        }
+        match (&vip.eip, self.inputs.snapshot.nodes.get(&report.node)) {
+            (Some(eip), Some(node)) => self.may_announce(node, eip),
+            _ => true,
+        }
     }
+}
+
+fn reports_of_others<'a>(inputs: &RuleInputs<'a>) -> impl Iterator<Item = &'a SpeakerReport> {
+    inputs.snapshot.speakers.values().map(AsRef::as_ref).filter(|report| report.node != inputs.report.node)
+}
+
+/// The other nodes with an address in a subnet of this interface.
+fn members_on<'a>(nic: &Interface, family: IpFamily, inputs: &RuleInputs<'a>) -> Members<'a> {
+    let mut members = Members::new();
+    for report in reports_of_others(inputs) {
+        let Some(node) = inputs.snapshot.nodes.get(&report.node) else { continue };
+        let Some(address) = ring_address(node, report, &nic.prefixes, family) else { continue };
+
+        let is_heard = inputs.heard.get(&nic.name).is_some_and(|heard| heard.contains(&report.node));
+        let is_dead = !is_heard && inputs.probes.is_dead(&nic.name, address);
+        let forwards = (is_heard || report.ready) && report.forwards.contains(&family);
+        members.insert(&report.node, Member { report, address, is_heard, is_dead, forwards });
+    }
+    members
 }
 
 fn first_alive(members: &[&Member<'_>]) -> Option<IpAddr> {
