@@ -5,7 +5,6 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Deref;
-use std::sync::Arc;
 
 use ironlb_model::{AddressRange, Eip, EipIndex, IpFamily, NodeName, Pool, Pools, Snapshot};
 
@@ -43,22 +42,13 @@ impl<'a> AllocatablePools<'a> {
     pub fn new(snapshot: &'a Snapshot) -> Self {
         let pools = Pools::new(snapshot);
         let in_use = InUse::new(snapshot, &pools);
-        let allocatable = |(index, eip): (EipIndex, &'a Arc<Eip>)| {
-            let used = in_use.of(&eip.pool);
-            let overlaps = pools.overlaps(index).iter().map(|overlap| overlap.range);
-            let cuts: Vec<AddressRange> = used.ranges().iter().copied().chain(overlaps).collect();
-            if cuts.is_empty() { Cow::Borrowed(&eip.pool) } else { Cow::Owned(Pool::new(eip.pool.ranges(), &cuts)) }
-        };
-        let allocatable = pools.all().map(allocatable).collect();
+        let allocatable = pools.all().map(|(index, eip)| allocatable_pool(index, eip, &pools, &in_use)).collect();
+
         let mut reported: BTreeMap<_, Reported> = BTreeMap::new();
         for (address, node) in in_use.reported() {
             if let Some(eip) = pools.spanning(address).filter(|eip| pools.eip(*eip).pool.contains(address)) {
-                reported
-                    .entry((eip, IpFamily::of(address)))
-                    .or_default()
-                    .entry(node.clone())
-                    .or_default()
-                    .push(address);
+                let by_node = reported.entry((eip, IpFamily::of(address))).or_default();
+                by_node.entry(node.clone()).or_default().push(address);
             }
         }
         Self { pools, allocatable, in_use, reported }
@@ -92,6 +82,13 @@ impl<'a> AllocatablePools<'a> {
     pub fn in_use(&self, index: EipIndex) -> Pool {
         self.in_use.of(&self.eip(index).pool)
     }
+}
+
+fn allocatable_pool<'a>(index: EipIndex, eip: &'a Eip, pools: &Pools<'_>, in_use: &InUse) -> Cow<'a, Pool> {
+    let used = in_use.of(&eip.pool);
+    let overlaps = pools.overlaps(index).iter().map(|overlap| overlap.range);
+    let cuts: Vec<AddressRange> = used.ranges().iter().copied().chain(overlaps).collect();
+    if cuts.is_empty() { Cow::Borrowed(&eip.pool) } else { Cow::Owned(Pool::new(eip.pool.ranges(), &cuts)) }
 }
 
 #[cfg(test)]

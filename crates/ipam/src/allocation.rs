@@ -52,28 +52,73 @@ pub(crate) struct Allocation<'a> {
     pub(crate) reserved: &'a Reserved<'a>,
     pub(crate) quotas: Quotas<'a>,
     pub(crate) taken: Taken<'a>,
-    pub(crate) cursor: FreeCursor,
-    /// For each full Eip: whether a conflict blocks an address, and the nodes whose reports block addresses. Computed once.
-    pub(crate) reporters: BTreeMap<(EipIndex, IpFamily), (bool, Vec<NodeName>)>,
+    cursor: FreeCursor,
+    /// For each full Eip. Computed once, because thousands of Services may wait for it.
+    blockers: BTreeMap<(EipIndex, IpFamily), Blockers>,
+}
+
+/// What blocks addresses of a full Eip that no Service holds.
+#[derive(Debug, Clone)]
+struct Blockers {
+    /// True if a conflict blocks an address.
+    in_conflict: bool,
+    /// The nodes whose reports block the most addresses.
+    reporters: Vec<NodeName>,
 }
 
 impl<'a> Allocation<'a> {
+    pub(crate) fn new(
+        snapshot: &'a Snapshot,
+        overlay: &'a Overlay,
+        pools: &'a AllocatablePools<'a>,
+        reserved: &'a Reserved<'a>,
+        taken: Taken<'a>,
+    ) -> Self {
+        let mut allocation = Self {
+            snapshot,
+            overlay,
+            pools,
+            precedence: Precedence::new(snapshot, pools),
+            reserved,
+            quotas: Quotas::new(snapshot, pools, &taken),
+            taken,
+            cursor: FreeCursor::default(),
+            blockers: BTreeMap::new(),
+        };
+
+        for (id, written) in &overlay.written {
+            if let Some(service) = snapshot.services.get(id).filter(|service| snapshot.settings.serves(service)) {
+                allocation.block_for_later(service, written);
+            }
+        }
+        allocation
+    }
+
     /// Blocks the addresses that a Service with a write in flight gets in a later plan: the one that it requests, and the one that it had
     /// before its status was lost. This plan allocates nothing to the Service, but the Eip may be newer than the write, or the write may fail.
-    pub(crate) fn block_for_later(&mut self, service: &'a Service, written: &[IpAddr]) {
+    fn block_for_later(&mut self, service: &'a Service, written: &[IpAddr]) {
         for family in IpFamily::ALL {
             let is_of_family = |address: &IpAddr| IpFamily::of(*address) == family;
-            let requested =
-                service.requested.iter().copied().find(is_of_family).filter(|_| !written.iter().any(is_of_family));
-            let requested = requested.map(|address| (address, self.precedence.for_requested(service, address).ok()));
-            let former = service.record.all().find(is_of_family).filter(|former| !written.contains(former));
-            let former = former.map(|address| (address, self.precedence.for_remembered(service, address, &self.taken)));
-            for (address, eip) in requested.into_iter().chain(former) {
-                if let Some(eip) = eip.filter(|eip| self.check_address(service, address, *eip, written).is_ok()) {
-                    self.taken.block(address);
-                    self.quotas.add(eip, address, service);
-                }
+            if let Some(requested) = service.requested.iter().copied().find(is_of_family)
+                && !written.iter().any(is_of_family)
+                && let Ok(eip) = self.precedence.for_requested(service, requested)
+            {
+                self.block_if_allowed(service, requested, eip, written);
             }
+
+            if let Some(former) = service.record.all().find(is_of_family)
+                && !written.contains(&former)
+                && let Some(eip) = self.precedence.for_remembered(service, former, &self.taken)
+            {
+                self.block_if_allowed(service, former, eip, written);
+            }
+        }
+    }
+
+    fn block_if_allowed(&mut self, service: &'a Service, address: IpAddr, eip: EipIndex, replaces: &[IpAddr]) {
+        if self.check_address(service, address, eip, replaces).is_ok() {
+            self.taken.block(address);
+            self.quotas.add(eip, address, service);
         }
     }
 
@@ -82,7 +127,7 @@ impl<'a> Allocation<'a> {
         let address = need.requested?;
         let result = self.allocate_address(service, need, address);
         if result.as_ref().is_err_and(|cause| cause.reason() == Reason::AddressTaken)
-            && let Some(swap) = self.swap(service, need, address)
+            && let Some(swap) = self.detect_swap(service, need, address)
         {
             return Some(Err(swap));
         }
@@ -90,7 +135,7 @@ impl<'a> Allocation<'a> {
     }
 
     /// The refusal if a holder of the requested address waits for the address of this Service.
-    fn swap(&self, service: &Service, need: &Need, address: IpAddr) -> Option<RefusalCause> {
+    fn detect_swap(&self, service: &Service, need: &Need, address: IpAddr) -> Option<RefusalCause> {
         let held = *need.replaces.first()?;
         let other = self.taken.compared(address, service).find(|other| other.requested.contains(&held))?;
         Some(RefusalCause::RequestsSwapped { address, held, by: OtherService::new(other.id.clone(), service) })
@@ -107,8 +152,14 @@ impl<'a> Allocation<'a> {
     /// The replacements to try before any free address. That of the sharing key comes first, so that a Service follows
     /// those that have moved before it.
     pub(crate) fn preferred_addresses(&mut self, service: &'a Service, need: &Need) -> Vec<IpAddr> {
-        let found = [self.allocate_shared(service, need), self.allocate_reserved(service, need)];
-        found.into_iter().flatten().flatten().map(|(address, _)| address).collect()
+        let mut addresses = Vec::new();
+        if let Some(Ok((shared, _))) = self.allocate_shared(service, need) {
+            addresses.push(shared);
+        }
+        if let Some(Ok((reserved, _))) = self.allocate_reserved(service, need) {
+            addresses.push(reserved);
+        }
+        addresses
     }
 
     pub(crate) fn allocate_address(&self, service: &Service, need: &Need, address: IpAddr) -> AllocationResult {
@@ -130,9 +181,9 @@ impl<'a> Allocation<'a> {
         eip: EipIndex,
         replaces: &[IpAddr],
     ) -> Result<(), RefusalCause> {
-        let given = self.pools.eip(eip);
         if let Some(entry) = self.reserved.against(address, service) {
-            return Err(RefusalCause::Reserved { address, eip: given.name.clone(), index: entry.reservation.index });
+            let eip = self.precedence.name(eip);
+            return Err(RefusalCause::Reserved { address, eip, index: entry.reservation.index });
         }
         // A reservation overrides the quota, because the administrator made it for certain Services.
         if self.reserved.of(address).is_some() {
@@ -143,12 +194,13 @@ impl<'a> Allocation<'a> {
 
     /// Error if another host uses this address and the Eip enforces conflict detection.
     pub(crate) fn check_conflict(&self, address: IpAddr, eip: EipIndex) -> Result<(), RefusalCause> {
-        match self.overlay.conflicts.get(&address).filter(|_| self.taken.is_in_conflict(address)) {
-            None => Ok(()),
-            Some(AddressConflict { mac, node }) => {
-                Err(RefusalCause::InConflict { address, eip: self.precedence.name(eip), mac: *mac, node: node.clone() })
-            }
+        if let Some(AddressConflict { mac, node }) = self.overlay.conflicts.get(&address)
+            && self.taken.is_in_conflict(address)
+        {
+            let eip = self.precedence.name(eip);
+            return Err(RefusalCause::InConflict { address, eip, mac: *mac, node: node.clone() });
         }
+        Ok(())
     }
 
     /// The address that the Service held before its status was lost, if it is still free. Error while the Service waits for the Eip of
@@ -159,6 +211,7 @@ impl<'a> Allocation<'a> {
         if may_wait && self.taken.is_free(address) && self.precedence.lacks_eip_of(service, address) {
             return Some(Err(RefusalCause::WaitingForEip { address }));
         }
+
         let eip = self.precedence.for_remembered(service, address, &self.taken)?;
         self.check_address(service, address, eip, &need.replaces).ok()?;
         Some(Ok((address, eip)))
@@ -166,32 +219,38 @@ impl<'a> Allocation<'a> {
 
     /// The address that another controller has cleared from the status. It comes before all requests, because they may have waited for it.
     ///
-    /// ironlb's own record counts here only with the condition, which a copied manifest does not have.
+    /// ironlb's own record is valid here only with the condition, which a copied manifest does not have.
     pub(crate) fn allocate_cleared(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
+        let old = need.remembered?;
         let was_ours = service.is_assigned() || crate::sharers::has_reason(service, Reason::WritesReverted);
-        let is_wanted = |address: &IpAddr| need.requested.is_none_or(|requested| requested == *address);
-        let old = need
-            .remembered
-            .filter(|address| (was_ours || service.record.inherited.contains(address)) && is_wanted(address))?;
-        let is_old = |result: &AllocationResult| result.as_ref().is_ok_and(|(address, _)| *address == old);
+        let was_cleared = was_ours || service.record.inherited.contains(&old);
+        if !was_cleared || need.requested.is_some_and(|requested| requested != old) {
+            return None;
+        }
+
+        if let Some(Ok(restored)) = self.allocate_remembered(service, need) {
+            return Some(Ok(restored));
+        }
+
         // Another Service that shared the address may have it back already.
-        let shared =
-            |this: &mut Self| this.allocate_requested(service, need).or_else(|| this.allocate_shared(service, need));
-        self.allocate_remembered(service, need).filter(is_old).or_else(|| shared(self).filter(is_old))
+        let shared = self.allocate_requested(service, need).or_else(|| self.allocate_shared(service, need));
+        shared.filter(|result| matches!(result, Ok((address, _)) if *address == old))
     }
 
     /// The lowest free address that is reserved for the Service.
     pub(crate) fn allocate_reserved(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
-        let reserved = self.reserved;
-        reserved.for_service(service).find_map(|(place, entry)| {
+        for (index, entry) in self.reserved.for_service(service) {
             if !self.precedence.serves_reservation(entry.eip, service, need.family) {
-                return None;
+                continue;
             }
             let avoid_buggy = self.pools.eip(entry.eip).avoid_buggy_ips;
-            let place = PoolPart::Reserved(place);
-            let address = self.cursor.lowest_free(place, &entry.addresses, need.family, avoid_buggy, &self.taken)?;
-            Some(Ok((address, entry.eip)))
-        })
+            let part = PoolPart::Reserved(index);
+            let free = self.cursor.lowest_free(part, &entry.addresses, need.family, avoid_buggy, &self.taken);
+            if let Some(address) = free {
+                return Some(Ok((address, entry.eip)));
+            }
+        }
+        None
     }
 
     /// An address of the sharing key, or else the lowest free address of the first Eip with room. The key has no pass of its own, because
@@ -204,6 +263,7 @@ impl<'a> Allocation<'a> {
             Ok(candidates) => candidates,
             Err(reason) => return Some(Err(reason)),
         };
+
         let mut refused: Option<RefusalCause> = None;
         for eip in candidates {
             match self.allocate_from(eip, service, need) {
@@ -211,7 +271,7 @@ impl<'a> Allocation<'a> {
                 Err(reason) => {
                     refused = Some(match refused {
                         None => reason,
-                        Some(before) => both(before, reason),
+                        Some(before) => merge_refusals(before, reason),
                     });
                 }
             }
@@ -227,33 +287,40 @@ impl<'a> Allocation<'a> {
         need: &Need,
     ) -> Result<IpAddr, RefusalCause> {
         self.quotas.check(self.pools, &self.taken, eip, service, None, &need.replaces)?;
-        let (given, family) = (self.pools.eip(eip), need.family);
-        let (place, pool) = (PoolPart::Open(eip), self.reserved.open(self.pools, eip));
-        let avoid_buggy = given.avoid_buggy_ips;
-        self.cursor.lowest_free(place, pool, family, avoid_buggy, &self.taken).ok_or_else(|| {
-            let (used, total) = self.cursor.used(place, pool, family, avoid_buggy, &self.taken);
-            let (in_conflict, reporters) = self.reporters.entry((eip, family)).or_insert_with(|| {
-                let mut reported = self.pools.reported(eip, family).cloned().unwrap_or_default();
-                let mut in_conflict = false;
-                for address in self.taken.lost_to_conflicts(pool, family) {
-                    let Some(conflict) = self.overlay.conflicts.get(&address) else { continue };
-                    in_conflict = true;
-                    reported.entry(conflict.node.clone()).or_default().push(address);
-                }
-                (
-                    in_conflict,
-                    most_first(&reported).into_iter().take(MAX_REPORTERS).map(|(node, _)| node.clone()).collect(),
-                )
-            });
-            RefusalCause::EipFull {
-                eips: vec![given.name.clone()],
-                used,
-                total,
-                reserved: self.pools.pool(eip).size_of(family).saturating_sub(pool.size_of(family)),
-                in_conflict: *in_conflict,
-                reporters: reporters.clone(),
-            }
-        })
+
+        let family = need.family;
+        let part = PoolPart::Open(eip);
+        let pool = self.reserved.open(self.pools, eip);
+        let avoid_buggy = self.pools.eip(eip).avoid_buggy_ips;
+        let free = self.cursor.lowest_free(part, pool, family, avoid_buggy, &self.taken);
+        if let Some(address) = free {
+            return Ok(address);
+        }
+
+        let (used, total) = self.cursor.used(part, pool, family, avoid_buggy, &self.taken);
+        let reserved = self.pools.pool(eip).size_of(family).saturating_sub(pool.size_of(family));
+        let Blockers { in_conflict, reporters } = self.cached_blockers(eip, family);
+        let eips = vec![self.precedence.name(eip)];
+        Err(RefusalCause::EipFull { eips, used, total, reserved, in_conflict, reporters })
+    }
+
+    fn cached_blockers(&mut self, eip: EipIndex, family: IpFamily) -> Blockers {
+        if let Some(blockers) = self.blockers.get(&(eip, family)) {
+            return blockers.clone();
+        }
+
+        let mut reported = self.pools.reported(eip, family).cloned().unwrap_or_default();
+        let mut in_conflict = false;
+        for address in self.taken.lost_to_conflicts(self.reserved.open(self.pools, eip), family) {
+            let Some(conflict) = self.overlay.conflicts.get(&address) else { continue };
+            in_conflict = true;
+            reported.entry(conflict.node.clone()).or_default().push(address);
+        }
+
+        let reporters = most_first(&reported).into_iter().take(MAX_REPORTERS).map(|(node, _)| node.clone()).collect();
+        let blockers = Blockers { in_conflict, reporters };
+        self.blockers.insert((eip, family), blockers.clone());
+        blockers
     }
 
     /// Gives the address to the Service.
@@ -269,28 +336,28 @@ impl<'a> Allocation<'a> {
 
 /// The reason to report if two Eips have no address. Full Eips are reported together. An exceeded quota comes before a full Eip, because a
 /// larger Eip would not help. Otherwise the first reason is reported.
-fn both(before: RefusalCause, next: RefusalCause) -> RefusalCause {
+fn merge_refusals(before: RefusalCause, next: RefusalCause) -> RefusalCause {
     match (before, next) {
         (
             RefusalCause::EipFull { mut eips, used, total, reserved, in_conflict, mut reporters },
             RefusalCause::EipFull {
-                eips: more,
-                used: also,
-                total: of,
-                reserved: further,
-                in_conflict: in_conflict_too,
-                reporters: mut other_reporters,
+                eips: next_eips,
+                used: next_used,
+                total: next_total,
+                reserved: next_reserved,
+                in_conflict: next_in_conflict,
+                reporters: mut next_reporters,
             },
         ) => {
-            eips.extend(more);
-            other_reporters.retain(|node| !reporters.contains(node));
-            reporters.extend(other_reporters);
+            eips.extend(next_eips);
+            next_reporters.retain(|node| !reporters.contains(node));
+            reporters.extend(next_reporters);
             RefusalCause::EipFull {
                 eips,
-                used: used.saturating_add(also),
-                total: total.saturating_add(of),
-                reserved: reserved.saturating_add(further),
-                in_conflict: in_conflict || in_conflict_too,
+                used: used.saturating_add(next_used),
+                total: total.saturating_add(next_total),
+                reserved: reserved.saturating_add(next_reserved),
+                in_conflict: in_conflict || next_in_conflict,
                 reporters,
             }
         }

@@ -21,15 +21,14 @@ fn has_namespaces(eip: &Eip) -> bool {
 
 /// True if the Eip serves this namespace: the Eip lists it, selects its labels, or has no limit.
 pub(crate) fn matches_namespace(eip: &Eip, namespace: &NamespaceName, snapshot: &Snapshot) -> bool {
-    let has_labels = || {
-        let labels = snapshot.namespaces.get(namespace).map(|n| &n.labels);
-        !eip.namespace_selector.is_empty()
-            && eip
-                .namespace_selector
-                .iter()
-                .all(|(key, value)| labels.is_some_and(|l| l.get(key) == Some(value.as_str())))
-    };
-    !has_namespaces(eip) || eip.namespaces.contains(namespace) || has_labels()
+    if !has_namespaces(eip) || eip.namespaces.contains(namespace) {
+        return true;
+    }
+    if eip.namespace_selector.is_empty() {
+        return false;
+    }
+    let Some(namespace) = snapshot.namespaces.get(namespace) else { return false };
+    eip.namespace_selector.iter().all(|(key, value)| namespace.labels.get(key) == Some(value.as_str()))
 }
 
 pub(crate) fn matches_service(eip: &Eip, service: &Service) -> bool {

@@ -36,8 +36,7 @@ impl fmt::Display for OtherService {
 
 /// Why a Service has no address, or another one than it requests, or an address with a problem.
 ///
-/// `Display` is the message for users: what is
-/// wrong, and what to do.
+/// `Display` is the message for users: what is wrong, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RefusalCause {
     /// No Eip serves the Service, and the Service names none.
@@ -122,7 +121,7 @@ pub enum RefusalCause {
     HeldInOtherEip { address: IpAddr, eip: Option<EipName>, named: EipName },
     /// The held address is reserved for other Services.
     HeldAgainstReservation { address: IpAddr, eip: EipName, index: usize },
-    /// OpenELB 0.5 gave the address that `spec.loadBalancerIP` requests. There that field counted before the annotation, which requests
+    /// OpenELB 0.5 gave the address that `spec.loadBalancerIP` requests. There that field overrode the annotation, which requests
     /// `requested`.
     HeldByOlderRule { address: IpAddr, requested: IpAddr },
     /// An annotation requests `requested`. The Service had it, and another address, before ironlb read both.
@@ -229,7 +228,7 @@ impl RefusalCause {
             | Self::VipInExternalIps { by: other, .. }
             | Self::ExternalIpTaken { by: other, .. }
             | Self::SharedClash { with: other, .. }
-            | Self::SharedByOlderRule { with: other, .. } => Some(&other.id).filter(|_| !other.is_named),
+            | Self::SharedByOlderRule { with: other, .. } => (!other.is_named).then_some(&other.id),
             _ => None,
         }
     }
@@ -548,15 +547,16 @@ struct PortText<'a>(Port, &'a OtherService);
 
 impl fmt::Display for PortText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if !self.1.is_named {
+        let Self(port, other) = self;
+        if !other.is_named {
             return f.write_str("one of the ports of this Service");
         }
-        let transport = match self.0.transport {
+        let transport = match port.transport {
             Transport::Tcp => "TCP",
             Transport::Udp => "UDP",
             Transport::Sctp => "SCTP",
         };
-        write!(f, "port {}/{transport}", self.0.number)
+        write!(f, "port {}/{transport}", port.number)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Which addresses a host outside the cluster uses, as the speakers report.
 //!
-//! A conflict counts for some time after a node last heard the host. The controller measures that time on its own clock, from the moment at
+//! A conflict stays active for some time after a node last heard the host. The controller measures that time on its own clock, from the moment at
 //! which the report changed, because the time in the report comes from another machine. A new leader counts all reported conflicts as new.
-//! So a conflict may count longer than configured, but never shorter.
+//! So a conflict may last longer than configured, but never shorter.
 //!
 //! A conflict that a report drops early ends at once. It may come from a false write, which the node's speaker has corrected.
 
@@ -23,34 +23,46 @@ const REPORT_DELAY: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConflictMemory {
-    heard: BTreeMap<Heard, (WallTime, Timestamp)>,
+    heard: BTreeMap<Heard, LastHeard>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct LastHeard {
+    /// By the clock of the node.
+    reported: WallTime,
+    /// When this controller first saw that value.
+    seen_at: Timestamp,
 }
 
 impl ConflictMemory {
-    /// Takes the speakers' reports. Returns the conflicts that count now.
+    /// Takes the speakers' reports. Returns the conflicts that were heard within `lifetime`.
     pub fn observe(
         &mut self,
         snapshot: &Snapshot,
-        counts: Duration,
+        lifetime: Duration,
         now: Timestamp,
     ) -> BTreeMap<IpAddr, AddressConflict> {
         let reported = reported(snapshot);
-        for (heard, last) in &reported {
-            let entry = self.heard.entry(heard.clone()).or_insert((*last, now));
-            if entry.0 != *last {
-                *entry = (*last, now);
+        for (heard, time) in &reported {
+            if self.heard.get(heard).is_none_or(|last| last.reported != *time) {
+                self.heard.insert(heard.clone(), LastHeard { reported: *time, seen_at: now });
             }
         }
-        // A conflict that is still reported but no longer counts is kept, so that it is not taken for a new one.
-        let outlasts_report = |at: Timestamp| now.since(at) + REPORT_DELAY >= CONFLICT_COUNTS && at + counts > now;
-        self.heard.retain(|heard, (_, at)| reported.contains_key(heard) || outlasts_report(*at));
-        by_address(self.heard.iter().filter(|(_, (_, at))| *at + counts > now).map(|(heard, _)| heard))
+
+        let is_active = |last: &LastHeard| last.seen_at + lifetime > now;
+        self.heard.retain(|heard, last| {
+            let has_aged_out_of_report = now.since(last.seen_at) + REPORT_DELAY >= CONFLICT_COUNTS;
+            // An expired conflict is kept while it is reported, so that it is not taken for a new one.
+            reported.contains_key(heard) || (has_aged_out_of_report && is_active(last))
+        });
+
+        by_address(self.heard.iter().filter(|(_, last)| is_active(last)).map(|(heard, _)| heard))
     }
 
-    /// The time at which the first conflict stops to count.
+    /// The time at which the next conflict expires.
     #[must_use]
-    pub fn first_end(&self, counts: Duration, now: Timestamp) -> Option<Timestamp> {
-        self.heard.values().map(|(_, at)| *at + counts).filter(|end| *end > now).min()
+    pub fn first_end(&self, lifetime: Duration, now: Timestamp) -> Option<Timestamp> {
+        self.heard.values().map(|last| last.seen_at + lifetime).filter(|end| *end > now).min()
     }
 }
 
@@ -60,14 +72,18 @@ pub fn reported_conflicts(snapshot: &Snapshot) -> BTreeMap<IpAddr, AddressConfli
     by_address(reported(snapshot).keys())
 }
 
-/// What the speakers report, with the time in the report. Frames from nodes of the cluster are no conflict.
+/// What the speakers report, with the time in the report. Frames from nodes of the cluster are not a conflict.
 fn reported(snapshot: &Snapshot) -> BTreeMap<Heard, WallTime> {
-    let is_member = |mac: &MacAddr| snapshot.speakers.values().any(|report| report.macs.contains(mac));
-    let present = snapshot.speakers.iter().filter(|(node, _)| snapshot.nodes.contains_key(*node));
-    let all = present.flat_map(|(node, report)| report.conflicts.iter().map(move |conflict| (node, conflict)));
-    all.filter(|(_, conflict)| !is_member(&conflict.mac))
-        .map(|(node, conflict)| ((conflict.vip, conflict.mac, node.clone()), conflict.last_heard))
-        .collect()
+    let mut reported = BTreeMap::new();
+    for (node, report) in snapshot.speakers.iter().filter(|(node, _)| snapshot.nodes.contains_key(*node)) {
+        for conflict in &report.conflicts {
+            let is_from_node = snapshot.speakers.values().any(|other| other.macs.contains(&conflict.mac));
+            if !is_from_node {
+                reported.insert((conflict.vip, conflict.mac, node.clone()), conflict.last_heard);
+            }
+        }
+    }
+    reported
 }
 
 /// One conflict for each address: the first of several.

@@ -195,7 +195,9 @@ fn address_for_all<'a>(
 ) -> Option<IpAddr> {
     let first = holders.first()?.service;
     let mut candidates = allocation.preferred_addresses(first, need);
-    candidates.extend(allocation.allocate_from(eip, first, need));
+    if let Ok(free) = allocation.allocate_from(eip, first, need) {
+        candidates.push(free);
+    }
 
     candidates.into_iter().find(|&address| {
         holders.iter().all(|holder| allocation.allocate_address(holder.service, need, address) == Ok((address, eip)))

@@ -84,7 +84,8 @@ impl<'a> Suggestions<'a> {
         if !replacements.is_empty() {
             return Some(format!("to get a new address, run `{}`", request_command(service, replacements)));
         }
-        let command = request_command(service, [(lacking?, "ADDRESS".to_owned())].into());
+        let family = lacking?;
+        let command = request_command(service, [(family, "ADDRESS".to_owned())].into());
         Some(format!("to get a new address, add a free one to an Eip that this Service can use, and run `{command}`"))
     }
 

@@ -7,8 +7,8 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ironlb_model::{
-    AddressRange, EipIndex, EipName, InterfaceChoice, InterfaceName, NamespaceName, Neighbor, NodeName, Pool, Pools,
-    Prefix, Service, ServiceId, Snapshot, is_subnet,
+    AddressRange, Eip, EipIndex, EipName, InterfaceChoice, InterfaceName, NamespaceName, Neighbor, NodeName, Pool,
+    Pools, Prefix, Service, ServiceId, Snapshot, is_subnet,
 };
 
 use crate::binding::matches_namespace;
@@ -34,7 +34,7 @@ pub enum User {
     Service(ServiceId),
     /// It is the network or broadcast address (IPv4) or the anycast address of the routers (IPv6, RFC 4291 section 2.6.1) of a subnet.
     SubnetEnd { subnet: Prefix, node: NodeName },
-    /// It is no unicast address, or one that is valid on a single host or link only.
+    /// It is not a unicast address, or it is valid on a single host or link only.
     NoHost,
 }
 
@@ -102,6 +102,7 @@ impl InUse {
         // These uses do not count for an address that a Service holds. A load balancer may have bound a vip on an interface, and the
         // address in `can_reach` may be any on the LAN.
         let mut uncertain = Users { users: BTreeMap::new(), pools };
+
         for node in snapshot.nodes.values() {
             for address in node.all_addresses() {
                 certain.add(address, || User::Node(node.name.clone()));
@@ -124,6 +125,7 @@ impl InUse {
             }
         }
         add_reported(snapshot, &mut certain, &mut uncertain);
+
         for service in snapshot.services.values() {
             for address in &service.cluster_addresses {
                 uncertain.add(*address, || User::Service(service.id.clone()));
@@ -132,7 +134,9 @@ impl InUse {
         for (address, service) in blocking_external_ips(snapshot, pools) {
             uncertain.add(address, || User::Service(service.id.clone()));
         }
-        let (mut users, mut uncertain) = (certain.users, uncertain.users);
+
+        let mut users = certain.users;
+        let mut uncertain = uncertain.users;
         if !uncertain.is_empty() {
             for address in snapshot.services.values().flat_map(|service| service.addresses()) {
                 uncertain.remove(&address);
@@ -141,6 +145,7 @@ impl InUse {
         for (address, user) in uncertain {
             users.entry(address).or_insert(user);
         }
+
         let no_host = NO_HOST.iter().filter_map(|(first, last)| AddressRange::new(*first, *last));
         let ranges: Vec<AddressRange> = users.keys().copied().map(AddressRange::single).chain(no_host).collect();
         Self { users, pool: Pool::new(&ranges, &[]) }
@@ -170,7 +175,7 @@ impl InUse {
     }
 }
 
-/// Addresses with their users. The first user of an address counts.
+/// Addresses with their users. The first user of an address takes precedence.
 struct Users<'f> {
     users: BTreeMap<IpAddr, User>,
     pools: &'f Pools<'f>,
@@ -180,7 +185,8 @@ impl Users<'_> {
     fn add(&mut self, address: IpAddr, user: impl FnOnce() -> User) {
         let Some(eip) = self.pools.spanning(address) else { return };
         let user = user();
-        if !(user.is_node() && self.pools.eip(eip).node_addresses.contains(&address)) {
+        let is_allowed = user.is_node() && self.pools.eip(eip).node_addresses.contains(&address);
+        if !is_allowed {
             self.users.entry(address).or_insert(user);
         }
     }
@@ -188,16 +194,17 @@ impl Users<'_> {
 
 /// Adds what the speakers report: gateways, addresses of interfaces, and both ends of the subnets of the nodes.
 fn add_reported(snapshot: &Snapshot, certain: &mut Users<'_>, uncertain: &mut Users<'_>) {
-    // A subnet with the address of a Node object, or with two nodes, is a LAN. Others are bridges for the pods of one node.
-    let mut subnets: BTreeMap<Prefix, (IpAddr, Option<&NodeName>)> = BTreeMap::new();
-    let present = snapshot.speakers.iter().filter_map(|(name, report)| Some((snapshot.nodes.get(name)?, report)));
-    for (node, report) in present {
+    let mut first_address_in: BTreeMap<Prefix, IpAddr> = BTreeMap::new();
+    let mut lans: BTreeMap<Prefix, &NodeName> = BTreeMap::new();
+    for (name, report) in &snapshot.speakers {
+        let Some(node) = snapshot.nodes.get(name) else { continue };
         for gateway in &report.gateways {
             certain.add(*gateway, || User::Gateway(node.name.clone()));
         }
         for address in &report.other_addresses {
             uncertain.add(*address, || User::OtherInterface(node.name.clone()));
         }
+
         // kube-proxy in IPVS mode binds the vips on an interface that has no subnet.
         for interface in report.interfaces.iter().filter(|interface| interface.prefixes.iter().any(is_subnet)) {
             for prefix in &interface.prefixes {
@@ -205,22 +212,32 @@ fn add_reported(snapshot: &Snapshot, certain: &mut Users<'_>, uncertain: &mut Us
                 uncertain.add(prefix.addr(), user);
             }
             for prefix in interface.prefixes.iter().filter(|prefix| is_subnet(prefix)) {
+                // A subnet with the address of a Node object, or with two nodes, is a LAN. Others are bridges for the pods of one node.
                 let is_of_node = node.all_addresses().any(|address| address == prefix.addr());
-                let (first, on_lan) = subnets.entry(prefix.trunc()).or_insert((prefix.addr(), None));
-                *on_lan = on_lan.or((is_of_node || *first != prefix.addr()).then_some(&node.name));
+                let first = *first_address_in.entry(prefix.trunc()).or_insert(prefix.addr());
+                if is_of_node || first != prefix.addr() {
+                    lans.entry(prefix.trunc()).or_insert(&node.name);
+                }
             }
         }
     }
-    for (subnet, node) in subnets.into_iter().filter_map(|(subnet, (_, on_lan))| Some((subnet, on_lan?))) {
-        let ends = match subnet {
-            // RFC 3021 and RFC 6164: a subnet of two addresses has no others.
-            _ if subnet.prefix_len() + 1 >= subnet.max_prefix_len() => [None, None],
-            Prefix::V4(subnet) => [Some(subnet.network().into()), Some(subnet.broadcast().into())],
-            Prefix::V6(subnet) => [Some(subnet.network().into()), None],
-        };
-        for end in ends.into_iter().flatten() {
+
+    for (subnet, node) in lans {
+        for end in reserved_ends(subnet) {
             certain.add(end, || User::SubnetEnd { subnet, node: node.clone() });
         }
+    }
+}
+
+/// See [`User::SubnetEnd`].
+fn reserved_ends(subnet: Prefix) -> Vec<IpAddr> {
+    // RFC 3021 and RFC 6164: hosts use both addresses of a subnet that has only two.
+    if subnet.prefix_len() + 1 >= subnet.max_prefix_len() {
+        return Vec::new();
+    }
+    match subnet {
+        Prefix::V4(_) => vec![subnet.network(), subnet.broadcast()],
+        Prefix::V6(_) => vec![subnet.network()],
     }
 }
 
@@ -229,32 +246,50 @@ fn add_reported(snapshot: &Snapshot, certain: &mut Users<'_>, uncertain: &mut Us
 /// kube-proxy sends traffic for such an address to the Service that lists it. But each tenant can list any address, so an entry blocks only
 /// an address that its namespace could also get.
 fn blocking_external_ips<'a>(snapshot: &'a Snapshot, pools: &Pools<'_>) -> Vec<(IpAddr, &'a Service)> {
-    let services = || snapshot.services.values().map(AsRef::as_ref);
-    let entries = services().flat_map(|service| service.external_ips.iter().map(move |address| (*address, service)));
-    let mut entries: Vec<(IpAddr, &Service)> =
-        entries.filter(|(address, _)| pools.spanning(*address).is_some()).collect();
-    if entries.is_empty() {
-        return entries;
-    }
-    let held: BTreeSet<IpAddr> = services().flat_map(Service::addresses).collect();
-    let mut blocked: BTreeMap<(EipIndex, &NamespaceName), BTreeSet<IpAddr>> = BTreeMap::new();
-    entries.retain(|(address, service)| {
-        let Some(index) = pools.spanning(*address) else { return false };
-        let (eip, namespace) = (pools.eip(index), &service.id.namespace);
-        // `serviceSelector` does not matter, because a tenant chooses the labels of its Services.
-        let may_use = !eip.enforce_selectors || matches_namespace(eip, namespace, snapshot);
-        let is_reserved = || eip.reservations.iter().any(|reservation| reservation.addresses.contains(*address));
-        // A Service whose status was lost gets its address back. Its annotation is no proof, because a tenant can write it.
-        let was_held =
-            || eip.status.used.get(address).into_iter().flatten().any(|id| snapshot.services.contains_key(id));
-        if !may_use || held.contains(address) || was_held() || is_reserved() {
-            return false;
+    let mut entries = Vec::new();
+    for service in snapshot.services.values() {
+        for &address in &service.external_ips {
+            if let Some(index) = pools.spanning(address) {
+                entries.push((address, service.as_ref(), index));
+            }
         }
-        let Some(quota) = eip.addresses_per_namespace else { return true };
-        let blocked = blocked.entry((index, namespace)).or_default();
-        u64::try_from(blocked.len()).is_ok_and(|count| count < quota) && blocked.insert(*address)
-    });
-    entries
+    }
+    if entries.is_empty() {
+        return Vec::new();
+    }
+
+    let held: BTreeSet<IpAddr> = snapshot.services.values().flat_map(|service| service.addresses()).collect();
+    let mut by_namespace: BTreeMap<(EipIndex, &NamespaceName), BTreeSet<IpAddr>> = BTreeMap::new();
+    let mut blocking = Vec::new();
+    for (address, service, index) in entries {
+        let eip = pools.eip(index);
+        let namespace = &service.id.namespace;
+        if held.contains(&address) || !is_open_to(namespace, address, eip, snapshot) {
+            continue;
+        }
+
+        if let Some(quota) = eip.addresses_per_namespace {
+            let blocked = by_namespace.entry((index, namespace)).or_default();
+            let has_room = u64::try_from(blocked.len()).is_ok_and(|count| count < quota);
+            if !has_room || blocked.contains(&address) {
+                continue;
+            }
+            blocked.insert(address);
+        }
+        blocking.push((address, service));
+    }
+    blocking
+}
+
+/// True if a Service of the namespace could get this free address of the Eip, apart from the quota.
+fn is_open_to(namespace: &NamespaceName, address: IpAddr, eip: &Eip, snapshot: &Snapshot) -> bool {
+    // `serviceSelector` does not matter, because a tenant chooses the labels of its Services.
+    if eip.enforce_selectors && !matches_namespace(eip, namespace, snapshot) {
+        return false;
+    }
+    // A Service whose status was lost gets its address back. Its annotation proves nothing, because a tenant can write it.
+    let was_held = eip.status.used.get(&address).into_iter().flatten().any(|id| snapshot.services.contains_key(id));
+    !was_held && !eip.reservations.iter().any(|reservation| reservation.addresses.contains(address))
 }
 
 #[cfg(test)]

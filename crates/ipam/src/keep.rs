@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{ADDRESS_ASSIGNED, Eip, IpFamily, OptIn, Reason, Service, ServiceId, ShortVec, Snapshot};
+use ironlb_model::{EipName, IpFamily, OptIn, Reason, Service, ServiceId, ShortVec, Snapshot};
 
 use crate::allocatable::AllocatablePools;
 use crate::cause::{OtherService, RefusalCause};
@@ -15,6 +15,7 @@ use crate::overlay::Overlay;
 use crate::requested::{has_changed_eip, names, wanted_families};
 use crate::reserved::Reserved;
 use crate::selection::{check_ours, has_left};
+use crate::sharers::has_reason;
 use crate::sharing::{Clash, SharingState, sharing_state};
 use crate::taken::Taken;
 use crate::verdict::{Verdict, Vip};
@@ -57,7 +58,7 @@ impl Need {
     /// True if this pass looks at the need. A Service whose request was refused still gets back the address that it held before its status
     /// was lost.
     pub(crate) fn is_open(&self, pass: Pass) -> bool {
-        self.outcome.is_none() || pass == Pass::Remembered && matches!(self.outcome, Some(Err(_)))
+        self.outcome.is_none() || (pass == Pass::Remembered && matches!(self.outcome, Some(Err(_))))
     }
 }
 
@@ -80,7 +81,7 @@ pub(crate) struct View<'a> {
     pub(crate) listed: BTreeMap<&'a ServiceId, Vec<IpAddr>>,
 }
 
-/// The addresses that OpenELB's Eips list as used, by Service. They count only while the Eip has no condition of ironlb.
+/// The addresses that OpenELB's Eips list as used, by Service. They apply only while the Eip has no condition of ironlb.
 pub(crate) fn listed_by_openelb(snapshot: &Snapshot) -> BTreeMap<&ServiceId, Vec<IpAddr>> {
     let mut listed: BTreeMap<&ServiceId, Vec<IpAddr>> = BTreeMap::new();
     for eip in snapshot.eips.values().filter(|eip| eip.status.conditions.is_empty()) {
@@ -93,6 +94,7 @@ pub(crate) fn listed_by_openelb(snapshot: &Snapshot) -> BTreeMap<&ServiceId, Vec
     listed
 }
 
+/// The verdict before any allocation: the addresses that the Service keeps or releases, and those that it needs.
 pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
     let verdict = Verdict::new(check_ours(service, &view.snapshot.settings));
     let mut draft = Draft { service, verdict, needs: ShortVec::new(), displaced: Vec::new() };
@@ -103,43 +105,47 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
         }
         return draft;
     }
-    let is_contended = view.overlay.contended.contains_key(&service.id);
+
     let only_observes = !view.snapshot.openelb.is_empty();
     if let Err(why) = draft.verdict.ours {
         if !only_observes && has_left(service, why) {
             draft.verdict.no_longer_ours = true;
-            draft.verdict.released = if service.is_load_balancer || !service.ingress.is_empty() {
-                service.addresses().filter(|a| is_written_by_us(service, *a, view)).collect()
-            } else {
-                // The API server has removed the status together with the type. ironlb still sends an Event about the released address.
-                service.record.allocated().collect()
-            };
+            draft.verdict.released = released_on_leaving(service, view);
         }
         return draft;
     }
+
     for address in service.addresses().filter(|address| is_held(service, *address, view.snapshot, view.pools)) {
         draft.hold(address, view);
         if is_requested_elsewhere(service, address, view) || is_used_by_other_host(service, address, view) {
             draft.verdict.outdated.push(address);
         }
     }
+
     if only_observes {
         draft.verdict.unmet.push(RefusalCause::OpenElbRunning { what: view.snapshot.openelb.clone() });
-    } else if is_contended {
-        let by = view.overlay.contended.get(&service.id).cloned().flatten();
-        draft.refuse(RefusalCause::StatusContended { by }, view);
-    } else if let Some(foreign) = draft.foreign().filter(|_| draft.verdict.vips.is_empty()) {
+    } else if let Some(by) = view.overlay.contended.get(&service.id) {
+        draft.refuse(RefusalCause::StatusContended { by: by.clone() }, view);
+    } else if draft.verdict.vips.is_empty()
+        && let Some(foreign) = service.addresses().next()
+    {
+        // The status has only addresses that ironlb does not keep. A host name of another controller does not matter.
         let by = view.snapshot.also_served_by(service).cloned();
         draft.verdict.unmet.push(RefusalCause::HeldByOther { service: service.id.clone(), address: foreign, by });
     } else if let Some(text) = &service.requested_unreadable {
-        draft.note_sharing(view);
+        draft.apply_sharing_rules(view);
         draft.refuse(RefusalCause::RequestUnreadable { text: text.clone() }, view);
     } else {
-        draft.note_sharing(view);
-        draft.note_needs(view);
+        draft.apply_sharing_rules(view);
+        draft.release_other_families();
+        draft.add_notes_on_eips(view);
+        draft.add_note_on_older_rule();
+        draft.add_needs(view);
     }
-    draft.note_ignored_requests();
-    if !view.snapshot.settings.judge(service).1 {
+
+    draft.add_notes_on_ignored_requests();
+    let (_, is_selected) = view.snapshot.settings.judge(service);
+    if !is_selected {
         draft.verdict.notes.push(RefusalCause::NoLongerSelected {
             class: service.load_balancer_class.clone(),
             opt_in: service.opt_in,
@@ -148,56 +154,55 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
     draft
 }
 
+/// The addresses that a Service releases when it is no longer ours.
+fn released_on_leaving(service: &Service, view: &View<'_>) -> Vec<IpAddr> {
+    if !service.is_load_balancer && service.ingress.is_empty() {
+        // The API server has removed the status together with the type. ironlb still sends an Event about the released address.
+        return service.record.allocated().collect();
+    }
+    service.addresses().filter(|address| is_written_by_us(service, *address, view)).collect()
+}
+
 impl Draft<'_> {
     fn hold(&mut self, address: IpAddr, view: &View<'_>) {
         let eip = view.pools.eip_of(address, &self.service.id);
-        self.displaced.extend(displaced::cause(address, eip, view.pools, view.overlay));
+        if let Some(cause) = displaced::cause(address, eip, view.pools, view.overlay) {
+            self.displaced.push(cause);
+        }
 
         let eip = eip.map(|index| view.pools.eip(index).name.clone());
         self.verdict.vips.push(Vip { address, eip, is_new: false, is_restored: false, shared_with: None });
     }
 
-    /// An address in the status that ironlb does not keep. A host name of another controller does not matter.
-    fn foreign(&self) -> Option<IpAddr> {
-        self.service.addresses().find(|shown| self.verdict.addresses().all(|held| held != *shown))
-    }
-
-    /// Notes which Services share the addresses of this one. Releases an address that two leaders gave out at the same time.
-    fn note_sharing(&mut self, view: &View<'_>) {
+    /// Records which Services share the addresses of this one. Releases an address that two leaders gave out at the same time.
+    fn apply_sharing_rules(&mut self, view: &View<'_>) {
         let Verdict { vips, released, notes, .. } = &mut self.verdict;
-        let with_other = |with: ServiceId| OtherService::new(with, self.service);
-        vips.retain_mut(|vip| {
-            match sharing_state(self.service, vip.address, view.taken, view.pools, &view.snapshot.settings) {
-                SharingState::First => true,
-                SharingState::Shares { with } => {
-                    vip.shared_with = Some(with);
-                    true
-                }
+        for vip in vips.iter_mut() {
+            let address = vip.address;
+            match sharing_state(self.service, address, view.taken, view.pools, &view.snapshot.settings) {
+                SharingState::First => {}
+                SharingState::Shares { with } => vip.shared_with = Some(with),
                 SharingState::Clashes { with, clash } => {
                     let port = match clash {
                         Some(Clash::Port(port)) => Some(port),
                         Some(Clash::Owner) | None => None,
                     };
-                    notes.push(RefusalCause::SharedClash { address: vip.address, with: with_other(with), port });
-                    true
+                    let with = OtherService::new(with, self.service);
+                    notes.push(RefusalCause::SharedClash { address, with, port });
                 }
                 SharingState::Tolerated { with } => {
-                    notes.push(RefusalCause::SharedByOlderRule { address: vip.address, with: with_other(with) });
-                    true
+                    let with = OtherService::new(with, self.service);
+                    notes.push(RefusalCause::SharedByOlderRule { address, with });
                 }
-                SharingState::MustRelease => {
-                    released.push(vip.address);
-                    false
-                }
+                SharingState::MustRelease => released.push(address),
             }
-        });
+        }
+
+        vips.retain(|vip| !released.contains(&vip.address));
     }
 
-    fn note_needs(&mut self, view: &View<'_>) {
+    fn add_needs(&mut self, view: &View<'_>) {
         let families = wanted_families(self.service);
-        self.release_other_families();
-        self.note_pools(view);
-        self.note_older_rule();
         let (served, other_family): (Vec<IpAddr>, Vec<IpAddr>) =
             self.service.requested.iter().partition(|requested| families.contains(&IpFamily::of(**requested)));
         if let Some(address) = other_family.first().copied() {
@@ -206,9 +211,10 @@ impl Draft<'_> {
                 self.verdict.unmet.push(reason);
                 return;
             }
-            let (family, because) = (IpFamily::of(address), Box::new(reason));
-            self.verdict.notes.push(RefusalCause::SecondFamilyMissing { family, because });
+            let family = IpFamily::of(address);
+            self.verdict.notes.push(RefusalCause::SecondFamilyMissing { family, because: Box::new(reason) });
         }
+
         for family in families.iter().copied() {
             if let Some(need) = self.need(family, view) {
                 self.needs.push(need);
@@ -224,6 +230,7 @@ impl Draft<'_> {
         self.verdict.unmet.push(reason);
     }
 
+    /// `None` if the Service keeps its address of this family.
     fn need(&self, family: IpFamily, view: &View<'_>) -> Option<Need> {
         let service = self.service;
         let held = || self.verdict.addresses().filter(move |address| IpFamily::of(*address) == family);
@@ -238,6 +245,7 @@ impl Draft<'_> {
         if requested.is_none() && replaces.is_empty() && has_one {
             return None;
         }
+
         let remembered = if has_one { None } else { self.remembered(family, view) };
         // While another load balancer also serves the Service, it gets no new address. An address that it held before its status was lost
         // is not new.
@@ -247,22 +255,23 @@ impl Draft<'_> {
 
     /// Notes that an address is kept although the annotation requests another. The note comes first, because the first note is the reason
     /// of the condition, and later plans read that reason.
-    fn note_older_rule(&mut self) {
+    fn add_note_on_older_rule(&mut self) {
         let held = self.verdict.addresses().find(|address| is_held_by_older_rule(self.service, *address));
-        let requested =
-            held.and_then(|held| self.service.requested.iter().find(|w| IpFamily::of(**w) == IpFamily::of(held)));
-        if let (Some(address), Some(requested)) = (held, requested) {
+        let Some(address) = held else { return };
+        let family = IpFamily::of(address);
+        if let Some(requested) = self.service.requested.iter().find(|requested| IpFamily::of(**requested) == family) {
             self.verdict.notes.insert(0, RefusalCause::HeldByOlderRule { address, requested: *requested });
         }
     }
 
-    fn note_ignored_requests(&mut self) {
+    fn add_notes_on_ignored_requests(&mut self) {
         let Some(details) = &self.service.details else { return };
-        let ignored =
-            details.ignored.as_ref().map(|(by, all)| RefusalCause::RequestIgnored { by: *by, requested: all.to_vec() });
-        let disagreement =
-            details.disagreement.map(|(counts, ignored)| RefusalCause::RequestsDisagree { counts, ignored });
-        self.verdict.notes.extend(ignored.into_iter().chain(disagreement));
+        if let Some((by, requested)) = &details.ignored {
+            self.verdict.notes.push(RefusalCause::RequestIgnored { by: *by, requested: requested.to_vec() });
+        }
+        if let Some((counts, ignored)) = details.disagreement {
+            self.verdict.notes.push(RefusalCause::RequestsDisagree { counts, ignored });
+        }
     }
 
     /// Releases addresses of families that the user has removed from the Service. No client can use them.
@@ -279,7 +288,7 @@ impl Draft<'_> {
     }
 
     /// Notes what has changed in the Eips of the held addresses.
-    fn note_pools(&mut self, view: &View<'_>) {
+    fn add_notes_on_eips(&mut self, view: &View<'_>) {
         // These notes come first, because speakers and later plans read `AddressNotInEip` from the condition.
         self.displaced.retain(|cause| !cause.is_about(&self.verdict.released));
         self.displaced.sort_by_key(|cause| cause.reason() != Reason::AddressNotInEip);
@@ -287,17 +296,8 @@ impl Draft<'_> {
 
         for vip in &self.verdict.vips {
             let address = vip.address;
-            // A request for the address keeps it, also after the user has named another Eip.
-            let stays = !self.verdict.outdated.contains(&address) || self.service.requested.contains(&address);
-            // The first comparison only saves time: it skips the search in the usual case.
-            if self.service.wanted_eip != vip.eip
-                && stays
-                && !is_in_named_eip(self.service, address, view)
-                && let Some(named) =
-                    names(self.service).find(|name| vip.eip.is_some() || view.pools.named(name).is_some())
-            {
-                let (eip, named) = (vip.eip.clone(), named.into());
-                self.verdict.notes.push(RefusalCause::HeldInOtherEip { address, eip, named });
+            if let Some(named) = self.ignored_eip_name(vip, view) {
+                self.verdict.notes.push(RefusalCause::HeldInOtherEip { address, eip: vip.eip.clone(), named });
             }
             if let Some(by) = view.pools.user(address) {
                 self.verdict.notes.push(RefusalCause::HeldInUse { address, by: by.clone() });
@@ -312,17 +312,39 @@ impl Draft<'_> {
         }
     }
 
+    /// The Eip that the Service names, if the Service keeps this vip although that Eip does not have it.
+    fn ignored_eip_name(&self, vip: &Vip, view: &View<'_>) -> Option<EipName> {
+        // This comparison only saves time: it skips the search in the usual case.
+        if self.service.wanted_eip == vip.eip {
+            return None;
+        }
+        // A request for the address keeps it, also after the user has named another Eip.
+        let stays = !self.verdict.outdated.contains(&vip.address) || self.service.requested.contains(&vip.address);
+        if !stays || is_in_named_eip(self.service, vip.address, view) {
+            return None;
+        }
+        names(self.service).find(|name| vip.eip.is_some() || view.pools.named(name).is_some()).map(EipName::from)
+    }
+
     /// The address of this family that the Service held before its status was lost. Its own record overrides that of OpenELB.
     ///
-    /// The address of another load balancer counts only after the removal of that load balancer.
+    /// The address of another load balancer applies only after the removal of that load balancer.
     fn remembered(&self, family: IpFamily, view: &View<'_>) -> Option<IpAddr> {
-        let is_released = |address: &IpAddr| self.verdict.released.contains(address);
-        let listed =
-            view.listed.get(&self.service.id).filter(|_| self.service.ingress.is_empty()).into_iter().flatten();
-        let inherited =
-            self.service.record.inherited.iter().filter(|_| view.snapshot.also_served_by(self.service).is_none());
-        let mut recorded = self.service.record.allocated().chain(inherited.chain(listed).copied());
-        recorded.find(|a| IpFamily::of(*a) == family && !is_released(a))
+        let service = self.service;
+        let is_usable = |address: &IpAddr| IpFamily::of(*address) == family && !self.verdict.released.contains(address);
+
+        if let Some(own) = service.record.allocated().find(is_usable) {
+            return Some(own);
+        }
+        if let Some(inherited) = service.record.inherited.iter().copied().find(is_usable)
+            && view.snapshot.also_served_by(service).is_none()
+        {
+            return Some(inherited);
+        }
+        if !service.ingress.is_empty() {
+            return None;
+        }
+        view.listed.get(&service.id)?.iter().copied().find(is_usable)
     }
 }
 
@@ -339,25 +361,25 @@ pub(crate) fn other_server(service: &Service, snapshot: &Snapshot) -> Option<Ref
 /// balancer can have written it.
 #[must_use]
 pub fn is_held(service: &Service, address: IpAddr, snapshot: &Snapshot, pools: &AllocatablePools<'_>) -> bool {
+    if service.was_allocated(address) {
+        return true;
+    }
+    if snapshot.also_served_by(service).is_some() || pools.user(address).is_some() {
+        return false;
+    }
+
+    let Some(index) = pools.eip_of(address, &service.id) else { return false };
+    let eip = pools.eip(index);
     // The status of an Eip also lists allocated addresses that the spec no longer has.
-    let gives = |eip: &Eip| eip.pool.contains(address) || !eip.spans(address);
-    service.was_allocated(address)
-        || snapshot.also_served_by(service).is_none()
-            && pools.user(address).is_none()
-            && pools.eip_of(address, &service.id).is_some_and(|eip| gives(pools.eip(eip)))
+    eip.pool.contains(address) || !eip.spans(address)
 }
 
 /// True if OpenELB 0.5 allocated this address, because it used `spec.loadBalancerIP` before the annotation. The address stays until the
 /// user removes one of the two requests. After ironlb has removed OpenELB's finalizer, the reason of the condition shows that OpenELB
 /// allocated the address.
 fn is_held_by_older_rule(service: &Service, address: IpAddr) -> bool {
-    let is_adopted = || {
-        service.has_openelb_finalizer
-            || service
-                .condition(ADDRESS_ASSIGNED)
-                .is_some_and(|condition| condition.reason == Reason::ConflictingRequests)
-    };
-    service.overruled_request == Some(address) && is_adopted()
+    service.overruled_request == Some(address)
+        && (service.has_openelb_finalizer || has_reason(service, Reason::ConflictingRequests))
 }
 
 /// True if ironlb removes this address from a Service that is no longer ours. Another load balancer may have written its own address, so

@@ -1,6 +1,5 @@
 //! Which Service gets which vip from which Eip.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ironlb_model::{FamilyPolicy, IpFamily, Service, ServiceId, ShortVec, Snapshot, WallTime};
@@ -10,11 +9,9 @@ use crate::allocation::{Allocation, AllocationResult, Observer};
 use crate::cause::RefusalCause;
 use crate::keep::{self, Draft, Need, Pass, View};
 use crate::overlay::Overlay;
-use crate::precedence::Precedence;
-use crate::quota::Quotas;
 use crate::requested::wanted_families;
 use crate::reserved::Reserved;
-use crate::taken::{FreeCursor, Taken};
+use crate::taken::Taken;
 use crate::verdict::{ServiceVerdict, Verdict, Vip};
 use crate::{corrected, displaced, external_ips};
 
@@ -48,91 +45,111 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     let listed = keep::listed_by_openelb(snapshot);
     let reserved = Reserved::new(&pools);
     let view = View { snapshot, overlay, pools: &pools, taken: &taken, reserved: &reserved, listed };
-    // Reading 10,000 Services from memory takes most of the time. So only the Services with needs are read again after this loop.
-    let mut services = Vec::with_capacity(snapshot.services.len());
-    let (mut waiting, mut with_external_ips) = (Vec::new(), Vec::new());
-    let mut with_displaced = Vec::new();
-    let (mut has_requests, mut has_remembered) = (false, false);
-    for (index, shared) in snapshot.services.values().enumerate() {
-        let Draft { service, verdict, needs, displaced } = keep::draft(shared, &view);
-        services.push(ServiceVerdict { service: Arc::clone(shared), verdict });
-        if !service.external_ips.is_empty() {
-            with_external_ips.push(index);
-        }
-        if !displaced.is_empty() {
-            with_displaced.push(index);
-        }
-        if !needs.is_empty() {
-            has_requests |= needs.iter().any(|need| need.requested.is_some());
-            has_remembered |= needs.iter().any(|need| need.remembered.is_some());
-            waiting.push(Waiting { created: service.created, index, service, needs });
-        }
+    let mut drafts = Drafts::new(snapshot, &view);
+
+    let mut allocation = Allocation::new(snapshot, overlay, &pools, &reserved, taken);
+    if drafts.has_remembered {
+        drafts.run_pass(Pass::Remembered, Allocation::allocate_cleared, &mut allocation, observer);
     }
-    // The Services are in the order of their names, and a stable sort keeps that order.
-    waiting.sort_by_cached_key(|waiting| waiting.created);
-    let precedence = Precedence::new(snapshot, &pools);
-    let quotas = Quotas::new(snapshot, &pools, &taken);
-    let cursor = FreeCursor::default();
-    let mut allocation = Allocation {
-        snapshot,
-        overlay,
-        pools: &pools,
-        precedence,
-        reserved: &reserved,
-        quotas,
-        taken,
-        cursor,
-        reporters: BTreeMap::new(),
-    };
-    for (id, written) in &overlay.written {
-        if let Some(service) = snapshot.services.get(id).filter(|service| snapshot.settings.serves(service)) {
-            allocation.block_for_later(service, written);
-        }
+    if drafts.has_requests {
+        drafts.run_pass(Pass::Requested, Allocation::allocate_requested, &mut allocation, observer);
     }
-    let passes: [(Pass, bool, Allocate<'_>); 5] = [
-        (Pass::Remembered, has_remembered, Allocation::allocate_cleared),
-        (Pass::Requested, has_requests, Allocation::allocate_requested),
-        (Pass::Remembered, has_remembered, Allocation::allocate_remembered),
-        (Pass::Reserved, !reserved.is_empty(), Allocation::allocate_reserved),
-        // Must be the last pass, because it also completes the verdicts.
-        (Pass::Any, true, Allocation::allocate_any),
-    ];
-    for (pass, _, give) in passes.into_iter().filter(|(_, is_asked_for, _)| *is_asked_for) {
-        // A Service of a corrected range has only this chance, so it comes before those that wait for any address.
-        if pass == Pass::Any {
-            corrected::move_addresses(&mut allocation, &mut services, &with_displaced);
-        }
-        for Waiting { index, service, needs, .. } in &mut waiting {
-            let verdict = &mut services[*index].verdict;
-            for need in needs.iter_mut().filter(|need| need.is_open(pass)) {
-                let Some(outcome) = give(&mut allocation, service, need) else { continue };
-                observer.settled(&mut allocation, service, need, pass, &outcome);
-                let outcome = outcome.map(|(address, eip)| {
-                    verdict.vips.push(allocation.take(service, address, eip, need));
-                });
-                // A refused request stays refused, even if the Service gets back an address that it held before.
-                need.outcome = need.outcome.take().or(Some(outcome));
+    if drafts.has_remembered {
+        drafts.run_pass(Pass::Remembered, Allocation::allocate_remembered, &mut allocation, observer);
+    }
+    if !reserved.is_empty() {
+        drafts.run_pass(Pass::Reserved, Allocation::allocate_reserved, &mut allocation, observer);
+    }
+    // A Service of a corrected range has only this chance, so it comes before those that wait for any address.
+    corrected::move_addresses(&mut allocation, &mut drafts.services, &drafts.with_displaced);
+    // Must be the last pass, because it also completes the verdicts.
+    drafts.run_pass(Pass::Any, Allocation::allocate_any, &mut allocation, observer);
+
+    external_ips::note(&mut drafts.services, &drafts.with_external_ips, &pools);
+    observer.ended(&mut allocation);
+    displaced::advise(allocation, &mut drafts.services, &drafts.with_displaced);
+    Plan { services: drafts.services }
+}
+
+/// The verdicts so far, and the Services that each later step needs.
+///
+/// Reading 10,000 Services from memory takes most of the time of a plan. So only [`Drafts::new`] reads all of them.
+#[derive(Default)]
+struct Drafts<'a> {
+    services: Vec<ServiceVerdict>,
+    /// The oldest Service is first.
+    waiting: Vec<Waiting<'a>>,
+    /// Positions in `services`.
+    with_external_ips: Vec<usize>,
+    /// Positions in `services`.
+    with_displaced: Vec<usize>,
+    has_requests: bool,
+    has_remembered: bool,
+}
+
+impl<'a> Drafts<'a> {
+    fn new(snapshot: &'a Snapshot, view: &View<'_>) -> Self {
+        let mut drafts = Self { services: Vec::with_capacity(snapshot.services.len()), ..Self::default() };
+        for (index, shared) in snapshot.services.values().enumerate() {
+            let Draft { service, verdict, needs, displaced } = keep::draft(shared, view);
+            drafts.services.push(ServiceVerdict { service: Arc::clone(shared), verdict });
+
+            if !service.external_ips.is_empty() {
+                drafts.with_external_ips.push(index);
             }
+            if !displaced.is_empty() {
+                drafts.with_displaced.push(index);
+            }
+            if !needs.is_empty() {
+                drafts.has_requests |= needs.iter().any(|need| need.requested.is_some());
+                drafts.has_remembered |= needs.iter().any(|need| need.remembered.is_some());
+                drafts.waiting.push(Waiting { created: service.created, index, service, needs });
+            }
+        }
+
+        // The Services are in the order of their names, and a stable sort keeps that order.
+        drafts.waiting.sort_by_cached_key(|waiting| waiting.created);
+        drafts
+    }
+
+    /// Tries `allocate` for each open need.
+    fn run_pass(
+        &mut self,
+        pass: Pass,
+        allocate: Allocate<'a>,
+        allocation: &mut Allocation<'a>,
+        observer: &mut impl Observer,
+    ) {
+        for Waiting { index, service, needs, .. } in &mut self.waiting {
+            let verdict = &mut self.services[*index].verdict;
+            for need in needs.iter_mut().filter(|need| need.is_open(pass)) {
+                let Some(outcome) = allocate(allocation, service, need) else { continue };
+                observer.settled(allocation, service, need, pass, &outcome);
+                if let Ok((address, eip)) = outcome {
+                    verdict.vips.push(allocation.take(service, address, eip, need));
+                }
+                // A refused request stays refused, even if the Service gets back an address that it held before.
+                if need.outcome.is_none() {
+                    need.outcome = Some(outcome.map(|_| ()));
+                }
+            }
+
             if pass == Pass::Any {
-                conclude(verdict, service, needs.drain(..));
+                complete_verdict(verdict, service, needs.drain(..));
                 // The controller does not write such a status for now. The address was taken only so that no other Service gets it.
-                if overlay.contended.contains_key(&service.id) {
+                if allocation.overlay.contended.contains_key(&service.id) {
                     verdict.vips.retain(|vip| !vip.is_new);
                 }
             }
         }
     }
-    external_ips::note(&mut services, &with_external_ips, &pools);
-    observer.ended(&mut allocation);
-    displaced::advise(allocation, &mut services, &with_displaced);
-    Plan { services }
 }
 
 /// A Service that needs an address.
 struct Waiting<'a> {
     /// A copy, so that the sort does not read each Service from memory.
     created: WallTime,
-    /// The place in [`Plan::services`].
+    /// The position in [`Plan::services`].
     index: usize,
     service: &'a Service,
     needs: ShortVec<Need>,
@@ -141,22 +158,17 @@ struct Waiting<'a> {
 type Allocate<'a> = fn(&mut Allocation<'a>, &'a Service, &Need) -> Option<AllocationResult>;
 
 /// Adds the outcome of each need to the verdict, after the last pass.
-fn conclude(verdict: &mut Verdict, service: &Service, needs: impl Iterator<Item = Need>) {
-    let has_any = !verdict.vips.is_empty();
+fn complete_verdict(verdict: &mut Verdict, service: &Service, needs: impl Iterator<Item = Need>) {
+    let has_enough = !verdict.vips.is_empty() && service.family_policy == FamilyPolicy::PreferDualStack;
     for need in needs {
+        // `PreferDualStack` does not require the second family, unless the user requests an address of it.
+        let is_optional = has_enough && need.requested.is_none() && need.replaces.is_empty();
         match need.outcome {
             Some(Ok(())) => verdict.release(&need.replaces),
             Some(Err(reason)) if verdict.unmet.contains(&reason) => {}
-            // `PreferDualStack` does not require the second family, and the user requested no address of it.
-            Some(Err(because))
-                if has_any
-                    && service.family_policy == FamilyPolicy::PreferDualStack
-                    && need.requested.is_none()
-                    && need.replaces.is_empty() =>
-            {
-                verdict
-                    .notes
-                    .push(RefusalCause::SecondFamilyMissing { family: need.family, because: Box::new(because) });
+            Some(Err(reason)) if is_optional => {
+                let because = Box::new(reason);
+                verdict.notes.push(RefusalCause::SecondFamilyMissing { family: need.family, because });
             }
             Some(Err(reason)) => {
                 // `push` alone would allocate room for four reasons, for each of thousands of pending Services.
@@ -167,6 +179,7 @@ fn conclude(verdict: &mut Verdict, service: &Service, needs: impl Iterator<Item 
             None => {}
         }
     }
+
     // Kept addresses come first, in the order of the status. New ones follow in the order of the Service's families.
     let families = wanted_families(service);
     let place = |vip: &Vip| families.iter().position(|family| *family == IpFamily::of(vip.address));

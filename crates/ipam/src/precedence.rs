@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ironlb_model::{
-    AddressRange, Announcement, Eip, EipIndex, EipName, IpFamily, NamespaceName, OptIn, Service, Snapshot,
-};
+use ironlb_model::{AddressRange, Announcement, EipIndex, EipName, IpFamily, NamespaceName, OptIn, Service, Snapshot};
 
 use crate::allocatable::{AllocatablePools, most_first};
 use crate::binding::{by_priority, is_bound, matches_namespace, matches_service};
@@ -56,20 +54,13 @@ pub(crate) struct Precedence<'a> {
 
 impl<'a> Precedence<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot, pools: &'a AllocatablePools<'a>) -> Self {
-        let mut offered: Vec<(EipIndex, &Eip)> =
-            pools.all().map(|(i, eip)| (i, eip.as_ref())).filter(|(_, eip)| eip.auto_assign).collect();
-        offered.sort_by(|(_, a), (_, b)| by_priority(a, b));
-        let those = |wanted: &dyn Fn(&Eip) -> bool| -> Vec<EipIndex> {
-            offered.iter().filter(|(_, eip)| wanted(eip)).map(|(i, _)| *i).collect()
-        };
-        Self {
-            snapshot,
-            pools,
-            bound: those(&is_bound),
-            defaults: those(&|eip| eip.is_default),
-            unbound: those(&|eip| !is_bound(eip)),
-            by_namespace: BTreeMap::new(),
-        }
+        let mut offered: Vec<EipIndex> =
+            pools.all().filter(|(_, eip)| eip.auto_assign).map(|(index, _)| index).collect();
+        offered.sort_by(|a, b| by_priority(pools.eip(*a), pools.eip(*b)));
+
+        let defaults = offered.iter().copied().filter(|index| pools.eip(*index).is_default).collect();
+        let (bound, unbound) = offered.into_iter().partition(|index| is_bound(pools.eip(*index)));
+        Self { snapshot, pools, bound, defaults, unbound, by_namespace: BTreeMap::new() }
     }
 
     /// The Eips to try for an address of this family, in order. Error if there is none.
@@ -85,6 +76,7 @@ impl<'a> Precedence<'a> {
                 Err(reason) => refused = refused.or(Some(reason)),
             }
         }
+
         Err(refused.unwrap_or(match wanted_protocol(service) {
             Some(protocol) => RefusalCause::NoEipForProtocol { protocol, family },
             None => RefusalCause::NoEip { family },
@@ -94,15 +86,21 @@ impl<'a> Precedence<'a> {
     /// The Eips that are offered to this Service. A Service that names Eips is offered no other. Error if a named Eip does not exist.
     pub(crate) fn offers(&mut self, service: &'a Service) -> Result<Offers, RefusalCause> {
         let named = self.named(service)?;
-        let (bound, defaults, of_protocol, open) = match wanted_protocol(service) {
-            _ if !named.is_empty() => (Vec::new(), Vec::new(), Vec::new(), Vec::new()),
-            Some(protocol) => {
-                let has = |i: &EipIndex| self.pools.eip(*i).has_protocol(protocol);
-                let of_protocol = self.unbound.iter().copied().filter(has).collect();
-                (self.bound_to(service), self.defaults.clone(), of_protocol, Vec::new())
+        let mut bound = Vec::new();
+        let mut defaults = Vec::new();
+        let mut of_protocol = Vec::new();
+        let mut open = Vec::new();
+
+        if named.is_empty() {
+            bound = self.bound_to(service);
+            defaults = self.defaults.clone();
+            let unbound = self.unbound.iter().copied();
+            match wanted_protocol(service) {
+                Some(protocol) => of_protocol = unbound.filter(|i| self.pools.eip(*i).has_protocol(protocol)).collect(),
+                None => open = unbound.collect(),
             }
-            None => (self.bound_to(service), self.defaults.clone(), Vec::new(), self.unbound.clone()),
-        };
+        }
+
         Ok([
             (Offer::Named, named),
             (Offer::Bound, bound),
@@ -131,12 +129,11 @@ impl<'a> Precedence<'a> {
     /// The Eip that must allocate this requested address.
     pub(crate) fn eip_of_request(&self, service: &Service, address: IpAddr) -> Result<EipIndex, RefusalCause> {
         let named = self.named(service)?;
-        if let Some(one) = named.first() {
-            let outside = || RefusalCause::RequestOutsideEip { address, eip: self.name(*one) };
-            named.iter().copied().find(|i| self.pools.eip(*i).spans(address)).ok_or_else(outside)
-        } else {
-            self.pools.spanning(address).ok_or(RefusalCause::RequestOutsideEveryEip { address })
-        }
+        let Some(first_named) = named.first() else {
+            return self.pools.spanning(address).ok_or(RefusalCause::RequestOutsideEveryEip { address });
+        };
+        let with_address = named.iter().copied().find(|index| self.pools.eip(*index).spans(address));
+        with_address.ok_or_else(|| RefusalCause::RequestOutsideEip { address, eip: self.name(*first_named) })
     }
 
     /// The Eip from which the Service can get this address. Error if no Eip can allocate the address to the Service.
@@ -145,30 +142,31 @@ impl<'a> Precedence<'a> {
     }
 
     fn check_requested(&self, eip: EipIndex, service: &Service, address: IpAddr) -> Result<EipIndex, RefusalCause> {
-        let first = self.pools.spanning(address);
-        self.check(eip, service)?;
+        self.check_available(eip, service)?;
         // A Service may list its own vip in spec.externalIPs.
         if let Some(by) = self.pools.user(address).filter(|by| **by != User::Service(service.id.clone())) {
             return Err(RefusalCause::InfrastructureAddress { address, by: by.clone() });
         }
-        let pool = self.pools.eip(eip);
-        if !pool.pool.contains(address) || pool.avoid_buggy_ips && is_buggy(address) {
+
+        let spec = self.pools.eip(eip);
+        if !spec.pool.contains(address) || (spec.avoid_buggy_ips && is_buggy(address)) {
             return Err(RefusalCause::RequestExcluded { address, eip: self.name(eip) });
         }
-        match first.filter(|first| *first != eip) {
-            Some(first) => {
-                Err(RefusalCause::RequestInOverlap { address, eip: self.name(eip), first: self.name(first) })
-            }
-            None => Ok(eip),
+        if let Some(first) = self.pools.spanning(address).filter(|first| *first != eip) {
+            return Err(RefusalCause::RequestInOverlap { address, eip: self.name(eip), first: self.name(first) });
         }
+        Ok(eip)
     }
 
     /// The Eip from which the Service can get back this address. If the user still names the same Eip, the address may be in another Eip
     /// now.
     pub(crate) fn for_remembered(&self, service: &Service, address: IpAddr, taken: &Taken<'_>) -> Option<EipIndex> {
+        if !taken.is_free(address) {
+            return None;
+        }
         let is_unchanged = has_changed_eip(service, address) == Some(false);
         let eip = if is_unchanged { self.pools.spanning(address) } else { self.eip_of_request(service, address).ok() };
-        self.check_requested(eip?, service, address).ok().filter(|_| taken.is_free(address))
+        self.check_requested(eip?, service, address).ok()
     }
 
     /// True if no Eip has this recorded address, and the Service would get it back from a new Eip. If an Eip that the Service names is
@@ -215,6 +213,7 @@ impl<'a> Precedence<'a> {
             refused.get_or_insert(reason);
             false
         });
+
         match refused {
             Some(reason) if eips.is_empty() => Err(reason),
             _ => Ok(eips),
@@ -228,28 +227,28 @@ impl<'a> Precedence<'a> {
         is_named && self.may_serve(index, service, family).is_ok()
     }
 
-    /// Error if this Eip can never allocate an address of this family to this Service. A full Eip is no error.
+    /// Error if this Eip can never allocate an address of this family to this Service. A full Eip is not an error.
     pub(crate) fn may_serve(&self, index: EipIndex, service: &Service, family: IpFamily) -> Result<(), RefusalCause> {
-        self.check(index, service)?;
+        self.check_available(index, service)?;
         self.check_family(index, family)
     }
 
     /// Error if this Eip allocates no new address, or none to this Service.
-    fn check(&self, index: EipIndex, service: &Service) -> Result<(), RefusalCause> {
+    fn check_available(&self, index: EipIndex, service: &Service) -> Result<(), RefusalCause> {
         let eip = self.pools.eip(index);
-        let name = || eip.name.clone();
         if eip.deleting {
-            return Err(RefusalCause::EipDeleting { eip: name() });
+            return Err(RefusalCause::EipDeleting { eip: eip.name.clone() });
         }
         if eip.disabled {
-            return Err(RefusalCause::EipDisabled { eip: name() });
+            return Err(RefusalCause::EipDisabled { eip: eip.name.clone() });
         }
         if eip.span.is_empty() || eip.withholds {
-            return Err(RefusalCause::EipUnreadable { eip: name() });
+            return Err(RefusalCause::EipUnreadable { eip: eip.name.clone() });
         }
-        let matches = || matches_namespace(eip, &service.id.namespace, self.snapshot) && matches_service(eip, service);
-        if eip.enforce_selectors && !matches() {
-            return Err(RefusalCause::EipNotForService { eip: name() });
+        if eip.enforce_selectors
+            && !(matches_namespace(eip, &service.id.namespace, self.snapshot) && matches_service(eip, service))
+        {
+            return Err(RefusalCause::EipNotForService { eip: eip.name.clone() });
         }
         Ok(())
     }
@@ -258,17 +257,27 @@ impl<'a> Precedence<'a> {
         if self.pools.pool(index).size_of(family) > 0 {
             return Ok(());
         }
+
         let eip = self.name(index);
-        let overlap = self.pools.overlaps(index).iter().find(|overlap| overlap.range.family() == family);
-        let in_use = self.pools.in_use(index);
-        let in_use = in_use.ranges().iter().find(|range| range.family() == family).map(AddressRange::first);
-        let reported = self.pools.reported(index, family).and_then(|all| most_first(all).first()?.1.first().copied());
-        let in_use = reported.or(in_use);
-        Err(match (overlap, in_use.and_then(|address| Some((address, self.pools.user(address)?)))) {
-            (Some(overlap), _) => RefusalCause::EipInOverlap { eip, first: self.name(overlap.owner) },
-            (None, Some((address, by))) => RefusalCause::InfrastructureAddress { address, by: by.clone() },
-            (None, None) => RefusalCause::WrongFamily { eip, family },
-        })
+        if let Some(overlap) = self.pools.overlaps(index).iter().find(|overlap| overlap.range.family() == family) {
+            return Err(RefusalCause::EipInOverlap { eip, first: self.name(overlap.owner) });
+        }
+        if let Some(address) = self.example_in_use(index, family)
+            && let Some(by) = self.pools.user(address)
+        {
+            return Err(RefusalCause::InfrastructureAddress { address, by: by.clone() });
+        }
+        Err(RefusalCause::WrongFamily { eip, family })
+    }
+
+    /// An address of the Eip that no Service can get. One from a report comes first, because the report may be false.
+    fn example_in_use(&self, index: EipIndex, family: IpFamily) -> Option<IpAddr> {
+        if let Some(reported) = self.pools.reported(index, family)
+            && let Some((_, addresses)) = most_first(reported).first()
+        {
+            return addresses.first().copied();
+        }
+        self.pools.in_use(index).ranges().iter().find(|range| range.family() == family).map(AddressRange::first)
     }
 }
 

@@ -21,19 +21,16 @@ pub(crate) struct Quotas<'a> {
 
 impl<'a> Quotas<'a> {
     pub(crate) fn new(snapshot: &Snapshot, pools: &AllocatablePools<'a>, taken: &Taken<'a>) -> Self {
-        let mut all = Self::default();
-        for (eip, given) in pools.all().filter(|(_, eip)| eip.addresses_per_namespace.is_some()) {
-            all.held.insert(eip, BTreeMap::new());
-            for range in given.span.ranges() {
-                let counts = |(address, holder): &(IpAddr, &Service)| {
-                    pools.spanning(*address) == Some(eip) && is_held(holder, *address, snapshot, pools)
-                };
-                for (address, holder) in taken.held_in(*range).filter(counts) {
-                    all.add(eip, address, holder);
+        let mut quotas = Self::default();
+        for (index, eip) in pools.all().filter(|(_, eip)| eip.addresses_per_namespace.is_some()) {
+            quotas.held.insert(index, BTreeMap::new());
+            for (address, holder) in eip.span.ranges().iter().flat_map(|range| taken.held_in(*range)) {
+                if pools.spanning(address) == Some(index) && is_held(holder, address, snapshot, pools) {
+                    quotas.add(index, address, holder);
                 }
             }
         }
-        all
+        quotas
     }
 
     pub(crate) fn add(&mut self, eip: EipIndex, address: IpAddr, service: &'a Service) {
@@ -53,16 +50,17 @@ impl<'a> Quotas<'a> {
         address: Option<IpAddr>,
         replaces: &[IpAddr],
     ) -> Result<(), RefusalCause> {
-        let given = pools.eip(eip);
-        let (Some(limit), Some(namespaces)) = (given.addresses_per_namespace, self.held.get(&eip)) else {
-            return Ok(());
-        };
+        let Some(limit) = pools.eip(eip).addresses_per_namespace else { return Ok(()) };
+        let Some(namespaces) = self.held.get(&eip) else { return Ok(()) };
+
         let namespace = &service.id.namespace;
         let none = BTreeSet::new();
         let held = namespaces.get(namespace).unwrap_or(&none);
         if address.is_some_and(|address| held.contains(&address)) {
             return Ok(());
         }
+
+        // The namespace keeps an address that another of its Services shares.
         let is_released = |address: &&IpAddr| {
             held.contains(*address) && taken.others(**address, service).all(|other| other.id.namespace != *namespace)
         };
@@ -71,7 +69,7 @@ impl<'a> Quotas<'a> {
         if used < limit {
             return Ok(());
         }
-        Err(RefusalCause::QuotaExceeded { eip: given.name.clone(), namespace: namespace.clone(), used, limit })
+        Err(RefusalCause::QuotaExceeded { eip: pools.eip(eip).name.clone(), namespace: namespace.clone(), used, limit })
     }
 }
 

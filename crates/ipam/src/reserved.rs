@@ -23,7 +23,7 @@ pub struct Entry<'a> {
 pub struct Reserved<'a> {
     /// By priority and name of the Eip, then in the order of its spec.
     entries: Vec<Entry<'a>>,
-    /// Sorted and disjoint ranges. The number is the place in `entries`.
+    /// Sorted and disjoint ranges. The number is the position in `entries`.
     segments: Vec<(AddressRange, usize)>,
     by_service: BTreeMap<&'a ServiceId, Vec<usize>>,
     by_selector: Vec<usize>,
@@ -36,27 +36,33 @@ impl<'a> Reserved<'a> {
     pub fn new(pools: &AllocatablePools<'a>) -> Self {
         let mut eips: Vec<_> = pools.all().filter(|(_, eip)| !eip.reservations.is_empty()).collect();
         eips.sort_by(|(_, a), (_, b)| by_priority(a, b));
-        let mut all = Self::default();
-        for (eip, given) in eips {
-            let pool = pools.pool(eip);
-            let mut cut = Vec::new();
-            for reservation in &given.reservations {
-                // If several Eips list an address, only the reservations of its own Eip count.
+
+        let mut reserved = Self::default();
+        for (index, eip) in eips {
+            let pool = pools.pool(index);
+            let mut reserved_ranges = Vec::new();
+            for reservation in &eip.reservations {
+                // If several Eips list an address, only the reservations of its own Eip apply.
                 let addresses = pool.intersection(&reservation.addresses);
-                let place = all.entries.len();
-                cut.extend_from_slice(addresses.ranges());
-                all.segments.extend(addresses.ranges().iter().map(|range| (*range, place)));
-                match &reservation.reservee {
-                    Reservee::Service(id) => all.by_service.entry(id).or_default().push(place),
-                    Reservee::Selected { .. } => all.by_selector.push(place),
-                    Reservee::Unreadable => {}
-                }
-                all.entries.push(Entry { eip, reservation, addresses });
+                reserved_ranges.extend_from_slice(addresses.ranges());
+                reserved.add_entry(Entry { eip: index, reservation, addresses });
             }
-            all.open.insert(eip, Pool::new(pool.ranges(), &cut));
+            reserved.open.insert(index, Pool::new(pool.ranges(), &reserved_ranges));
         }
-        all.segments.sort_unstable();
-        all
+
+        reserved.segments.sort_unstable();
+        reserved
+    }
+
+    fn add_entry(&mut self, entry: Entry<'a>) {
+        let position = self.entries.len();
+        self.segments.extend(entry.addresses.ranges().iter().map(|range| (*range, position)));
+        match &entry.reservation.reservee {
+            Reservee::Service(id) => self.by_service.entry(id).or_default().push(position),
+            Reservee::Selected { .. } => self.by_selector.push(position),
+            Reservee::Unreadable => {}
+        }
+        self.entries.push(entry);
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -65,8 +71,8 @@ impl<'a> Reserved<'a> {
 
     pub(crate) fn of(&self, address: IpAddr) -> Option<&Entry<'a>> {
         let after = self.segments.partition_point(|(range, _)| range.first() <= address);
-        let (range, place) = self.segments.get(after.checked_sub(1)?)?;
-        range.contains(address).then(|| self.entries.get(*place)).flatten()
+        let (range, position) = self.segments.get(after.checked_sub(1)?)?;
+        if range.contains(address) { self.entries.get(*position) } else { None }
     }
 
     /// The reservation because of which this Service cannot have this address.
@@ -75,13 +81,13 @@ impl<'a> Reserved<'a> {
         self.of(address).filter(|entry| !entry.reservation.reservee.includes(service))
     }
 
-    /// The reservations for this Service, with their places. Those that name the Service come before those that select its labels.
+    /// The reservations for this Service, with their positions. Those that name the Service come before those that select its labels.
     pub(crate) fn for_service<'r>(&'r self, service: &'r Service) -> impl Iterator<Item = (usize, &'r Entry<'a>)> + 'r {
         let by_name = self.by_service.get(&service.id).into_iter().flatten();
         let by_selector = self.by_selector.iter();
         by_name
             .chain(by_selector)
-            .filter_map(|place| Some((*place, self.entries.get(*place)?)))
+            .filter_map(|position| Some((*position, self.entries.get(*position)?)))
             .filter(|(_, entry)| entry.reservation.reservee.includes(service))
     }
 

@@ -21,10 +21,12 @@ pub struct RestoreWaits {
 impl RestoreWaits {
     /// Forgets the Services that miss no address. Returns the Services whose wait is over.
     pub fn observe(&mut self, snapshot: &Snapshot, now: Timestamp) -> BTreeSet<ServiceId> {
-        let had_eips = std::mem::replace(&mut self.has_eips, !snapshot.eips.is_empty());
+        let had_eips = self.has_eips;
+        self.has_eips = !snapshot.eips.is_empty();
         if self.has_eips && !had_eips {
             self.waits.clear();
         }
+
         let misses_one = |service: &Service| service.record.all().any(|old| service.addresses().all(|a| a != old));
         self.waits.retain(|id, (uid, _)| snapshot.services.get(id).is_some_and(|s| s.uid == *uid && misses_one(s)));
         self.waits.iter().filter(|(_, (_, until))| *until <= now).map(|(id, _)| id.clone()).collect()

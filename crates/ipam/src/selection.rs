@@ -27,7 +27,9 @@ pub fn check_ours(service: &Service, settings: &Settings) -> Result<(), NotOurs>
     if settings.serves(service) {
         return Ok(());
     }
-    Err(match settings.judge(service).0 {
+
+    let (rule, _) = settings.judge(service);
+    Err(match rule {
         SelectionRule::Type => NotOurs::NotLoadBalancer,
         SelectionRule::Class => NotOurs::OtherClass,
         SelectionRule::Annotation => NotOurs::OtherAnnotation,
@@ -40,9 +42,11 @@ pub fn check_ours(service: &Service, settings: &Settings) -> Result<(), NotOurs>
 #[must_use]
 pub fn how_to_opt_in(service: &Service, why: NotOurs, snapshot: &Snapshot) -> Option<String> {
     // With the label, the address is from OpenELB or ironlb.
-    if !service.ingress.is_empty() && service.eip_label.is_none() || snapshot.also_served_by(service).is_some() {
+    let has_foreign_address = !service.ingress.is_empty() && service.eip_label.is_none();
+    if has_foreign_address || snapshot.also_served_by(service).is_some() {
         return None;
     }
+
     match why {
         NotOurs::OtherAnnotation if service.opt_in == OptIn::Mistaken => Some(format!(
             "annotation {OPT_IN} is not exactly {OPT_IN_IRONLB}; set it to {OPT_IN_IRONLB}, and if the Service has annotations of Porter, \
@@ -66,7 +70,8 @@ pub fn how_to_opt_in(service: &Service, why: NotOurs, snapshot: &Snapshot) -> Op
 /// served Services without any annotation.
 fn asks_for_an_eip(service: &Service, snapshot: &Snapshot) -> bool {
     let key = service.details.as_ref().and_then(|details| details.sharing_key.as_ref());
-    service.wanted_eip.is_some() && matches!(service.eip_annotation(), EIP | WANTED_EIP)
+    let names_eip = service.wanted_eip.is_some() && matches!(service.eip_annotation(), EIP | WANTED_EIP);
+    names_eip
         || service.wanted_protocol.is_some()
         || matches!(service.request_source.and_then(RequestSource::annotation), Some(ADDRESSES | WANTED_ADDRESS))
         || key.is_some_and(|(source, _)| source.is_own())

@@ -12,8 +12,11 @@ use crate::selection::check_ours;
 
 /// True if the same nodes can announce an address for both Services.
 pub(crate) fn have_same_nodes(a: &Service, b: &Service) -> bool {
-    a.traffic_policy == b.traffic_policy
-        && (a.traffic_policy == TrafficPolicy::Cluster || a.selector == b.selector && a.id.namespace == b.id.namespace)
+    match (a.traffic_policy, b.traffic_policy) {
+        (TrafficPolicy::Cluster, TrafficPolicy::Cluster) => true,
+        (TrafficPolicy::Local, TrafficPolicy::Local) => a.selector == b.selector && a.id.namespace == b.id.namespace,
+        _ => false,
+    }
 }
 
 /// A Service is compared with each of this many holders of its address. Chosen: few addresses have more.
@@ -49,13 +52,17 @@ impl<'a> Sharers<'a> {
 
     /// Adds a holder. Returns false if the Service is a holder already.
     pub(crate) fn add(&mut self, address: IpAddr, service: &'a Service, settings: &Settings) -> bool {
-        if !self.ids.insert(&service.id) {
+        let is_new = self.ids.insert(&service.id);
+        if !is_new {
             return false;
         }
-        let Some(first) = self.first.first().filter(|_| self.first.len() == COMPARED) else {
+        if self.first.len() < COMPARED {
             self.first.push(service);
             return true;
-        };
+        }
+
+        // A later holder is kept only if it is the first to differ in a rule, or one of the first two on a port.
+        let first = self.first[0];
         let differences = [
             check_ours(service, settings).is_err(),
             !service.requested.contains(&address),
@@ -65,8 +72,11 @@ impl<'a> Sharers<'a> {
             !have_same_nodes(service, first),
         ];
         for (unlike, differs) in self.unlike.iter_mut().zip(differences) {
-            *unlike = unlike.or(differs.then_some(service));
+            if differs && unlike.is_none() {
+                *unlike = Some(service);
+            }
         }
+
         for port in &service.ports {
             if let Some(free) = self.ports.entry(*port).or_default().iter_mut().find(|user| user.is_none()) {
                 *free = Some(service);
@@ -78,8 +88,8 @@ impl<'a> Sharers<'a> {
     /// The other holders with which this Service is compared. Their number has a limit.
     pub(crate) fn compared_with(&self, service: &Service) -> impl Iterator<Item = &'a Service> {
         let is_other = |holder: &&'a Service| holder.id != service.id;
-        let same_port =
-            service.ports.iter().filter_map(|port| self.ports.get(port)).flatten().flatten().copied().find(is_other);
+        let port_users = service.ports.iter().filter_map(|port| self.ports.get(port));
+        let same_port = port_users.flat_map(|users| users.iter().flatten()).copied().find(is_other);
         self.first.iter().chain(self.unlike.iter().flatten()).copied().filter(is_other).chain(same_port)
     }
 }

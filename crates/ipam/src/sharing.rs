@@ -50,8 +50,8 @@ fn have_same_key(a: &Service, b: &Service) -> bool {
 
 /// True if both Services ask to share this address.
 fn both_consent(a: &Service, b: &Service, address: IpAddr) -> bool {
-    let needs_no_key = a.id.namespace == b.id.namespace || offers_without_key(a) && offers_without_key(b);
-    have_same_key(a, b) || needs_no_key && a.requested.contains(&address) && b.requested.contains(&address)
+    let needs_no_key = a.id.namespace == b.id.namespace || (offers_without_key(a) && offers_without_key(b));
+    have_same_key(a, b) || (needs_no_key && a.requested.contains(&address) && b.requested.contains(&address))
 }
 
 /// Error if this Service may not join the Services that hold the address.
@@ -70,6 +70,7 @@ pub(crate) fn may_join(
         if !lets_share(sharing, holder, service) {
             return Err(RefusalCause::SharingForbidden { address, by: by(), sharing });
         }
+
         let consents = both_consent(holder, service, address);
         // The other refusals reveal which ports the holder uses. Only its own namespace may learn them before the holder consents.
         if !consents && holder.id.namespace != service.id.namespace {
@@ -118,10 +119,8 @@ pub(crate) fn sharing_state(
         return SharingState::First;
     }
     let eip = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
-    let consents = |other: &Service| {
-        // If the Eip was deleted, the holders keep the address.
-        eip.is_none_or(|eip| lets_share(eip.sharing, service, other) && both_consent(service, other, address))
-    };
+
+    // One other holder of each kind.
     let mut first: Option<&Service> = None;
     let mut tolerated: Option<&Service> = None;
     let mut pending: Option<&Service> = None;
@@ -137,32 +136,42 @@ pub(crate) fn sharing_state(
             clash = clash.or(Some((other, None)));
             continue;
         }
-        let (between, consents) = (Clash::between(service, other), consents(other));
+
+        let between = Clash::between(service, other);
+        // If the Eip was deleted, the holders keep the address.
+        let consents =
+            eip.is_none_or(|eip| lets_share(eip.sharing, service, other) && both_consent(service, other, address));
         if must_release(service, other, address, between, consents) {
             return SharingState::MustRelease;
         }
         if must_release(other, service, address, between, consents) {
             continue;
         }
+
         if !consents {
             tolerated = tolerated.or(Some(other));
         }
         if between.is_some() {
             clash = clash.or(Some((other, between)));
         }
-        first = Some(first.map_or(other, |one| if comes_first(other, one) { other } else { one }));
+        if first.is_none_or(|first| comes_first(other, first)) {
+            first = Some(other);
+        }
     }
+
     if let Some((with, clash)) = clash {
         return SharingState::Clashes { with: with.id.clone(), clash };
     }
     if let Some(with) = tolerated {
         return SharingState::Tolerated { with: with.id.clone() };
     }
-    let first = first.filter(|first| comes_first(first, service));
+    if let Some(with) = first.filter(|first| comes_first(first, service)) {
+        return SharingState::Shares { with: with.id.clone() };
+    }
     let has_joined = has_reason(service, Reason::Shared) || has_reason(service, Reason::SharingNotAllowed);
-    match first.or(pending.filter(|_| has_joined)) {
-        Some(first) => SharingState::Shares { with: first.id.clone() },
-        None => SharingState::First,
+    match pending {
+        Some(with) if has_joined => SharingState::Shares { with: with.id.clone() },
+        _ => SharingState::First,
     }
 }
 
@@ -175,6 +184,7 @@ fn must_release(service: &Service, other: &Service, address: IpAddr, between: Op
         let is_inherited = service.record.inherited.contains(&address) || have_same_key(service, other);
         return between.is_some() && other.was_allocated(address) && !is_inherited;
     }
+
     let may_share = between.is_none() && consents;
     has_reason_assigned(service)
         && has_reason_assigned(other)

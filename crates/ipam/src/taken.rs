@@ -41,30 +41,37 @@ struct Holders<'a> {
     others: Vec<&'a Service>,
 }
 
+impl<'a> Holders<'a> {
+    fn iter(&self) -> impl Iterator<Item = &'a Service> {
+        std::iter::once(self.first).chain(self.others.iter().copied())
+    }
+}
+
 impl<'a> Taken<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot, overlay: &Overlay, pools: &AllocatablePools<'_>) -> Self {
         let shown = snapshot.services.values().flat_map(|service| service.addresses().map(|a| (a, service.as_ref())));
         let mut shown: Vec<(IpAddr, &Service)> = shown.collect();
-        let keyed = shown.iter().flat_map(|(address, holder)| keyed(*address, holder)).collect();
+        let keyed = shown.iter().flat_map(|(address, holder)| keyed_entries(*address, holder)).collect();
+
         // A stable sort keeps the holders of one address in the order of their names.
         shown.sort_by_key(|(address, _)| *address);
-        let holders = shown.chunk_by(|(a, _), (b, _)| a == b).filter_map(|group| {
-            let ((address, first), others) = group.split_first()?;
-            Some((*address, Holders { first, others: others.iter().map(|(_, other)| *other).collect() }))
-        });
         let settings = &snapshot.settings;
-        let shared = shown.chunk_by(|(a, _), (b, _)| a == b).filter_map(|group| {
-            let (address, _) = group.get(1)?;
-            Some((*address, Sharers::new(*address, group.iter().map(|(_, holder)| *holder).collect(), settings)))
-        });
-        let is_enforced = |address: &IpAddr| {
-            let eip = pools.spanning(*address);
-            eip.is_some_and(|eip| pools.eip(eip).conflict_detection == ConflictDetection::Enforce)
-        };
-        let conflicts: BTreeSet<IpAddr> = overlay.conflicts.keys().copied().filter(is_enforced).collect();
+        let mut holders = Vec::with_capacity(shown.len());
+        let mut shared = BTreeMap::new();
+        for group in shown.chunk_by(|(a, _), (b, _)| a == b) {
+            let (address, first) = group[0];
+            let of_address = Holders { first, others: group[1..].iter().map(|(_, other)| *other).collect() };
+            if group.len() > 1 {
+                shared.insert(address, Sharers::new(address, of_address.iter().collect(), settings));
+            }
+            holders.push((address, of_address));
+        }
+
+        let conflicts = enforced_conflicts(overlay, pools);
         let blocked = conflicts.clone();
-        let mut taken =
-            Self { settings, holders: holders.collect(), shared: shared.collect(), keyed, blocked, conflicts };
+        // A map is built much faster from a sorted list than by single inserts.
+        let mut taken = Self { settings, holders: BTreeMap::from_iter(holders), shared, keyed, blocked, conflicts };
+
         for (id, addresses) in &overlay.written {
             // A deleted Service holds no address.
             let Some(service) = snapshot.services.get(id) else { continue };
@@ -81,19 +88,18 @@ impl<'a> Taken<'a> {
     }
 
     pub(crate) fn add(&mut self, address: IpAddr, service: &'a Service) {
-        self.keyed.extend(keyed(address, service));
-        self.holders
-            .entry(address)
-            .and_modify(|holders| {
-                if holders.first.id == service.id {
-                    return;
-                }
-                let alone = || Sharers::new(address, vec![holders.first], self.settings);
-                if self.shared.entry(address).or_insert_with(alone).add(address, service, self.settings) {
-                    holders.others.push(service);
-                }
-            })
-            .or_insert(Holders { first: service, others: Vec::new() });
+        self.keyed.extend(keyed_entries(address, service));
+        let holders = self.holders.entry(address).or_insert(Holders { first: service, others: Vec::new() });
+        if holders.first.id == service.id {
+            return;
+        }
+
+        let sharers =
+            self.shared.entry(address).or_insert_with(|| Sharers::new(address, vec![holders.first], self.settings));
+        let is_new = sharers.add(address, service, self.settings);
+        if is_new {
+            holders.others.push(service);
+        }
     }
 
     /// Addresses of this family that Services with the sharing key of this one hold. Those of its own namespace come first.
@@ -103,8 +109,12 @@ impl<'a> Taken<'a> {
             IpFamily::V4 => (Ipv4Addr::UNSPECIFIED.into(), Ipv4Addr::BROADCAST.into()),
             IpFamily::V6 => (Ipv6Addr::UNSPECIFIED.into(), Ipv6Addr::from(u128::MAX).into()),
         };
-        let of = |scope| self.keyed.range((key, scope, lowest)..=(key, scope, highest)).take(TRIED_FOR_KEY);
-        of(Some(&service.id.namespace)).chain(of(None)).map(|(.., address)| *address).collect()
+        let mut addresses = Vec::new();
+        for scope in [Some(&service.id.namespace), None] {
+            let entries = self.keyed.range((key, scope, lowest)..=(key, scope, highest));
+            addresses.extend(entries.take(TRIED_FOR_KEY).map(|(.., address)| *address));
+        }
+        addresses
     }
 
     /// The other Services that hold this address.
@@ -116,7 +126,7 @@ impl<'a> Taken<'a> {
         self.holders
             .get(&address)
             .into_iter()
-            .flat_map(|holders| std::iter::once(holders.first).chain(holders.others.iter().copied()))
+            .flat_map(Holders::iter)
             // Mostly the only holder is this Service. The pointers show that faster than the names.
             .filter(move |holder| !std::ptr::eq(*holder, service) && holder.id != service.id)
     }
@@ -128,8 +138,8 @@ impl<'a> Taken<'a> {
         service: &'t Service,
     ) -> impl Iterator<Item = &'a Service> + 't {
         let sharers = self.shared.get(&address);
-        let alone = self.others(address, service).take(usize::from(sharers.is_none()));
-        sharers.into_iter().flat_map(move |sharers| sharers.compared_with(service)).chain(alone)
+        let sole_holder = if sharers.is_none() { self.others(address, service).next() } else { None };
+        sharers.into_iter().flat_map(move |sharers| sharers.compared_with(service)).chain(sole_holder)
     }
 
     /// False if at most one Service holds the address.
@@ -160,28 +170,39 @@ impl<'a> Taken<'a> {
 
     /// Each address in this range with each Service that holds it.
     pub(crate) fn held_in(&self, range: AddressRange) -> impl Iterator<Item = (IpAddr, &'a Service)> + '_ {
-        self.holders.range(range.first()..=range.last()).flat_map(|(address, holders)| {
-            std::iter::once(holders.first).chain(holders.others.iter().copied()).map(|holder| (*address, holder))
-        })
+        let in_range = self.holders.range(range.first()..=range.last());
+        in_range.flat_map(|(address, holders)| holders.iter().map(|holder| (*address, holder)))
     }
 
     /// The number of held or blocked addresses of this family, and the number of all addresses that ironlb may allocate.
     pub(crate) fn count_used(&self, pool: &Pool, family: IpFamily, avoid_buggy: bool) -> (PoolSize, PoolSize) {
-        let counts = |address: &&IpAddr| !(avoid_buggy && is_buggy(**address));
-        let (mut used, mut total): (PoolSize, PoolSize) = (0, 0);
+        let mut used: PoolSize = 0;
+        let mut total: PoolSize = 0;
         for range in pool.ranges().iter().filter(|range| range.family() == family) {
-            let within = || range.first()..=range.last();
-            let blocked = self.blocked.range(within()).filter(|address| !self.holders.contains_key(*address));
-            let held = self.holders.range(within()).map(|(address, _)| address);
-            used += held.chain(blocked).filter(counts).map(|_| 1).sum::<PoolSize>();
-            total = total.saturating_add(range.size() - if avoid_buggy { buggy_in(*range) } else { 0 });
+            let bounds = range.first()..=range.last();
+            let held = self.holders.range(bounds.clone()).map(|(address, _)| *address);
+            let blocked = self.blocked.range(bounds).copied().filter(|address| self.is_free(*address));
+            for address in held.chain(blocked) {
+                if !(avoid_buggy && is_buggy(address)) {
+                    used += 1;
+                }
+            }
+
+            let avoided = if avoid_buggy { buggy_in(*range) } else { 0 };
+            total = total.saturating_add(range.size() - avoided);
         }
         (used, total)
     }
 }
 
+/// The addresses in conflict whose Eip enforces conflict detection.
+fn enforced_conflicts(overlay: &Overlay, pools: &AllocatablePools<'_>) -> BTreeSet<IpAddr> {
+    let is_enforced = |eip| pools.eip(eip).conflict_detection == ConflictDetection::Enforce;
+    overlay.conflicts.keys().copied().filter(|address| pools.spanning(*address).is_some_and(is_enforced)).collect()
+}
+
 /// The entries of [`Taken::keyed`] for a holder.
-fn keyed(address: IpAddr, holder: &Service) -> impl Iterator<Item = (&str, Option<&NamespaceName>, IpAddr)> {
+fn keyed_entries(address: IpAddr, holder: &Service) -> impl Iterator<Item = (&str, Option<&NamespaceName>, IpAddr)> {
     holder
         .sharing_key()
         .into_iter()
@@ -232,7 +253,7 @@ impl FreeCursor {
     /// The lowest free address of this family in this part, which has the addresses of `pool`.
     pub(crate) fn lowest_free(
         &mut self,
-        place: PoolPart,
+        part: PoolPart,
         pool: &Pool,
         family: IpFamily,
         avoid_buggy: bool,
@@ -240,7 +261,7 @@ impl FreeCursor {
     ) -> Option<IpAddr> {
         let next = self
             .next
-            .entry((place, family))
+            .entry((part, family))
             .or_insert_with(|| pool.ranges().iter().find(|r| r.family() == family).map(|r| r.first()));
         *next = free_from(pool, family, *next, taken, avoid_buggy);
         *next
@@ -249,13 +270,13 @@ impl FreeCursor {
     /// The number of used and of all addresses of this family in a full part. They are counted once.
     pub(crate) fn used(
         &mut self,
-        place: PoolPart,
+        part: PoolPart,
         pool: &Pool,
         family: IpFamily,
         avoid_buggy: bool,
         taken: &Taken<'_>,
     ) -> (PoolSize, PoolSize) {
-        *self.used.entry((place, family)).or_insert_with(|| taken.count_used(pool, family, avoid_buggy))
+        *self.used.entry((part, family)).or_insert_with(|| taken.count_used(pool, family, avoid_buggy))
     }
 }
 
@@ -268,10 +289,11 @@ fn free_from(
     avoid_buggy: bool,
 ) -> Option<IpAddr> {
     let from = from?;
-    let is_blocked = |address: IpAddr| (avoid_buggy && is_buggy(address)) || taken.blocked.contains(&address);
-    let is_allocatable = |address: &IpAddr| !is_blocked(*address);
+    let is_allocatable = |address: &IpAddr| !((avoid_buggy && is_buggy(*address)) || taken.is_blocked(*address));
+
     let skip = pool.ranges().partition_point(|r| r.last() < from);
     for range in pool.ranges().iter().skip(skip).filter(|r| r.family() == family) {
+        // Searches the gap before each held address, and then the rest of the range.
         let first = range.first().max(from);
         let mut candidate = Some(first);
         for (held, _) in taken.holders.range(first..=range.last()) {
@@ -285,6 +307,7 @@ fn free_from(
             }
             candidate = successor(*held);
         }
+
         let rest = std::iter::successors(candidate, |address| successor(*address));
         let free = rest.take_while(|address| range.contains(*address)).find(is_allocatable);
         if free.is_some() {

@@ -27,6 +27,7 @@ pub fn trace(snapshot: &Snapshot, overlay: &Overlay, id: &ServiceId) -> (Plan, V
     let (Some(service), Some(verdict)) = (snapshot.services.get(id), plan.verdict(id)) else {
         return (plan, Vec::new());
     };
+
     let families = if verdict.ours.is_ok() { wanted_families(service) } else { &[] };
     let searches = families.iter().map(|family| trace.search(*family, verdict)).collect();
     (plan, searches)
@@ -118,12 +119,13 @@ impl Observer for Trace<'_> {
         if service.id != *self.id {
             return;
         }
+
         let is_shared =
             pass != Pass::Requested && outcome.as_ref().is_ok_and(|(address, _)| !allocation.taken.is_free(*address));
         let reports = match (pass, need.requested) {
-            (Pass::Requested, Some(address)) => eip_of_request(allocation, service, need.family, address, outcome),
-            (Pass::Any, _) if !is_shared => tried(allocation, service, need),
-            _ => without_search(allocation, service, need.family, outcome),
+            (Pass::Requested, Some(address)) => report_request(allocation, service, need.family, address, outcome),
+            (Pass::Any, _) if !is_shared => report_search(allocation, service, need),
+            _ => report_without_search(allocation, service, need.family, outcome),
         };
         let sought = match (pass, outcome) {
             (_, Ok((address, _))) if is_shared => Sought::Shared(*address),
@@ -132,17 +134,11 @@ impl Observer for Trace<'_> {
             (Pass::Reserved, Ok((address, _))) => Sought::Reserved(*address),
             _ => Sought::Any,
         };
-        let gets_it = outcome.as_ref().is_ok_and(|(address, _)| need.remembered == Some(*address));
-        let is_lost = !matches!(pass, Pass::Requested | Pass::Remembered) && !gets_it;
-        let lost = need.remembered.filter(|_| is_lost).map(|address| LostAddress {
-            address,
-            because: allocation
-                .precedence
-                .for_requested(service, address)
-                .and_then(|eip| allocation.check_address(service, address, eip, &need.replaces))
-                .err(),
-            held_by: allocation.taken.others(address, service).map(|holder| holder.id.clone()).collect(),
-        });
+
+        let is_restored = outcome.as_ref().is_ok_and(|(address, _)| need.remembered == Some(*address));
+        let is_lost = matches!(pass, Pass::Reserved | Pass::Any) && !is_restored;
+        let lost = if is_lost { lost_address(allocation, service, need) } else { None };
+
         let outcome = Some(outcome.clone().map(|(address, _)| address));
         self.settled.insert(need.family, AddressSearch { family: need.family, sought, lost, eips: reports, outcome });
     }
@@ -161,15 +157,11 @@ impl Trace<'_> {
         if let Some(search) = self.settled.remove(&family) {
             return search;
         }
+
         let mut eips = self.idle.remove(&family).unwrap_or_default();
         for report in &mut eips {
-            let is_from = |eip: &Option<_>| eip.as_ref() == Some(&report.eip.name);
-            let held: Vec<IpAddr> = verdict
-                .vips
-                .iter()
-                .filter(|vip| IpFamily::of(vip.address) == family && is_from(&vip.eip))
-                .map(|vip| vip.address)
-                .collect();
+            let of_eip = verdict.vips.iter().filter(|vip| vip.eip.as_ref() == Some(&report.eip.name));
+            let held: Vec<IpAddr> = of_eip.map(|vip| vip.address).filter(|vip| IpFamily::of(*vip) == family).collect();
             if !held.is_empty() {
                 report.finding = EipFinding::Holds(held);
             }
@@ -178,13 +170,36 @@ impl Trace<'_> {
     }
 }
 
-/// A report on every Eip. Those that are offered come first, in the order in which they are tried.
+/// Why the Service does not get its remembered address back. `None` if it has none.
+fn lost_address(allocation: &Allocation<'_>, service: &Service, need: &Need) -> Option<LostAddress> {
+    let address = need.remembered?;
+    let eip = allocation.precedence.for_requested(service, address);
+    let because = eip.and_then(|eip| allocation.check_address(service, address, eip, &need.replaces)).err();
+    let held_by = allocation.taken.others(address, service).map(|holder| holder.id.clone()).collect();
+    Some(LostAddress { address, because, held_by })
+}
+
+/// A report on every Eip.
 fn report_all<'a>(
     allocation: &mut Allocation<'a>,
     service: &'a Service,
     family: IpFamily,
-    mut find: impl FnMut(&mut Allocation<'a>, EipIndex, Option<Offer>) -> EipFinding,
+    mut finding_of: impl FnMut(&mut Allocation<'a>, EipIndex, Option<Offer>) -> EipFinding,
 ) -> Vec<EipReport> {
+    let mut reports = Vec::new();
+    for (index, offer) in eips_in_order(allocation, service) {
+        let finding = finding_of(allocation, index, offer);
+        let eip = Arc::clone(allocation.pools.eip(index));
+        let open = allocation.reserved.open(allocation.pools, index);
+        let (used, total) = allocation.taken.count_used(open, family, eip.avoid_buggy_ips);
+        let reserved = allocation.pools.pool(index).size_of(family).saturating_sub(open.size_of(family));
+        reports.push(EipReport { eip, offer, used, total, reserved, finding });
+    }
+    reports
+}
+
+/// Every Eip once. Those that are offered come first, in the order in which they are tried.
+fn eips_in_order<'a>(allocation: &mut Allocation<'a>, service: &'a Service) -> Vec<(EipIndex, Option<Offer>)> {
     let mut order: Vec<(EipIndex, Option<Offer>)> = Vec::new();
     // If a named Eip does not exist, no Eip is offered.
     for (offer, eips) in allocation.precedence.offers(service).into_iter().flatten() {
@@ -194,27 +209,22 @@ fn report_all<'a>(
             }
         }
     }
+
     let mut rest: Vec<_> = allocation.pools.all().filter(|(i, _)| order.iter().all(|(other, _)| other != i)).collect();
     rest.sort_by(|(_, a), (_, b)| by_priority(a, b));
     order.extend(rest.into_iter().map(|(i, _)| (i, None)));
-    let report = |(i, offer): (EipIndex, Option<Offer>)| {
-        let finding = find(allocation, i, offer);
-        let (eip, open) = (Arc::clone(allocation.pools.eip(i)), allocation.reserved.open(allocation.pools, i));
-        let (used, total) = allocation.taken.count_used(open, family, eip.avoid_buggy_ips);
-        let reserved = allocation.pools.pool(i).size_of(family).saturating_sub(open.size_of(family));
-        EipReport { eip, offer, used, total, reserved, finding }
-    };
-    order.into_iter().map(report).collect()
+    order
 }
 
 /// The search for any address.
-fn tried<'a>(allocation: &mut Allocation<'a>, service: &'a Service, need: &Need) -> Vec<EipReport> {
+fn report_search<'a>(allocation: &mut Allocation<'a>, service: &'a Service, need: &Need) -> Vec<EipReport> {
     let family = need.family;
     // The first kind of offer with an Eip that can serve the Service.
     let mut offers = allocation.precedence.offers(service).into_iter().flatten();
     let tried =
         offers.find(|(_, eips)| eips.iter().any(|eip| allocation.precedence.may_serve(*eip, service, family).is_ok()));
     let tried = tried.map(|(offer, _)| offer);
+
     let mut has_given = false;
     report_all(allocation, service, family, |allocation, eip, offer| {
         let Some(offer) = offer else {
@@ -240,7 +250,7 @@ fn tried<'a>(allocation: &mut Allocation<'a>, service: &'a Service, need: &Need)
 }
 
 /// The search for a requested address. At most one Eip can allocate it.
-fn eip_of_request<'a>(
+fn report_request<'a>(
     allocation: &mut Allocation<'a>,
     service: &'a Service,
     family: IpFamily,
@@ -265,7 +275,7 @@ fn eip_of_request<'a>(
 }
 
 /// The address is reserved for the Service, or the Service held it before.
-fn without_search<'a>(
+fn report_without_search<'a>(
     allocation: &mut Allocation<'a>,
     service: &'a Service,
     family: IpFamily,

@@ -133,33 +133,53 @@ impl Verdict {
     /// The record on the Service after the verdict is applied.
     #[must_use]
     pub fn record(&self, service: &Service) -> Record {
-        let families = wanted_families(service);
-        let is_lost = |address: &IpAddr| families.contains(&IpFamily::of(*address)) && !self.released.contains(address);
-        let mut addresses = ShortVec::<Allocated>::new();
-        for ip in self.addresses().chain(service.record.allocated().filter(is_lost)) {
-            if addresses.iter().all(|other| IpFamily::of(other.ip) != IpFamily::of(ip)) {
-                // An address that waits to move to another Eip, or that the Service has lost, keeps its old entry.
-                let is_settled = self.addresses().any(|held| held == ip) && !self.outdated.contains(&ip);
-                let old = service.record.addresses.iter().find(|old| !is_settled && old.ip == ip).cloned();
-                addresses.push(old.unwrap_or_else(|| Allocated { ip, requested_eip: service.wanted_eip.clone() }));
-            }
-        }
+        let addresses = self.allocations_to_record(service);
+
         let new = self.vips.iter().filter(|vip| vip.is_new && !vip.is_restored).map(|vip| vip.address);
         let mut unannounced = service.record.unannounced.clone();
         unannounced.extend(new.filter(|address| !service.record.unannounced.contains(address)));
-        let ignored = service.details.iter().flat_map(|details| &details.ignored).flat_map(|(_, all)| all);
-        let ignored_requests = ignored.copied().filter(|_| !addresses.is_empty()).collect();
-        let overridden = match &service.details {
-            Some(details) if !addresses.is_empty() => details.overridden.clone(),
-            _ => Vec::new(),
-        };
+
+        let mut ignored_requests = Vec::new();
+        let mut overridden = Vec::new();
+        if let Some(details) = &service.details
+            && !addresses.is_empty()
+        {
+            if let Some((_, requested)) = &details.ignored {
+                ignored_requests = requested.to_vec();
+            }
+            overridden = details.overridden.clone();
+        }
+
         Record { addresses, ignored_requests, overridden, unannounced, inherited: self.inherited(service) }
+    }
+
+    /// One entry for each family: the address that the Service holds, or else the one that it may still get back.
+    fn allocations_to_record(&self, service: &Service) -> ShortVec<Allocated> {
+        let families = wanted_families(service);
+        let may_return = |ip: &IpAddr| families.contains(&IpFamily::of(*ip)) && !self.released.contains(ip);
+
+        let mut entries = ShortVec::<Allocated>::new();
+        for ip in self.addresses().chain(service.record.allocated().filter(may_return)) {
+            if entries.iter().any(|other| IpFamily::of(other.ip) == IpFamily::of(ip)) {
+                continue;
+            }
+            // An address that waits to move to another Eip, or that the Service has lost, keeps its old entry.
+            let is_settled = self.addresses().any(|held| held == ip) && !self.outdated.contains(&ip);
+            if !is_settled && let Some(old) = service.record.addresses.iter().find(|old| old.ip == ip) {
+                entries.push(old.clone());
+            } else {
+                entries.push(Allocated { ip, requested_eip: service.wanted_eip.clone() });
+            }
+        }
+        entries
     }
 
     /// The addresses of another load balancer to record. The record outlasts the status, and ends when ironlb serves the Service.
     fn inherited(&self, service: &Service) -> Vec<IpAddr> {
+        if !self.vips.is_empty() {
+            return Vec::new();
+        }
         match self.unmet.first() {
-            _ if !self.vips.is_empty() => Vec::new(),
             Some(RefusalCause::HeldByOther { by: Some(_), .. }) => {
                 let first_of = |family| service.addresses().find(|address| IpFamily::of(*address) == family);
                 IpFamily::ALL.into_iter().filter_map(first_of).collect()

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use ironlb_model::{Announcement, Namespace, Selector, ServiceSelection, WallTime};
+use ironlb_model::{Announcement, Eip, Namespace, Selector, ServiceSelection, WallTime};
 
 use super::*;
 use crate::NotOurs;

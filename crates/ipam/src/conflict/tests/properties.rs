@@ -139,7 +139,8 @@ fn uncorrected(
     snapshot: &Snapshot,
     now: Timestamp,
 ) -> BTreeMap<IpAddr, AddressConflict> {
-    let before = by_address(conflicts.heard.iter().filter(|(_, (_, at))| *at + COUNTS > now).map(|(heard, _)| heard));
+    let before =
+        by_address(conflicts.heard.iter().filter(|(_, last)| last.seen_at + COUNTS > now).map(|(heard, _)| heard));
     before.into_iter().chain(conflicts.observe(snapshot, COUNTS, now)).collect()
 }
 
