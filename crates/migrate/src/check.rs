@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_diagnose::{AddressState, counted, overview};
-use ironlb_ipam::{Overlay, RefusalCause, ServiceVerdict, plan};
+use ironlb_ipam::{Overlay, RefusalCause, ServiceVerdict, Verdict, plan};
 use ironlb_model::{
-    AddressRange, BgpPeer, ConditionStatus, Eip, InterfaceChoice, Node, Pool, Product, Reason, ReportedInterface,
-    Service, ServiceId, ServiceSelection, Severity, Snapshot, is_subnet,
+    AddressRange, ConditionStatus, Eip, InterfaceChoice, Node, Pool, Product, Reason, ReportedInterface, ServiceId,
+    ServiceSelection, Severity, Snapshot, is_subnet,
 };
 
 use crate::convert::Converted;
@@ -41,12 +41,17 @@ impl Record {
     /// # Errors
     /// The number of a line that has another form.
     pub fn parse(text: &str) -> Result<Self, usize> {
-        let entry = |line: &str| {
+        let mut entries = BTreeMap::new();
+        for (number, line) in (1_usize..).zip(text.lines()) {
+            if line.starts_with('#') || line.trim().is_empty() {
+                continue;
+            }
             let mut words = line.split_whitespace();
-            Some((ServiceId::parse(words.next()?)?, words.map(|word| word.parse().ok()).collect::<Option<_>>()?))
-        };
-        let lines = (1..).zip(text.lines()).filter(|(_, line)| !line.starts_with('#') && !line.trim().is_empty());
-        lines.map(|(number, line)| entry(line).ok_or(number)).collect::<Result<_, _>>().map(Self)
+            let service = words.next().and_then(ServiceId::parse).ok_or(number)?;
+            let addresses = words.map(str::parse).collect::<Result<_, _>>().map_err(|_| number)?;
+            entries.insert(service, addresses);
+        }
+        Ok(Self(entries))
     }
 
     pub fn text(&self) -> String {
@@ -56,14 +61,23 @@ impl Record {
 
     /// The record of today's Services of MetalLB. An older entry stays if MetalLB has cleared the status, or if ironlb has written it.
     pub fn renewed(&self, snapshot: &Snapshot, class: Option<&str>) -> Self {
-        let is_metallbs =
-            |service: &Service| service.is_load_balancer && service.load_balancer_class.as_deref() == class;
-        let entry = |service: &Service| match self.0.get(&service.id) {
-            Some(old) if service.is_assigned() || service.addresses().next().is_none() => old.clone(),
-            _ => service.addresses().collect(),
-        };
-        let services = snapshot.services.values().filter(|service| is_metallbs(service) && !service.deleting);
-        Self(services.map(|service| (service.id.clone(), entry(service))).collect())
+        let mut entries = BTreeMap::new();
+        for service in snapshot.services.values() {
+            let is_of_metallb = service.is_load_balancer && service.load_balancer_class.as_deref() == class;
+            if !is_of_metallb || service.deleting {
+                continue;
+            }
+            let addresses = match self.0.get(&service.id) {
+                Some(old) if service.is_assigned() || service.addresses().next().is_none() => old.clone(),
+                _ => service.addresses().collect(),
+            };
+            entries.insert(service.id.clone(), addresses);
+        }
+        Self(entries)
+    }
+
+    fn had_address(&self, service: &ServiceId, address: IpAddr) -> bool {
+        self.0.get(service).is_some_and(|before| before.contains(&address))
     }
 }
 
@@ -81,27 +95,42 @@ pub struct Row {
 pub fn before(record: &Record, mut snapshot: Snapshot) -> Vec<Row> {
     snapshot.other_load_balancers.retain(|other| other.product != Product::MetalLb);
     let plan = plan(&snapshot, &Overlay::default());
-    let row = |ServiceVerdict { service, verdict }: &ServiceVerdict| {
-        let (before, after): (_, BTreeSet<IpAddr>) =
-            (record.0.get(&service.id)?.clone(), verdict.addresses().collect());
-        let mut reasons = verdict.unmet.iter().chain(&verdict.notes);
-        let reason = reasons.find(|reason| !matches!(reason, RefusalCause::SecondFamilyMissing { .. }));
-        let because = reason.map_or_else(String::new, |reason| format!(": {}: {reason}", reason.reason()));
-        let (severity, result) = match (verdict.ours, reason) {
-            (Err(_), _) => (Severity::Error, "NOT SERVED: check serviceSelection and loadBalancerClass".to_owned()),
-            _ if !before.is_subset(&after) => (Severity::Error, format!("ADDRESS CHANGES{because}")),
-            _ if after.is_empty() => (Severity::Warning, format!("still has no address{because}")),
-            (_, Some(RefusalCause::SharedByOlderRule { .. } | RefusalCause::SharedClash { .. })) => {
-                (Severity::Error, format!("SHARING CHANGES{because}"))
-            }
-            (_, Some(_)) => (Severity::Error, format!("AT RISK{because}")),
-            _ if before != after => (Severity::Warning, "gets a new address".to_owned()),
-            _ => (Severity::Info, "same".to_owned()),
-        };
-        Some(Row { service: service.id.clone(), before, after, severity, result })
-    };
+
+    let mut rows = Vec::new();
+    for ServiceVerdict { service, verdict } in &plan.services {
+        let Some(before) = record.0.get(&service.id) else { continue };
+        let after = verdict.addresses().collect();
+        let (severity, result) = predict_result(verdict, before, &after);
+        rows.push(Row { service: service.id.clone(), before: before.clone(), after, severity, result });
+    }
+
     let held = plan.services.iter().flat_map(|one| one.verdict.addresses().map(|address| (address, &one.service.id)));
-    with_sharing(plan.services.iter().filter_map(row).collect(), record, held, "CHANGES")
+    with_sharing(rows, record, held, "CHANGES")
+}
+
+fn predict_result(verdict: &Verdict, before: &BTreeSet<IpAddr>, after: &BTreeSet<IpAddr>) -> (Severity, String) {
+    if verdict.ours.is_err() {
+        return (Severity::Error, "NOT SERVED: check serviceSelection and loadBalancerClass".to_owned());
+    }
+
+    let mut causes = verdict.unmet.iter().chain(&verdict.notes);
+    let cause = causes.find(|cause| !matches!(cause, RefusalCause::SecondFamilyMissing { .. }));
+    let because = cause.map_or_else(String::new, |cause| format!(": {}: {cause}", cause.reason()));
+
+    if !before.is_subset(after) {
+        return (Severity::Error, format!("ADDRESS CHANGES{because}"));
+    }
+    if after.is_empty() {
+        return (Severity::Warning, format!("still has no address{because}"));
+    }
+    match cause {
+        Some(RefusalCause::SharedByOlderRule { .. } | RefusalCause::SharedClash { .. }) => {
+            (Severity::Error, format!("SHARING CHANGES{because}"))
+        }
+        Some(_) => (Severity::Error, format!("AT RISK{because}")),
+        None if before != after => (Severity::Warning, "gets a new address".to_owned()),
+        None => (Severity::Info, "same".to_owned()),
+    }
 }
 
 /// Whether these Services still have their addresses, and whether ironlb announces them.
@@ -110,35 +139,58 @@ pub fn after(record: &Record, snapshot: &Snapshot) -> Vec<Row> {
     let overview = overview(snapshot, &plan(snapshot, &overlay), &overlay, &[]);
     let states: BTreeMap<_, _> =
         overview.addresses.iter().map(|state| ((&state.service, state.address), state)).collect();
-    // MetalLB has not announced these addresses either. `StatusTruncated` only says that a report is too short for all addresses.
-    let is_meant = |state: &AddressState| {
-        [Reason::NoEndpoints, Reason::StatusTruncated].contains(&Reason::named(&state.announced.1))
-    };
-    let row = |(id, before): (&ServiceId, &BTreeSet<IpAddr>)| {
+
+    let mut rows = Vec::new();
+    for (id, before) in &record.0 {
         let service = snapshot.services.get(id);
-        let after: BTreeSet<IpAddr> = service.iter().flat_map(|service| service.addresses()).collect();
-        let held: Option<Vec<_>> = before.iter().map(|address| states.get(&(id, *address))).collect();
-        let silent = held.iter().flatten().filter(|state| state.announced.0 != ConditionStatus::True);
+        let after: BTreeSet<IpAddr> = service.map(|service| service.addresses().collect()).unwrap_or_default();
+        // `None` if ironlb does not serve one of the addresses.
+        let served: Option<Vec<_>> = before.iter().map(|address| states.get(&(id, *address)).copied()).collect();
         let explain = format!("see `ironlb explain service {id}`");
-        let peer = held.iter().flatten().find_map(|state| cut_off(state, snapshot));
-        let (severity, result) = match (silent.min_by_key(|state| is_meant(state)), peer) {
-            _ if service.is_none() => (Severity::Error, "GONE: the Service does not exist".to_owned()),
-            _ if before.is_empty() => (Severity::Warning, "had no address".to_owned()),
-            _ if !before.is_subset(&after) => (Severity::Error, format!("ADDRESS CHANGED: {explain}")),
-            _ if held.is_none() => (Severity::Error, format!("NOT SERVED: {explain}")),
-            (_, Some(peer)) => {
-                (Severity::Error, format!("NOT ANNOUNCED: no node has a session with BgpPeer {peer}: see `ironlb bgp`"))
-            }
-            (Some(state), _) if is_meant(state) => {
-                (Severity::Warning, format!("same, no announcement seen: {}", state.announced.1))
-            }
-            (Some(state), _) => (Severity::Error, format!("NOT ANNOUNCED: {}: {explain}", state.announced.1)),
-            (None, _) => (Severity::Info, "same, announced".to_owned()),
+
+        let (severity, result) = if service.is_none() {
+            (Severity::Error, "GONE: the Service does not exist".to_owned())
+        } else if before.is_empty() {
+            (Severity::Warning, "had no address".to_owned())
+        } else if !before.is_subset(&after) {
+            (Severity::Error, format!("ADDRESS CHANGED: {explain}"))
+        } else if let Some(served) = served {
+            check_announcement(&served, snapshot, &explain)
+        } else {
+            (Severity::Error, format!("NOT SERVED: {explain}"))
         };
-        Row { service: id.clone(), before: before.clone(), after, severity, result }
-    };
+        rows.push(Row { service: id.clone(), before: before.clone(), after, severity, result });
+    }
+
     let held = overview.addresses.iter().map(|state| (state.address, &state.service));
-    with_sharing(record.0.iter().map(row).collect(), record, held, "CHANGED")
+    with_sharing(rows, record, held, "CHANGED")
+}
+
+/// The result for a Service that has kept these addresses.
+fn check_announcement(states: &[&AddressState], snapshot: &Snapshot, explain: &str) -> (Severity, String) {
+    if let Some(peer) = states.iter().find_map(|state| peer_without_session(state, snapshot)) {
+        return (
+            Severity::Error,
+            format!("NOT ANNOUNCED: no node has a session with BgpPeer {peer}: see `ironlb bgp`"),
+        );
+    }
+
+    let mut first_harmless = None;
+    for AddressState { announced: (status, reason), .. } in states {
+        if *status == ConditionStatus::True {
+            continue;
+        }
+        // Without endpoints, MetalLB has not announced the address either. `StatusTruncated` only says that a report is too short for all addresses.
+        if !matches!(Reason::named(reason), Reason::NoEndpoints | Reason::StatusTruncated) {
+            return (Severity::Error, format!("NOT ANNOUNCED: {reason}: {explain}"));
+        }
+        first_harmless.get_or_insert(reason);
+    }
+
+    match first_harmless {
+        Some(reason) => (Severity::Warning, format!("same, no announcement seen: {reason}")),
+        None => (Severity::Info, "same, announced".to_owned()),
+    }
 }
 
 /// A line for each Eip that may get the wrong interface. MetalLB answers on every interface, so its pools never had to name one.
@@ -150,6 +202,7 @@ pub fn interfaces(snapshot: &Snapshot, is_installed: bool) -> Vec<(Severity, Str
         if !eip.in_layer2() || !eip.interfaces.is_empty() || eip.interface != InterfaceChoice::BySubnet {
             continue;
         }
+
         if has_reports {
             lines.extend(uncertain_interface(snapshot, eip));
         } else {
@@ -177,10 +230,12 @@ fn uncertain_interface(snapshot: &Snapshot, eip: &Eip) -> Option<(Severity, Stri
             undecided.push(node);
         }
     }
+
     // Each node names its interface.
     if undecided.is_empty() {
         return None;
     }
+
     let outside = Pool::new(eip.pool.ranges(), &subnets).first()?;
     let start = format!(
         "Eip {}: {outside} is in no node's subnet, so only the interface with the InternalIP answers",
@@ -195,6 +250,7 @@ fn uncertain_interface(snapshot: &Snapshot, eip: &Eip) -> Option<(Severity, Stri
             return Some((Severity::Error, text));
         }
     }
+
     // Speakers do not report an interface without an address.
     Some((Severity::Warning, format!("{start}: set spec.interface if clients use an interface without an address")))
 }
@@ -205,12 +261,16 @@ fn interfaces_with_carrier<'a>(snapshot: &'a Snapshot, node: &Node) -> impl Iter
 }
 
 /// A BgpPeer that should get the route to this address, and with which no node has a session.
-fn cut_off<'a>(state: &AddressState, snapshot: &'a Snapshot) -> Option<&'a String> {
+fn peer_without_session<'a>(state: &AddressState, snapshot: &'a Snapshot) -> Option<&'a String> {
     let eip = snapshot.eips.get(state.eip.as_ref()?).filter(|eip| eip.in_bgp())?;
-    let is_up = |name| snapshot.speakers.values().any(|one| one.ready && one.bgp.established.contains_key(name));
-    let is_on = |peer: &BgpPeer| peer.peering.as_ref().is_none_or(|peering| !peering.admin_down);
-    let mut wanted = snapshot.bgp_peers.values().filter(|peer| is_on(peer) && eip.routes.allows(&peer.name));
-    wanted.find(|peer| !is_up(&peer.name)).map(|peer| &peer.name)
+    for peer in snapshot.bgp_peers.values().filter(|peer| eip.routes.allows(&peer.name)) {
+        let is_enabled = peer.peering.as_ref().is_none_or(|peering| !peering.admin_down);
+        let mut reports = snapshot.speakers.values().filter(|report| report.ready);
+        if is_enabled && !reports.any(|report| report.bgp.established.contains_key(&peer.name)) {
+            return Some(&peer.name);
+        }
+    }
+    None
 }
 
 /// Marks a row as bad if a new Service joins its address. Adds the number of sharing Services to each good row.
@@ -220,17 +280,21 @@ fn with_sharing<'a>(
     held: impl Iterator<Item = (IpAddr, &'a ServiceId)>,
     verb: &str,
 ) -> Vec<Row> {
-    let mut holders: BTreeMap<IpAddr, Vec<&ServiceId>> = BTreeMap::new();
-    held.for_each(|(address, id)| holders.entry(address).or_default().push(id));
-    let joiner = |address: &IpAddr| {
-        let is_new = |id: &&&ServiceId| record.0.get(**id).is_none_or(|before| !before.contains(address));
-        Some(format!("{} joins {address}", holders.get(address)?.iter().find(is_new)?))
-    };
+    let mut holder_counts: BTreeMap<IpAddr, usize> = BTreeMap::new();
+    let mut newcomers: BTreeMap<IpAddr, &ServiceId> = BTreeMap::new();
+    for (address, id) in held {
+        *holder_counts.entry(address).or_default() += 1;
+        if !record.had_address(id, address) {
+            newcomers.entry(address).or_insert(id);
+        }
+    }
+
     for row in rows.iter_mut().filter(|row| row.severity != Severity::Error) {
-        let count = row.after.iter().filter_map(|address| Some(holders.get(address)?.len())).max();
-        if let Some(joins) = row.before.iter().find_map(joiner) {
-            (row.severity, row.result) = (Severity::Error, format!("SHARING {verb}: {joins}"));
-        } else if let Some(count) = count.filter(|count| *count > 1 && row.severity == Severity::Info) {
+        let count = row.after.iter().filter_map(|address| holder_counts.get(address).copied()).max().unwrap_or(0);
+        if let Some((address, newcomer)) = row.before.iter().find_map(|address| newcomers.get_key_value(address)) {
+            row.severity = Severity::Error;
+            row.result = format!("SHARING {verb}: {newcomer} joins {address}");
+        } else if count > 1 && row.severity == Severity::Info {
             row.result = format!("{}, shared by {}", row.result, counted(count, "Service"));
         }
     }
@@ -245,6 +309,7 @@ pub fn suppose(snapshot: &mut Snapshot, converted: &Converted, has_settings: boo
         snapshot.eips =
             eips.map(|eip| ironlb_translate::eip(&eip).0).map(|eip| (eip.name.clone(), Arc::new(eip))).collect();
     }
+
     if !has_settings && let Some(class) = &converted.class {
         snapshot.settings.load_balancer_class.clone_from(class);
         snapshot.settings.service_selection = ServiceSelection::Annotated;

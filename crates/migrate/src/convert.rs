@@ -37,53 +37,65 @@ pub struct Converted {
 
 /// Converts the objects of one installation of MetalLB.
 pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> Converted {
-    one_namespace(objects, notes);
-    let roots = distinct(objects, notes);
-    let (mut installation, Configuration { pools, peers, profiles }) = (installation::read(&roots), read(&roots));
-    let lose = |text: &str| notes.add(Level::Loss, None, text.to_owned());
-    if !installation.is_seen && !pools.is_empty() {
-        lose(
-            "MetalLB's speakers were not found, so values.yaml lacks their class and their nodes: pass their DaemonSet with -f, or the chart's values with --values",
-        );
-    }
-    if !peers.is_empty() && installation.mode != Some(Mode::Native) && installation.version.is_none() {
-        lose(
-            "MetalLB's BGP defaults depend on its mode and version, which only the speakers' DaemonSet with an image tag shows: check holdTime, ebgpMultihop, sourceAddress, localAs and localPref",
-        );
-    }
+    check_single_namespace(objects, notes);
+    let roots = distinct_roots(objects, notes);
+    let mut installation = installation::read(&roots);
+    let Configuration { pools, peers, profiles } = read_configuration(&roots);
+
+    report_unknown_installation(&installation, &pools, &peers, notes);
     if installation.mode.is_none() && peers.iter().any(Peer::needs_frr) {
         installation.mode = Some(Mode::Frr);
     }
-    let mut written = eips(&pools, &peers, &installation, cluster);
-    written.extend(bgp(&pools, &peers, &profiles, &installation, cluster));
-    let passwords: BTreeMap<String, Password> = peers.iter().filter_map(Peer::password).collect();
-    roots.iter().for_each(lose_the_rest);
 
-    let remark = |text: &str| notes.add(Level::Remark, None, text.to_owned());
+    let mut written = convert_pools(&pools, &peers, &installation, cluster);
+    written.extend(convert_peers(&pools, &peers, &profiles, &installation, cluster));
+    let passwords: BTreeMap<String, Password> = peers.iter().filter_map(Peer::password).collect();
+
+    // This must follow the last read of a field.
+    for root in &roots {
+        report_unused(root);
+    }
     if pools.is_empty() && notes.sorted().iter().all(|note| note.level != Level::Error) {
         notes.add(Level::Error, None, NO_POOL.to_owned());
     }
     if cluster.is_none_or(|cluster| cluster.services.is_none()) {
-        remark(
-            "The Services were not read, so each Eip has `sharing: Cluster`. Remove it if no two namespaces share an address",
-        );
+        let text = "The Services were not read, so each Eip has `sharing: Cluster`. Remove it if no two namespaces share an address";
+        notes.add(Level::Remark, None, text.to_owned());
     }
-    let mut namespaces = roots.iter().filter_map(|root| root.object.namespace.as_deref());
-    let of_pool = pools.iter().find_map(|pool| pool.spec.object.namespace.as_deref());
-    let namespace = of_pool.or(namespaces.next()).unwrap_or_else(|| {
-        remark("No object names MetalLB's namespace. If it is not metallb-system, correct otherLoadBalancerNamespaces");
-        USUAL_NAMESPACE
-    });
-    let values = values(&installation, namespace, &passwords);
-    let namespace = namespace.to_owned();
+
+    let namespace = find_namespace(&pools, &roots, notes);
+    let values = chart_values(&installation, &namespace, &passwords);
     Converted { namespace, class: installation.class, values, objects: written, passwords, notes: notes.sorted() }
 }
 
+fn report_unknown_installation(installation: &Installation, pools: &[Pool<'_>], peers: &[Peer<'_>], notes: &Notes) {
+    if !installation.is_seen && !pools.is_empty() {
+        let text = "MetalLB's speakers were not found, so values.yaml lacks their class and their nodes: pass their DaemonSet with -f, or the chart's values with --values";
+        notes.add(Level::Loss, None, text.to_owned());
+    }
+    if !peers.is_empty() && installation.mode != Some(Mode::Native) && installation.version.is_none() {
+        let text = "MetalLB's BGP defaults depend on its mode and version, which only the speakers' DaemonSet with an image tag shows: check holdTime, ebgpMultihop, sourceAddress, localAs and localPref";
+        notes.add(Level::Loss, None, text.to_owned());
+    }
+}
+
+/// MetalLB's namespace: that of a pool, or else of any object, or else the usual one.
+fn find_namespace(pools: &[Pool<'_>], roots: &[Field<'_>], notes: &Notes) -> String {
+    let mut fields = pools.iter().map(|pool| &pool.spec).chain(roots);
+    if let Some(namespace) = fields.find_map(|field| field.object.namespace.clone()) {
+        return namespace;
+    }
+    let text = "No object names MetalLB's namespace. If it is not metallb-system, correct otherLoadBalancerNamespaces";
+    notes.add(Level::Remark, None, text.to_owned());
+    USUAL_NAMESPACE.to_owned()
+}
+
 /// MetalLB ignores the objects of other namespaces, where tenants may write. Files do not show which one is its own.
-fn one_namespace(objects: &[Object], notes: &Notes) {
+fn check_single_namespace(objects: &[Object], notes: &Notes) {
     let mut placed = objects.iter().filter_map(|object| Some((object.home()?, Field::root(object, notes))));
     let Some((own, first)) = placed.next() else { return };
     let place = first.place().map_or_else(|| "another object".to_owned(), |(file, line)| format!("{file}:{line}"));
+
     for (other, root) in placed.filter(|(other, _)| *other != own) {
         root.note(
             Level::Error,
@@ -92,29 +104,37 @@ fn one_namespace(objects: &[Object], notes: &Notes) {
     }
 }
 
-/// Each object once. The older configuration counts only if there is no newer one, as in MetalLB.
-fn distinct<'a>(objects: &'a [Object], notes: &'a Notes) -> Vec<Field<'a>> {
+/// Each object once. The older configuration applies only if there is no newer one, as in MetalLB.
+fn distinct_roots<'a>(objects: &'a [Object], notes: &'a Notes) -> Vec<Field<'a>> {
     let has_new = objects.iter().any(|object| object.kind == "IPAddressPool");
     let mut roots: Vec<Field<'a>> = Vec::new();
     for object in objects {
         let root = Field::root(object, notes);
         // The conversion copies or compares these texts without a `Field`.
-        root.is_rendered(&json!([object.namespace, object.value["metadata"]["labels"]]).to_string());
-        let content = |object: &'a Object| object.value.get("spec").unwrap_or(&object.value);
-        match roots.iter().find(|other| other.object.kind == object.kind && other.object.name() == object.name()) {
-            _ if object.kind == OLD_CONFIG && has_new => root.remark("skipped, because there are IPAddressPools"),
-            Some(other) if !OTHER_KINDS.contains(&object.kind.as_str()) => {
-                if content(other.object) != content(object) {
-                    let place = other.place().map_or_else(String::new, |(file, line)| format!(" in {file}:{line}"));
-                    root.error(&format!(
-                        "differs from another one{place}: give the files of one cluster, or the result of `kubectl kustomize`"
-                    ));
-                }
-            }
+        root.require_rendered(&json!([object.namespace, object.value["metadata"]["labels"]]).to_string());
+        if object.kind == OLD_CONFIG && has_new {
+            root.remark("skipped, because there are IPAddressPools");
+            continue;
+        }
+
+        let earlier =
+            roots.iter().find(|other| other.object.kind == object.kind && other.object.name() == object.name());
+        match earlier {
+            Some(earlier) if !OTHER_KINDS.contains(&object.kind.as_str()) => check_duplicate(&root, earlier),
             _ => roots.push(root),
         }
     }
     roots
+}
+
+/// Reports an error if two objects of one kind and name differ.
+fn check_duplicate(root: &Field<'_>, earlier: &Field<'_>) {
+    if root.object.content() != earlier.object.content() {
+        let place = earlier.place().map_or_else(String::new, |(file, line)| format!(" in {file}:{line}"));
+        root.error(&format!(
+            "differs from another one{place}: give the files of one cluster, or the result of `kubectl kustomize`"
+        ));
+    }
 }
 
 #[derive(Debug)]
@@ -124,10 +144,11 @@ struct Configuration<'a> {
     profiles: BTreeMap<String, Value>,
 }
 
-fn read<'a>(roots: &[Field<'a>]) -> Configuration<'a> {
+fn read_configuration<'a>(roots: &[Field<'a>]) -> Configuration<'a> {
     let aliases = read_aliases(roots);
     let mut pools = read_pools(roots, &aliases);
     let peers = read_peers(roots);
+
     for Entry { spec, .. } in entries(roots, "L2Advertisement") {
         let advertisement = Layer2::read(&spec);
         for pool in pools::advertised(&spec, &mut pools) {
@@ -135,12 +156,13 @@ fn read<'a>(roots: &[Field<'a>]) -> Configuration<'a> {
         }
     }
     for Entry { spec, .. } in entries(roots, "BGPAdvertisement") {
-        note_unknown_peers(&spec, &peers);
+        report_unknown_peers(&spec, &peers);
         let advertisement = Bgp::read(&spec, &aliases);
         for pool in pools::advertised(&spec, &mut pools) {
             pool.bgp.push(advertisement.clone());
         }
     }
+
     Configuration { pools, peers, profiles: read_profiles(roots) }
 }
 
@@ -179,6 +201,7 @@ fn read_aliases(roots: &[Field<'_>]) -> Aliases {
             }
         }
     }
+
     // The older configuration has a map instead of a list.
     for root in of_kind(roots, OLD_CONFIG) {
         for (name, value) in root.get("bgpCommunities").entries() {
@@ -215,7 +238,7 @@ fn read_peers<'a>(roots: &[Field<'a>]) -> Vec<Peer<'a>> {
     peers
 }
 
-fn note_unknown_peers(advertisement: &Field<'_>, peers: &[Peer<'_>]) {
+fn report_unknown_peers(advertisement: &Field<'_>, peers: &[Peer<'_>]) {
     for item in advertisement.get("peers").items() {
         let Some(name) = item.text() else { continue };
         if peers.iter().all(|peer| peer.name != name) {
@@ -234,8 +257,8 @@ fn read_profiles(roots: &[Field<'_>]) -> BTreeMap<String, Value> {
     profiles
 }
 
-/// Notes a loss for each object and each field that the conversion has not used.
-fn lose_the_rest(root: &Field<'_>) {
+/// Reports a loss for each object and each field that the conversion has not used.
+fn report_unused(root: &Field<'_>) {
     match root.object.kind.as_str() {
         kind if OTHER_KINDS.contains(&kind) => {}
         // MetalLB writes one for each node.
@@ -250,61 +273,81 @@ fn lose_the_rest(root: &Field<'_>) {
             if !["v1alpha1", "v1beta1", "v1beta2"].iter().any(|known| *version.value == format!("metallb.io/{known}")) {
                 version.lose("this version of ironlb does not know it, and reads the fields as those of v1beta1");
             }
-            ["kind", "metadata", "status"].iter().for_each(|key| _ = root.get(key).is_set());
+            for key in ["kind", "metadata", "status"] {
+                root.get(key).mark_as_read();
+            }
             root.lose_unknown();
         }
         _ => root.lose("this version of ironlb does not know the kind, so its effect is lost"),
     }
 }
 
-fn eips(pools: &[Pool<'_>], peers: &[Peer<'_>], installation: &Installation, cluster: Option<&Cluster>) -> Vec<Value> {
+fn convert_pools(
+    pools: &[Pool<'_>],
+    peers: &[Peer<'_>],
+    installation: &Installation,
+    cluster: Option<&Cluster>,
+) -> Vec<Value> {
     let sends_zero_preference = installation.mode == Some(Mode::Native) && peers.iter().any(Peer::is_internal);
     let around = pools::Surroundings { pools, cluster, has_peers: !peers.is_empty(), sends_zero_preference };
     let services = cluster.and_then(|cluster| cluster.services.as_deref());
     let shared = services.map(shared_across_namespaces);
-    let (mut written, mut earlier) = (Vec::new(), Vec::<Eip>::new());
+
+    let mut written = Vec::new();
+    let mut earlier: Vec<Eip> = Vec::new();
     // A pool without addresses has an error already.
     for pool in pools.iter().filter(|pool| !pool.addresses.is_empty()) {
         let mut object = object("Eip", &pool.name, pools::eip(pool, &around));
-        let eip = checked(&object, &pool.spec, ironlb_translate::eip).unwrap_or_default();
+        let eip = validate(&object, &pool.spec, ironlb_translate::eip).unwrap_or_default();
         if shared.as_ref().is_none_or(|shared| shared.iter().any(|address| eip.spans(*address))) {
             object["spec"]["sharing"] = "Cluster".into();
         }
+
         if let Some(other) = earlier.iter().find(|other| !other.span.intersection(&eip.span).is_empty()) {
             let text = format!("overlaps pool {}, which MetalLB refuses: give the files of one cluster", other.name);
             pool.spec.get("addresses").error(&text);
         } else if written.iter().any(|other: &Value| other["metadata"] == object["metadata"]) {
             pool.spec.error("another pool has the same name");
         }
-        if let Some(prefix) = [IpFamily::V4, IpFamily::V6].into_iter().find_map(|family| eip.aggregate_beyond(family)) {
-            let text = format!(
-                "the aggregate {prefix} has addresses outside the pool: ironlb advertises single addresses there"
-            );
-            pool.spec.get("addresses").lose(&text);
-        }
-        if pool.addresses.iter().any(|range| range.ends_with("/128") || range.ends_with("/32") && !range.contains(':'))
-        {
-            pool.spec.remark("if one of its single addresses is on a node, set allowNodeAddresses in the Eip");
-        }
-        note_local_services(pool, &eip, services);
+        report_special_addresses(pool, &eip);
+        report_local_services(pool, &eip, services);
+
         earlier.push(eip);
         written.push(object);
     }
     written
 }
 
+/// Reports aggregates that exceed the pool, and single addresses, which may belong to a node.
+fn report_special_addresses(pool: &Pool<'_>, eip: &Eip) {
+    if let Some(prefix) = [IpFamily::V4, IpFamily::V6].into_iter().find_map(|family| eip.aggregate_beyond(family)) {
+        let text =
+            format!("the aggregate {prefix} has addresses outside the pool: ironlb advertises single addresses there");
+        pool.spec.get("addresses").lose(&text);
+    }
+    if pool.addresses.iter().any(|range| range.ends_with("/128") || (range.ends_with("/32") && !range.contains(':'))) {
+        pool.spec.remark("if one of its single addresses is on a node, set allowNodeAddresses in the Eip");
+    }
+}
+
 /// MetalLB also advertises the aggregate for a Service with the policy `Local`. Providers drop the host route that ironlb sends.
-fn note_local_services(pool: &Pool<'_>, eip: &Eip, services: Option<&[Arc<Service>]>) {
+fn report_local_services(pool: &Pool<'_>, eip: &Eip, services: Option<&[Arc<Service>]>) {
     const TEXT: &str =
         "for a Service with externalTrafficPolicy: Local, ironlb advertises a host route instead of the aggregate";
-    let is_affected = |service: &&Arc<Service>| {
-        service.traffic_policy == TrafficPolicy::Local && service.addresses().any(|vip| eip.aggregate(vip).is_some())
+    if eip.routes.aggregation_v4.is_none() && eip.routes.aggregation_v6.is_none() {
+        return;
+    }
+    let Some(services) = services else {
+        pool.spec.lose(&format!("{TEXT}: check that the routers accept it"));
+        return;
     };
-    match services.map(|all| all.iter().find(is_affected)) {
-        _ if eip.routes.aggregation_v4.is_none() && eip.routes.aggregation_v6.is_none() => {}
-        Some(None) => pool.spec.remark(TEXT),
-        Some(Some(one)) => pool.spec.lose(&format!("{TEXT}, as for {}: check that the routers accept it", one.id)),
-        None => pool.spec.lose(&format!("{TEXT}: check that the routers accept it")),
+
+    let affected = services.iter().find(|service| {
+        service.traffic_policy == TrafficPolicy::Local && service.addresses().any(|vip| eip.aggregate(vip).is_some())
+    });
+    match affected {
+        Some(service) => pool.spec.lose(&format!("{TEXT}, as for {}: check that the routers accept it", service.id)),
+        None => pool.spec.remark(TEXT),
     }
 }
 
@@ -312,12 +355,15 @@ fn note_local_services(pool: &Pool<'_>, eip: &Eip, services: Option<&[Arc<Servic
 fn shared_across_namespaces(services: &[Arc<Service>]) -> BTreeSet<IpAddr> {
     let mut holders: BTreeMap<IpAddr, BTreeSet<_>> = BTreeMap::new();
     for service in services {
-        service.addresses().for_each(|address| _ = holders.entry(address).or_default().insert(&service.id.namespace));
+        for address in service.addresses() {
+            holders.entry(address).or_default().insert(&service.id.namespace);
+        }
     }
     holders.into_iter().filter(|(_, namespaces)| namespaces.len() > 1).map(|(address, _)| address).collect()
 }
 
-fn bgp(
+/// The BgpConf and the BgpPeers.
+fn convert_peers(
     pools: &[Pool<'_>],
     peers: &[Peer<'_>],
     profiles: &BTreeMap<String, Value>,
@@ -326,17 +372,18 @@ fn bgp(
 ) -> Vec<Value> {
     let Some(first) = peers.first() else { return Vec::new() };
     let advertised = pools.iter().filter(|pool| !pool.bgp.is_empty()).flat_map(|pool| &pool.addresses);
-    let ranges = advertised.map(|range| range.contains(':')).collect();
+    let families = advertised.map(|range| peers::family_of(range)).collect();
     let no_nodes = BTreeMap::new();
     let nodes = cluster.map_or(&no_nodes, |cluster| &cluster.nodes);
-    let around = peers::Surroundings { installation, peers, profiles, nodes, asn: first.my_asn(), ranges };
+    let around = peers::Surroundings { installation, peers, profiles, nodes, asn: first.my_asn(), families };
+
     // MetalLB does not listen, so port 179 may belong to the network plugin.
     let mut written = vec![object("BgpConf", BGP_CONF_NAME, json!({"as": around.asn, "listenPort": -1}))];
     for peer in peers {
         let object = object("BgpPeer", &peer.name, peers::bgp_peer(peer, &around));
         // Without these fields the peer has an error or a loss already.
         if !object["spec"]["conf"]["peerAs"].is_null() && peers::neighbour(&object["spec"]).is_some() {
-            checked(&object, &peer.spec, ironlb_translate::bgp_peer);
+            validate(&object, &peer.spec, ironlb_translate::bgp_peer);
         }
         if let Some(other) = written.iter().find(|other| peers::need_one_session(&other["spec"], &object["spec"])) {
             let other = other["metadata"]["name"].as_str().unwrap_or_default();
@@ -349,8 +396,8 @@ fn bgp(
     written
 }
 
-/// Reads a new object as ironlb will, and notes its mistakes as errors of its source.
-fn checked<O: serde::de::DeserializeOwned, T>(
+/// Reads a new object as ironlb will, and reports its mistakes as errors of its source.
+fn validate<O: serde::de::DeserializeOwned, T>(
     object: &Value,
     source: &Field<'_>,
     translate: fn(&O) -> (T, Vec<Issue>),
@@ -362,12 +409,13 @@ fn checked<O: serde::de::DeserializeOwned, T>(
     Some(read)
 }
 
-fn values(installation: &Installation, namespace: &str, passwords: &BTreeMap<String, Password>) -> Value {
+fn chart_values(installation: &Installation, namespace: &str, passwords: &BTreeMap<String, Password>) -> Value {
     let others = USUAL_NAMESPACES.into_iter().filter(|usual| *usual != namespace);
     let mut values = json!({
         "otherLoadBalancerNamespaces": unless_empty([namespace].into_iter().chain(others)),
         "speaker": installation.speaker,
     });
+
     if let Some(class) = &installation.class {
         values["loadBalancerClass"] = json!([LOAD_BALANCER_CLASS, class]);
         // This MetalLB ignores Services without a class, so the default would expose them.
@@ -382,17 +430,21 @@ fn values(installation: &Installation, namespace: &str, passwords: &BTreeMap<Str
 }
 
 fn object(kind: &str, name: &str, spec: Value) -> Value {
-    json!({"apiVersion": "network.kubesphere.io/v1alpha2", "kind": kind, "metadata": {"name": name}, "spec": pruned(spec)})
+    json!({
+        "apiVersion": "network.kubesphere.io/v1alpha2",
+        "kind": kind,
+        "metadata": {"name": name},
+        "spec": pruned(spec),
+    })
 }
 
 /// The value without nulls, and without the maps that had only nulls.
 fn pruned(value: Value) -> Value {
     match value {
         Value::Object(map) if !map.is_empty() => {
-            let rest = map.into_iter().map(|(key, inner)| (key, pruned(inner))).filter(|(_, inner)| !inner.is_null());
-            Some(rest.collect::<serde_json::Map<_, _>>())
-                .filter(|rest| !rest.is_empty())
-                .map_or(Value::Null, Value::Object)
+            let entries = map.into_iter().map(|(key, inner)| (key, pruned(inner)));
+            let rest: serde_json::Map<_, _> = entries.filter(|(_, inner)| !inner.is_null()).collect();
+            if rest.is_empty() { Value::Null } else { Value::Object(rest) }
         }
         other => other,
     }

@@ -20,6 +20,8 @@ const KINDS: [&str; 6] =
 const VALUE_KEYS: [&str; 7] =
     ["speaker", "controller", "frrk8s", "loadBalancerClass", "configInline", "prometheus", "crds"];
 
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
 #[derive(Debug, Clone)]
 pub struct File {
     pub path: PathBuf,
@@ -29,68 +31,82 @@ pub struct File {
 /// The objects that concern MetalLB in these manifests, and in the values of its chart.
 pub fn objects(files: &[File], values: Option<&File>, notes: &Notes) -> Vec<Object> {
     let mut search = Search { notes, found: Vec::new() };
-    // A directory may also contain the values, and the results of an earlier run.
-    let is_manifest =
-        |file: &&File| !file.text.starts_with(HEADER) && values.is_none_or(|values| values.text != file.text);
-    for file in files.iter().filter(is_manifest) {
-        documents(file, notes).iter().for_each(|(place, value)| search.object(value, place));
+    for file in files {
+        // A directory may also contain the values, and the results of an earlier run.
+        if file.text.starts_with(HEADER) || values.is_some_and(|values| values.text == file.text) {
+            continue;
+        }
+        for (place, value) in parse_documents(file, notes) {
+            search.visit_manifest(&value, &place);
+        }
     }
+
     if let Some(file) = values {
-        documents(file, notes).iter().for_each(|(place, value)| search.values(value, place));
+        for (place, value) in parse_documents(file, notes) {
+            search.visit_chart_values(&value, &place);
+        }
     }
     search.found
 }
 
 /// The objects that a MetalLB in this namespace reads.
-pub fn of_namespace(mut objects: Vec<Object>, namespace: &str, notes: &Notes) -> Vec<Object> {
-    objects.retain(|object| {
-        let other = object.home().filter(|home| *home != namespace);
-        if let Some(other) = other {
-            Field::root(object, notes).remark(&format!("skipped, because it is in namespace {other}"));
+pub fn of_namespace(objects: Vec<Object>, namespace: &str, notes: &Notes) -> Vec<Object> {
+    let mut kept = Vec::new();
+    for object in objects {
+        if let Some(other) = object.home().filter(|home| *home != namespace) {
+            Field::root(&object, notes).remark(&format!("skipped, because it is in namespace {other}"));
+        } else {
+            kept.push(Object { namespace: Some(namespace.to_owned()), ..object });
         }
-        other.is_none()
-    });
-    objects.into_iter().map(|object| Object { namespace: Some(namespace.to_owned()), ..object }).collect()
+    }
+    kept
 }
 
 /// The objects among these objects of a cluster that concern MetalLB.
 pub fn objects_of_cluster(values: &[Value], notes: &Notes) -> Vec<Object> {
     let mut search = Search { notes, found: Vec::new() };
-    values.iter().for_each(|value| search.object(value, &None));
+    for value in values {
+        search.visit_manifest(value, &None);
+    }
     search.found
 }
 
 /// The documents of a file. Each one that is not rendered YAML gets an error instead.
-fn documents(file: &File, notes: &Notes) -> Vec<(Place, Value)> {
-    let (name, mut all) = (file.path.display().to_string(), Vec::new());
-    let error = |line, text| notes.add(Level::Error, Some((name.clone(), line)), text);
-    let tool = match file.path.file_name().and_then(|name| name.to_str()) {
-        Some("kustomization.yaml" | "kustomization.yml" | "Kustomization") => {
-            Some(if file.text.contains("helmCharts") { "kubectl kustomize --enable-helm" } else { "kubectl kustomize" })
-        }
-        Some("Chart.yaml") => Some("helm template"),
-        _ => None,
-    };
-    if let Some(tool) = tool {
-        error(1, render_with(&format!("{tool} {}", parent(&file.path))));
-        return all;
+fn parse_documents(file: &File, notes: &Notes) -> Vec<(Place, Value)> {
+    let name = file.path.display().to_string();
+    if let Some(tool) = tool_that_renders(file) {
+        notes.add(Level::Error, Some((name, 1)), render_with(&format!("{tool} {}", parent(&file.path))));
+        return Vec::new();
     }
-    for (before, document) in split(file.text.trim_start_matches('\u{feff}')) {
-        let first = (1..).zip(document.lines()).find(|(_, line)| is_content(line));
-        let line = before + first.map_or(1, |(line, _)| line);
+
+    let mut documents = Vec::new();
+    for (lines_before, document) in split_documents(file.text.trim_start_matches(BYTE_ORDER_MARK)) {
+        let first_content = (1..).zip(document.lines()).find(|(_, line)| is_content(line));
+        let place = Some((name.clone(), lines_before + first_content.map_or(1, |(number, _)| number)));
         match parse(&document) {
-            // The conversion reads no Secret.
+            // The conversion reads no Secret, so a Secret may stay encrypted.
             Ok(value) if value["sops"].is_object() && value["kind"] != "Secret" => {
-                error(line, render_with(&format!("sops -d {}", quoted(&name))));
+                notes.add(Level::Error, place, render_with(&format!("sops -d {}", quoted(&name))));
             }
-            Ok(value) => all.push((Some((name.clone(), line)), value)),
+            Ok(value) => documents.push((place, value)),
             Err(cause) => {
                 let (line, text) = syntax_error(&name, &document, &cause);
-                error(before + line, text);
+                notes.add(Level::Error, Some((name.clone(), lines_before + line)), text);
             }
         }
     }
-    all
+    documents
+}
+
+/// The command for the directory of a kustomization or a chart. `None` for other files.
+fn tool_that_renders(file: &File) -> Option<&'static str> {
+    match file.path.file_name()?.to_str()? {
+        "kustomization.yaml" | "kustomization.yml" | "Kustomization" => {
+            Some(if file.text.contains("helmCharts") { "kubectl kustomize --enable-helm" } else { "kubectl kustomize" })
+        }
+        "Chart.yaml" => Some("helm template"),
+        _ => None,
+    }
 }
 
 struct Search<'a> {
@@ -99,16 +115,19 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    fn object(&mut self, value: &Value, place: &Place) {
-        let (kind, namespace) = (value["kind"].as_str().unwrap_or_default(), value["metadata"]["namespace"].as_str());
-        let group = value["apiVersion"].as_str().and_then(|text| Some(text.split_once('/')?.0));
-        let lose = |text| self.notes.add(Level::Loss, place.clone(), text);
+    fn visit_manifest(&mut self, value: &Value, place: &Place) {
         if let Some(items) = value["items"].as_array() {
-            items.iter().for_each(|item| self.object(item, place));
-        } else if group.map_or(KINDS.contains(&kind), |group| group == "metallb.io")
-            || kind == "FRRConfiguration"
-            || is_speaker(value)
-        {
+            for item in items {
+                self.visit_manifest(item, place);
+            }
+            return;
+        }
+
+        let kind = value["kind"].as_str().unwrap_or_default();
+        let namespace = value["metadata"]["namespace"].as_str();
+        let is_of_metallb = api_group(value).map_or(KINDS.contains(&kind), |group| group == "metallb.io");
+
+        if is_of_metallb || kind == "FRRConfiguration" || is_speaker(value) {
             self.add(kind, value, place, namespace);
         } else if kind == "ConfigMap" && value["metadata"]["name"] == "bgpextras" {
             self.add("FRR configuration", value, place, namespace);
@@ -121,21 +140,29 @@ impl Search<'_> {
             }
         } else if value.get("address-pools").is_some() {
             self.add(OLD_CONFIG, value, place, None);
-        } else if group == Some("kustomize.config.k8s.io") {
-            self.notes.add(Level::Error, place.clone(), render_with("kubectl kustomize DIRECTORY"));
-        } else if let Some(command) = renderer(value) {
-            lose(format!("{kind} {}", render_with(&command)));
-        } else if kind.is_empty() && !value.is_null() {
-            let file = quoted(place.as_ref().map_or("", |(file, _)| file));
-            lose(format!(
-                "skipped, because it is not a Kubernetes object. If it has the values of MetalLB's chart, add --values {file}"
-            ));
-        } else if !["CustomResourceDefinition", "ClusterServiceVersion"].contains(&kind) {
-            self.lose_embedded(value, place);
+        } else {
+            self.report_hidden_objects(kind, value, place);
         }
     }
 
-    fn values(&mut self, value: &Value, place: &Place) {
+    /// Reports a document that is not an object of MetalLB, but may produce or contain some.
+    fn report_hidden_objects(&self, kind: &str, value: &Value, place: &Place) {
+        if api_group(value) == Some("kustomize.config.k8s.io") {
+            self.notes.add(Level::Error, place.clone(), render_with("kubectl kustomize DIRECTORY"));
+        } else if let Some(command) = render_command(value) {
+            self.notes.add(Level::Loss, place.clone(), format!("{kind} {}", render_with(&command)));
+        } else if kind.is_empty() && !value.is_null() {
+            let file = quoted(place.as_ref().map_or("", |(file, _)| file));
+            let text = format!(
+                "skipped, because it is not a Kubernetes object. If it has the values of MetalLB's chart, add --values {file}"
+            );
+            self.notes.add(Level::Loss, place.clone(), text);
+        } else if !["CustomResourceDefinition", "ClusterServiceVersion"].contains(&kind) {
+            self.report_embedded(value, place);
+        }
+    }
+
+    fn visit_chart_values(&mut self, value: &Value, place: &Place) {
         // A chart that depends on MetalLB's chart has its values under its name.
         let values = value.get("metallb").unwrap_or(value);
         // `helm get values -o yaml` prints null for a release with the defaults.
@@ -144,49 +171,70 @@ impl Search<'_> {
             let text = "has no known value of MetalLB's chart: pass the output of `helm template` with -f instead";
             self.notes.add(Level::Error, place.clone(), text.to_owned());
         }
+
         self.add(VALUES, values, place, None);
         if values["configInline"].get("address-pools").is_some() {
             self.add(OLD_CONFIG, &values["configInline"], place, None);
         }
-        self.lose_embedded(value, place);
+        self.report_embedded(value, place);
     }
 
-    fn lose_embedded(&self, value: &Value, place: &Place) {
+    fn report_embedded(&self, value: &Value, place: &Place) {
         if value.to_string().contains("metallb.io/v1") {
             self.notes.add(Level::Loss, place.clone(), format!("may contain objects of MetalLB: {USE_CLUSTER}"));
         }
     }
 
     fn add(&mut self, kind: &str, value: &Value, place: &Place, namespace: Option<&str>) {
-        let (kind, namespace) = (kind.to_owned(), namespace.map(str::to_owned));
-        self.found.push(Object { kind, namespace, value: value.clone(), place: place.clone() });
+        let namespace = namespace.map(str::to_owned);
+        self.found.push(Object { kind: kind.to_owned(), namespace, value: value.clone(), place: place.clone() });
     }
 }
 
+fn api_group(object: &Value) -> Option<&str> {
+    let (group, _) = object["apiVersion"].as_str()?.split_once('/')?;
+    Some(group)
+}
+
 /// The command that prints the manifests of an object of Flux, k3s or Argo CD, if the object mentions MetalLB.
-fn renderer(object: &Value) -> Option<String> {
-    let (name, spec) = (object["metadata"]["name"].as_str()?, |key: &str| object["spec"][key].as_str());
-    let namespace = |other: Option<&str>| {
-        other.or(object["metadata"]["namespace"].as_str()).map_or_else(|| "NAMESPACE".to_owned(), quoted)
-    };
-    let helm = |release, key| format!("helm get manifest {} -n {}", quoted(release), namespace(spec(key)));
-    let flux_release = spec("targetNamespace").map_or_else(|| name.to_owned(), |target| format!("{target}-{name}"));
+fn render_command(object: &Value) -> Option<String> {
+    let name = object["metadata"]["name"].as_str()?;
+    let namespace = object["metadata"]["namespace"].as_str();
+    let spec = &object["spec"];
+
     let command = match object["kind"].as_str()? {
-        "HelmRelease" => helm(spec("releaseName").unwrap_or(&flux_release), "storageNamespace"),
-        "HelmChart" => helm(name, "targetNamespace"),
+        "HelmRelease" => helm_command(&flux_release_name(name, spec), spec["storageNamespace"].as_str().or(namespace)),
+        "HelmChart" => helm_command(name, spec["targetNamespace"].as_str().or(namespace)),
         "Application" => format!("argocd app manifests {}", quoted(name)),
         "ApplicationSet" => "argocd app manifests APPLICATION".to_owned(),
         "Kustomization" => {
-            let path = quoted(spec("path").unwrap_or("."));
-            format!("flux build kustomization {} -n {} --path {path}", quoted(name), namespace(None))
+            let path = quoted(spec["path"].as_str().unwrap_or("."));
+            format!("flux build kustomization {} -n {} --path {path}", quoted(name), namespace_argument(namespace))
         }
         _ => return None,
     };
+
     let text = object.to_string();
     KINDS.iter().chain(&["metallb"]).any(|word| text.contains(word)).then_some(command)
 }
 
-/// Parses as kubectl does: of two equal keys the last counts.
+fn flux_release_name(name: &str, spec: &Value) -> String {
+    match (spec["releaseName"].as_str(), spec["targetNamespace"].as_str()) {
+        (Some(release), _) => release.to_owned(),
+        (None, Some(target)) => format!("{target}-{name}"),
+        (None, None) => name.to_owned(),
+    }
+}
+
+fn helm_command(release: &str, namespace: Option<&str>) -> String {
+    format!("helm get manifest {} -n {}", quoted(release), namespace_argument(namespace))
+}
+
+fn namespace_argument(namespace: Option<&str>) -> String {
+    namespace.map_or_else(|| "NAMESPACE".to_owned(), quoted)
+}
+
+/// Parses as kubectl does: of two equal keys the last wins.
 fn parse(text: &str) -> Result<Value, serde_saphyr::Error> {
     let options = serde_saphyr::options! { duplicate_keys: DuplicateKeyPolicy::LastWins, with_snippet: false };
     serde_saphyr::from_str_with_options(text, options)
@@ -198,11 +246,14 @@ fn syntax_error(file: &str, document: &str, error: &serde_saphyr::Error) -> (u64
     if let Some(found) = lines.find_map(|(number, line)| Some((number, unrendered(file, line)?))) {
         return found;
     }
+
+    // `...` ends a document. If the text before it is valid, the error is that a second document follows.
     if let Some((line, _)) = (1..).zip(document.trim_end().lines()).find(|(_, line)| line.trim_end() == "...")
         && parse(document.split("\n...").next().unwrap_or_default()).is_ok()
     {
         return (line, "write --- between two documents".to_owned());
     }
+
     let line = error.location().map_or(1, |location| location.line());
     // The parser's message may quote the text.
     if document.to_lowercase().contains("password") {
@@ -217,16 +268,25 @@ fn is_content(line: &str) -> bool {
 }
 
 /// The documents of a text, each with the number of lines before it.
-fn split(text: &str) -> Vec<(u64, String)> {
-    let (mut documents, mut current) = (Vec::new(), (0, String::new()));
+fn split_documents(text: &str) -> Vec<(u64, String)> {
+    let mut documents = Vec::new();
+    let mut lines_before = 0;
+    let mut current = String::new();
     for (number, line) in (0..).zip(text.lines()) {
-        let rest = line.strip_prefix("---").filter(|rest| rest.chars().next().is_none_or(char::is_whitespace));
-        if rest.is_some() {
-            documents.push(std::mem::replace(&mut current, (number, String::new())));
+        if let Some(rest) = line.strip_prefix("---")
+            && rest.chars().next().is_none_or(char::is_whitespace)
+        {
+            documents.push((lines_before, current));
+            lines_before = number;
+            // A document may begin on the line of its separator.
+            current = rest.trim_start().to_owned();
+        } else {
+            current.push_str(line);
         }
-        current.1.extend([rest.map_or(line, str::trim_start), "\n"]);
+        current.push('\n');
     }
-    documents.push(current);
+    documents.push((lines_before, current));
+
     documents.retain(|(_, document)| document.lines().any(is_content));
     documents
 }

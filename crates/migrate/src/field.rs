@@ -58,22 +58,39 @@ impl Object {
         self.value["metadata"]["name"].as_str().unwrap_or_default()
     }
 
+    /// The spec, or the whole value if it has no spec.
+    pub(crate) fn content(&self) -> &Value {
+        self.value.get("spec").unwrap_or(&self.value)
+    }
+
     /// The namespace of the MetalLB that the object belongs to. frr-k8s may have a namespace of its own.
     pub(crate) fn home(&self) -> Option<&str> {
-        self.namespace.as_deref().filter(|_| self.kind != "FRRConfiguration")
+        if self.kind == "FRRConfiguration" { None } else { self.namespace.as_deref() }
     }
 }
 
 #[derive(Debug, Default)]
 pub struct Notes {
     notes: RefCell<BTreeSet<Note>>,
-    /// The values that the conversion has looked at. True if it has also dealt with all that is inside.
-    read: RefCell<BTreeMap<*const Value, bool>>,
+    /// The values that the conversion has looked at, by their address in memory.
+    read: RefCell<BTreeMap<*const Value, Read>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Read {
+    /// Fields inside the value may still be unknown.
+    Shallow,
+    /// The conversion has also dealt with everything inside the value.
+    Deep,
 }
 
 impl Notes {
     pub fn add(&self, level: Level, place: Place, text: String) {
         self.notes.borrow_mut().insert(Note { level, place, text });
+    }
+
+    fn read_state(&self, value: &Value) -> Option<Read> {
+        self.read.borrow().get(&std::ptr::from_ref(value)).copied()
     }
 
     pub fn sorted(&self) -> Vec<Note> {
@@ -82,6 +99,8 @@ impl Notes {
 }
 
 /// A field of an object. A field that is absent has the value null.
+///
+/// Each read marks the field as known, and reports a value of the wrong type. So a read that is skipped changes the notes.
 #[derive(Debug, Clone)]
 pub(crate) struct Field<'a> {
     pub(crate) object: &'a Object,
@@ -96,21 +115,21 @@ impl<'a> Field<'a> {
     }
 
     fn child(&self, step: &str, value: &'a Value) -> Self {
-        self.notes.read.borrow_mut().entry(value).or_default();
+        self.notes.read.borrow_mut().entry(value).or_insert(Read::Shallow);
         Self { object: self.object, value, path: format!("{}{step}", self.path), notes: self.notes }
     }
 
     /// The field with this name. The older configuration writes `my-asn` for `myASN`.
     pub(crate) fn get(&self, name: &str) -> Self {
         let is_old = self.object.kind == OLD_CONFIG;
-        let is_named = |key: &str| key == name || is_old && key.replace('-', "").eq_ignore_ascii_case(name);
-        match self.map().find(|(key, _)| is_named(key)) {
+        let is_named = |key: &str| key == name || (is_old && key.replace('-', "").eq_ignore_ascii_case(name));
+        match self.raw_entries().find(|(key, _)| is_named(key)) {
             Some((key, value)) => self.child(&format!(".{key}"), value),
             None => self.child(&format!(".{name}"), &Value::Null),
         }
     }
 
-    fn map(&self) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
+    fn raw_entries(&self) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
         if !self.value.is_object() {
             self.expected("a map");
         }
@@ -118,7 +137,7 @@ impl<'a> Field<'a> {
     }
 
     pub(crate) fn entries(&self) -> Vec<(String, Self)> {
-        self.map().map(|(key, value)| (key.clone(), self.child(&format!(".{key}"), value))).collect()
+        self.raw_entries().map(|(key, value)| (key.clone(), self.child(&format!(".{key}"), value))).collect()
     }
 
     pub(crate) fn items(&self) -> Vec<Self> {
@@ -137,8 +156,9 @@ impl<'a> Field<'a> {
                 self.error("continues with a password: check the colon and the indentation of the next line");
                 None
             }
-            Value::String(text) if self.is_rendered(text) => {
-                Some(text.trim().to_owned()).filter(|text| !text.is_empty())
+            Value::String(text) if self.why_unrendered(text).is_none() => {
+                let text = text.trim();
+                (!text.is_empty()).then(|| text.to_owned())
             }
             Value::Number(_) | Value::Bool(_) => Some(self.value.to_string()),
             _ => {
@@ -174,9 +194,14 @@ impl<'a> Field<'a> {
         self.flag() == Some(true)
     }
 
-    /// True if the field has a value that is not empty. What is inside counts as known.
+    /// Marks the field and everything inside it as known.
+    pub(crate) fn mark_as_read(&self) {
+        self.notes.read.borrow_mut().insert(self.value, Read::Deep);
+    }
+
+    /// True if the field has a value that is not empty. Marks everything inside as known.
     pub(crate) fn is_set(&self) -> bool {
-        self.notes.read.borrow_mut().insert(self.value, true);
+        self.mark_as_read();
         match self.value {
             Value::Null => false,
             Value::String(text) => !text.is_empty(),
@@ -186,19 +211,30 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// Notes an error, unless the field is absent.
+    /// Reports an error, unless the field is absent. A template gets the command that renders it instead.
     pub(crate) fn expected(&self, what: &str) {
-        if !self.value.is_null() && self.value.as_str().is_none_or(|text| self.is_rendered(text)) {
-            self.error(&format!("must be {what}"));
+        if self.value.is_null() {
+            return;
+        }
+        match self.value.as_str().and_then(|text| self.why_unrendered(text)) {
+            Some(message) => self.error(&message),
+            None => self.error(&format!("must be {what}")),
         }
     }
 
-    /// True if this text of the field has no template and no variable. Otherwise it notes an error.
-    pub(crate) fn is_rendered(&self, text: &str) -> bool {
-        self.place().and_then(|(file, _)| unrendered(&file, text)).inspect(|message| self.error(message)).is_none()
+    /// Reports an error if this text of the field has a template or a variable.
+    pub(crate) fn require_rendered(&self, text: &str) {
+        if let Some(message) = self.why_unrendered(text) {
+            self.error(&message);
+        }
     }
 
-    /// Notes an error if the field is absent or empty.
+    fn why_unrendered(&self, text: &str) -> Option<String> {
+        let (file, _) = self.object.place.as_ref()?;
+        unrendered(file, text)
+    }
+
+    /// Reports an error if the field is absent or empty.
     pub(crate) fn required(self) -> Self {
         if self.value.is_null() || *self.value == "" || *self.value == 0 || *self.value == Value::Array(Vec::new()) {
             self.error("is missing");
@@ -207,7 +243,7 @@ impl<'a> Field<'a> {
     }
 
     pub(crate) fn error(&self, text: &str) {
-        self.is_set();
+        self.mark_as_read();
         self.note(Level::Error, text);
     }
 
@@ -219,7 +255,7 @@ impl<'a> Field<'a> {
         self.note(Level::Remark, text);
     }
 
-    /// Notes that another object does not exist. Only the cluster proves that MetalLB lacks it too.
+    /// Reports that another object does not exist. Only the cluster proves that MetalLB lacks it too.
     pub(crate) fn lacks(&self, text: &str) {
         match self.object.place {
             Some(_) => self.lose(&format!("{text}; if the cluster has one, add it to the input")),
@@ -237,30 +273,41 @@ impl<'a> Field<'a> {
         self.notes.add(level, self.place(), format!("{}: {text}", subject.join(" ")));
     }
 
-    /// Notes a loss for each field inside that the conversion has not looked at.
+    /// Reports a loss for each field inside that the conversion has not looked at.
     pub(crate) fn lose_unknown(&self) {
-        let state = |value: &Value| self.notes.read.borrow().get(&std::ptr::from_ref(value)).copied();
-        if state(self.value) == Some(true) {
+        if self.notes.read_state(self.value) == Some(Read::Deep) {
             return;
         }
-        // In `{password:x}` the key contains the password.
-        let keys = self.value.as_object().into_iter().flatten();
-        // YAML reads `b` in `{password: a,b}` as a key without a value, but it is part of the password.
-        let is_rest = |value: &Value| value.is_null() && self.value.get("password").is_some();
-        let keys = keys.map(|(key, value)| {
-            let key = if is_rest(value) {
-                "(a key without a value)"
+        for (step, value) in printable_children(self.value) {
+            // `child` marks the value, so this comes first.
+            let was_read = self.notes.read_state(value).is_some();
+            let child = self.child(&step, value);
+            if was_read {
+                child.lose_unknown();
             } else {
-                key.split([':', ' ', '=']).next().unwrap_or(key)
-            };
-            (format!(".{key}"), value)
-        });
-        let items = self.value.as_array().into_iter().flatten().enumerate();
-        for (step, value) in keys.chain(items.map(|(index, value)| (format!("[{index}]"), value))) {
-            match (state(value), self.child(&step, value)) {
-                (Some(_), child) => child.lose_unknown(),
-                (None, child) => child.lose("this version of ironlb does not know the field, so its effect is lost"),
+                child.lose("this version of ironlb does not know the field, so its effect is lost");
             }
         }
     }
+}
+
+/// The values in a map or a list, each with its step of the path. No step shows a part of a password.
+fn printable_children(parent: &Value) -> Vec<(String, &Value)> {
+    if let Some(items) = parent.as_array() {
+        return items.iter().enumerate().map(|(index, value)| (format!("[{index}]"), value)).collect();
+    }
+    let Some(map) = parent.as_object() else { return Vec::new() };
+
+    let mut children = Vec::new();
+    for (key, value) in map {
+        let key = if value.is_null() && map.contains_key("password") {
+            // YAML reads `b` in `{password: a,b}` as a key without a value, but it is part of the password.
+            "(a key without a value)"
+        } else {
+            // In `{password:x}` the key contains the password.
+            key.split([':', ' ', '=']).next().unwrap_or(key)
+        };
+        children.push((format!(".{key}"), value));
+    }
+    children
 }

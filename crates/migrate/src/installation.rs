@@ -46,53 +46,76 @@ fn container(daemon_set: &Value) -> Option<&Value> {
     containers.iter().find(|container| container["name"].as_str().is_some_and(|name| name.ends_with("speaker")))
 }
 
+/// A later source overrides an earlier one.
 pub(crate) fn read(objects: &[Field<'_>]) -> Installation {
     let of_kind = |kind: &'static str| objects.iter().filter(move |root| root.object.kind == kind);
-    let mut all = Installation::default();
+    let mut installation = Installation::default();
     for root in of_kind(VALUES) {
-        let (values, speaker) = (root.value, &root.value["speaker"]);
-        let mode = match (values["frrk8s"]["enabled"].as_bool(), speaker["frr"]["enabled"].as_bool()) {
-            (Some(true), _) => Some(Mode::FrrK8s),
-            _ if values["frrk8s"]["external"] == true => Some(Mode::FrrK8s),
-            (_, Some(true)) => Some(Mode::Frr),
-            (Some(false), Some(false)) => Some(Mode::Native),
-            // The chart's default depends on its version.
-            _ => None,
-        };
-        if speaker["enabled"] == false || speaker["extraArgs"].as_array().is_some_and(|all| !all.is_empty()) {
-            root.lose("speaker.enabled and speaker.extraArgs are not read: pass the output of `helm template` with -f instead");
-        }
-        all.add(root, values["loadBalancerClass"].as_str(), mode, speaker, speaker["ignoreExcludeLB"] == true);
+        installation.read_chart_values(root);
     }
     for root in of_kind("MetalLB") {
-        let spec = &root.value["spec"];
-        let pod = json!({"nodeSelector": spec["nodeSelector"], "affinity": spec["speakerConfig"]["affinity"]});
-        all.add(root, spec["loadBalancerClass"].as_str(), spec["bgpBackend"].as_str().map(mode), &pod, false);
+        installation.read_operator_object(root);
     }
     for root in of_kind("DaemonSet") {
-        let Some(speaker) = container(root.value) else { continue };
-        let list = |key: &str| speaker[key].as_array().into_iter().flatten();
-        let words = list("command").chain(list("args")).filter_map(Value::as_str);
-        let words: Vec<&str> = words.flat_map(|word| word.trim_start_matches('-').splitn(2, '=')).collect();
-        let after = |flag: &str| words.iter().position(|word| *word == flag).map(|at| words.get(at + 1).copied());
-        let kind = list("env").find(|variable| variable["name"] == "METALLB_BGP_TYPE");
-        let mode = mode(kind.and_then(|kind| kind["value"].as_str()).unwrap_or_default());
-        let ignores_label = after("ignore-exclude-lb").is_some_and(|next| next != Some("false"));
-        all.add(root, after("lb-class").flatten(), Some(mode), &root.value["spec"]["template"]["spec"], ignores_label);
-        all.version = speaker["image"].as_str().and_then(version);
-        if serde_json::from_value(root.value.clone()).is_ok_and(|object| daemon_set(&object).is_none()) {
-            root.remark("ironlb does not recognise this name and will not wait: stop MetalLB's controller before you apply the Eips");
-        }
+        installation.read_daemon_set(root);
     }
+
     if of_kind(OLD_CONFIG).next().is_some() {
-        all.mode = all.mode.or(Some(Mode::Native));
+        installation.mode.get_or_insert(Mode::Native);
     }
-    all
+    installation
 }
 
 impl Installation {
-    fn add(&mut self, root: &Field<'_>, class: Option<&str>, mode: Option<Mode>, pod: &Value, ignores_label: bool) {
-        let (class, mut speaker) = (class.filter(|class| !class.is_empty()).map(str::to_owned), Value::Null);
+    fn read_chart_values(&mut self, root: &Field<'_>) {
+        let speaker = &root.value["speaker"];
+        if speaker["enabled"] == false || speaker["extraArgs"].as_array().is_some_and(|all| !all.is_empty()) {
+            root.lose(
+                "speaker.enabled and speaker.extraArgs are not read: pass the output of `helm template` with -f instead",
+            );
+        }
+
+        let class = root.value["loadBalancerClass"].as_str();
+        let ignores_label = speaker["ignoreExcludeLB"] == true;
+        self.set_speakers(root, class, mode_of_chart(root.value), speaker, ignores_label);
+    }
+
+    fn read_operator_object(&mut self, root: &Field<'_>) {
+        let spec = &root.value["spec"];
+        let pod = json!({"nodeSelector": spec["nodeSelector"], "affinity": spec["speakerConfig"]["affinity"]});
+        let mode = spec["bgpBackend"].as_str().map(parse_mode);
+        self.set_speakers(root, spec["loadBalancerClass"].as_str(), mode, &pod, false);
+    }
+
+    fn read_daemon_set(&mut self, root: &Field<'_>) {
+        let Some(speaker) = container(root.value) else { return };
+        let words = command_line_words(speaker);
+        let class = word_after("lb-class", &words);
+        let ignores_label =
+            words.contains(&"ignore-exclude-lb") && word_after("ignore-exclude-lb", &words) != Some("false");
+        let bgp_type = items(&speaker["env"]).find(|variable| variable["name"] == "METALLB_BGP_TYPE");
+        let mode = parse_mode(bgp_type.and_then(|variable| variable["value"].as_str()).unwrap_or_default());
+
+        self.set_speakers(root, class, Some(mode), &root.value["spec"]["template"]["spec"], ignores_label);
+        self.version = speaker["image"].as_str().and_then(version_of_image);
+
+        if serde_json::from_value(root.value.clone()).is_ok_and(|object| daemon_set(&object).is_none()) {
+            root.remark(
+                "ironlb does not recognise this name and will not wait: stop MetalLB's controller before you apply the Eips",
+            );
+        }
+    }
+
+    fn set_speakers(
+        &mut self,
+        root: &Field<'_>,
+        class: Option<&str>,
+        mode: Option<Mode>,
+        pod: &Value,
+        ignores_label: bool,
+    ) {
+        let class = class.filter(|class| !class.is_empty()).map(str::to_owned);
+        let mut speaker = Value::Null;
         for key in ["nodeSelector", "affinity"] {
             if pod[key].as_object().is_some_and(|map| map.keys().any(|key| !key.ends_with("kubernetes.io/os"))) {
                 speaker[key] = pod[key].clone();
@@ -101,15 +124,46 @@ impl Installation {
         if ignores_label {
             speaker["excludeLabel"] = "ignore".into();
         }
-        root.is_rendered(&json!([class, speaker]).to_string());
-        if self.is_seen && (&class, &speaker) != (&self.class, &self.speaker) {
+
+        root.require_rendered(&json!([class, speaker]).to_string());
+        if self.is_seen && (class != self.class || speaker != self.speaker) {
             root.lose("overrides other settings of the speakers: check the class and the nodes in values.yaml");
         }
         *self = Self { is_seen: true, class, mode: mode.or(self.mode), version: self.version, speaker };
     }
 }
 
-fn mode(name: &str) -> Mode {
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Flags lose their dashes, and `--flag=value` becomes two words.
+fn command_line_words(container: &Value) -> Vec<&str> {
+    let arguments = items(&container["command"]).chain(items(&container["args"])).filter_map(Value::as_str);
+    arguments.flat_map(|argument| argument.trim_start_matches('-').splitn(2, '=')).collect()
+}
+
+fn word_after<'a>(flag: &str, words: &[&'a str]) -> Option<&'a str> {
+    let position = words.iter().position(|word| *word == flag)?;
+    words.get(position + 1).copied()
+}
+
+/// `None` if the chart's default applies, because that depends on its version.
+fn mode_of_chart(values: &Value) -> Option<Mode> {
+    let frr_k8s = &values["frrk8s"];
+    let frr = &values["speaker"]["frr"];
+    if frr_k8s["enabled"] == true || frr_k8s["external"] == true {
+        Some(Mode::FrrK8s)
+    } else if frr["enabled"] == true {
+        Some(Mode::Frr)
+    } else if frr_k8s["enabled"] == false && frr["enabled"] == false {
+        Some(Mode::Native)
+    } else {
+        None
+    }
+}
+
+fn parse_mode(name: &str) -> Mode {
     match name {
         "frr" => Mode::Frr,
         "frr-k8s" | "frr-k8s-external" => Mode::FrrK8s,
@@ -117,7 +171,7 @@ fn mode(name: &str) -> Mode {
     }
 }
 
-fn version(image: &str) -> Option<(u32, u32)> {
+fn version_of_image(image: &str) -> Option<(u32, u32)> {
     let tag = image.split('@').next()?.rsplit(':').next()?;
     let mut numbers = tag.trim_start_matches('v').strip_prefix("0.")?.split(['.', '-']);
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))

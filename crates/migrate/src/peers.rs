@@ -1,8 +1,8 @@
 //! A `BGPPeer` and its `BFDProfile` become one BgpPeer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use ironlb_model::Labels;
+use ironlb_model::{IpFamily, Labels};
 use jiff::SignedDuration;
 use serde_json::{Value, json};
 
@@ -43,8 +43,12 @@ impl Peer<'_> {
     }
 
     /// `None` for a peer without an address, which has both families.
-    pub(crate) fn is_ipv6(&self) -> Option<bool> {
-        self.spec.get("peerAddress").text().map(|address| address.contains(':'))
+    fn family(&self) -> Option<IpFamily> {
+        self.spec.get("peerAddress").text().map(|address| family_of(&address))
+    }
+
+    fn is_dual_stack(&self) -> bool {
+        self.spec.get("dualStackAddressFamily").is_true()
     }
 
     /// True if the peer has a field that the native mode refuses.
@@ -58,22 +62,31 @@ impl Peer<'_> {
     pub(crate) fn password(&self) -> Option<(String, Password)> {
         let reference = self.spec.get("passwordSecret");
         // MetalLB looks only in its own namespace.
-        reference.get("namespace").is_set();
-        let own = format!("ironlb-bgp-{}", self.name);
-        let is_name = |name: &String| name.chars().all(|one| one.is_ascii_alphanumeric() || ".-".contains(one));
-        let name = reference.get("name").text();
-        if name.as_ref().is_some_and(|name| !is_name(name)) {
-            reference.get("name").error("must be the name of a Secret");
-        }
-        match (name, self.spec.get("password").is_set()) {
-            (Some(name), _) => Some((name.clone(), Password::Secret(name))),
-            (None, true) if self.spec.object.kind == OLD_CONFIG => {
-                Some((own, Password::ConfigMap(self.spec.get("peerAddress").text().unwrap_or_default())))
+        reference.get("namespace").mark_as_read();
+        let has_inline_password = self.spec.get("password").is_set();
+
+        if let Some(name) = reference.get("name").text() {
+            if !name.chars().all(|one| one.is_ascii_alphanumeric() || ".-".contains(one)) {
+                reference.get("name").error("must be the name of a Secret");
             }
-            (None, true) => Some((own, Password::Peer(self.name.clone()))),
-            (None, false) => None,
+            return Some((name.clone(), Password::Secret(name)));
         }
+        if !has_inline_password {
+            return None;
+        }
+
+        let source = if self.spec.object.kind == OLD_CONFIG {
+            Password::ConfigMap(self.spec.get("peerAddress").text().unwrap_or_default())
+        } else {
+            Password::Peer(self.name.clone())
+        };
+        Some((format!("ironlb-bgp-{}", self.name), source))
     }
+}
+
+/// The family of an address or a range.
+pub(crate) fn family_of(text: &str) -> IpFamily {
+    if text.contains(':') { IpFamily::V6 } else { IpFamily::V4 }
 }
 
 /// What a BgpPeer depends on besides its `BGPPeer`.
@@ -85,24 +98,24 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) nodes: &'a BTreeMap<String, Labels>,
     /// The AS number of the BgpConf.
     pub(crate) asn: Option<u32>,
-    /// For each range that BGP advertises: true if it is of IPv6.
-    pub(crate) ranges: Vec<bool>,
+    /// The families of the ranges that BGP advertises.
+    pub(crate) families: BTreeSet<IpFamily>,
 }
 
 /// The field `bfd` for a `BFDProfile`.
 pub(crate) fn bfd(spec: &Field<'_>) -> Value {
-    spec.get("echoInterval").is_set();
-    for (name, loss) in [
-        (
-            "echoMode",
+    spec.get("echoInterval").mark_as_read();
+    let echo = spec.get("echoMode");
+    if echo.is_true() {
+        echo.lose(
             "ironlb sends no echo packets: only receiveInterval and transmitInterval decide how soon a failure is found",
-        ),
-        ("passiveMode", "ironlb does not wait for the router: it sends the first BFD packet itself"),
-    ] {
-        if spec.get(name).is_true() {
-            spec.get(name).lose(loss);
-        }
+        );
     }
+    let passive = spec.get("passiveMode");
+    if passive.is_true() {
+        passive.lose("ironlb does not wait for the router: it sends the first BFD packet itself");
+    }
+
     let mut bfd = json!({"enabled": true});
     for name in ["receiveInterval", "transmitInterval"] {
         bfd[format!("{name}Milliseconds")] = json!(spec.get(name).number());
@@ -120,14 +133,16 @@ pub(crate) fn neighbour(spec: &Value) -> Option<&Value> {
 
 /// True if the specs of two BgpPeers have one neighbour on the same nodes. Different selectors count as different nodes.
 pub(crate) fn need_one_session(first: &Value, second: &Value) -> bool {
-    let nodes = [&first["nodeSelector"], &second["nodeSelector"]];
-    neighbour(first).is_some_and(|one| neighbour(second) == Some(one))
-        && (nodes[0] == nodes[1] || nodes.contains(&&Value::Null))
+    let has_same_neighbor = neighbour(first).is_some() && neighbour(first) == neighbour(second);
+    let first_nodes = &first["nodeSelector"];
+    let second_nodes = &second["nodeSelector"];
+    has_same_neighbor && (first_nodes == second_nodes || first_nodes.is_null() || second_nodes.is_null())
 }
 
 /// The spec of the BgpPeer.
 pub(crate) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
-    let (spec, mode) = (&peer.spec, around.installation.mode);
+    let spec = &peer.spec;
+    let mode = around.installation.mode;
     let nodes = spec.get("nodeSelectors");
     let port = spec.get("peerPort").number().filter(|port| *port != u32::from(ironlb_model::BGP_PORT));
     let mut converted = json!({
@@ -139,6 +154,7 @@ pub(crate) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
         "passwordSecretRef": {"name": peer.password().map(|(name, _)| name)},
         "bfd": bfd_of(peer, around),
     });
+
     // The native mode reaches a distant router without the flag.
     let may_be_distant = !peer.is_internal() && mode.is_none_or(|mode| mode == Mode::Native);
     if spec.get("ebgpMultiHop").is_true() || may_be_distant {
@@ -167,9 +183,11 @@ fn unless_frr_k8s(field: Field<'_>, mode: Option<Mode>) -> Option<Field<'_>> {
 /// The field `conf`: the router and both AS numbers.
 fn conf(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
     let spec = &peer.spec;
-    let (address, interface) = (spec.get("peerAddress"), spec.get("interface").text());
+    let interface = spec.get("interface").text();
+    let address = spec.get("peerAddress");
     let address = if interface.is_none() { address.required() } else { address };
     let mut conf = json!({"neighborAddress": address.text(), "neighborInterface": interface});
+
     let dynamic = spec.get("dynamicASN");
     match dynamic.text().as_deref() {
         None => conf["peerAs"] = json!(spec.get("peerASN").required().number()),
@@ -177,14 +195,17 @@ fn conf(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
         Some("external") => conf["dynamicAs"] = "External".into(),
         Some(_) => dynamic.error("must be internal or external"),
     }
-    let (vrf, router_id) = (spec.get("vrf"), spec.get("routerID"));
+
+    let vrf = spec.get("vrf");
     if vrf.is_set() {
         vrf.lose("ironlb has no VRFs: the BgpPeer has conf.adminDown, so this router gets no routes");
         conf["adminDown"] = true.into();
     }
+    let router_id = spec.get("routerID");
     if router_id.is_set() {
         router_id.lose("each node uses its own IPv4 address as its BGP identifier");
     }
+
     let local_as = unless_frr_k8s(spec.get("localASN"), around.installation.mode)
         .and_then(|field| field.number())
         .or(peer.my_asn());
@@ -202,51 +223,65 @@ fn bfd_of(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
         profile.lose("there is no such BFDProfile, so BFD has ironlb's default intervals");
         json!({"enabled": true})
     });
+
     if peer.spec.get("ebgpMultiHop").is_true() {
         bfd["multihop"] = true.into();
     } else if peer.is_internal() && peer.spec.get("interface").text().is_none() {
         // FRR decides by the node's subnets, which the input does not show.
-        profile.lose("ironlb does not choose multihop BFD for an iBGP peer by itself: set bfd.multihop if the router is outside the nodes' subnets");
+        profile.lose(
+            "ironlb does not choose multihop BFD for an iBGP peer by itself: set bfd.multihop if the router is outside the nodes' subnets",
+        );
     }
     bfd
 }
 
 /// True if the session has both families. Before 0.15, FRR had both in each session.
 fn has_both_families(peer: &Peer<'_>, around: &Surroundings<'_>) -> bool {
-    let is_dual = |peer: &Peer<'_>| peer.spec.get("dualStackAddressFamily").is_true();
-    let (is_asked, is_refused) = (is_dual(peer), peer.spec.get("disableMP").is_true());
-    let Some(other) = peer.is_ipv6().map(|is_ipv6| !is_ipv6) else { return false };
+    let is_requested = peer.is_dual_stack();
+    let is_disabled = peer.spec.get("disableMP").is_true();
+    let Some(own_family) = peer.family() else { return false };
+    let has_other_family = around.families.iter().any(|family| *family != own_family);
     // `dualStackAddressFamily` is new in 0.15, so one peer with it proves the version.
-    if is_refused || !around.ranges.contains(&other) || around.peers.iter().any(is_dual) {
-        return is_asked;
+    if is_disabled || !has_other_family || around.peers.iter().any(Peer::is_dual_stack) {
+        return is_requested;
     }
+
     if around.installation.version.is_none() {
-        peer.spec.lose("this peer gets only routes of its own address family: if MetalLB is older than 0.15, list both families in afiSafis");
+        peer.spec.lose(
+            "this peer gets only routes of its own address family: if MetalLB is older than 0.15, list both families in afiSafis",
+        );
     }
     around.installation.version.is_some_and(|version| version < (15, 0))
 }
 
 fn timers(spec: &Field<'_>, installation: &Installation) -> Value {
-    let seconds = |name: &str| {
-        let field = spec.get(name);
-        let duration = field.text().filter(|text| text != "0")?.parse::<SignedDuration>().ok();
-        if duration.is_none() {
-            field.expected("a duration such as 90s");
-        } else if duration.is_some_and(|duration| duration.subsec_nanos() != 0) {
-            field.lose(
-                "ironlb counts whole seconds: the time is rounded down, and less than a second gives the default",
-            );
-        }
-        duration.map(|duration| duration.as_secs()).filter(|seconds| *seconds != 0)
-    };
+    let keepalive = read_seconds(&spec.get("keepaliveTime"));
+    let connect = read_seconds(&spec.get("connectTime"));
+    let mut hold = read_seconds(&spec.get("holdTime")).or(keepalive.map(|seconds| seconds.saturating_mul(3)));
+
     let is_left_to_frr = installation.mode.is_some_and(|mode| mode != Mode::Native)
         && installation.version.is_none_or(|version| version >= (14, 9));
-    let keepalive = seconds("keepaliveTime");
-    let hold = seconds("holdTime").or(keepalive.map(|seconds| seconds.saturating_mul(3)));
-    let text = |seconds: Option<i64>| seconds.map(|seconds| seconds.to_string());
+    if hold.is_none() && is_left_to_frr {
+        hold = Some(FRR_HOLD_TIME);
+    }
+
     json!({
-        "holdTime": text(hold.or(is_left_to_frr.then_some(FRR_HOLD_TIME))),
-        "keepaliveInterval": text(keepalive),
-        "connectRetry": text(seconds("connectTime")),
+        "holdTime": hold.map(|seconds| seconds.to_string()),
+        "keepaliveInterval": keepalive.map(|seconds| seconds.to_string()),
+        "connectRetry": connect.map(|seconds| seconds.to_string()),
     })
+}
+
+/// `None` if the duration is absent, invalid, or less than a second.
+fn read_seconds(field: &Field<'_>) -> Option<i64> {
+    let text = field.text().filter(|text| text != "0")?;
+    let Ok(duration) = text.parse::<SignedDuration>() else {
+        field.expected("a duration such as 90s");
+        return None;
+    };
+    if duration.subsec_nanos() != 0 {
+        field.lose("ironlb counts whole seconds: the time is rounded down, and less than a second gives the default");
+    }
+    let seconds = duration.as_secs();
+    (seconds != 0).then_some(seconds)
 }

@@ -45,26 +45,21 @@ pub(crate) type Aliases = BTreeMap<String, String>;
 
 impl<'a> Pool<'a> {
     pub(crate) fn read(named: &Field<'a>, spec: Field<'a>) -> Self {
-        let address = |item: &Field<'_>| {
-            let text: String = item.text()?.split_whitespace().collect();
-            let eip = ironlb_api::Eip::new("", ironlb_api::EipSpec { address: text.clone(), ..Default::default() });
-            match ironlb_translate::eip(&eip).1.first() {
-                Some(issue) => item.error(&issue.message),
-                None => return Some(text),
-            }
-            None
-        };
-        let addresses = spec.get("addresses").required().items().iter().filter_map(address).collect();
+        let addresses = spec.get("addresses").required().items().iter().filter_map(read_range).collect();
         Self { name: name(named), spec, addresses, layer2: Vec::new(), bgp: Vec::new() }
     }
 
     /// Reads a pool of the ConfigMap or an `AddressPool`. They contain their advertisements.
     pub(crate) fn read_old(named: &Field<'a>, spec: &Field<'a>, aliases: &Aliases) -> Self {
         let mut pool = Self::read(named, spec.clone());
-        let (protocol, advertisements) = (spec.get("protocol").required(), spec.get("bgpAdvertisements").items());
-        pool.bgp = advertisements.iter().map(|one| Bgp::read(one, aliases)).collect();
+        pool.bgp = spec.get("bgpAdvertisements").items().iter().map(|one| Bgp::read(one, aliases)).collect();
+
+        let protocol = spec.get("protocol").required();
         match protocol.text().as_deref() {
-            Some("layer2") => (pool.layer2, pool.bgp) = (vec![Layer2::read(spec)], Vec::new()),
+            Some("layer2") => {
+                pool.layer2.push(Layer2::read(spec));
+                pool.bgp.clear();
+            }
             Some("bgp") if pool.bgp.is_empty() => pool.bgp.push(Bgp::read(spec, aliases)),
             Some("bgp") | None => {}
             Some(_) => protocol.expected("layer2 or bgp"),
@@ -82,28 +77,51 @@ impl<'a> Pool<'a> {
     fn is_automatic(&self) -> bool {
         self.spec.get("autoAssign").flag() != Some(false)
     }
+
+    fn labels(&self) -> Labels {
+        let labels = self.spec.object.value["metadata"]["labels"].as_object().into_iter().flatten();
+        labels.filter_map(|(key, value)| Some((key.as_str(), value.as_str()?))).collect()
+    }
 }
 
-/// The pools for which this advertisement holds.
+/// An item of `addresses` without blanks. Reports an error if an Eip would not accept it.
+fn read_range(item: &Field<'_>) -> Option<String> {
+    let text: String = item.text()?.split_whitespace().collect();
+    let eip = ironlb_api::Eip::new("", ironlb_api::EipSpec { address: text.clone(), ..Default::default() });
+    let (_, issues) = ironlb_translate::eip(&eip);
+    if let Some(issue) = issues.first() {
+        item.error(&issue.message);
+        return None;
+    }
+    Some(text)
+}
+
+/// The pools to which this advertisement applies.
 pub(crate) fn advertised<'p, 'a>(spec: &Field<'a>, pools: &'p mut [Pool<'a>]) -> Vec<&'p mut Pool<'a>> {
-    let (names, selectors) = (spec.get("ipAddressPools"), selectors::read(&spec.get("ipAddressPoolSelectors")));
+    let names = spec.get("ipAddressPools");
     for item in names.items() {
         if let Some(name) = item.text().filter(|name| pools.iter().all(|pool| pool.name != *name)) {
             item.lacks(&format!("there is no pool {name}"));
         }
     }
+
     let names = names.texts();
-    let is_meant = |pool: &&mut Pool<'a>| {
-        let labels = pool.spec.object.value["metadata"]["labels"].as_object().into_iter().flatten();
-        let labels: Labels = labels.filter_map(|(key, value)| Some((key.as_str(), value.as_str()?))).collect();
-        let is_selected = names.contains(&pool.name) || selectors.iter().any(|selector| selector.matches(&labels));
-        pool.spec.object.kind == "IPAddressPool" && (is_selected || names.is_empty() && selectors.is_empty())
-    };
-    pools.iter_mut().filter(is_meant).collect()
+    let selectors = selectors::read(&spec.get("ipAddressPoolSelectors"));
+    let applies_to_all = names.is_empty() && selectors.is_empty();
+
+    let mut selected = Vec::new();
+    // The older kinds contain their own advertisements.
+    for pool in pools.iter_mut().filter(|pool| pool.spec.object.kind == "IPAddressPool") {
+        let labels = pool.labels();
+        if applies_to_all || names.contains(&pool.name) || selectors.iter().any(|selector| selector.matches(&labels)) {
+            selected.push(pool);
+        }
+    }
+    selected
 }
 
 /// The nodes of an advertisement, with at least one selector.
-fn nodes(spec: &Field<'_>) -> Vec<Selector> {
+fn read_nodes(spec: &Field<'_>) -> Vec<Selector> {
     let services = spec.get("serviceSelectors");
     if services.is_set() {
         services.lose("ironlb announces all Services of an Eip, also those that these selectors leave out");
@@ -119,30 +137,36 @@ impl<'a> Layer2<'a> {
             let weight = item.get("weight").required().number().unwrap_or_default();
             preferred.push((weight, selectors::read_one(&item.get("preference"))));
         }
-        Self { spec: spec.clone(), nodes: nodes(spec), preferred, interfaces: spec.get("interfaces").texts() }
+        Self { spec: spec.clone(), nodes: read_nodes(spec), preferred, interfaces: spec.get("interfaces").texts() }
     }
 }
 
 impl<'a> Bgp<'a> {
     pub(crate) fn read(spec: &Field<'a>, aliases: &Aliases) -> Self {
-        let length = |name: &str, host: u32| spec.get(name).number().filter(|length| *length != host);
-        let community = |item: &Field<'_>| {
-            let text = item.text()?;
-            let value = aliases.get(&text).cloned().or(Some(text).filter(|t| t.contains(':')));
-            if value.is_none() {
-                item.error("is neither a community nor the name of one; add the file with the Community object");
-            }
-            value
-        };
+        let length_v4 = spec.get("aggregationLength").number().filter(|length| *length != 32);
+        let length_v6 = spec.get("aggregationLengthV6").number().filter(|length| *length != 128);
+        let communities = spec.get("communities").items();
         Self {
             spec: spec.clone(),
-            nodes: nodes(spec),
+            nodes: read_nodes(spec),
             peers: spec.get("peers").texts().into_iter().collect(),
-            lengths: [length("aggregationLength", 32), length("aggregationLengthV6", 128)],
+            lengths: [length_v4, length_v6],
             local_pref: spec.get("localPref").number(),
-            communities: spec.get("communities").items().iter().filter_map(community).collect(),
+            communities: communities.iter().filter_map(|item| read_community(item, aliases)).collect(),
         }
     }
+}
+
+fn read_community(item: &Field<'_>, aliases: &Aliases) -> Option<String> {
+    let text = item.text()?;
+    if let Some(value) = aliases.get(&text) {
+        return Some(value.clone());
+    }
+    if !text.contains(':') {
+        item.error("is neither a community nor the name of one; add the file with the Community object");
+        return None;
+    }
+    Some(text)
 }
 
 /// What an Eip depends on besides its pool.
@@ -162,80 +186,118 @@ pub(crate) fn eip(pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
         "autoAssign": (!pool.is_automatic()).then_some(false),
         "avoidBuggyIPs": pool.spec.get("avoidBuggyIPs").is_true().then_some(true),
     });
-    restrict(&mut eip, &pool.spec.get("serviceAllocation"), around.cluster);
-    // If its own pools are full, MetalLB gives a Service an address of a pool for all. ironlb does so only among Eips with selectors.
-    let priority = pool.priority();
-    if let Some(last) = around.pools.iter().filter_map(Pool::priority).max().filter(|_| pool.is_automatic()) {
-        eip["priority"] = priority.map_or(last + 2, |own| if own == 0 { last + 1 } else { own }).into();
-        if eip["enforceSelectors"].is_null() {
-            eip["serviceSelector"] = json!({});
-        }
-    }
-    announce(&mut eip, pool, around);
-    eip
-}
 
-/// Sets the fields that say which Services get addresses. In MetalLB they also hold for a Service that requests an address.
-fn restrict(eip: &mut Value, allocation: &Field<'_>, cluster: Option<&Cluster>) {
-    let field = allocation.get("namespaceSelectors");
-    let (mut names, mut labels): (BTreeSet<String>, _) =
-        (allocation.get("namespaces").texts().into_iter().collect(), None);
-    let (selectors, mut others) = (selectors::read(&field), Vec::new());
-    for selector in &selectors {
-        let as_labels: Option<BTreeMap<_, _>> = selector.expressions.iter().map(selectors::label).collect();
-        match (selector.expressions.as_slice(), as_labels) {
-            ([one], _) if one.key == "kubernetes.io/metadata.name" && one.operator == Operator::In => {
-                names.extend(one.values.iter().cloned());
-            }
-            (_, Some(as_labels)) if labels.is_none() => labels = Some(json!(as_labels)),
-            _ => others.push(selector.clone()),
-        }
-    }
-    if !selectors.contains(&Selector::default()) {
-        if !others.is_empty() {
-            names.extend(cluster.into_iter().flat_map(|cluster| selectors::names(&others, &cluster.namespaces)));
-            let fix = match cluster {
-                // Without namespaces, the Eip would serve all.
-                _ if names.is_empty() && labels.is_none() => {
-                    eip["disable"] = true.into();
-                    "the Eip gives no new address until you list the namespaces in it and remove `disable`"
-                }
-                Some(_) => "the Eip lists today's namespaces, and you must add new ones to it",
-                None => "namespaces that only the other selectors select get no address until you list them in the Eip",
-            };
-            field.lose(&format!("ironlb selects namespaces by one set of labels: {fix}"));
-        }
-        (eip["namespaces"], eip["namespaceSelector"]) = (unless_empty(names), json!(labels));
-    }
-    let field = allocation.get("serviceSelectors");
-    let selectors = selectors::read(&field);
-    let services = selectors::union(&selectors).or_else(|| {
-        field.lose(
-            "ironlb has one serviceSelector: only Services of the first one get new addresses; give all one label",
-        );
-        selectors.first().cloned()
-    });
-    eip["serviceSelector"] = json!(services.filter(|one| *one != Selector::default()).as_ref().map(selectors::written));
+    // In MetalLB, these limits also apply to a Service that requests an address.
+    let allocation = pool.spec.get("serviceAllocation");
+    set_namespaces(&mut eip, &allocation, around.cluster);
+    eip["serviceSelector"] = service_selector(&allocation.get("serviceSelectors"));
     if ["namespaces", "namespaceSelector", "serviceSelector"].iter().any(|key| !eip[key].is_null()) {
         eip["enforceSelectors"] = true.into();
     }
+    set_priority(&mut eip, pool, around.pools);
+
+    eip["protocol"] = if pool.layer2.is_empty() { "bgp" } else { "layer2" }.into();
+    set_layer2(&mut eip, pool, around);
+    set_bgp(&mut eip, pool, around);
+    eip
 }
 
-fn announce(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
-    let no_nodes = BTreeMap::new();
-    let nodes = around.cluster.map_or(&no_nodes, |cluster| &cluster.nodes);
-    let node_selector =
-        |all: Vec<Selector>, spec: &Field<'_>| selectors::for_nodes(&all, nodes, &spec.get("nodeSelectors"));
-    eip["protocol"] = if pool.layer2.is_empty() { "bgp" } else { "layer2" }.into();
-    if let Some(first) = pool.layer2.first() {
-        eip["nodeSelector"] =
-            node_selector(pool.layer2.iter().flat_map(|one| one.nodes.clone()).collect(), &first.spec);
-        eip["layer2"]["interfaces"] = unless_empty(interfaces(pool));
-        eip["layer2"]["preferredNodeSelectors"] = preferred_nodes(pool);
+/// Keeps MetalLB's order: pools with a priority, then other pools with `serviceAllocation`, then pools for all.
+fn set_priority(eip: &mut Value, pool: &Pool<'_>, pools: &[Pool<'_>]) {
+    let Some(last) = pools.iter().filter_map(Pool::priority).max() else { return };
+    if !pool.is_automatic() {
+        return;
     }
+    let priority = match pool.priority() {
+        Some(0) => last + 1,
+        Some(own) => own,
+        None => last + 2,
+    };
+    eip["priority"] = priority.into();
+
+    // If its own pools are full, MetalLB gives a Service an address of a pool for all. ironlb does so only among Eips with selectors.
+    if eip["enforceSelectors"].is_null() {
+        eip["serviceSelector"] = json!({});
+    }
+}
+
+/// An Eip has a list of names and one set of labels. Other selectors become the names that they select today.
+fn set_namespaces(eip: &mut Value, allocation: &Field<'_>, cluster: Option<&Cluster>) {
+    let mut names: BTreeSet<String> = allocation.get("namespaces").texts().into_iter().collect();
+    let field = allocation.get("namespaceSelectors");
+    let selectors = selectors::read(&field);
+    if selectors.contains(&Selector::default()) {
+        // The pool serves all namespaces.
+        return;
+    }
+
+    let mut labels = None;
+    let mut others = Vec::new();
+    for selector in &selectors {
+        let as_labels: Option<BTreeMap<_, _>> = selector.expressions.iter().map(selectors::label).collect();
+        if let [one] = selector.expressions.as_slice()
+            && one.key == "kubernetes.io/metadata.name"
+            && one.operator == Operator::In
+        {
+            names.extend(one.values.iter().cloned());
+        } else if labels.is_none() && as_labels.is_some() {
+            labels = as_labels;
+        } else {
+            others.push(selector.clone());
+        }
+    }
+
+    if !others.is_empty() {
+        if let Some(cluster) = cluster {
+            names.extend(selectors::names(&others, &cluster.namespaces));
+        }
+        let would_serve_all = names.is_empty() && labels.is_none();
+        if would_serve_all {
+            eip["disable"] = true.into();
+        }
+        let fix = if would_serve_all {
+            "the Eip gives no new address until you list the namespaces in it and remove `disable`"
+        } else if cluster.is_some() {
+            "the Eip lists today's namespaces, and you must add new ones to it"
+        } else {
+            "namespaces that only the other selectors select get no address until you list them in the Eip"
+        };
+        field.lose(&format!("ironlb selects namespaces by one set of labels: {fix}"));
+    }
+
+    eip["namespaces"] = unless_empty(names);
+    eip["namespaceSelector"] = json!(labels);
+}
+
+/// Null for all Services.
+fn service_selector(field: &Field<'_>) -> Value {
+    let selectors = selectors::read(field);
+    if let Some(union) = selectors::union(&selectors) {
+        return selectors::to_json_unless_empty(&union);
+    }
+    field.lose("ironlb has one serviceSelector: only Services of the first one get new addresses; give all one label");
+    selectors.first().map_or(Value::Null, selectors::written)
+}
+
+/// One selector for the nodes of several advertisements. A loss is reported at the advertisement `spec`.
+fn node_selector(selectors: &[Selector], spec: &Field<'_>, cluster: Option<&Cluster>) -> Value {
+    let no_nodes = BTreeMap::new();
+    let nodes = cluster.map_or(&no_nodes, |cluster| &cluster.nodes);
+    selectors::for_nodes(selectors, nodes, &spec.get("nodeSelectors"))
+}
+
+fn set_layer2(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
+    let Some(first) = pool.layer2.first() else { return };
+    let nodes: Vec<Selector> = pool.layer2.iter().flat_map(|one| one.nodes.clone()).collect();
+    eip["nodeSelector"] = node_selector(&nodes, &first.spec, around.cluster);
+    eip["layer2"]["interfaces"] = unless_empty(interfaces(pool));
+    eip["layer2"]["preferredNodeSelectors"] = preferred_nodes(pool);
+}
+
+/// Call this after [`set_layer2`], whose nodes take precedence.
+fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
     // The shortest prefix is the one that other networks get. Routes to single addresses beside it often have `no-advertise`.
-    let length = |one: &&Bgp<'_>| one.lengths.map(|length| length.unwrap_or(u32::MAX));
-    let Some(main) = pool.bgp.iter().min_by_key(length) else {
+    let Some(main) = pool.bgp.iter().min_by_key(|one| one.lengths.map(|length| length.unwrap_or(u32::MAX))) else {
         if pool.layer2.is_empty() {
             pool.spec.lacks(
                 "no advertisement names this pool, so ironlb only allocates its addresses (bgp.enabled is false)",
@@ -244,13 +306,16 @@ fn announce(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
         }
         return;
     };
+
     if !around.has_peers {
         main.spec.lacks("there is no BGP peer, so no router gets these routes");
         if !pool.layer2.is_empty() {
             return;
         }
     }
-    let bgp_nodes = node_selector(pool.bgp.iter().flat_map(|one| one.nodes.clone()).collect(), &main.spec);
+
+    let nodes: Vec<Selector> = pool.bgp.iter().flat_map(|one| one.nodes.clone()).collect();
+    let bgp_nodes = node_selector(&nodes, &main.spec, around.cluster);
     eip["bgp"] = routes(main, pool, around);
     if pool.layer2.is_empty() {
         eip["nodeSelector"] = bgp_nodes;
@@ -268,17 +333,25 @@ fn preferred_nodes(pool: &Pool<'_>) -> Value {
     let Some(first) = pool.layer2.iter().find(|one| !one.preferred.is_empty()) else { return Value::Null };
     let field = first.spec.get("preferredNodeSelectors");
     field.remark("an address returns to a preferred node only with `ironlb rebalance`");
+
     let mut by_weight: BTreeMap<u32, Vec<Selector>> = BTreeMap::new();
     for (weight, selector) in pool.layer2.iter().flat_map(|one| &one.preferred) {
         by_weight.entry(*weight).or_default().push(selector.clone());
     }
+
+    // MetalLB adds the weights of all matching selectors. An order is the same only if each weight has one selector, and no node matches two.
     let mut ordered: Vec<Selector> = Vec::new();
     let mut is_exact = true;
     for equal in by_weight.into_values().rev() {
-        let equal = selectors::union(&equal).map_or(equal, |union| vec![union]);
-        is_exact &= equal.len() == 1 && !ordered.iter().any(|earlier| selectors::may_overlap(earlier, &equal[0]));
-        ordered.extend(equal);
+        if let Some(union) = selectors::union(&equal) {
+            is_exact &= !ordered.iter().any(|earlier| selectors::may_overlap(earlier, &union));
+            ordered.push(union);
+        } else {
+            is_exact = false;
+            ordered.extend(equal);
+        }
     }
+
     if !is_exact {
         field.lose("ironlb adds no weights: the first matching selector ranks a node, so check their order in the Eip");
     }
@@ -288,22 +361,33 @@ fn preferred_nodes(pool: &Pool<'_>) -> Value {
 /// The interfaces of all advertisements. Empty if one of them allows all interfaces.
 fn interfaces(pool: &Pool<'_>) -> Vec<String> {
     let (open, limited): (Vec<_>, Vec<_>) = pool.layer2.iter().partition(|one| one.interfaces.is_empty());
+    if !open.is_empty() {
+        for one in limited {
+            if !open.iter().any(|other| includes(&other.nodes, &one.nodes)) {
+                let effect = "these nodes may answer on any interface, because another advertisement names none";
+                report_lost_interfaces(pool, one, effect);
+            }
+        }
+        return Vec::new();
+    }
+
     let mut names = Vec::new();
     for one in limited {
-        let lose = |text: &str| one.spec.get("interfaces").lose(&format!("for Eip {}, {text}", pool.name));
-        if open.is_empty() {
-            names.extend(one.interfaces.iter().filter(|name| !names.contains(*name)).cloned().collect::<Vec<_>>());
-            if names.len() > 1 {
-                let names = names.join(", ");
-                lose(&format!(
-                    "a node answers on only one of {names}: the first in the address's subnet, or else the first that is up"
-                ));
-            }
-        } else if !open.iter().any(|other| includes(&other.nodes, &one.nodes)) {
-            lose("these nodes may answer on any interface, because another advertisement names none");
+        let new: Vec<String> = one.interfaces.iter().filter(|name| !names.contains(*name)).cloned().collect();
+        names.extend(new);
+        if names.len() > 1 {
+            let effect = format!(
+                "a node answers on only one of {}: the first in the address's subnet, or else the first that is up",
+                names.join(", ")
+            );
+            report_lost_interfaces(pool, one, &effect);
         }
     }
     names
+}
+
+fn report_lost_interfaces(pool: &Pool<'_>, advertisement: &Layer2<'_>, effect: &str) {
+    advertisement.spec.get("interfaces").lose(&format!("for Eip {}, {effect}", pool.name));
 }
 
 /// True if the first selectors certainly select each node that the second ones select.
@@ -320,6 +404,7 @@ fn routes(main: &Bgp<'_>, pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
         communities.extend(one.communities.iter().cloned());
         local_pref = local_pref.or(one.local_pref);
     }
+
     for one in pool.bgp.iter().filter(|one| !is_same_route(one, main)) {
         // The whole route is lost, so its attributes need no note.
         if one.lengths != main.lengths {
@@ -336,6 +421,7 @@ fn routes(main: &Bgp<'_>, pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
             lose_route_field(pool, one, "communities", effect);
         }
     }
+
     if local_pref.is_none() && around.sends_zero_preference {
         local_pref = Some(0);
     }
@@ -359,7 +445,7 @@ fn lose_route_field(pool: &Pool<'_>, advertisement: &Bgp<'_>, field: &str, effec
     advertisement.spec.get(field).lose(&text);
 }
 
-/// The peers of all advertisements. Notes a loss for the nodes that had fewer peers.
+/// The peers of all advertisements. Reports a loss for the nodes that had fewer peers.
 fn peers_of_eip(pool: &Pool<'_>) -> BTreeSet<String> {
     let peers = united_peers(pool.bgp.iter());
     for one in &pool.bgp {
@@ -401,8 +487,8 @@ pub(crate) fn unless_empty<T: Into<Value>>(items: impl IntoIterator<Item = T>) -
 /// The name for an object. The ConfigMap allows names that Kubernetes refuses.
 pub(crate) fn name(field: &Field<'_>) -> String {
     let name = field.clone().required().text().unwrap_or_default();
-    let letter = |letter: char| if letter.is_ascii_alphanumeric() || letter == '.' { letter } else { '-' };
-    let valid = name.to_ascii_lowercase().chars().map(letter).collect::<String>().trim_matches(['-', '.']).to_owned();
+    let dashed = name.to_ascii_lowercase().replace(|one: char| !one.is_ascii_alphanumeric() && one != '.', "-");
+    let valid = dashed.trim_matches(['-', '.']).to_owned();
     if valid == name {
         return name;
     }

@@ -41,25 +41,30 @@ pub fn files(converted: &Converted) -> anyhow::Result<Vec<(&'static str, String)
     for object in &converted.objects {
         write!(objects, "---\n{}", serde_saphyr::to_string(object)?)?;
     }
-    let mut files =
-        vec![(VALUES, format!("{HEADER}{}", serde_saphyr::to_string(&converted.values)?)), (OBJECTS, objects)];
+
+    let values = format!("{HEADER}{}", serde_saphyr::to_string(&converted.values)?);
+    let mut files = vec![(VALUES, values), (OBJECTS, objects)];
     if !converted.passwords.is_empty() {
-        let get = format!("kubectl -n {} get", quoted(&converted.namespace));
-        let mut script = format!("{HEADER}{SCRIPT}");
-        for (secret, source) in &converted.passwords {
-            let read = match source {
-                Password::Secret(name) => format!("{get} secret -o jsonpath='{{.data.password}}' -- {}", quoted(name)),
-                Password::Peer(name) => {
-                    format!("{get} bgppeers.metallb.io -o jsonpath='{{.spec.password}}' -- {} | base64", quoted(name))
-                }
-                Password::ConfigMap(router) => {
-                    let question = quoted(&format!("Password for the router {router}: "));
-                    format!("IFS= read -rsp {question} typed; echo\nprintf %s \"$typed\" | base64")
-                }
-            };
-            writeln!(script, "{read} | store {}", quoted(secret))?;
-        }
-        files.push((SECRETS, script));
+        files.push((SECRETS, secrets_script(converted)?));
     }
     Ok(files)
+}
+
+fn secrets_script(converted: &Converted) -> Result<String, std::fmt::Error> {
+    let get = format!("kubectl -n {} get", quoted(&converted.namespace));
+    let mut script = format!("{HEADER}{SCRIPT}");
+    for (secret, source) in &converted.passwords {
+        let read = match source {
+            Password::Secret(name) => format!("{get} secret -o jsonpath='{{.data.password}}' -- {}", quoted(name)),
+            Password::Peer(name) => {
+                format!("{get} bgppeers.metallb.io -o jsonpath='{{.spec.password}}' -- {} | base64", quoted(name))
+            }
+            Password::ConfigMap(router) => {
+                let question = quoted(&format!("Password for the router {router}: "));
+                format!("IFS= read -rsp {question} typed; echo\nprintf %s \"$typed\" | base64")
+            }
+        };
+        writeln!(script, "{read} | store {}", quoted(secret))?;
+    }
+    Ok(script)
 }

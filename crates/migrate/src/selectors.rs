@@ -39,8 +39,11 @@ pub(crate) fn may_overlap(first: &Selector, second: &Selector) -> bool {
 }
 
 fn requirement(item: &Field<'_>) -> Option<Requirement> {
-    let (key, operator) = (item.get("key").required().text(), item.get("operator").required());
+    // All fields are read before the first return, so that none is reported as unknown.
+    let key = item.get("key").required().text();
+    let operator = item.get("operator").required();
     let values = item.get("values").items().iter().map(|value| value.text().unwrap_or_default()).collect();
+
     let operator = match operator.text()?.to_lowercase().as_str() {
         "in" => Operator::In,
         "notin" => Operator::NotIn,
@@ -59,20 +62,25 @@ pub(crate) fn union(selectors: &[Selector]) -> Option<Selector> {
     if selectors.is_empty() || selectors.contains(&Selector::default()) {
         return Some(Selector::default());
     }
-    selectors.iter().try_fold(selectors.first()?.clone(), |mut all, next| {
-        if all.expressions.len() != next.expressions.len() {
-            return None;
+    let (first, rest) = selectors.split_first()?;
+    rest.iter().try_fold(first.clone(), merge)
+}
+
+/// `None` unless both selectors are equal, or differ only in the values of one `In` requirement.
+fn merge(mut selector: Selector, other: &Selector) -> Option<Selector> {
+    if selector.expressions.len() != other.expressions.len() {
+        return None;
+    }
+    let pairs = selector.expressions.iter_mut().zip(&other.expressions);
+    let mut differences: Vec<_> = pairs.filter(|(a, b)| a != b).collect();
+    match differences.as_mut_slice() {
+        [] => {}
+        [(a, b)] if a.key == b.key && a.operator == Operator::In && b.operator == Operator::In => {
+            a.values.extend(b.values.iter().cloned());
         }
-        let mut differences = all.expressions.iter_mut().zip(&next.expressions).filter(|(a, b)| a != b);
-        match (differences.next(), differences.next()) {
-            (None, _) => {}
-            (Some((a, b)), None) if a.key == b.key && a.operator == Operator::In && b.operator == Operator::In => {
-                a.values.extend(b.values.iter().cloned());
-            }
-            _ => return None,
-        }
-        Some(all)
-    })
+        _ => return None,
+    }
+    Some(selector)
 }
 
 /// The names of the objects that one of the selectors selects.
@@ -83,28 +91,47 @@ pub(crate) fn names(selectors: &[Selector], objects: &BTreeMap<String, Labels>) 
 
 /// The `nodeSelector` for these selectors, or null for all nodes. `nodes` is empty if the cluster was not read.
 pub(crate) fn for_nodes(selectors: &[Selector], nodes: &BTreeMap<String, Labels>, field: &Field<'_>) -> Value {
+    if let Some(union) = union(selectors) {
+        return to_json_unless_empty(&union);
+    }
+    if let Some(by_hostname) = select_by_hostname(selectors, nodes) {
+        field.lose("ironlb has one nodeSelector: it now lists today's nodes, and you must add new nodes to it");
+        return written(&by_hostname);
+    }
+    field.lose("ironlb has one nodeSelector: only the nodes of the first one announce; give all nodes one label");
+    selectors.first().map_or(Value::Null, written)
+}
+
+/// A selector that lists the selected nodes. `None` if there are none, or if one lacks the label.
+fn select_by_hostname(selectors: &[Selector], nodes: &BTreeMap<String, Labels>) -> Option<Selector> {
     const HOSTNAME: &str = "kubernetes.io/hostname";
-    let selector = union(selectors).unwrap_or_else(|| {
-        let hosts = names(selectors, nodes).into_iter().map(|name| Some(nodes.get(&name)?.get(HOSTNAME)?.to_owned()));
-        if let Some(values) = hosts.collect::<Option<BTreeSet<String>>>().filter(|hosts| !hosts.is_empty()) {
-            field.lose("ironlb has one nodeSelector: it now lists today's nodes, and you must add new nodes to it");
-            let expressions = vec![Requirement { key: HOSTNAME.to_owned(), operator: Operator::In, values }];
-            return Selector { labels: BTreeMap::new(), expressions };
-        }
-        field.lose("ironlb has one nodeSelector: only the nodes of the first one announce; give all nodes one label");
-        selectors.first().cloned().unwrap_or_default()
-    });
-    if selector == Selector::default() { Value::Null } else { written(&selector) }
+    let mut values = BTreeSet::new();
+    for name in names(selectors, nodes) {
+        values.insert(nodes.get(&name)?.get(HOSTNAME)?.to_owned());
+    }
+    if values.is_empty() {
+        return None;
+    }
+    let expressions = vec![Requirement { key: HOSTNAME.to_owned(), operator: Operator::In, values }];
+    Some(Selector { labels: BTreeMap::new(), expressions })
 }
 
 /// The label that a requirement asks for, if it asks for exactly one.
 pub(crate) fn label(requirement: &Requirement) -> Option<(&String, &String)> {
-    let is_one = requirement.operator == Operator::In && requirement.values.len() == 1;
-    Some((&requirement.key, requirement.values.first().filter(|_| is_one)?))
+    if requirement.operator != Operator::In || requirement.values.len() != 1 {
+        return None;
+    }
+    Some((&requirement.key, requirement.values.first()?))
+}
+
+/// Null for the selector that selects everything.
+pub(crate) fn to_json_unless_empty(selector: &Selector) -> Value {
+    if *selector == Selector::default() { Value::Null } else { written(selector) }
 }
 
 pub(crate) fn written(selector: &Selector) -> Value {
-    let (mut all, mut expressions) = (json!({}), Vec::new());
+    let mut all = json!({});
+    let mut expressions = Vec::new();
     for requirement in &selector.expressions {
         let Requirement { key, operator, values } = requirement;
         match label(requirement) {

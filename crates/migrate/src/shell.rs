@@ -10,15 +10,19 @@ pub(crate) const USE_CLUSTER: &str = "render it first, or leave out -f to read t
 
 /// The message for a text in this file, if the text has a template or a variable.
 pub(crate) fn unrendered(file: &str, text: &str) -> Option<String> {
-    if !["{{", "{%", "<%", "#%", "%{"].iter().any(|mark| text.contains(mark)) {
-        let input = if file == "-" { String::new() } else { format!(" < {}", quoted(file)) };
-        return text.contains('$').then(|| render_with(&format!("envsubst{input}")));
+    let is_template = ["{{", "{%", "<%", "#%", "%{"].iter().any(|mark| text.contains(mark));
+    if is_template {
+        return Some(match Path::new(file).ancestors().find(|path| path.ends_with("templates")) {
+            // Ansible also has a directory with this name.
+            Some(templates) if !file.ends_with(".j2") => render_with(&format!("helm template {}", parent(templates))),
+            _ => format!("is a template: {USE_CLUSTER}"),
+        });
     }
-    Some(match Path::new(file).ancestors().find(|path| path.ends_with("templates")) {
-        // Ansible also has a directory with this name.
-        Some(templates) if !file.ends_with(".j2") => render_with(&format!("helm template {}", parent(templates))),
-        _ => format!("is a template: {USE_CLUSTER}"),
-    })
+    if text.contains('$') {
+        let input = if file == "-" { String::new() } else { format!(" < {}", quoted(file)) };
+        return Some(render_with(&format!("envsubst{input}")));
+    }
+    None
 }
 
 /// What to run next if these directories had no pool. `None` for any other result, because other errors have their own advice.
