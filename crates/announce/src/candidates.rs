@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use ironlb_model::{Eip, EipName, IpFamily, Node, NodeKey, NodeName, Snapshot, SpeakerReport, Timestamp};
 
+use crate::forwarding::{blocked_paths, other_proxy};
 use crate::health::Faults;
 use crate::interface::{Nic, own_nics, reported_nics};
 use crate::node_set::NodeSet;
-use crate::rules::{blocked_paths, other_proxy};
 use crate::{ExcludeLabel, LocalView, Memory, WithholdCause};
 
 /// How long a node must be NotReady before other nodes are preferred. Chosen, because the restart of a kubelet is no outage.
@@ -135,7 +135,7 @@ impl<'a> Candidates<'a> {
             healthy: NodeSet::of(&nodes, Candidate::is_healthy),
             cordons: cordons(&nodes, view),
             blocked: blocked_nodes(snapshot, view, &indexes),
-            faults: Faults::new(view, memory, now),
+            faults: Faults::new(nodes.iter().map(|one| one.name).collect(), view, memory, now),
             indexes,
             nodes,
         }

@@ -8,7 +8,6 @@ use std::net::IpAddr;
 
 use ironlb_model::{Carrier, Health, IpFamily, NodeName, Service, Timestamp, TrafficPolicy, seeded_fnv};
 
-use crate::candidates::Candidates;
 use crate::node_set::NodeSet;
 use crate::vips::Vip;
 use crate::{LocalView, Memory};
@@ -16,6 +15,8 @@ use crate::{LocalView, Memory};
 /// The faults of the nodes, as far as this node can judge them.
 #[derive(Debug)]
 pub(crate) struct Faults<'a> {
+    /// In the order of their indexes in a [`NodeSet`].
+    candidates: Vec<&'a NodeName>,
     view: &'a LocalView,
     /// True if this node had the API server for [`Health::CUT_OFF_AFTER`]. Otherwise all nodes may have lost it.
     had_api_server: bool,
@@ -34,7 +35,7 @@ struct VipFacts<'a> {
 }
 
 impl<'a> Faults<'a> {
-    pub(crate) fn new(view: &'a LocalView, memory: &Memory, now: Timestamp) -> Self {
+    pub(crate) fn new(candidates: Vec<&'a NodeName>, view: &'a LocalView, memory: &Memory, now: Timestamp) -> Self {
         let mut reallocated = BTreeSet::new();
         for (vip, (owner, at)) in &memory.reallocated {
             let was_stale_then = view.faults.get(owner).is_some_and(|health| now.since(*at) <= health.stale_for);
@@ -44,7 +45,7 @@ impl<'a> Faults<'a> {
         }
 
         let had_api_server = view.current_since.is_some_and(|since| now.since(since) >= Health::CUT_OFF_AFTER);
-        Self { view, had_api_server, reallocated }
+        Self { candidates, view, had_api_server, reallocated }
     }
 
     pub(crate) fn carrier(&self, node: &NodeName) -> Carrier {
@@ -58,13 +59,13 @@ impl<'a> Faults<'a> {
     /// The nodes that may replace an owner without the API server. `None` for other owners.
     ///
     /// Such an owner may still serve. So this is the last rule: a node that any other rule excludes does not get the vip.
-    pub(crate) fn successors(&self, vip: &Vip<'_>, candidates: &Candidates<'_>) -> Option<NodeSet> {
+    pub(crate) fn successors(&self, vip: &Vip<'_>, with_proxy: &NodeSet) -> Option<NodeSet> {
         let owner = self.view.owners.get(&vip.address).filter(|owner| self.is_cut_off(owner))?;
         if !vip.has_endpoint_besides(|node| self.is_isolated(node)) {
             return None;
         }
-        let mut successors = NodeSet::of(&candidates.nodes, |candidate| candidate.name != owner);
-        successors.intersect(&candidates.with_proxy);
+        let mut successors = NodeSet::of(&self.candidates, |node| *node != owner);
+        successors.intersect(with_proxy);
         Some(successors)
     }
 
@@ -73,7 +74,7 @@ impl<'a> Faults<'a> {
     }
 
     /// The nodes that can serve this vip in Layer 2. `None` if no node has a fault.
-    pub(crate) fn able(&self, vip: &Vip<'_>, candidates: &Candidates<'_>) -> Option<NodeSet> {
+    pub(crate) fn able(&self, vip: &Vip<'_>) -> Option<NodeSet> {
         if self.view.faults.is_empty() {
             return None;
         }
@@ -84,7 +85,7 @@ impl<'a> Faults<'a> {
             has_reachable_endpoint: vip.has_endpoint_besides(|node| self.is_isolated(node)),
             has_endpoint_with_carrier: vip.has_endpoint_besides(|node| self.carrier(node) == Carrier::Lost),
         };
-        Some(NodeSet::of(&candidates.nodes, |candidate| self.can_serve(candidate.name, vip, &facts)))
+        Some(NodeSet::of(&self.candidates, |node| self.can_serve(node, vip, &facts)))
     }
 
     fn can_serve(&self, node: &NodeName, vip: &Vip<'_>, facts: &VipFacts<'_>) -> bool {

@@ -470,7 +470,7 @@ impl<'a> EipRules<'a> {
             (Rule::Subnet, Cow::Owned(on_subnet)),
         ];
 
-        if let Some(able) = candidates.faults.able(vip, candidates) {
+        if let Some(able) = candidates.faults.able(vip) {
             rules.push((Rule::Health, Cow::Owned(able)));
         }
         rules.push((Rule::Network, Cow::Borrowed(&candidates.connected)));
@@ -485,7 +485,7 @@ impl<'a> EipRules<'a> {
         if let Some(successors) = self.after_cordon(candidates, vip.address, owner) {
             rules.push((Rule::Cordon, Cow::Owned(successors)));
         }
-        if let Some(successors) = candidates.faults.successors(vip, candidates) {
+        if let Some(successors) = candidates.faults.successors(vip, &candidates.with_proxy) {
             rules.push((Rule::Contact, Cow::Owned(successors)));
         }
         rules

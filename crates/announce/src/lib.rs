@@ -7,7 +7,7 @@
 //! - `bgp`: which routes each router gets, from every node that may announce the vip;
 //! - `boot`, `kube_proxy`: whether this node can already forward connections;
 //! - `gateways`, `return_path`: which way replies take, and whether the kernel of this node drops packets of clients;
-//! - `owners`, `rules`: which nodes may have connections to a vip, and the nftables rules of this node;
+//! - `owners`, `forwarding`, `rules`: which nodes may have connections to a vip, and the nftables rules of this node;
 //! - `report`: what the Speaker object shows;
 //! - `rebalance`: which vips to move to other nodes.
 //!
@@ -31,6 +31,7 @@ mod cause;
 mod decide;
 mod drain;
 mod elect;
+mod forwarding;
 mod gateways;
 mod health;
 mod interface;

@@ -15,27 +15,15 @@ use ironlb_model::{
 };
 
 pub use self::paths::PathChecks;
-pub(crate) use self::paths::blocked_paths;
 pub use self::probes::NodeProbes;
 use self::ring::Rings;
+use crate::forwarding::other_proxy;
 use crate::vips::{Vip, vips};
 use crate::{Memory, Step, WithholdCause};
 
 /// The limit for the ports of a family, and for its source ranges, because tenants choose these numbers. Further addresses reject nothing,
 /// or stay silent. Chosen: five for each of 10,000 Services.
 const MAX_ELEMENTS: usize = 50_000;
-
-/// The network plugins that can handle Services before kube-proxy does, each with an interface that shows it.
-const OTHER_PROXIES: [(&str, &str); 3] =
-    [("Cilium", "cilium_host"), ("Calico's eBPF mode", "bpfin.cali"), ("Antrea", "antrea-gw0")];
-
-/// The network plugin that may bypass the rules. The node still forwards packets, but a cordon must not rely on that.
-pub(crate) fn other_proxy(interfaces: &Interfaces) -> Option<&'static str> {
-    let found = OTHER_PROXIES
-        .into_iter()
-        .find(|(_, interface)| interfaces.by_name.contains_key(&InterfaceName::from(*interface)));
-    found.map(|(plugin, _)| plugin)
-}
 
 /// How the node handles Services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -14,6 +14,7 @@ use ironlb_model::{
 
 use super::ring::Rings;
 use super::{ConnectionDraining, RuleInputs};
+use crate::forwarding::blocked_paths;
 use crate::vips::Vip;
 
 /// The time between two rounds of probes.
@@ -27,15 +28,6 @@ const LISTENING_ROUNDS: u8 = 30;
 
 /// A path is blocked if the controls of this many rounds arrive alone. Chosen: a few lost frames reset no connection.
 const LOST_PROBES: u8 = 3;
-
-/// The failures that this node has found, and those in the current reports. An expired report does not count, because its speaker cannot
-/// check again.
-pub(crate) fn blocked_paths<'a>(
-    snapshot: &'a Snapshot,
-    own: &'a BTreeSet<BlockedPath>,
-) -> impl Iterator<Item = &'a BlockedPath> {
-    snapshot.speakers.values().filter(|report| report.ready).flat_map(|report| &report.blocked_paths).chain(own)
-}
 
 /// For each Eip and each address of a blocked sender: the first node that reports it.
 ///

@@ -10,7 +10,8 @@ use ironlb_model::{
     Eip, EipName, Hop, Interface, IpFamily, Node, NodeName, Prefix, SpeakerReport, TrafficPolicy, is_subnet,
 };
 
-use super::{RuleInputs, RulePlan, blocked_paths};
+use super::{RuleInputs, RulePlan};
+use crate::forwarding::blocked_paths;
 use crate::judge::selects;
 use crate::vips::{Served, Vip};
 
