@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::path::Path;
 use std::sync::Arc;
 
 use ironlb_model::well_known::{BGP_CONF_NAME, LOAD_BALANCER_CLASS, USUAL_NAMESPACES};
@@ -12,10 +13,11 @@ use crate::field::{Field, Level, Note, Notes, OLD_CONFIG, Object, VALUES};
 use crate::installation::{self, Installation, Mode};
 use crate::peers::{self, Password, Peer};
 use crate::pools::{self, Aliases, Bgp, Cluster, Layer2, Pool, name, unless_empty};
+use crate::shell::quoted;
 
 pub const USUAL_NAMESPACE: &str = "metallb-system";
 
-pub(crate) const NO_POOL: &str = "found no address pool of MetalLB";
+const NO_POOL: &str = "found no address pool of MetalLB";
 
 /// The kinds that describe the installation, or that only report.
 const OTHER_KINDS: [&str; 6] =
@@ -66,6 +68,21 @@ pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> 
     let namespace = find_namespace(&pools, &roots, notes);
     let values = chart_values(&installation, &namespace, &passwords);
     Converted { namespace, class: installation.class, values, objects: written, passwords, notes: notes.sorted() }
+}
+
+/// What to run next if these directories had no pool. `None` for any other result, because other errors have their own advice.
+#[must_use]
+pub fn how_to_find_pools(converted: &Converted, directories: &[&Path]) -> Option<String> {
+    if directories.is_empty() || converted.notes.iter().all(|note| note.text != NO_POOL) {
+        return None;
+    }
+    let directories: Vec<String> = directories.iter().map(|path| quoted(&path.to_string_lossy())).collect();
+    Some(format!(
+        "To find the files with pools, run:\n  grep -rlE 'AddressPool|address-pools' {}\n\
+         Then pass their directory:\n  ironlb migrate metallb -f DIRECTORY\n\
+         Or read the cluster instead:\n  ironlb migrate metallb",
+        directories.join(" ")
+    ))
 }
 
 fn report_unknown_installation(installation: &Installation, pools: &[Pool<'_>], peers: &[Peer<'_>], notes: &Notes) {

@@ -15,9 +15,8 @@ mod shell;
 #[cfg(test)]
 mod tests;
 
-pub use convert::{Converted, USUAL_NAMESPACE, convert};
+pub use convert::{Converted, USUAL_NAMESPACE, convert, how_to_find_pools};
 pub use field::{Level, Note, Notes, Object, Place};
 pub use installation::{is_running_controller, is_speaker};
 pub use peers::Password;
 pub use pools::Cluster;
-pub use shell::how_to_find_pools;

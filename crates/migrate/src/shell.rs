@@ -4,8 +4,6 @@ use std::path::Path;
 
 use ironlb_diagnose::escaped;
 
-use crate::convert::{Converted, NO_POOL};
-
 pub(crate) const USE_CLUSTER: &str = "render it first, or leave out -f to read the cluster";
 
 /// The message for a text in this file, if the text has a template or a variable.
@@ -23,21 +21,6 @@ pub(crate) fn unrendered(file: &str, text: &str) -> Option<String> {
         return Some(render_with(&format!("envsubst{input}")));
     }
     None
-}
-
-/// What to run next if these directories had no pool. `None` for any other result, because other errors have their own advice.
-#[must_use]
-pub fn how_to_find_pools(converted: &Converted, directories: &[&Path]) -> Option<String> {
-    if directories.is_empty() || converted.notes.iter().all(|note| note.text != NO_POOL) {
-        return None;
-    }
-    let directories: Vec<String> = directories.iter().map(|path| quoted(&path.to_string_lossy())).collect();
-    Some(format!(
-        "To find the files with pools, run:\n  grep -rlE 'AddressPool|address-pools' {}\n\
-         Then pass their directory:\n  ironlb migrate metallb -f DIRECTORY\n\
-         Or read the cluster instead:\n  ironlb migrate metallb",
-        directories.join(" ")
-    ))
 }
 
 pub(crate) fn render_with(command: &str) -> String {
