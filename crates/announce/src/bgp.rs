@@ -70,7 +70,7 @@ pub(crate) fn plan<'v>(
     let (sessions, refused) = match &own {
         Ok(own) => {
             let has_vips = vips.clone().next().is_some();
-            let awaited = if has_vips { None } else { sessions::awaited(snapshot) };
+            let awaited = if has_vips { None } else { sessions::awaited_take_over(snapshot) };
             sessions::sessions(snapshot, view, memory, own, awaited)
         }
         Err(_) => (BTreeMap::new(), BTreeMap::new()),

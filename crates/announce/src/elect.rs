@@ -92,7 +92,7 @@ pub(crate) fn rank(vip: &VipCandidates, node: usize, elected: usize, candidates:
     let own = score(node);
 
     let mut better = 0;
-    for tier in vip.tiers.iter().filter_map(|tier| vip.nodes.both(tier)) {
+    for tier in vip.tiers.iter().filter_map(|tier| vip.nodes.overlap(tier)) {
         let others = tier.iter().filter(|n| *n != elected);
         if tier.contains(node) {
             // Of two equal scores, the name that sorts first wins.
@@ -106,7 +106,7 @@ pub(crate) fn rank(vip: &VipCandidates, node: usize, elected: usize, candidates:
 
 /// The `nodes` of the first tier that has any of them.
 pub(crate) fn best_of(nodes: &NodeSet, tiers: &[NodeSet]) -> NodeSet {
-    tiers.iter().find_map(|tier| nodes.both(tier)).unwrap_or_else(|| nodes.clone())
+    tiers.iter().find_map(|tier| nodes.overlap(tier)).unwrap_or_else(|| nodes.clone())
 }
 
 /// The node with the highest rendezvous score among the nodes that `is_allowed` accepts. `is_allowed` is called only for a node with the

@@ -74,7 +74,7 @@ impl<'a> Faults<'a> {
     }
 
     /// The nodes that can serve this vip in Layer 2. `None` if no node has a fault.
-    pub(crate) fn able(&self, vip: &Vip<'_>) -> Option<NodeSet> {
+    pub(crate) fn nodes_able_to_serve(&self, vip: &Vip<'_>) -> Option<NodeSet> {
         if self.view.faults.is_empty() {
             return None;
         }

@@ -153,7 +153,7 @@ impl<'a> Choice<'a> {
     }
 
     /// The allowed interface on which the node answers for the vip.
-    pub(crate) fn take<'n>(&self, allowed: &[Nic<'n>], node: &Node, vip: IpAddr) -> Option<Nic<'n>> {
+    pub(crate) fn interface_for<'n>(&self, allowed: &[Nic<'n>], node: &Node, vip: IpAddr) -> Option<Nic<'n>> {
         self.on_subnet(allowed, node, vip).or_else(|| self.off_subnet(allowed, node, Some(IpFamily::of(vip))))
     }
 

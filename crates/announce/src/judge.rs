@@ -100,7 +100,7 @@ impl<'j> Judgement<'j> {
 
     /// Keeps the nodes on the subnet of the vip, or else those on the LAN where clients look for it.
     fn require_subnet(&mut self, on_subnet: &NodeSet, snapshot: &Snapshot, view: &LocalView) {
-        if let Some(nodes) = self.nodes.both(on_subnet) {
+        if let Some(nodes) = self.nodes.overlap(on_subnet) {
             self.nodes = nodes;
             return;
         }
@@ -161,25 +161,25 @@ impl<'j> Judgement<'j> {
     }
 
     /// The nodes that pass the most rules. If no node may announce the vip, their reason is the one to correct.
-    pub(crate) fn nearest(&self) -> NodeSet {
+    pub(crate) fn nodes_passing_most_rules(&self) -> NodeSet {
         let mut nodes = self.candidates.all.clone();
         for (_, passing) in &self.rules {
-            let Some(remaining) = nodes.both(passing) else { break };
+            let Some(remaining) = nodes.overlap(passing) else { break };
             nodes = remaining;
         }
         nodes
     }
 
     /// Why this node may not announce the vip. `None` if it may, or if the only reason is that it is not on the owner's LAN.
-    pub(crate) fn of_own(&self) -> Option<WithholdCause> {
+    pub(crate) fn why_withheld(&self) -> Option<WithholdCause> {
         match self.candidates.own {
-            Some(own) => self.of(own),
+            Some(own) => self.why_excluded(own),
             None => Some(self.candidates.why_not_candidate.clone()),
         }
     }
 
     /// Why a candidate may not announce the vip. If its interface is missing, the reason is the one that this node would have.
-    pub(crate) fn of(&self, node: usize) -> Option<WithholdCause> {
+    pub(crate) fn why_excluded(&self, node: usize) -> Option<WithholdCause> {
         if self.nodes.contains(node) {
             return None;
         }
@@ -280,11 +280,11 @@ impl<'a> Judge<'a> {
             let allowed_and_wired = rules.allowed_nics(&wired, node);
             // The first and the last address stand for their range. `layer2.rs` adds the interface of each vip.
             for address in eip.span.ranges().iter().flat_map(|range| [range.first(), range.last()]) {
-                if let Some(nic) = rules.choice.take(&rules.own_nics, node, address) {
+                if let Some(nic) = rules.choice.interface_for(&rules.own_nics, node, address) {
                     interfaces.push((address, nic.name.clone()));
                 }
                 // An interface stays while it is down. So the report shows which LAN has the subnet of the Eip. A bridge may have no LAN.
-                if let Some(nic) = rules.choice.take(&allowed_and_wired, node, address)
+                if let Some(nic) = rules.choice.interface_for(&allowed_and_wired, node, address)
                     && view.interfaces.by_name.get(nic.name).is_some_and(|own| !own.up && !own.bridge)
                 {
                     interfaces.push((address, nic.name.clone()));
@@ -305,7 +305,7 @@ impl<'a> Judge<'a> {
     /// The interface on which this node answers for a vip that this node may announce.
     pub(crate) fn interface(&self, vip: &Vip<'_>) -> Option<&'a InterfaceName> {
         let rules = self.eips.get(&Arc::as_ptr(vip.eip.as_ref()?))?;
-        let nic = rules.choice.take(&rules.own_nics, self.candidates.own_node()?, vip.address)?;
+        let nic = rules.choice.interface_for(&rules.own_nics, self.candidates.own_node()?, vip.address)?;
         Some(nic.name)
     }
 }
@@ -470,7 +470,7 @@ impl<'a> EipRules<'a> {
             (Rule::Subnet, Cow::Owned(on_subnet)),
         ];
 
-        if let Some(able) = candidates.faults.able(vip) {
+        if let Some(able) = candidates.faults.nodes_able_to_serve(vip) {
             rules.push((Rule::Health, Cow::Owned(able)));
         }
         rules.push((Rule::Network, Cow::Borrowed(&candidates.connected)));
@@ -503,12 +503,12 @@ impl<'a> EipRules<'a> {
         let of_family =
             self.lans.iter().filter(|(lan, _)| lan.prefix_len() > 0 && lan.addr().is_ipv4() == vip.is_ipv4());
         let mut subnets = self.subnets_with(vip).chain(of_family.map(|(_, nodes)| nodes));
-        let successors = subnets.find(|nodes| nodes.contains(owner))?.both(healthy)?;
+        let successors = subnets.find(|nodes| nodes.contains(owner))?.overlap(healthy)?;
 
         // Any of these nodes can take an offered vip, so one that cannot forward keeps the vip in place. A filter at the owner
         // counts too, because the packets of earlier owners pass through it.
         let blocked = candidates.blocked.get(&(&self.eip.name, IpFamily::of(vip)));
-        if blocked.is_some_and(|blocked| blocked.contains(owner) || blocked.both(&successors).is_some()) {
+        if blocked.is_some_and(|blocked| blocked.contains(owner) || blocked.overlap(&successors).is_some()) {
             return None;
         }
         Some(successors)

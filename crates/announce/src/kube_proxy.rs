@@ -23,7 +23,7 @@ use crate::{LocalView, Memory, ProxyProbe};
 pub(crate) const KUBE_PROXY_WAIT: Duration = Duration::from_secs(2);
 
 /// Updates `memory.proxied`, and returns the probes to kube-proxy for the vips that wait.
-pub(crate) fn ask(
+pub(crate) fn update_waits(
     vips: &[Vip<'_>],
     snapshot: &Snapshot,
     view: &LocalView,

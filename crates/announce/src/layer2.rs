@@ -121,9 +121,9 @@ impl<'a> Round<'a> {
             }
         };
 
-        standing.refusal = judgement.of_own();
+        standing.refusal = judgement.why_withheld();
         if judgement.nodes.is_empty() {
-            standing.nearest = Some(judgement.nearest());
+            standing.nearest = Some(judgement.nodes_passing_most_rules());
         }
 
         // Better nodes may need many seconds to probe new vips. A stale one does not know them.

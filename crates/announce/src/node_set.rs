@@ -51,7 +51,7 @@ impl NodeSet {
     }
 
     /// The members of both sets; `None` if there are none.
-    pub(crate) fn both(&self, other: &Self) -> Option<Self> {
+    pub(crate) fn overlap(&self, other: &Self) -> Option<Self> {
         let mut both = self.clone();
         both.intersect(other);
         (!both.is_empty()).then_some(both)
@@ -90,7 +90,7 @@ mod tests {
             prop_assert_eq!(x.is_empty(), a.is_empty());
             prop_assert!((0..200).all(|n| x.contains(n) == a.contains(&n)));
             let both: BTreeSet<usize> = a.intersection(&b).copied().collect();
-            prop_assert_eq!(x.both(&y), (!both.is_empty()).then(|| set(130, &both)));
+            prop_assert_eq!(x.overlap(&y), (!both.is_empty()).then(|| set(130, &both)));
             let mut common = x.clone();
             common.intersect(&y);
             prop_assert_eq!(common, set(130, &both));

@@ -31,7 +31,7 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
     remember_exclusion(snapshot, view, memory);
     health::remember_services(&vips, view, memory, now);
     memory.boot = memory.boot.and_then(|boot| boot.advanced(snapshot, view, now));
-    let probes = kube_proxy::ask(&vips, snapshot, view, memory, now);
+    let probes = kube_proxy::update_waits(&vips, snapshot, view, memory, now);
 
     let mut announcements = decide_on(&vips, snapshot, view, memory, now);
     remember_routes(&announcements, memory);

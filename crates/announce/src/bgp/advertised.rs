@@ -70,7 +70,7 @@ pub(crate) fn advertised<'v>(
         let facts = facts_by_eip.entry((Arc::as_ptr(eip), family)).or_insert_with(|| inputs.eip_facts(eip, family));
 
         let may_be_unannounced = judgement.nodes.is_empty() || !facts.has_session;
-        if may_be_unannounced && reports_for(&judgement.nearest(), vip.address, &candidates, view) {
+        if may_be_unannounced && reports_for(&judgement.nodes_passing_most_rules(), vip.address, &candidates, view) {
             reported.insert(vip.address);
         }
         outcomes.push((vip.address, inputs.route_for(vip, eip, judgement, facts)));
@@ -117,7 +117,7 @@ impl<'a> Inputs<'a> {
     ) -> Self {
         let better = better_nodes(candidates);
         let delays_routes = memory.boot.is_some() || view.is_returning;
-        let stand_ins = if delays_routes { working_nodes(candidates).both(&candidates.with_proxy) } else { None };
+        let stand_ins = if delays_routes { working_nodes(candidates).overlap(&candidates.with_proxy) } else { None };
         let may_rely_on_others = !better.is_empty() || stand_ins.is_some();
 
         Self {
@@ -155,7 +155,7 @@ impl<'a> Inputs<'a> {
         facts: &EipFacts,
     ) -> Result<VipRoute, WithholdCause> {
         let Self { view, memory, candidates, .. } = *self;
-        if let Some(reason) = judgement.of_own() {
+        if let Some(reason) = judgement.why_withheld() {
             return Err(reason);
         }
         let own = candidates.own.ok_or(WithholdCause::NodeMissing)?;
@@ -187,7 +187,7 @@ impl<'a> Inputs<'a> {
             is_local,
             weight: (is_local && eip.routes.weighted).then(|| weight(view, vip)),
             others: self.other_next_hops(own, &nodes),
-            has_better_node: nodes.both(&facts.better_with_session).is_some(),
+            has_better_node: nodes.overlap(&facts.better_with_session).is_some(),
             is_last_resort: candidates.faults.lowers_preference(vip),
             withdraw_at,
             remarks: remarks.into_iter().collect(),
@@ -204,8 +204,8 @@ impl<'a> Inputs<'a> {
 
     /// True if this node is booting or returning, and its routers have the vip from other nodes.
     fn waits_after_boot(&self, vip: IpAddr, nodes: &NodeSet, served_by: &[NodeSet]) -> bool {
-        let Some(stand_ins) = nodes.both(&self.stand_ins) else { return false };
-        let served = served_by.iter().filter(|others| others.both(&stand_ins).is_some()).count();
+        let Some(stand_ins) = nodes.overlap(&self.stand_ins) else { return false };
+        let served = served_by.iter().filter(|others| others.overlap(&stand_ins).is_some()).count();
         if self.view.established.is_empty() {
             // Waiting costs nothing yet, and the first session would get the route before the next decision.
             return served > 0;
@@ -219,8 +219,8 @@ impl<'a> Inputs<'a> {
     /// Why this node withdraws a vip; `None` if this node advertises the vip. It withdraws the vip only if each router has a better node
     /// that can take the vip.
     fn leaves_to_others(&self, own: usize, nodes: &NodeSet, served_by: &[NodeSet]) -> Option<WithholdCause> {
-        let better = nodes.both(&self.better)?;
-        if served_by.iter().any(|others| others.both(&better).is_none()) {
+        let better = nodes.overlap(&self.better)?;
+        if served_by.iter().any(|others| others.overlap(&better).is_none()) {
             return None;
         }
         let drain = self.candidates.nodes.get(own)?.node.drain;
@@ -234,7 +234,7 @@ impl<'a> Inputs<'a> {
         others.intersect(&self.candidates.not_drained);
 
         let mut best =
-            self.candidates.by_preference.iter().find_map(|preferred| others.both(preferred)).unwrap_or(others);
+            self.candidates.by_preference.iter().find_map(|preferred| others.overlap(preferred)).unwrap_or(others);
         // In most clusters every node has its own session. So this set is small, although there are thousands of vips.
         best.intersect(&self.without_session);
         let name = |n: usize| self.candidates.nodes.get(n).map(|candidate| candidate.name.clone());

@@ -206,7 +206,7 @@ fn known_router(
 /// An address that another load balancer gave to a Service of ours, and that ironlb will advertise after the take-over.
 ///
 /// A router accepts one session from a node. A session of ironlb without routes could replace that of the other load balancer.
-pub(super) fn awaited(snapshot: &Snapshot) -> Option<IpAddr> {
+pub(super) fn awaited_take_over(snapshot: &Snapshot) -> Option<IpAddr> {
     let bgp_eips: Vec<_> = snapshot.eips.values().filter(|eip| eip.in_bgp()).collect();
     if bgp_eips.is_empty() {
         return None;

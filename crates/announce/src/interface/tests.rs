@@ -37,7 +37,7 @@ fn taken(choice: InterfaceChoice, list: &[&str], all: &[Interface], route: Optio
     let choice = Choice::of(&eip);
     let nics = own_nics(&view.interfaces);
     let allowed = choice.allows_own(&nics, target.and_then(|target| view.can_reach.get(&target)));
-    match choice.take(&allowed, &node, ip(vip)) {
+    match choice.interface_for(&allowed, &node, ip(vip)) {
         Some(nic) => nic.name.to_string(),
         None => crate::site::variant(&choice.reason(&view)).to_owned(),
     }
