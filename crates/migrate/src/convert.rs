@@ -114,7 +114,7 @@ fn check_single_namespace(objects: &[Object], notes: &Notes) {
     let place = first.place().map_or_else(|| "another object".to_owned(), |(file, line)| format!("{file}:{line}"));
 
     for (other, root) in placed.filter(|(other, _)| *other != own) {
-        root.note(
+        root.report(
             Level::Error,
             &format!("is in namespace {other}, and {place} in {own}: choose MetalLB's with --namespace"),
         );
@@ -259,7 +259,7 @@ fn report_unknown_peers(advertisement: &Field<'_>, peers: &[Peer<'_>]) {
     for item in advertisement.get("peers").items() {
         let Some(name) = item.text() else { continue };
         if peers.iter().all(|peer| peer.name != name) {
-            item.lacks(&format!("there is no peer {name}"));
+            item.report_missing(&format!("there is no peer {name}"));
         }
     }
 }
@@ -281,21 +281,24 @@ fn report_unused(root: &Field<'_>) {
         // MetalLB writes one for each node.
         "FRRConfiguration" if root.place().is_none() && root.object.name().starts_with("metallb-") => {}
         "FRRConfiguration" | "FRR configuration" => {
-            root.lose("ironlb does not run FRR: it receives no routes, and has only the sessions of its BgpPeers");
+            root.report_loss(
+                "ironlb does not run FRR: it receives no routes, and has only the sessions of its BgpPeers",
+            );
         }
-        OLD_CONFIG => root.lose_unknown(),
+        OLD_CONFIG => root.report_unknown_fields(),
         "IPAddressPool" | "AddressPool" | "L2Advertisement" | "BGPAdvertisement" | "BGPPeer" | "BFDProfile"
         | "Community" => {
             let version = root.get("apiVersion");
             if !["v1alpha1", "v1beta1", "v1beta2"].iter().any(|known| *version.value == format!("metallb.io/{known}")) {
-                version.lose("this version of ironlb does not know it, and reads the fields as those of v1beta1");
+                version
+                    .report_loss("this version of ironlb does not know it, and reads the fields as those of v1beta1");
             }
             for key in ["kind", "metadata", "status"] {
                 root.get(key).mark_as_read();
             }
-            root.lose_unknown();
+            root.report_unknown_fields();
         }
-        _ => root.lose("this version of ironlb does not know the kind, so its effect is lost"),
+        _ => root.report_loss("this version of ironlb does not know the kind, so its effect is lost"),
     }
 }
 
@@ -340,7 +343,7 @@ fn report_special_addresses(pool: &Pool<'_>, eip: &Eip) {
     if let Some(prefix) = [IpFamily::V4, IpFamily::V6].into_iter().find_map(|family| eip.aggregate_beyond(family)) {
         let text =
             format!("the aggregate {prefix} has addresses outside the pool: ironlb advertises single addresses there");
-        pool.spec.get("addresses").lose(&text);
+        pool.spec.get("addresses").report_loss(&text);
     }
     if pool.addresses.iter().any(|range| range.ends_with("/128") || (range.ends_with("/32") && !range.contains(':'))) {
         pool.spec.remark("if one of its single addresses is on a node, set allowNodeAddresses in the Eip");
@@ -355,7 +358,7 @@ fn report_local_services(pool: &Pool<'_>, eip: &Eip, services: Option<&[Arc<Serv
         return;
     }
     let Some(services) = services else {
-        pool.spec.lose(&format!("{TEXT}: check that the routers accept it"));
+        pool.spec.report_loss(&format!("{TEXT}: check that the routers accept it"));
         return;
     };
 
@@ -363,7 +366,9 @@ fn report_local_services(pool: &Pool<'_>, eip: &Eip, services: Option<&[Arc<Serv
         service.traffic_policy == TrafficPolicy::Local && service.addresses().any(|vip| eip.aggregate(vip).is_some())
     });
     match affected {
-        Some(service) => pool.spec.lose(&format!("{TEXT}, as for {}: check that the routers accept it", service.id)),
+        Some(service) => {
+            pool.spec.report_loss(&format!("{TEXT}, as for {}: check that the routers accept it", service.id))
+        }
         None => pool.spec.remark(TEXT),
     }
 }
@@ -399,12 +404,12 @@ fn convert_peers(
     for peer in peers {
         let object = object("BgpPeer", &peer.name, peers::bgp_peer(peer, &around));
         // Without these fields the peer has an error or a loss already.
-        if !object["spec"]["conf"]["peerAs"].is_null() && peers::neighbour(&object["spec"]).is_some() {
+        if !object["spec"]["conf"]["peerAs"].is_null() && peers::neighbor(&object["spec"]).is_some() {
             validate(&object, &peer.spec, ironlb_translate::bgp_peer);
         }
         if let Some(other) = written.iter().find(|other| peers::need_one_session(&other["spec"], &object["spec"])) {
             let other = other["metadata"]["name"].as_str().unwrap_or_default();
-            peer.spec.lose(&format!(
+            peer.spec.report_loss(&format!(
                 "{other} has the same neighbour, and a node has one session with it: only the name that sorts first counts"
             ));
         }
@@ -421,7 +426,7 @@ fn validate<O: serde::de::DeserializeOwned, T>(
 ) -> Option<T> {
     let (read, issues) = translate(&serde_json::from_value(object.clone()).ok()?);
     for issue in issues.iter().filter(|issue| issue.reason == IssueReason::InvalidField) {
-        source.note(Level::Error, &format!("gives {} an invalid {}: {}", issue.object, issue.field, issue.message));
+        source.report(Level::Error, &format!("gives {} an invalid {}: {}", issue.object, issue.field, issue.message));
     }
     Some(read)
 }

@@ -244,21 +244,21 @@ impl<'a> Field<'a> {
 
     pub(crate) fn error(&self, text: &str) {
         self.mark_as_read();
-        self.note(Level::Error, text);
+        self.report(Level::Error, text);
     }
 
-    pub(crate) fn lose(&self, text: &str) {
-        self.note(Level::Loss, text);
+    pub(crate) fn report_loss(&self, text: &str) {
+        self.report(Level::Loss, text);
     }
 
     pub(crate) fn remark(&self, text: &str) {
-        self.note(Level::Remark, text);
+        self.report(Level::Remark, text);
     }
 
     /// Reports that another object does not exist. Only the cluster proves that MetalLB lacks it too.
-    pub(crate) fn lacks(&self, text: &str) {
+    pub(crate) fn report_missing(&self, text: &str) {
         match self.object.place {
-            Some(_) => self.lose(&format!("{text}; if the cluster has one, add it to the input")),
+            Some(_) => self.report_loss(&format!("{text}; if the cluster has one, add it to the input")),
             None => self.remark(text),
         }
     }
@@ -267,14 +267,14 @@ impl<'a> Field<'a> {
         self.object.place.clone()
     }
 
-    pub(crate) fn note(&self, level: Level, text: &str) {
+    pub(crate) fn report(&self, level: Level, text: &str) {
         let subject = [&self.object.kind, self.object.name(), self.path.trim_start_matches('.')];
         let subject: Vec<&str> = subject.into_iter().filter(|part| !part.is_empty()).collect();
         self.notes.add(level, self.place(), format!("{}: {text}", subject.join(" ")));
     }
 
     /// Reports a loss for each field inside that the conversion has not looked at.
-    pub(crate) fn lose_unknown(&self) {
+    pub(crate) fn report_unknown_fields(&self) {
         if self.notes.read_state(self.value) == Some(Read::Deep) {
             return;
         }
@@ -283,9 +283,9 @@ impl<'a> Field<'a> {
             let was_read = self.notes.read_state(value).is_some();
             let child = self.child(&step, value);
             if was_read {
-                child.lose_unknown();
+                child.report_unknown_fields();
             } else {
-                child.lose("this version of ironlb does not know the field, so its effect is lost");
+                child.report_loss("this version of ironlb does not know the field, so its effect is lost");
             }
         }
     }

@@ -70,7 +70,7 @@ impl Installation {
     fn read_chart_values(&mut self, root: &Field<'_>) {
         let speaker = &root.value["speaker"];
         if speaker["enabled"] == false || speaker["extraArgs"].as_array().is_some_and(|all| !all.is_empty()) {
-            root.lose(
+            root.report_loss(
                 "speaker.enabled and speaker.extraArgs are not read: pass the output of `helm template` with -f instead",
             );
         }
@@ -127,7 +127,7 @@ impl Installation {
 
         root.require_rendered(&json!([class, speaker]).to_string());
         if self.is_seen && (class != self.class || speaker != self.speaker) {
-            root.lose("overrides other settings of the speakers: check the class and the nodes in values.yaml");
+            root.report_loss("overrides other settings of the speakers: check the class and the nodes in values.yaml");
         }
         *self = Self { is_seen: true, class, mode: mode.or(self.mode), version: self.version, speaker };
     }

@@ -107,13 +107,13 @@ pub(crate) fn bfd(spec: &Field<'_>) -> Value {
     spec.get("echoInterval").mark_as_read();
     let echo = spec.get("echoMode");
     if echo.is_true() {
-        echo.lose(
+        echo.report_loss(
             "ironlb sends no echo packets: only receiveInterval and transmitInterval decide how soon a failure is found",
         );
     }
     let passive = spec.get("passiveMode");
     if passive.is_true() {
-        passive.lose("ironlb does not wait for the router: it sends the first BFD packet itself");
+        passive.report_loss("ironlb does not wait for the router: it sends the first BFD packet itself");
     }
 
     let mut bfd = json!({"enabled": true});
@@ -127,13 +127,13 @@ pub(crate) fn bfd(spec: &Field<'_>) -> Value {
 }
 
 /// The address or the interface of the router in the spec of a BgpPeer.
-pub(crate) fn neighbour(spec: &Value) -> Option<&Value> {
+pub(crate) fn neighbor(spec: &Value) -> Option<&Value> {
     spec["conf"].get("neighborAddress").or(spec["conf"].get("neighborInterface"))
 }
 
-/// True if the specs of two BgpPeers have one neighbour on the same nodes. Different selectors count as different nodes.
+/// True if the specs of two BgpPeers have one neighbor on the same nodes. Different selectors count as different nodes.
 pub(crate) fn need_one_session(first: &Value, second: &Value) -> bool {
-    let has_same_neighbor = neighbour(first).is_some() && neighbour(first) == neighbour(second);
+    let has_same_neighbor = neighbor(first).is_some() && neighbor(first) == neighbor(second);
     let first_nodes = &first["nodeSelector"];
     let second_nodes = &second["nodeSelector"];
     has_same_neighbor && (first_nodes == second_nodes || first_nodes.is_null() || second_nodes.is_null())
@@ -198,12 +198,12 @@ fn conf(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
 
     let vrf = spec.get("vrf");
     if vrf.is_set() {
-        vrf.lose("ironlb has no VRFs: the BgpPeer has conf.adminDown, so this router gets no routes");
+        vrf.report_loss("ironlb has no VRFs: the BgpPeer has conf.adminDown, so this router gets no routes");
         conf["adminDown"] = true.into();
     }
     let router_id = spec.get("routerID");
     if router_id.is_set() {
-        router_id.lose("each node uses its own IPv4 address as its BGP identifier");
+        router_id.report_loss("each node uses its own IPv4 address as its BGP identifier");
     }
 
     let local_as = unless_frr_k8s(spec.get("localASN"), around.installation.mode)
@@ -220,7 +220,7 @@ fn bfd_of(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
     let profile = peer.spec.get("bfdProfile");
     let Some(name) = profile.text() else { return Value::Null };
     let mut bfd = around.profiles.get(&name).cloned().unwrap_or_else(|| {
-        profile.lose("there is no such BFDProfile, so BFD has ironlb's default intervals");
+        profile.report_loss("there is no such BFDProfile, so BFD has ironlb's default intervals");
         json!({"enabled": true})
     });
 
@@ -228,7 +228,7 @@ fn bfd_of(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
         bfd["multihop"] = true.into();
     } else if peer.is_internal() && peer.spec.get("interface").text().is_none() {
         // FRR decides by the node's subnets, which the input does not show.
-        profile.lose(
+        profile.report_loss(
             "ironlb does not choose multihop BFD for an iBGP peer by itself: set bfd.multihop if the router is outside the nodes' subnets",
         );
     }
@@ -247,7 +247,7 @@ fn has_both_families(peer: &Peer<'_>, around: &Surroundings<'_>) -> bool {
     }
 
     if around.installation.version.is_none() {
-        peer.spec.lose(
+        peer.spec.report_loss(
             "this peer gets only routes of its own address family: if MetalLB is older than 0.15, list both families in afiSafis",
         );
     }
@@ -280,7 +280,9 @@ fn read_seconds(field: &Field<'_>) -> Option<i64> {
         return None;
     };
     if duration.subsec_nanos() != 0 {
-        field.lose("ironlb counts whole seconds: the time is rounded down, and less than a second gives the default");
+        field.report_loss(
+            "ironlb counts whole seconds: the time is rounded down, and less than a second gives the default",
+        );
     }
     let seconds = duration.as_secs();
     (seconds != 0).then_some(seconds)

@@ -101,7 +101,7 @@ pub(crate) fn advertised<'p, 'a>(spec: &Field<'a>, pools: &'p mut [Pool<'a>]) ->
     let names = spec.get("ipAddressPools");
     for item in names.items() {
         if let Some(name) = item.text().filter(|name| pools.iter().all(|pool| pool.name != *name)) {
-            item.lacks(&format!("there is no pool {name}"));
+            item.report_missing(&format!("there is no pool {name}"));
         }
     }
 
@@ -124,7 +124,7 @@ pub(crate) fn advertised<'p, 'a>(spec: &Field<'a>, pools: &'p mut [Pool<'a>]) ->
 fn read_nodes(spec: &Field<'_>) -> Vec<Selector> {
     let services = spec.get("serviceSelectors");
     if services.is_set() {
-        services.lose("ironlb announces all Services of an Eip, also those that these selectors leave out");
+        services.report_loss("ironlb announces all Services of an Eip, also those that these selectors leave out");
     }
     let nodes = selectors::read(&spec.get("nodeSelectors"));
     if nodes.is_empty() { vec![Selector::default()] } else { nodes }
@@ -262,7 +262,7 @@ fn set_namespaces(eip: &mut Value, allocation: &Field<'_>, cluster: Option<&Clus
         } else {
             "namespaces that only the other selectors select get no address until you list them in the Eip"
         };
-        field.lose(&format!("ironlb selects namespaces by one set of labels: {fix}"));
+        field.report_loss(&format!("ironlb selects namespaces by one set of labels: {fix}"));
     }
 
     eip["namespaces"] = unless_empty(names);
@@ -275,8 +275,10 @@ fn service_selector(field: &Field<'_>) -> Value {
     if let Some(union) = selectors::union(&selectors) {
         return selectors::to_json_unless_empty(&union);
     }
-    field.lose("ironlb has one serviceSelector: only Services of the first one get new addresses; give all one label");
-    selectors.first().map_or(Value::Null, selectors::written)
+    field.report_loss(
+        "ironlb has one serviceSelector: only Services of the first one get new addresses; give all one label",
+    );
+    selectors.first().map_or(Value::Null, selectors::to_json)
 }
 
 /// One selector for the nodes of several advertisements. A loss is reported at the advertisement `spec`.
@@ -299,7 +301,7 @@ fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
     // The shortest prefix is the one that other networks get. Routes to single addresses beside it often have `no-advertise`.
     let Some(main) = pool.bgp.iter().min_by_key(|one| one.lengths.map(|length| length.unwrap_or(u32::MAX))) else {
         if pool.layer2.is_empty() {
-            pool.spec.lacks(
+            pool.spec.report_missing(
                 "no advertisement names this pool, so ironlb only allocates its addresses (bgp.enabled is false)",
             );
             eip["bgp"]["enabled"] = false.into();
@@ -308,7 +310,7 @@ fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
     };
 
     if !around.has_peers {
-        main.spec.lacks("there is no BGP peer, so no router gets these routes");
+        main.spec.report_missing("there is no BGP peer, so no router gets these routes");
         if !pool.layer2.is_empty() {
             return;
         }
@@ -323,7 +325,7 @@ fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
         eip["bgp"]["enabled"] = true.into();
         if eip["nodeSelector"] != bgp_nodes {
             let text = format!("Eip {} has one nodeSelector: the nodes for Layer 2 also advertise by BGP", pool.name);
-            main.spec.get("nodeSelectors").lose(&text);
+            main.spec.get("nodeSelectors").report_loss(&text);
         }
     }
 }
@@ -353,9 +355,11 @@ fn preferred_nodes(pool: &Pool<'_>) -> Value {
     }
 
     if !is_exact {
-        field.lose("ironlb adds no weights: the first matching selector ranks a node, so check their order in the Eip");
+        field.report_loss(
+            "ironlb adds no weights: the first matching selector ranks a node, so check their order in the Eip",
+        );
     }
-    ordered.iter().map(selectors::written).collect()
+    ordered.iter().map(selectors::to_json).collect()
 }
 
 /// The interfaces of all advertisements. Empty if one of them allows all interfaces.
@@ -387,7 +391,7 @@ fn interfaces(pool: &Pool<'_>) -> Vec<String> {
 }
 
 fn report_lost_interfaces(pool: &Pool<'_>, advertisement: &Layer2<'_>, effect: &str) {
-    advertisement.spec.get("interfaces").lose(&format!("for Eip {}, {effect}", pool.name));
+    advertisement.spec.get("interfaces").report_loss(&format!("for Eip {}, {effect}", pool.name));
 }
 
 /// True if the first selectors certainly select each node that the second ones select.
@@ -409,16 +413,16 @@ fn routes(main: &Bgp<'_>, pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
         // The whole route is lost, so its attributes need no note.
         if one.lengths != main.lengths {
             let effect = "routers get only the routes with the shortest prefix, and not these";
-            lose_route_field(pool, one, "aggregationLength", effect);
+            report_lost_route_field(pool, one, "aggregationLength", effect);
             continue;
         }
         // The route stays, with the attributes of the main route.
         let effect = "the peers of this advertisement get the value of another one";
         if one.local_pref != local_pref {
-            lose_route_field(pool, one, "localPref", effect);
+            report_lost_route_field(pool, one, "localPref", effect);
         }
         if one.communities != communities {
-            lose_route_field(pool, one, "communities", effect);
+            report_lost_route_field(pool, one, "communities", effect);
         }
     }
 
@@ -440,9 +444,9 @@ fn is_same_route(one: &Bgp<'_>, other: &Bgp<'_>) -> bool {
     one.lengths == other.lengths && one.nodes == other.nodes && one.peers == other.peers
 }
 
-fn lose_route_field(pool: &Pool<'_>, advertisement: &Bgp<'_>, field: &str, effect: &str) {
+fn report_lost_route_field(pool: &Pool<'_>, advertisement: &Bgp<'_>, field: &str, effect: &str) {
     let text = format!("Eip {} has one kind of route for all its peers: {effect}", pool.name);
-    advertisement.spec.get(field).lose(&text);
+    advertisement.spec.get(field).report_loss(&text);
 }
 
 /// The peers of all advertisements. Reports a loss for the nodes that had fewer peers.
@@ -452,7 +456,7 @@ fn peers_of_eip(pool: &Pool<'_>) -> BTreeSet<String> {
         let of_these_nodes = pool.bgp.iter().filter(|other| includes(&other.nodes, &one.nodes));
         if united_peers(of_these_nodes) != peers {
             let text = format!("Eip {} has one list of peers: these nodes also advertise to the others", pool.name);
-            one.spec.get("peers").lose(&text);
+            one.spec.get("peers").report_loss(&text);
         }
     }
     peers
@@ -492,6 +496,6 @@ pub(crate) fn name(field: &Field<'_>) -> String {
     if valid == name {
         return name;
     }
-    field.lose(&format!("Kubernetes refuses this name, so it is now {valid}: change the Services that name it"));
+    field.report_loss(&format!("Kubernetes refuses this name, so it is now {valid}: change the Services that name it"));
     valid
 }

@@ -95,11 +95,12 @@ pub(crate) fn for_nodes(selectors: &[Selector], nodes: &BTreeMap<String, Labels>
         return to_json_unless_empty(&union);
     }
     if let Some(by_hostname) = select_by_hostname(selectors, nodes) {
-        field.lose("ironlb has one nodeSelector: it now lists today's nodes, and you must add new nodes to it");
-        return written(&by_hostname);
+        field.report_loss("ironlb has one nodeSelector: it now lists today's nodes, and you must add new nodes to it");
+        return to_json(&by_hostname);
     }
-    field.lose("ironlb has one nodeSelector: only the nodes of the first one announce; give all nodes one label");
-    selectors.first().map_or(Value::Null, written)
+    field
+        .report_loss("ironlb has one nodeSelector: only the nodes of the first one announce; give all nodes one label");
+    selectors.first().map_or(Value::Null, to_json)
 }
 
 /// A selector that lists the selected nodes. `None` if there are none, or if one lacks the label.
@@ -126,10 +127,10 @@ pub(crate) fn label(requirement: &Requirement) -> Option<(&String, &String)> {
 
 /// Null for the selector that selects everything.
 pub(crate) fn to_json_unless_empty(selector: &Selector) -> Value {
-    if *selector == Selector::default() { Value::Null } else { written(selector) }
+    if *selector == Selector::default() { Value::Null } else { to_json(selector) }
 }
 
-pub(crate) fn written(selector: &Selector) -> Value {
+pub(crate) fn to_json(selector: &Selector) -> Value {
     let mut all = json!({});
     let mut expressions = Vec::new();
     for requirement in &selector.expressions {

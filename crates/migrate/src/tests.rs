@@ -364,7 +364,7 @@ fn a_peer_gets_no_session_that_metallb_did_not_have() {
 }
 
 #[test]
-fn two_peers_with_one_neighbour_need_different_nodes() {
+fn two_peers_with_one_neighbor_need_different_nodes() {
     let on = |node: &str| format!(", nodeSelectors: [{{matchLabels: {{{node}: '1'}}}}]}}");
     let table: &[(&str, &str, &[&str])] = &[
         ("}", ", peerPort: 1790}", &["BGPPeer s spec: r has the same neighbour"]),
