@@ -68,7 +68,7 @@ impl<'a> AllocatablePools<'a> {
     /// Who uses this address, if no Service can get it.
     #[must_use]
     pub fn user(&self, address: IpAddr) -> Option<&User> {
-        self.in_use.by(address)
+        self.in_use.user_of(address)
     }
 
     /// True if a Service has an address of this Eip in its spec. Tenants can cause that.
@@ -80,12 +80,12 @@ impl<'a> AllocatablePools<'a> {
     /// The addresses in the pool of this Eip that no Service can get.
     #[must_use]
     pub fn in_use(&self, index: EipIndex) -> Pool {
-        self.in_use.of(&self.eip(index).pool)
+        self.in_use.within(&self.eip(index).pool)
     }
 }
 
 fn allocatable_pool<'a>(index: EipIndex, eip: &'a Eip, pools: &Pools<'_>, in_use: &InUse) -> Cow<'a, Pool> {
-    let used = in_use.of(&eip.pool);
+    let used = in_use.within(&eip.pool);
     let overlaps = pools.overlaps(index).iter().map(|overlap| overlap.range);
     let cuts: Vec<AddressRange> = used.ranges().iter().copied().chain(overlaps).collect();
     if cuts.is_empty() { Cow::Borrowed(&eip.pool) } else { Cow::Owned(Pool::new(eip.pool.ranges(), &cuts)) }

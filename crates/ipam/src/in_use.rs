@@ -151,7 +151,7 @@ impl InUse {
         Self { users, pool: Pool::new(&ranges, &[]) }
     }
 
-    pub(crate) fn by(&self, address: IpAddr) -> Option<&User> {
+    pub(crate) fn user_of(&self, address: IpAddr) -> Option<&User> {
         self.pool.contains(address).then(|| self.users.get(&address).unwrap_or(&User::NoHost))
     }
 
@@ -170,7 +170,7 @@ impl InUse {
         })
     }
 
-    pub(crate) fn of(&self, pool: &Pool) -> Pool {
+    pub(crate) fn within(&self, pool: &Pool) -> Pool {
         pool.intersection(&self.pool)
     }
 }

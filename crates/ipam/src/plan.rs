@@ -65,7 +65,7 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     // Must be the last pass, because it also completes the verdicts.
     drafts.run_pass(Pass::Any, Allocation::allocate_any, &mut allocation, observer);
 
-    external_ips::note(&mut drafts.services, &drafts.with_external_ips, &pools);
+    external_ips::add_notes(&mut drafts.services, &drafts.with_external_ips, &pools);
     observer.ended(&mut allocation);
     displaced::advise(allocation, &mut drafts.services, &drafts.with_displaced);
     Plan { services: drafts.services }

@@ -33,7 +33,7 @@ impl RestoreWaits {
     }
 
     /// Begins the wait of the Services that wait in this plan for the first time. Returns the time at which the next wait ends.
-    pub fn note(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
+    pub fn start_waits(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
         for entry in &plan.services {
             if entry.verdict.unmet.iter().chain(&entry.verdict.notes).any(RefusalCause::is_wait_for_eip) {
                 self.waits

@@ -167,7 +167,7 @@ impl Memory {
 
     /// Notes which Services wait for the Eip of their old address. Returns the time at which the next wait ends.
     pub(crate) fn track_restores(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
-        self.restores.note(plan, now)
+        self.restores.start_waits(plan, now)
     }
 
     /// Error if this object must not be written now. The time is the end of the wait; none if a write of the object is in flight.
