@@ -85,14 +85,14 @@ fn named_interface_needs_no_address_in_the_subnet_of_the_gateway() {
 #[test]
 fn node_that_cannot_use_the_gateway_says_why_and_still_announces() {
     let good = "10.255.255.254";
-    for (gateway, rp_filter, no_rules, has_src_valid_mark, wanted) in [
-        (good, 2, None, false, None),
-        ("192.0.2.1", 0, None, false, Some("NotOnLink")),
-        ("172.16.0.1", 0, None, false, Some("OtherInterface")),
-        (good, 1, None, false, Some("Filter")),
-        (good, 0, Some("off"), false, Some("NoRules")),
-        (good, 0, None, true, None),
-        (good, 2, None, true, Some("SourceValidMark")),
+    for (name, gateway, rp_filter, no_rules, has_src_valid_mark, wanted) in [
+        ("loose filter", good, 2, None, false, None),
+        ("gateway in no subnet", "192.0.2.1", 0, None, false, Some("NotOnLink")),
+        ("gateway on another interface", "172.16.0.1", 0, None, false, Some("OtherInterface")),
+        ("strict filter", good, 1, None, false, Some("Filter")),
+        ("no rules", good, 0, Some("off"), false, Some("NoRules")),
+        ("src_valid_mark without filter", good, 0, None, true, None),
+        ("src_valid_mark with filter", good, 2, None, true, Some("SourceValidMark")),
     ] {
         let view = view();
         // Only an interface without an address is strict in the loose mode.
@@ -103,7 +103,7 @@ fn node_that_cannot_use_the_gateway_says_why_and_still_announces() {
         let problems = decided
             .gateways
             .problems(&view.interfaces, &kernel, |_| no_rules.map(str::to_owned).map(GatewayProblem::NoRules));
-        assert_eq!(problems.values().next().map(|(_, problem)| variant(problem)), wanted);
+        assert_eq!(problems.values().next().map(|(_, problem)| variant(problem)), wanted, "{name}");
         assert!(decided.layer2.contains_key(&vip(0)));
     }
     let bystander = LocalView { owners: [(vip(0), node_name(1))].into(), ..view() };

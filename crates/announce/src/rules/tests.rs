@@ -104,22 +104,22 @@ type Change = fn(&mut Node0);
 
 #[test]
 fn a_bgp_ring_has_the_nodes_of_the_subnet_that_forward() {
-    let rows: [(u32, Change, _); 10] = [
-        (3, |_| (), Some((1, 3, true))),
-        (1, |_| (), None),
-        (3, |node| node.proxy = ProxyMode::Unknown, None),
-        (3, |node| node.report(1).forwards.clear(), Some((2, 2, true))),
-        (3, |node| node.report(1).ready = false, Some((2, 2, true))),
-        (3, |node| node.report(1).interfaces.truncate(1), Some((2, 2, true))),
-        (3, |node| node.make_local(&[2]), Some((1, 3, true))),
-        (16, |_| (), Some((1, 16, true))),
-        (17, |_| (), None),
-        (99, |node| node.make_local(&[0, 40, 50]), Some((40, 3, false))),
+    let rows: [(&str, u32, Change, _); 10] = [
+        ("three nodes", 3, |_| (), Some((1, 3, true))),
+        ("a single node", 1, |_| (), None),
+        ("unknown proxy", 3, |node| node.proxy = ProxyMode::Unknown, None),
+        ("next node does not forward", 3, |node| node.report(1).forwards.clear(), Some((2, 2, true))),
+        ("next node is not ready", 3, |node| node.report(1).ready = false, Some((2, 2, true))),
+        ("next node is on another subnet", 3, |node| node.report(1).interfaces.truncate(1), Some((2, 2, true))),
+        ("policy Local in a small subnet", 3, |node| node.make_local(&[2]), Some((1, 3, true))),
+        ("largest ring", 16, |_| (), Some((1, 16, true))),
+        ("one node too many", 17, |_| (), None),
+        ("policy Local in a large subnet", 99, |node| node.make_local(&[0, 40, 50]), Some((40, 3, false))),
     ];
-    for (row, (nodes, change, hop)) in rows.into_iter().enumerate() {
+    for (name, nodes, change, hop) in rows {
         let mut node = Node0::bgp(nodes);
         change(&mut node);
-        assert_eq!((node.hop(), node.plan().too_many_nodes.is_some()), (hop, nodes == 17), "row {row}");
+        assert_eq!((node.hop(), node.plan().too_many_nodes.is_some()), (hop, nodes == 17), "{name}");
     }
 }
 
@@ -160,25 +160,29 @@ fn a_cordoned_owner_hands_over_only_if_forwarding_is_known_to_work() {
         let eip = node.site.eips.keys().next().unwrap().clone();
         node.report(1 - sender).blocked_paths.insert(BlockedPath { eip, node: node_name(sender), address });
     }
-    let rows: [(Change, bool); 12] = [
-        (|_| (), true),
-        (|node| block(node, 1, node_address(1)), false),
-        (|node| block(node, 0, node_address(0)), false),
-        (|node| block(node, 1, ip("fd00::1")), true),
-        (|node| node.view.forwards.clear(), false),
-        (|node| node.report(1).forwards = [IpFamily::V6].into(), false),
-        (|node| node.report(1).kube_proxy = Some(false), false),
-        (|node| _ = node.view.interfaces.by_name.insert("cilium_host".into(), interface("cilium_host", &[])), false),
-        (|node| edit_node(&mut node.site, 1, |other| other.cordoned = true), false),
-        (|node| edit_node(&mut node.site, 1, |other| other.ready = false), false),
-        (|node| edit_node(&mut node.site, 1, |other| other.excluded = true), false),
-        (|node| node.make_local(&[0]), false),
+    let rows: [(&str, Change, bool); 12] = [
+        ("forwarding works", |_| (), true),
+        ("successor is blocked", |node| block(node, 1, node_address(1)), false),
+        ("owner is blocked", |node| block(node, 0, node_address(0)), false),
+        ("only IPv6 is blocked", |node| block(node, 1, ip("fd00::1")), true),
+        ("owner does not forward", |node| node.view.forwards.clear(), false),
+        ("successor forwards only IPv6", |node| node.report(1).forwards = [IpFamily::V6].into(), false),
+        ("kube-proxy of the successor fails", |node| node.report(1).kube_proxy = Some(false), false),
+        (
+            "Cilium runs on the node",
+            |node| _ = node.view.interfaces.by_name.insert("cilium_host".into(), interface("cilium_host", &[])),
+            false,
+        ),
+        ("successor is cordoned", |node| edit_node(&mut node.site, 1, |other| other.cordoned = true), false),
+        ("successor is NotReady", |node| edit_node(&mut node.site, 1, |other| other.ready = false), false),
+        ("successor is excluded", |node| edit_node(&mut node.site, 1, |other| other.excluded = true), false),
+        ("only the owner has a local pod", |node| node.make_local(&[0]), false),
     ];
-    for (row, (change, moves)) in rows.into_iter().enumerate() {
+    for (name, change, moves) in rows {
         let mut node = Node0::layer2(2);
         edit_node(&mut node.site, 0, |own| own.cordoned = true);
         change(&mut node);
-        assert_eq!(node.step().announcements.layer2.is_empty(), moves, "row {row}");
+        assert_eq!(node.step().announcements.layer2.is_empty(), moves, "{name}");
     }
 }
 
@@ -220,27 +224,27 @@ fn an_owner_whose_kubelet_and_kube_proxy_have_stopped_hands_over_to_a_healthy_no
         node.site.nodes.insert(node_name(2), Arc::clone(&site(3, 0).nodes[&node_name(2)]));
         edit_node(&mut node.site, 2, |other| other.ready = false);
     }
-    // The seconds since the owner is NotReady, another change, and whether the vip moves.
-    let rows: [(u64, Change, bool); 10] = [
-        (60, |_| (), true),
-        (60, |node| edit_node(&mut node.site, 0, |own| own.cordoned = true), true),
-        (59, |_| (), false),
-        (60, |node| edit_node(&mut node.site, 0, |own| own.ready = true), false),
-        (60, |node| node.view.kube_proxy = Some(true), false),
-        (60, |node| node.report(1).kube_proxy = Some(false), false),
-        (60, |node| node.report(1).kube_proxy = None, false),
-        (60, |node| edit_node(&mut node.site, 1, |other| other.cordoned = true), false),
-        (60, |node| node.make_local(&[0, 1]), false),
-        (60, add_node_that_is_not_ready, false),
+    // A name, the seconds since the owner is NotReady, another change, and whether the vip moves.
+    let rows: [(&str, u64, Change, bool); 10] = [
+        ("owner has stopped", 60, |_| (), true),
+        ("owner is also cordoned", 60, |node| edit_node(&mut node.site, 0, |own| own.cordoned = true), true),
+        ("too early", 59, |_| (), false),
+        ("owner is Ready again", 60, |node| edit_node(&mut node.site, 0, |own| own.ready = true), false),
+        ("kube-proxy of the owner answers", 60, |node| node.view.kube_proxy = Some(true), false),
+        ("kube-proxy of the successor fails", 60, |node| node.report(1).kube_proxy = Some(false), false),
+        ("kube-proxy of the successor is unknown", 60, |node| node.report(1).kube_proxy = None, false),
+        ("successor is cordoned", 60, |node| edit_node(&mut node.site, 1, |other| other.cordoned = true), false),
+        ("policy Local", 60, |node| node.make_local(&[0, 1]), false),
+        ("most nodes are NotReady", 60, add_node_that_is_not_ready, false),
     ];
-    for (row, (seconds, change, moves)) in rows.into_iter().enumerate() {
+    for (name, seconds, change, moves) in rows {
         let mut node = Node0::layer2(2);
         edit_node(&mut node.site, 0, |own| own.ready = false);
         node.view.kube_proxy = Some(false);
         change(&mut node);
         let mut memory = Memory { not_ready_since: [(node_name(0), Timestamp::ZERO)].into(), ..Memory::default() };
         let decided = step(&node.site, &node.view, &mut memory, Timestamp::from_millis(seconds * 1000));
-        assert_eq!(decided.announcements.layer2.is_empty(), moves, "row {row}");
+        assert_eq!(decided.announcements.layer2.is_empty(), moves, "{name}");
     }
 }
 
@@ -281,16 +285,16 @@ fn the_rules_leave_pod_interfaces_and_node_addresses_alone() {
 
 #[test]
 fn a_syn_is_retried_only_if_it_can_get_a_pod_of_another_node() {
-    let rows: [(Change, usize); 4] = [
-        (|_| (), 1),
-        (|node| put_endpoints(&mut node.site, "s0", &[1, 1]), 0),
-        (|node| node.make_local(&[0, 1]), 0),
-        (|node| node.proxy = ProxyMode::Ipvs, 0),
+    let rows: [(&str, Change, usize); 4] = [
+        ("pods on two nodes", |_| (), 1),
+        ("pods on one node", |node| put_endpoints(&mut node.site, "s0", &[1, 1]), 0),
+        ("policy Local", |node| node.make_local(&[0, 1]), 0),
+        ("IPVS", |node| node.proxy = ProxyMode::Ipvs, 0),
     ];
-    for (row, (change, vips)) in rows.into_iter().enumerate() {
+    for (name, change, vips) in rows {
         let mut node = Node0::layer2(2);
         change(&mut node);
-        assert_eq!(node.rules().retried.unwrap_or_default().len(), vips, "row {row}");
+        assert_eq!(node.rules().retried.unwrap_or_default().len(), vips, "{name}");
     }
 }
 

@@ -31,24 +31,24 @@ fn without_interface(site: &mut Snapshot) {
 
 #[test]
 fn each_protocol_fails_alone_and_its_reason_is_reported_once() {
-    type Row = (fn(&mut Snapshot), usize, usize, &'static [&'static str]);
+    type Row = (&'static str, fn(&mut Snapshot), usize, usize, &'static [&'static str]);
     let local = |site: &mut Snapshot| {
         edit_service(site, "s0", |service| service.traffic_policy = TrafficPolicy::Local);
         put_endpoints(site, "s0", &[1]);
     };
     let rows: [Row; 6] = [
-        (|_| (), 1, 2, &[]),
-        (local, 1, 1, &[]),
-        (|site| site.bgp_confs.clear(), 1, 0, &["BgpNotConfigured"]),
-        (|site| site.bgp_peers.clear(), 1, 0, &["NoBgpPeer"]),
-        (without_interface, 0, 2, &["InterfaceNotFound"]),
-        (|site| put_endpoints(site, "s0", &[]), 0, 0, &["NoEndpoints"]),
+        ("both work", |_| (), 1, 2, &[]),
+        ("policy Local", local, 1, 1, &[]),
+        ("no BgpConf", |site| site.bgp_confs.clear(), 1, 0, &["BgpNotConfigured"]),
+        ("no BgpPeer", |site| site.bgp_peers.clear(), 1, 0, &["NoBgpPeer"]),
+        ("no interface", without_interface, 0, 2, &["InterfaceNotFound"]),
+        ("no endpoints", |site| put_endpoints(site, "s0", &[]), 0, 0, &["NoEndpoints"]),
     ];
-    for (n, (change, answering, advertising, reasons)) in rows.into_iter().enumerate() {
+    for (name, change, answering, advertising, reasons) in rows {
         let mut site = both();
         change(&mut site);
         let found = outcome(&site, on_lan);
-        assert!((found.0, found.1) == (answering, advertising) && found.2 == reasons, "row {n}: {found:?}");
+        assert!((found.0, found.1) == (answering, advertising) && found.2 == reasons, "{name}: {found:?}");
     }
 }
 
