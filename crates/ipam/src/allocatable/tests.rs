@@ -68,15 +68,30 @@ fn accepted_eip_comes_first_and_overlapping_eip_comes_last_whether_ready_or_not(
     let with_conditions = |name: &str, kinds: &[&str]| {
         eip(name, "10.0.0.1").with(|e| e.status.conditions = kinds.iter().map(condition).collect())
     };
-    for (a, b, want) in [
-        (with_conditions("a", &[]), with_conditions("b", &[]), "a"),
-        (with_conditions("a", &["Accepted"]), with_conditions("b", &["Accepted", "Ready"]), "a"),
-        (with_conditions("a", &[]), with_conditions("b", &["Accepted"]), "b"),
-        (with_conditions("a", &["Accepted", "EipOverlap"]), with_conditions("b", &["Accepted"]), "b"),
-        (with_conditions("a", &["Accepted"]), with_conditions("b", &["Accepted", "EipOverlap"]), "a"),
-        (with_conditions("a", &["Accepted", "EipOverlap"]), with_conditions("b", &["Accepted", "EipOverlap"]), "a"),
+    for (name, a, b, want) in [
+        ("both are new", with_conditions("a", &[]), with_conditions("b", &[]), "a"),
+        ("both are accepted", with_conditions("a", &["Accepted"]), with_conditions("b", &["Accepted", "Ready"]), "a"),
+        ("only b is accepted", with_conditions("a", &[]), with_conditions("b", &["Accepted"]), "b"),
+        (
+            "a shows the overlap",
+            with_conditions("a", &["Accepted", "EipOverlap"]),
+            with_conditions("b", &["Accepted"]),
+            "b",
+        ),
+        (
+            "b shows the overlap",
+            with_conditions("a", &["Accepted"]),
+            with_conditions("b", &["Accepted", "EipOverlap"]),
+            "a",
+        ),
+        (
+            "both show the overlap",
+            with_conditions("a", &["Accepted", "EipOverlap"]),
+            with_conditions("b", &["Accepted", "EipOverlap"]),
+            "a",
+        ),
     ] {
-        assert_eq!(owners(&[a, b], &["10.0.0.1"]), [Some(want.to_owned())]);
+        assert_eq!(owners(&[a, b], &["10.0.0.1"]), [Some(want.to_owned())], "{name}");
     }
 }
 

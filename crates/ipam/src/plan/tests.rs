@@ -8,18 +8,19 @@ use crate::{Overlay, plan};
 #[test]
 fn lowest_free_address_is_allocated_without_buggy_ones() {
     let held = service("n/held").holds(&["10.0.0.1"]);
-    for (pool, want) in [
-        (eip("a", "10.0.0.0/24").default_eip(), "10.0.0.0"),
-        (eip("a", "10.0.0.0/24").default_eip().exclude("10.0.0.0"), "10.0.0.2"),
-        (eip("a", "10.0.0.0/24").default_eip().with(|e| e.avoid_buggy_ips = true), "10.0.0.2"),
+    for (name, pool, want) in [
+        ("whole prefix", eip("a", "10.0.0.0/24").default_eip(), "10.0.0.0"),
+        ("exclusion", eip("a", "10.0.0.0/24").default_eip().exclude("10.0.0.0"), "10.0.0.2"),
+        ("avoids .0", eip("a", "10.0.0.0/24").default_eip().with(|e| e.avoid_buggy_ips = true), "10.0.0.2"),
         (
+            "avoids .255",
             eip("a", "10.0.0.0-10.0.0.1,10.0.0.255-10.0.1.1").default_eip().with(|e| e.avoid_buggy_ips = true),
             "10.0.1.1",
         ),
-        (eip("a", "10.0.0.9,10.0.0.5-10.0.0.6").default_eip(), "10.0.0.5"),
+        ("unsorted ranges", eip("a", "10.0.0.9,10.0.0.5-10.0.0.6").default_eip(), "10.0.0.5"),
     ] {
         let plan = planned(&snapshot(&[pool], &[held.clone(), service("n/s")]));
-        assert_eq!(vips(&plan, "n/s"), ips(&[want]));
+        assert_eq!(vips(&plan, "n/s"), ips(&[want]), "{name}");
     }
 }
 
