@@ -146,7 +146,7 @@ impl fmt::Display for WithholdCause {
                 f,
                 "OpenELB still runs ({workload}), so ironlb only observes; remove OpenELB to hand its addresses over"
             ),
-            Self::NoPool => f.write_str("no Eip holds this address; create one that does"),
+            Self::NoPool => f.write_str("no Eip contains this address; create one that does"),
             Self::NodeAddress { node } => {
                 write!(f, "this is the address of node {node}, and traffic for it must reach that node; request another address, or set spec.allowNodeAddresses of the Eip")
             }
@@ -159,7 +159,7 @@ impl fmt::Display for WithholdCause {
             ),
             Self::PolicyUnreadable { config_map } => write!(
                 f,
-                "the BgpConf names ConfigMap {config_map} as its policy, and nothing goes out before it can be read; see kubectl describe bgpconf default"
+                "the BgpConf names ConfigMap {config_map} as its policy, and no route is advertised until it can be read; see kubectl describe bgpconf default"
             ),
             Self::NoBgpPeer { eip } => write!(
                 f,
@@ -240,7 +240,7 @@ impl fmt::Display for WithholdCause {
             Self::OwnedElsewhere { node } => write!(f, "node {node} owns this address"),
             Self::OwnerCutOff { node } => write!(
                 f,
-                "node {node} still answers for this address, but has no API server and may pass connections to old pods; restore its connection"
+                "node {node} still answers for this address, but cannot reach the API server and may forward connections to old pods; restore its connection"
             ),
             Self::ElectedElsewhere { node } => write!(f, "node {node} is elected to announce this address"),
             Self::NotAnswered => f.write_str(

@@ -206,7 +206,7 @@ impl fmt::Display for GatewayProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotOnLink => f.write_str(
-                "it is in no subnet of this node; correct spec.gateways, or set spec.interface if the nodes have no address in that network",
+                "it is not in any subnet of this node; correct spec.gateways, or set spec.interface if the nodes have no address in that network",
             ),
             Self::OtherInterface { of_gateway, of_vip } => {
                 write!(f, "it is on {of_gateway}, but the node answers on {of_vip}; put the router's address on {of_vip} into spec.gateways")

@@ -83,7 +83,7 @@ impl fmt::Display for NoSession {
             Self::SameNeighbor { peer } => {
                 write!(
                     f,
-                    "BgpPeer {peer} has the session with this neighbour; delete one of the two, or let them select other nodes"
+                    "BgpPeer {peer} has the session with this neighbor; delete one of the two, or make them select different nodes"
                 )
             }
             Self::NoCommonFamily { families } => {
