@@ -149,7 +149,7 @@ fn check_duplicate(root: &Field<'_>, earlier: &Field<'_>) {
     if root.object.content() != earlier.object.content() {
         let place = earlier.place().map_or_else(String::new, |(file, line)| format!(" in {file}:{line}"));
         root.error(&format!(
-            "differs from another one{place}: give the files of one cluster, or the result of `kubectl kustomize`"
+            "differs from another one{place}: pass the files of one cluster, or the result of `kubectl kustomize`"
         ));
     }
 }
@@ -324,7 +324,7 @@ fn convert_pools(
         }
 
         if let Some(other) = earlier.iter().find(|other| !other.span.intersection(&eip.span).is_empty()) {
-            let text = format!("overlaps pool {}, which MetalLB refuses: give the files of one cluster", other.name);
+            let text = format!("overlaps pool {}, which MetalLB rejects: pass the files of one cluster", other.name);
             pool.spec.get("addresses").error(&text);
         } else if written.iter().any(|other: &Value| other["metadata"] == object["metadata"]) {
             pool.spec.error("another pool has the same name");
@@ -410,7 +410,7 @@ fn convert_peers(
         if let Some(other) = written.iter().find(|other| peers::need_one_session(&other["spec"], &object["spec"])) {
             let other = other["metadata"]["name"].as_str().unwrap_or_default();
             peer.spec.report_loss(&format!(
-                "{other} has the same neighbour, and a node has one session with it: only the name that sorts first counts"
+                "{other} has the same neighbor, and a node has one session with it: only the name that sorts first is used"
             ));
         }
         written.push(object);

@@ -251,7 +251,7 @@ fn syntax_error(file: &str, document: &str, error: &serde_saphyr::Error) -> (u64
     if let Some((line, _)) = (1..).zip(document.trim_end().lines()).find(|(_, line)| line.trim_end() == "...")
         && parse(document.split("\n...").next().unwrap_or_default()).is_ok()
     {
-        return (line, "write --- between two documents".to_owned());
+        return (line, "expected --- between two documents".to_owned());
     }
 
     let line = error.location().map_or(1, |location| location.line());

@@ -162,7 +162,7 @@ impl<'a> Field<'a> {
             }
             Value::Number(_) | Value::Bool(_) => Some(self.value.to_string()),
             _ => {
-                self.expected("a text");
+                self.expected("a string");
                 None
             }
         }

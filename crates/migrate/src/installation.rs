@@ -101,7 +101,7 @@ impl Installation {
 
         if serde_json::from_value(root.value.clone()).is_ok_and(|object| daemon_set(&object).is_none()) {
             root.remark(
-                "ironlb does not recognise this name and will not wait: stop MetalLB's controller before you apply the Eips",
+                "ironlb does not recognize this name and will not wait: stop MetalLB's controller before you apply the Eips",
             );
         }
     }

@@ -281,7 +281,7 @@ fn read_seconds(field: &Field<'_>) -> Option<i64> {
     };
     if duration.subsec_nanos() != 0 {
         field.report_loss(
-            "ironlb counts whole seconds: the time is rounded down, and less than a second gives the default",
+            "ironlb supports only whole seconds: the time is rounded down, and less than a second gives the default",
         );
     }
     let seconds = duration.as_secs();

@@ -258,7 +258,7 @@ fn set_namespaces(eip: &mut Value, allocation: &Field<'_>, cluster: Option<&Clus
         let fix = if would_serve_all {
             "the Eip gives no new address until you list the namespaces in it and remove `disable`"
         } else if cluster.is_some() {
-            "the Eip lists today's namespaces, and you must add new ones to it"
+            "the Eip lists the current namespaces, and you must add new ones to it"
         } else {
             "namespaces that only the other selectors select get no address until you list them in the Eip"
         };
@@ -276,7 +276,7 @@ fn service_selector(field: &Field<'_>) -> Value {
         return selectors::to_json_unless_empty(&union);
     }
     field.report_loss(
-        "ironlb has one serviceSelector: only Services of the first one get new addresses; give all one label",
+        "ironlb has one serviceSelector: only Services of the first one get new addresses; give all these Services a common label",
     );
     selectors.first().map_or(Value::Null, selectors::to_json)
 }
@@ -356,7 +356,7 @@ fn preferred_nodes(pool: &Pool<'_>) -> Value {
 
     if !is_exact {
         field.report_loss(
-            "ironlb adds no weights: the first matching selector ranks a node, so check their order in the Eip",
+            "ironlb does not add up weights: the first matching selector ranks a node, so check their order in the Eip",
         );
     }
     ordered.iter().map(selectors::to_json).collect()
@@ -496,6 +496,8 @@ pub(crate) fn name(field: &Field<'_>) -> String {
     if valid == name {
         return name;
     }
-    field.report_loss(&format!("Kubernetes refuses this name, so it is now {valid}: change the Services that name it"));
+    field.report_loss(&format!(
+        "Kubernetes does not allow this name, so it is now {valid}: change the Services that name it"
+    ));
     valid
 }

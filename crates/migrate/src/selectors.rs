@@ -95,11 +95,14 @@ pub(crate) fn for_nodes(selectors: &[Selector], nodes: &BTreeMap<String, Labels>
         return to_json_unless_empty(&union);
     }
     if let Some(by_hostname) = select_by_hostname(selectors, nodes) {
-        field.report_loss("ironlb has one nodeSelector: it now lists today's nodes, and you must add new nodes to it");
+        field.report_loss(
+            "ironlb has one nodeSelector: it now lists the current nodes, and you must add new nodes to it",
+        );
         return to_json(&by_hostname);
     }
-    field
-        .report_loss("ironlb has one nodeSelector: only the nodes of the first one announce; give all nodes one label");
+    field.report_loss(
+        "ironlb has one nodeSelector: only the nodes of the first one announce; give all these nodes a common label",
+    );
     selectors.first().map_or(Value::Null, to_json)
 }
 

@@ -253,7 +253,7 @@ fn restrictions_of_a_pool_also_hold_for_requests() {
         (
             "serviceAllocation: {namespaceSelectors: [{matchExpressions: [{key: a, operator: DoesNotExist}]}]}",
             format!("{BOUND}, namespaces: [b, c]"),
-            &["today's namespaces"],
+            &["the current namespaces"],
         ),
         (
             "serviceAllocation: {namespaceSelectors: [{matchExpressions: [{key: z, operator: Exists}]}]}",
@@ -367,9 +367,9 @@ fn a_peer_gets_no_session_that_metallb_did_not_have() {
 fn two_peers_with_one_neighbor_need_different_nodes() {
     let on = |node: &str| format!(", nodeSelectors: [{{matchLabels: {{{node}: '1'}}}}]}}");
     let table: &[(&str, &str, &[&str])] = &[
-        ("}", ", peerPort: 1790}", &["BGPPeer s spec: r has the same neighbour"]),
-        (&on("a"), "}", &["same neighbour"]),
-        (&on("a"), &on("a"), &["same neighbour"]),
+        ("}", ", peerPort: 1790}", &["BGPPeer s spec: r has the same neighbor"]),
+        (&on("a"), "}", &["same neighbor"]),
+        (&on("a"), &on("a"), &["same neighbor"]),
         (&on("a"), &on("b"), &[]),
     ];
     for (first, second, losses) in table {
@@ -393,7 +393,7 @@ fn nothing_is_dropped_silently() {
         ("IPAddressPool q {addresses: [10.0.0.0/24], serviceAllocation: {new: {}}}", "spec.serviceAllocation.new"),
         ("BFDProfile f {echoMode: true}", "spec.echoMode"),
         ("BFDProfile f {passiveMode: true}", "spec.passiveMode"),
-        (&PEER.replace('}', ", holdTime: 500ms}"), "spec.holdTime: ironlb counts whole seconds"),
+        (&PEER.replace('}', ", holdTime: 500ms}"), "spec.holdTime: ironlb supports only whole seconds"),
         ("Novelty n {}", "does not know the kind"),
         ("FRRConfiguration own {}", "does not run FRR"),
         ("{kind: ConfigMap, metadata: {name: bgpextras}, data: {extras: metallb}}", "does not run FRR"),

@@ -54,7 +54,7 @@ fn an_error_has_file_and_line() {
         (yaml(&[POOL, "BGPPeer r {myASN: 1, peerASN: 2}"]), "a.yaml:3: BGPPeer r spec.peerAddress: is missing"),
         (yaml(&[POOL, &PEER.replace("10.0.0.1", "router")]), "a.yaml:3: BGPPeer r spec: gives BgpPeer r an invalid"),
         (yaml(&[POOL, "BGPAdvertisement b {communities: [mine]}"]), "a.yaml:3: BGPAdvertisement b spec.communities[0]"),
-        (format!("{LONG}...\nkind: Service"), "a.yaml:12: write --- between two documents"),
+        (format!("{LONG}...\nkind: Service"), "a.yaml:12: expected --- between two documents"),
         ("kind: Service".to_owned(), "found no address pool"),
     ] {
         assert_first(&of_files(&[("a.yaml", &text)], None), Level::Error, error);
