@@ -241,7 +241,7 @@ impl RefusalCause {
     }
 }
 
-const ALLOW_NODE_ADDRESS: &str = "to use it on purpose, list it singly in spec.address of the Eip and set spec.allowNodeAddresses: true (docs/eip.md has the risks)";
+const ALLOW_NODE_ADDRESS: &str = "to use it on purpose, list it as a single address in spec.address of the Eip and set spec.allowNodeAddresses: true (docs/eip.md has the risks)";
 
 impl fmt::Display for RefusalCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -274,7 +274,7 @@ impl fmt::Display for RefusalCause {
             ),
             Self::EipUnreadable { eip } => write!(
                 f,
-                "spec.address, spec.exclude or spec.reservations of Eip {eip} has an error, so the Eip gives out no address; the \
+                "spec.address, spec.exclude or spec.reservations of Eip {eip} has an error, so the Eip allocates no addresses; the \
                  conditions of the Eip say what to correct"
             ),
             Self::EipNotForService { eip } => write!(
@@ -297,7 +297,7 @@ impl fmt::Display for RefusalCause {
                 }
                 if !reporters.is_empty() {
                     let nodes: Vec<String> = reporters.iter().map(|node| format!("node {node}")).collect();
-                    write!(f, "; some addresses are not given out because of the report of {} (kubectl get speakers)", nodes.join(", "))?;
+                    write!(f, "; some addresses are not allocated because of the report of {} (kubectl get speakers)", nodes.join(", "))?;
                 }
                 f.write_str("; enlarge spec.address, or delete a Service that has one of the addresses")
             }
@@ -313,8 +313,7 @@ impl fmt::Display for RefusalCause {
             ),
             Self::RequestUnreadable { text } => write!(
                 f,
-                "the requested address {text:?} is not an IP address; write one address, or one of each family with a comma \
-                 between them"
+                "the requested address {text:?} is not an IP address; expected one address, or one of each family separated by a comma"
             ),
             Self::RequestWrongFamily { address } => write!(
                 f,
@@ -329,7 +328,7 @@ impl fmt::Display for RefusalCause {
             ),
             Self::RequestOutsideEveryEip { address } => write!(
                 f,
-                "the requested address {address} is in no Eip; request another address, or add this one to spec.address of an Eip"
+                "the requested address {address} is not in any Eip; request another address, or add this one to spec.address of an Eip"
             ),
             Self::RequestExcluded { address, eip } => write!(
                 f,
@@ -403,7 +402,7 @@ impl fmt::Display for RefusalCause {
             ),
             Self::HeldByOther { service, address, by: None } => write!(
                 f,
-                "the status has {address}, which ironlb did not allocate and no Eip gives out; to keep it, add it to an Eip (the address \
+                "the status has {address}, which ironlb did not allocate and no Eip can allocate; to keep it, add it to an Eip (the address \
                  of a node also needs spec.allowNodeAddresses); to get a new address after the other load balancer is gone, run `{}`",
                 cleanup_command(service)
             ),
@@ -496,7 +495,7 @@ impl fmt::Display for RefusalCause {
                 requested.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
             ),
             Self::RequestsDisagree { counts, ignored } => {
-                write!(f, "{counts} counts, and {ignored} requests something else; remove the latter to change nothing, or the former to follow the latter")
+                write!(f, "{counts} takes precedence, and {ignored} requests something else; remove the ignored request to keep the address, or remove the other one to apply it")
             }
             Self::SharedClash { address, with, port: Some(port) } => write!(
                 f,
@@ -511,7 +510,7 @@ impl fmt::Display for RefusalCause {
             ),
             Self::SharedByOlderRule { address, with } => write!(
                 f,
-                "{with} also has {address}, and today's rules would not allow this; both keep the address: give both Services the same \
+                "{with} also has {address}, and the current rules would not allow this; both keep the address: give both Services the same \
                  annotation {SHARING_KEY} and let spec.sharing of the Eip allow them to share, or request another address"
             ),
             Self::VipInExternalIps { address, by } => write!(
@@ -525,7 +524,7 @@ impl fmt::Display for RefusalCause {
             ),
             Self::ExternalIpNotAnnounced { address, eip } => write!(
                 f,
-                "spec.externalIPs lists {address} of Eip {eip}, but that is no request, so ironlb does not announce {address}; to get it, \
+                "spec.externalIPs lists {address} of Eip {eip}, but that is not a request, so ironlb does not announce {address}; to get it, \
                  set annotation {ADDRESSES}: {address} and remove the entry"
             ),
             Self::SecondFamilyMissing { family, because } => write!(f, "no {family} address: {because}"),

@@ -73,7 +73,7 @@ fn refused_request_is_reported_beside_the_kept_address() {
     let shown = projected(&snapshot(&[eip("a", "10.0.0.1")], &[held])).unwrap();
     let (status, reason, message) = assigned_of(&shown);
     assert_eq!((status, reason), (ConditionStatus::True, "RequestedAddressNotInEip"));
-    assert!(message.starts_with("10.0.0.1 from Eip a; the requested address 10.9.9.9 is in no Eip"), "{message}");
+    assert!(message.starts_with("10.0.0.1 from Eip a; the requested address 10.9.9.9 is not in any Eip"), "{message}");
 }
 
 #[test]
