@@ -148,30 +148,37 @@ impl fmt::Display for WithholdCause {
             ),
             Self::NoPool => f.write_str("no Eip contains this address; create one that does"),
             Self::NodeAddress { node } => {
-                write!(f, "this is the address of node {node}, and traffic for it must reach that node; request another address, or set spec.allowNodeAddresses of the Eip")
+                write!(
+                    f,
+                    "this is the address of node {node}, and traffic for it must reach that node; request another \
+                     address, or set spec.allowNodeAddresses of the Eip"
+                )
             }
             Self::InConflict { host } => write!(
                 f,
-                "host {host} outside the cluster uses this address; give the host another one, or request another address for the Service"
+                "host {host} outside the cluster uses this address; give the host another one, or request another \
+                 address for the Service"
             ),
             Self::BgpNotConfigured => f.write_str(
                 "there is no BgpConf named default with an AS number for this node; create one with spec.as",
             ),
             Self::PolicyUnreadable { config_map } => write!(
                 f,
-                "the BgpConf names ConfigMap {config_map} as its policy, and no route is advertised until it can be read; see kubectl describe bgpconf default"
+                "the BgpConf names ConfigMap {config_map} as its policy, and no route is advertised until it can be \
+                 read; see kubectl describe bgpconf default"
             ),
             Self::NoBgpPeer { eip } => write!(
                 f,
-                "no BgpPeer to which Eip {eip} may be advertised selects this node; see spec.nodeSelector of the BgpPeers and spec.bgp.peers of the Eip"
+                "no BgpPeer to which Eip {eip} may be advertised selects this node; see spec.nodeSelector of the \
+                 BgpPeers and spec.bgp.peers of the Eip"
             ),
             Self::NoSession { peers } => {
                 write!(f, "no session is established with {}; see kubectl describe bgppeer", peers.join(", "))
             }
             Self::FamilyNotCarried { family, peers } => write!(
                 f,
-                "no session carries the {family} address (established: {}); list {family} in spec.afiSafis of the BgpPeer, enable {family} on \
-                 the router, and give the node an {family} address",
+                "no session carries the {family} address (established: {}); list {family} in spec.afiSafis of the \
+                 BgpPeer, enable {family} on the router, and give the node an {family} address",
                 peers.join(", ")
             ),
             Self::RejectedByPolicy { peers } => write!(
@@ -180,20 +187,24 @@ impl fmt::Display for WithholdCause {
                 peers.join(", ")
             ),
             Self::OthersPreferred => f.write_str(
-                "this node is cordoned, NotReady, without network or excluded from load balancing, and other nodes advertise this address",
+                "this node is cordoned, NotReady, without network or excluded from load balancing, and other nodes \
+                 advertise this address",
             ),
             Self::NodeBooting => f.write_str(
-                "this node has just booted, and other nodes advertise this address; it waits for the health check of kube-proxy and for speaker.bootDelay",
+                "this node has just booted, and other nodes advertise this address; it waits for the health check of \
+                 kube-proxy and for speaker.bootDelay",
             ),
             // A condition of each Service with this address shows the message. One owner may not know the Services of another: name none.
             Self::NoEndpoints { family, .. } => write!(
                 f,
-                "no {family} endpoint behind this address can take a connection; check that the pods are ready and have an {family} address"
+                "no {family} endpoint behind this address can take a connection; check that the pods are ready and \
+                 have an {family} address"
             ),
             Self::SpeakerNotReady => f.write_str("the speaker of this node is not ready yet"),
             Self::NodeMissing => f.write_str("there is no Node object for this node"),
             Self::ExcludedByLabel => f.write_str(
-                "the node has label node.kubernetes.io/exclude-from-external-load-balancers and --exclude-label is strict",
+                "the node has label node.kubernetes.io/exclude-from-external-load-balancers and --exclude-label is \
+                 strict",
             ),
             Self::NodeNotSelected { eip } => write!(f, "the nodeSelector of Eip {eip} does not match this node"),
             Self::InterfaceMissing { wanted } => {
@@ -203,30 +214,36 @@ impl fmt::Display for WithholdCause {
             Self::InterfaceDown { interface } => write!(f, "interface {interface} is down or has no carrier"),
             Self::InterfaceUnsuitable { interface } => write!(
                 f,
-                "interface {interface} is the loopback, a tunnel, or a port of a bridge or bond; name the bridge or bond instead"
+                "interface {interface} is the loopback, a tunnel, or a port of a bridge or bond; name the bridge or \
+                 bond instead"
             ),
             Self::CannotReach { target } => write!(
                 f,
-                "no network interface of this node leads to {target}; correct the address in spec.interface, or remove spec.interface"
+                "no network interface of this node leads to {target}; correct the address in spec.interface, or remove \
+                 spec.interface"
             ),
             Self::NoSubnet => f.write_str(
-                "no interface of this node has a subnet with this address or the node's own address; name one in spec.interface",
+                "no interface of this node has a subnet with this address or the node's own address; name one in \
+                 spec.interface",
             ),
-            Self::NoLocalEndpoint { .. } => f.write_str(
-                "externalTrafficPolicy is Local, and no endpoint on this node can take a connection",
-            ),
+            Self::NoLocalEndpoint { .. } => {
+                f.write_str("externalTrafficPolicy is Local, and no endpoint on this node can take a connection")
+            }
             Self::KubeProxyNotReady { .. } => f.write_str(
-                "kube-proxy on this node does not serve the Service yet; this node announces the address as soon as it does, or after 2 s",
+                "kube-proxy on this node does not serve the Service yet; this node announces the address as soon as it \
+                 does, or after 2 s",
             ),
             Self::NetworkUnavailable => f.write_str(
-                "the node has condition or taint NetworkUnavailable and another node can announce this address; see the network plugin's pod on the node",
+                "the node has condition or taint NetworkUnavailable and another node can announce this address; see \
+                 the network plugin's pod on the node",
             ),
             Self::NoCarrier => f.write_str(
-                "the interface with the InternalIP of this node, or of each node with an endpoint, has lost its carrier; check the cable",
+                "the interface with the InternalIP of this node, or of each node with an endpoint, has lost its \
+                 carrier; check the cable",
             ),
             Self::NotOnSubnet => f.write_str(
-                "only other nodes are on the subnet of this address; one of them must run and have a carrier there, and with \
-                 externalTrafficPolicy Local an endpoint",
+                "only other nodes are on the subnet of this address; one of them must run and have a carrier there, \
+                 and with externalTrafficPolicy Local an endpoint",
             ),
             Self::Draining { cause } => {
                 let cause = match cause {
@@ -240,17 +257,20 @@ impl fmt::Display for WithholdCause {
             Self::OwnedElsewhere { node } => write!(f, "node {node} owns this address"),
             Self::OwnerCutOff { node } => write!(
                 f,
-                "node {node} still answers for this address, but cannot reach the API server and may forward connections to old pods; restore its connection"
+                "node {node} still answers for this address, but cannot reach the API server and may forward \
+                 connections to old pods; restore its connection"
             ),
             Self::ElectedElsewhere { node } => write!(f, "node {node} is elected to announce this address"),
             Self::NotAnswered => f.write_str(
-                "no host answered three probes of this node for the address; the usual causes are Wi-Fi, the anti-spoofing of a hypervisor or cloud, and ARP inspection on a switch",
+                "no host answered three probes of this node for the address; the usual causes are Wi-Fi, the \
+                 anti-spoofing of a hypervisor or cloud, and ARP inspection on a switch",
             ),
             Self::SeveralAnswer { hosts } => {
                 let hosts: Vec<String> = hosts.iter().map(MacAddr::to_string).collect();
                 write!(
                     f,
-                    "several hosts answer for the address ({}), so clients may reach the wrong one; find the others by their MAC addresses",
+                    "several hosts answer for the address ({}), so clients may reach the wrong one; find the others by \
+                     their MAC addresses",
                     hosts.join(", ")
                 )
             }

@@ -144,16 +144,17 @@ impl fmt::Display for BadReturnPath {
                 };
                 write!(
                     f,
-                    "rp_filter is {mode} on {interface}, and the route to {from} uses another interface, so the kernel drops packets of \
-                     clients there; if you have such clients, set {fix}"
+                    "rp_filter is {mode} on {interface}, and the route to {from} uses another interface, so the kernel \
+                     drops packets of clients there; if you have such clients, set {fix}"
                 )
             }
             Self::NoRouteBack { interface, client, other } => {
                 let way = other.as_ref().map_or("have no route".to_owned(), |other| format!("leave on {other}"));
                 write!(
                     f,
-                    "packets for {client} arrive on {interface}, but replies to clients in the network of this address {way}; if these \
-                     clients get no connection, give {interface} an address in this network, or add a route to the network on {interface}"
+                    "packets for {client} arrive on {interface}, but replies to clients in the network of this address \
+                     {way}; if these clients get no connection, give {interface} an address in this network, or add a \
+                     route to the network on {interface}"
                 )
             }
         }

@@ -83,7 +83,8 @@ impl fmt::Display for NoSession {
             Self::SameNeighbor { peer } => {
                 write!(
                     f,
-                    "BgpPeer {peer} has the session with this neighbor; delete one of the two, or make them select different nodes"
+                    "BgpPeer {peer} has the session with this neighbor; delete one of the two, or make them select \
+                     different nodes"
                 )
             }
             Self::NoCommonFamily { families } => {
@@ -99,11 +100,13 @@ impl fmt::Display for NoSession {
             }
             Self::NoSourceAddress { interface, family } => write!(
                 f,
-                "the node has no interface {interface} with an {family} address; add one, or change spec.sourceInterface"
+                "the node has no interface {interface} with an {family} address; add one, or change \
+                 spec.sourceInterface"
             ),
             Self::WaitingForTakeOver { address } => write!(
                 f,
-                "another load balancer still serves {address}, and a router accepts only one session from a node; remove that load balancer"
+                "another load balancer still serves {address}, and a router accepts only one session from a node; \
+                 remove that load balancer"
             ),
         }
     }
