@@ -241,15 +241,16 @@ impl RefusalCause {
     }
 }
 
-const ALLOW_NODE_ADDRESS: &str = "to use it on purpose, list it as a single address in spec.address of the Eip and set spec.allowNodeAddresses: true (docs/eip.md has the risks)";
+const ALLOW_NODE_ADDRESS: &str = "to use it on purpose, list it as a single address in spec.address of the Eip and set \
+    spec.allowNodeAddresses: true (docs/eip.md has the risks)";
 
 impl fmt::Display for RefusalCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoEip { family } => write!(
                 f,
-                "no Eip serves this Service: there is no Eip, or each one is bound to other Services or has spec.autoAssign: \
-                 false; create an Eip with {family} addresses, or name an Eip in annotation {EIP}"
+                "no Eip serves this Service: there is no Eip, or each one is bound to other Services or has \
+                 spec.autoAssign: false; create an Eip with {family} addresses, or name an Eip in annotation {EIP}"
             ),
             Self::NoEipForProtocol { protocol, family } => write!(
                 f,
@@ -260,27 +261,23 @@ impl fmt::Display for RefusalCause {
             }
             Self::WaitingForEip { address } => write!(
                 f,
-                "this Service had {address} before its status was lost, and waits for up to {} minutes for an Eip with this address; create \
-                 the Eip, or remove annotation ironlb.io/allocation to get another address now",
+                "this Service had {address} before its status was lost, and waits for up to {} minutes for an Eip with \
+                 this address; create the Eip, or remove annotation ironlb.io/allocation to get another address now",
                 crate::overlay::RESTORE_WAIT.as_secs() / 60
             ),
-            Self::EipDeleting { eip } => write!(
-                f,
-                "Eip {eip} is being deleted; name another Eip in annotation {EIP}"
-            ),
-            Self::EipDisabled { eip } => write!(
-                f,
-                "Eip {eip} has spec.disable: true; set it to false, or use another Eip"
-            ),
+            Self::EipDeleting { eip } => write!(f, "Eip {eip} is being deleted; name another Eip in annotation {EIP}"),
+            Self::EipDisabled { eip } => {
+                write!(f, "Eip {eip} has spec.disable: true; set it to false, or use another Eip")
+            }
             Self::EipUnreadable { eip } => write!(
                 f,
-                "spec.address, spec.exclude or spec.reservations of Eip {eip} has an error, so the Eip allocates no addresses; the \
-                 conditions of the Eip say what to correct"
+                "spec.address, spec.exclude or spec.reservations of Eip {eip} has an error, so the Eip allocates no \
+                 addresses; the conditions of the Eip say what to correct"
             ),
             Self::EipNotForService { eip } => write!(
                 f,
-                "Eip {eip} has spec.enforceSelectors: true, and its namespaces or selectors do not match this Service; change \
-                 spec.namespaces, spec.namespaceSelector or spec.serviceSelector of the Eip, or use another Eip"
+                "Eip {eip} has spec.enforceSelectors: true, and its namespaces or selectors do not match this Service; \
+                 change spec.namespaces, spec.namespaceSelector or spec.serviceSelector of the Eip, or use another Eip"
             ),
             Self::EipInOverlap { eip, first } => write!(
                 f,
@@ -297,23 +294,29 @@ impl fmt::Display for RefusalCause {
                 }
                 if !reporters.is_empty() {
                     let nodes: Vec<String> = reporters.iter().map(|node| format!("node {node}")).collect();
-                    write!(f, "; some addresses are not allocated because of the report of {} (kubectl get speakers)", nodes.join(", "))?;
+                    write!(
+                        f,
+                        "; some addresses are not allocated because of the report of {} (kubectl get speakers)",
+                        nodes.join(", ")
+                    )?;
                 }
                 f.write_str("; enlarge spec.address, or delete a Service that has one of the addresses")
             }
             Self::QuotaExceeded { eip, namespace, used, limit } => write!(
                 f,
-                "namespace {namespace} has {used} {} of Eip {eip}, and the Eip allows {limit}; delete a Service, share an \
-                 address, or raise spec.quota.addressesPerNamespace of the Eip",
+                "namespace {namespace} has {used} {} of Eip {eip}, and the Eip allows {limit}; delete a Service, share \
+                 an address, or raise spec.quota.addressesPerNamespace of the Eip",
                 if *used == 1 { "address" } else { "addresses" },
             ),
             Self::WrongFamily { eip, family } => write!(
                 f,
-                "Eip {eip} has no {family} address; add some to its spec.address, or name another Eip in annotation {EIP}"
+                "Eip {eip} has no {family} address; add some to its spec.address, or name another Eip in annotation \
+                 {EIP}"
             ),
             Self::RequestUnreadable { text } => write!(
                 f,
-                "the requested address {text:?} is not an IP address; expected one address, or one of each family separated by a comma"
+                "the requested address {text:?} is not an IP address; expected one address, or one of each family \
+                 separated by a comma"
             ),
             Self::RequestWrongFamily { address } => write!(
                 f,
@@ -323,16 +326,18 @@ impl fmt::Display for RefusalCause {
             ),
             Self::RequestOutsideEip { address, eip } => write!(
                 f,
-                "the requested address {address} is not in Eip {eip}; request an address of this Eip, or name another Eip in \
-                 annotation {EIP}"
+                "the requested address {address} is not in Eip {eip}; request an address of this Eip, or name another \
+                 Eip in annotation {EIP}"
             ),
             Self::RequestOutsideEveryEip { address } => write!(
                 f,
-                "the requested address {address} is not in any Eip; request another address, or add this one to spec.address of an Eip"
+                "the requested address {address} is not in any Eip; request another address, or add this one to \
+                 spec.address of an Eip"
             ),
             Self::RequestExcluded { address, eip } => write!(
                 f,
-                "Eip {eip} excludes the requested address {address} (spec.exclude or spec.avoidBuggyIPs); request another address"
+                "Eip {eip} excludes the requested address {address} (spec.exclude or spec.avoidBuggyIPs); request \
+                 another address"
             ),
             Self::InfrastructureAddress { address, by } => write!(
                 f,
@@ -341,23 +346,24 @@ impl fmt::Display for RefusalCause {
             ),
             Self::RequestInOverlap { address, eip, first } => write!(
                 f,
-                "the requested address {address} is in Eip {eip} and in the older Eip {first}; name Eip {first}, or remove the \
-                 address from one of the two"
+                "the requested address {address} is in Eip {eip} and in the older Eip {first}; name Eip {first}, or \
+                 remove the address from one of the two"
             ),
             Self::Reserved { address, eip, index } => write!(
                 f,
-                "the requested address {address} is reserved for other Services in Eip {eip} (spec.reservations[{index}]); request \
-                 another address"
+                "the requested address {address} is reserved for other Services in Eip {eip} \
+                 (spec.reservations[{index}]); request another address"
             ),
             Self::InConflict { address, eip, mac, node } => write!(
                 f,
-                "a host outside the cluster with MAC address {mac} uses the requested address {address} of Eip {eip}, as node \
-                 {node} reports; give that host another address, and this Service gets the address five minutes later, or request \
-                 another address"
+                "a host outside the cluster with MAC address {mac} uses the requested address {address} of Eip {eip}, \
+                 as node {node} reports; give that host another address, and this Service gets the address five \
+                 minutes later, or request another address"
             ),
             Self::RequestTaken { address, by, port: Some(port) } => write!(
                 f,
-                "{by} has the requested address {address} and uses {} as well; request another address, or change a port",
+                "{by} has the requested address {address} and uses {} as well; request another address, or change a \
+                 port",
                 PortText(*port, by)
             ),
             Self::RequestTaken { address, by, port: None } => write!(
@@ -372,8 +378,8 @@ impl fmt::Display for RefusalCause {
             ),
             Self::SharingForbidden { address, by, sharing: Sharing::Namespace } => write!(
                 f,
-                "{by} has the requested address {address}, and the Eip lets only Services of one namespace share; request another \
-                 address, or set spec.sharing of the Eip to Cluster"
+                "{by} has the requested address {address}, and the Eip lets only Services of one namespace share; \
+                 request another address, or set spec.sharing of the Eip to Cluster"
             ),
             Self::SharingForbidden { address, by, .. } => write!(
                 f,
@@ -381,66 +387,72 @@ impl fmt::Display for RefusalCause {
             ),
             Self::SharingNotRequested { address, by } => write!(
                 f,
-                "{by} has the requested address {address} and does not offer to share it; give both Services the same annotation \
-                 {SHARING_KEY}, or request another address"
+                "{by} has the requested address {address} and does not offer to share it; give both Services the same \
+                 annotation {SHARING_KEY}, or request another address"
             ),
             Self::SharingWouldMoveOwner { address, by } => write!(
                 f,
-                "{by} has the requested address {address}, and sharing could change which node announces it; give both Services \
-                 the same externalTrafficPolicy (and for Local the same selector), or request another address"
+                "{by} has the requested address {address}, and sharing could change which node announces it; give both \
+                 Services the same externalTrafficPolicy (and for Local the same selector), or request another address"
             ),
             Self::HeldByOther { address, by: Some(other), .. } if other.product == Product::ServiceLb => write!(
                 f,
-                "the status has {address}, and {other} serves this Service, so ironlb does not change or announce the address; {}",
+                "the status has {address}, and {other} serves this Service, so ironlb does not change or announce the \
+                 address; {}",
                 other.product.limit()
             ),
             Self::HeldByOther { address, by: Some(other), .. } => write!(
                 f,
-                "the status has {address}, and {other} serves this Service, so ironlb does not change or announce the address; to hand it \
-                 over from {}, follow the migration guide",
+                "the status has {address}, and {other} serves this Service, so ironlb does not change or announce the \
+                 address; to hand it over from {}, follow the migration guide",
                 other.product.name()
             ),
             Self::HeldByOther { service, address, by: None } => write!(
                 f,
-                "the status has {address}, which ironlb did not allocate and no Eip can allocate; to keep it, add it to an Eip (the address \
-                 of a node also needs spec.allowNodeAddresses); to get a new address after the other load balancer is gone, run `{}`",
+                "the status has {address}, which ironlb did not allocate and no Eip can allocate; to keep it, add it \
+                 to an Eip (the address of a node also needs spec.allowNodeAddresses); to get a new address after the \
+                 other load balancer is gone, run `{}`",
                 cleanup_command(service)
             ),
             Self::OtherLoadBalancer { other, class } => {
-                write!(f, "{other} serves this Service as well, so ironlb gives it no new address; {}", other.product.fix(class))
+                write!(
+                    f,
+                    "{other} serves this Service as well, so ironlb gives it no new address; {}",
+                    other.product.fix(class)
+                )
             }
             Self::OpenElbRunning { what } => write!(
                 f,
-                "OpenELB is still in this cluster, so ironlb only observes; remove {} (docs/migration-from-openelb.md says how), and ironlb \
-                 takes the addresses over as they are",
+                "OpenELB is still in this cluster, so ironlb only observes; remove {} (docs/migration-from-openelb.md \
+                 says how), and ironlb takes the addresses over as they are",
                 what.join(", ")
             ),
             Self::OpenElbAfterTakeOver { what } => write!(
                 f,
-                "ironlb found OpenELB after it had taken over, so ironlb still announces all addresses, but gives no new one to a Service \
-                 with annotation {OPT_IN}: openelb; remove {}, or uninstall ironlb to go back (docs/migration-from-openelb.md says \
-                 how)",
+                "ironlb found OpenELB after it had taken over, so ironlb still announces all addresses, but gives no \
+                 new one to a Service with annotation {OPT_IN}: openelb; remove {}, or uninstall ironlb to go back \
+                 (docs/migration-from-openelb.md says how)",
                 what.join(", ")
             ),
             Self::StatusContended { by: Some(by) } => write!(
                 f,
-                "{by} keeps changing the status back, so ironlb waits for up to ten minutes before it writes the address again; let only \
-                 one of the two serve this Service"
+                "{by} keeps changing the status back, so ironlb waits for up to ten minutes before it writes the \
+                 address again; let only one of the two serve this Service"
             ),
             Self::StatusContended { by: None } => f.write_str(
-                "another controller keeps clearing the status, so ironlb waits for up to ten minutes before it writes the address again; \
-                 stop that controller (often that of a former load balancer; the audit log of the API server has its name), and restart \
-                 ironlb's controller to end the wait",
+                "another controller keeps clearing the status, so ironlb waits for up to ten minutes before it writes \
+                 the address again; stop that controller (often that of a former load balancer; the audit log of the \
+                 API server has its name), and restart ironlb's controller to end the wait",
             ),
             Self::NoLongerSelected { class: None, opt_in: OptIn::Mistaken } => write!(
                 f,
-                "annotation {OPT_IN} is not exactly {OPT_IN_IRONLB}, and the Service keeps its address; set the annotation to \
-                 {OPT_IN_IRONLB}, or to none to release the address"
+                "annotation {OPT_IN} is not exactly {OPT_IN_IRONLB}, and the Service keeps its address; set the \
+                 annotation to {OPT_IN_IRONLB}, or to none to release the address"
             ),
             Self::NoLongerSelected { class, .. } => write!(
                 f,
-                "ironlb's settings no longer select this Service, and it keeps its address; {}, or hand the Service to another load \
-                 balancer (docs/other-load-balancers.md says how)",
+                "ironlb's settings no longer select this Service, and it keeps its address; {}, or hand the Service to \
+                 another load balancer (docs/other-load-balancers.md says how)",
                 class.as_ref().map_or_else(
                     || "set the chart value serviceSelection to all".to_owned(),
                     |class| format!("add {class} to the chart value loadBalancerClass")
@@ -448,13 +460,13 @@ impl fmt::Display for RefusalCause {
             ),
             Self::PoolMissing { address } => write!(
                 f,
-                "{address} is no longer in any Eip, and this Service keeps it; if clients need it, create an Eip with the address, because \
-                 a speaker that restarts forgets the old Eip's settings, such as its interface and gateways"
+                "{address} is no longer in any Eip, and this Service keeps it; if clients need it, create an Eip with \
+                 the address, because a speaker that restarts forgets the old Eip's settings, such as its interface \
+                 and gateways"
             ),
-            Self::HeldOutsideEip { address, eip } => write!(
-                f,
-                "{address} is no longer in spec.address of Eip {eip}, and this Service keeps it"
-            ),
+            Self::HeldOutsideEip { address, eip } => {
+                write!(f, "{address} is no longer in spec.address of Eip {eip}, and this Service keeps it")
+            }
             Self::HeldExcluded { address, eip } => {
                 write!(f, "Eip {eip} excludes {address}, and this Service keeps it")
             }
@@ -468,64 +480,71 @@ impl fmt::Display for RefusalCause {
             ),
             Self::HeldInUse { address, by } => write!(
                 f,
-                "{address} is {by}, so clients may not reach this Service, and the Service keeps the address; request another \
-                 address"
+                "{address} is {by}, so clients may not reach this Service, and the Service keeps the address; request \
+                 another address"
             ),
             Self::HeldInOtherEip { address, eip, named } => write!(
                 f,
-                "{address} is in {}, but this Service names Eip {named}, and the Service keeps the address; to move it, remove \
-                 annotation {EIP} and then set it again, without a request for this address and not with kubectl replace; to keep it, name the Eip that has it",
+                "{address} is in {}, but this Service names Eip {named}, and the Service keeps the address; to move \
+                 it, remove annotation {EIP} and then set it again, without a request for this address and not with \
+                 kubectl replace; to keep it, name the Eip that has it",
                 eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"))
             ),
             Self::HeldAgainstReservation { address, eip, index } => write!(
                 f,
-                "{address} is reserved for other Services in Eip {eip} (spec.reservations[{index}]), and this Service keeps it; \
-                 request another address to release it"
+                "{address} is reserved for other Services in Eip {eip} (spec.reservations[{index}]), and this Service \
+                 keeps it; request another address to release it"
             ),
             Self::HeldByOlderRule { address, requested } => write!(
                 f,
-                "OpenELB 0.5 gave {address}, because spec.loadBalancerIP requests it, and this Service keeps it; the annotation \
-                 requests {requested}: remove one of the two requests"
+                "OpenELB 0.5 gave {address}, because spec.loadBalancerIP requests it, and this Service keeps it; the \
+                 annotation requests {requested}: remove one of the two requests"
             ),
             Self::RequestIgnored { by, requested } => write!(
                 f,
-                "{by} requests {}, but the Service had another address before ironlb read this annotation, and keeps it; correct the \
-                 annotation, or to move the Service, remove each annotation with this request and then set it again, but not with \
-                 kubectl replace",
+                "{by} requests {}, but the Service had another address before ironlb read this annotation, and keeps \
+                 it; correct the annotation, or to move the Service, remove each annotation with this request and then \
+                 set it again, but not with kubectl replace",
                 requested.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
             ),
             Self::RequestsDisagree { counts, ignored } => {
-                write!(f, "{counts} takes precedence, and {ignored} requests something else; remove the ignored request to keep the address, or remove the other one to apply it")
+                write!(
+                    f,
+                    "{counts} takes precedence, and {ignored} requests something else; remove the ignored request to \
+                     keep the address, or remove the other one to apply it"
+                )
             }
             Self::SharedClash { address, with, port: Some(port) } => write!(
                 f,
-                "{with} also has {address} and uses {} as well, so clients reach only one of the two; change a port, or request \
-                 another address",
+                "{with} also has {address} and uses {} as well, so clients reach only one of the two; change a port, \
+                 or request another address",
                 PortText(*port, with)
             ),
             Self::SharedClash { address, with, port: None } => write!(
                 f,
-                "{with} also has {address}, and the two cannot share it; give both Services the same externalTrafficPolicy (and \
-                 for Local the same selector), or request another address"
+                "{with} also has {address}, and the two cannot share it; give both Services the same \
+                 externalTrafficPolicy (and for Local the same selector), or request another address"
             ),
             Self::SharedByOlderRule { address, with } => write!(
                 f,
-                "{with} also has {address}, and the current rules would not allow this; both keep the address: give both Services the same \
-                 annotation {SHARING_KEY} and let spec.sharing of the Eip allow them to share, or request another address"
+                "{with} also has {address}, and the current rules would not allow this; both keep the address: give \
+                 both Services the same annotation {SHARING_KEY} and let spec.sharing of the Eip allow them to share, \
+                 or request another address"
             ),
             Self::VipInExternalIps { address, by } => write!(
                 f,
-                "{by} lists {address} in spec.externalIPs, so it may get the traffic of this Service; remove the entry, or ask an \
-                 administrator, for whom ironlb explain names that Service"
+                "{by} lists {address} in spec.externalIPs, so it may get the traffic of this Service; remove the \
+                 entry, or ask an administrator, for whom ironlb explain names that Service"
             ),
             Self::ExternalIpTaken { address, by } => write!(
                 f,
-                "spec.externalIPs lists {address}, which is the address of {by}, so its clients may reach this Service; remove the entry"
+                "spec.externalIPs lists {address}, which is the address of {by}, so its clients may reach this \
+                 Service; remove the entry"
             ),
             Self::ExternalIpNotAnnounced { address, eip } => write!(
                 f,
-                "spec.externalIPs lists {address} of Eip {eip}, but that is not a request, so ironlb does not announce {address}; to get it, \
-                 set annotation {ADDRESSES}: {address} and remove the entry"
+                "spec.externalIPs lists {address} of Eip {eip}, but that is not a request, so ironlb does not announce \
+                 {address}; to get it, set annotation {ADDRESSES}: {address} and remove the entry"
             ),
             Self::SecondFamilyMissing { family, because } => write!(f, "no {family} address: {because}"),
         }
