@@ -61,7 +61,8 @@ pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> 
         notes.add(Level::Error, None, NO_POOL.to_owned());
     }
     if cluster.is_none_or(|cluster| cluster.services.is_none()) {
-        let text = "The Services were not read, so each Eip has `sharing: Cluster`. Remove it if no two namespaces share an address";
+        let text = "The Services were not read, so each Eip has `sharing: Cluster`. Remove it if no two namespaces \
+            share an address";
         notes.add(Level::Remark, None, text.to_owned());
     }
 
@@ -87,11 +88,13 @@ pub fn how_to_find_pools(converted: &Converted, directories: &[&Path]) -> Option
 
 fn report_unknown_installation(installation: &Installation, pools: &[Pool<'_>], peers: &[Peer<'_>], notes: &Notes) {
     if !installation.is_seen && !pools.is_empty() {
-        let text = "MetalLB's speakers were not found, so values.yaml lacks their class and their nodes: pass their DaemonSet with -f, or the chart's values with --values";
+        let text = "MetalLB's speakers were not found, so values.yaml lacks their class and their nodes: pass their \
+            DaemonSet with -f, or the chart's values with --values";
         notes.add(Level::Loss, None, text.to_owned());
     }
     if !peers.is_empty() && installation.mode != Some(Mode::Native) && installation.version.is_none() {
-        let text = "MetalLB's BGP defaults depend on its mode and version, which only the speakers' DaemonSet with an image tag shows: check holdTime, ebgpMultihop, sourceAddress, localAs and localPref";
+        let text = "MetalLB's BGP defaults depend on its mode and version, which only the speakers' DaemonSet with an \
+            image tag shows: check holdTime, ebgpMultihop, sourceAddress, localAs and localPref";
         notes.add(Level::Loss, None, text.to_owned());
     }
 }
@@ -410,7 +413,8 @@ fn convert_peers(
         if let Some(other) = written.iter().find(|other| peers::need_one_session(&other["spec"], &object["spec"])) {
             let other = other["metadata"]["name"].as_str().unwrap_or_default();
             peer.spec.report_loss(&format!(
-                "{other} has the same neighbor, and a node has one session with it: only the name that sorts first is used"
+                "{other} has the same neighbor, and a node has one session with it: only the name that sorts first is \
+                 used"
             ));
         }
         written.push(object);

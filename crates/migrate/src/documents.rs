@@ -154,7 +154,8 @@ impl Search<'_> {
         } else if kind.is_empty() && !value.is_null() {
             let file = quoted(place.as_ref().map_or("", |(file, _)| file));
             let text = format!(
-                "skipped, because it is not a Kubernetes object. If it has the values of MetalLB's chart, add --values {file}"
+                "skipped, because it is not a Kubernetes object. If it has the values of MetalLB's chart, add --values \
+                 {file}"
             );
             self.notes.add(Level::Loss, place.clone(), text);
         } else if !["CustomResourceDefinition", "ClusterServiceVersion"].contains(&kind) {

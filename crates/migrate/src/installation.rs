@@ -71,7 +71,8 @@ impl Installation {
         let speaker = &root.value["speaker"];
         if speaker["enabled"] == false || speaker["extraArgs"].as_array().is_some_and(|all| !all.is_empty()) {
             root.report_loss(
-                "speaker.enabled and speaker.extraArgs are not read: pass the output of `helm template` with -f instead",
+                "speaker.enabled and speaker.extraArgs are not read: pass the output of `helm template` with -f \
+                 instead",
             );
         }
 
@@ -101,7 +102,8 @@ impl Installation {
 
         if serde_json::from_value(root.value.clone()).is_ok_and(|object| daemon_set(&object).is_none()) {
             root.remark(
-                "ironlb does not recognize this name and will not wait: stop MetalLB's controller before you apply the Eips",
+                "ironlb does not recognize this name and will not wait: stop MetalLB's controller before you apply the \
+                 Eips",
             );
         }
     }

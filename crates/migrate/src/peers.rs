@@ -108,7 +108,8 @@ pub(crate) fn bfd(spec: &Field<'_>) -> Value {
     let echo = spec.get("echoMode");
     if echo.is_true() {
         echo.report_loss(
-            "ironlb sends no echo packets: only receiveInterval and transmitInterval decide how soon a failure is found",
+            "ironlb sends no echo packets: only receiveInterval and transmitInterval decide how soon a failure is \
+             found",
         );
     }
     let passive = spec.get("passiveMode");
@@ -229,7 +230,8 @@ fn bfd_of(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
     } else if peer.is_internal() && peer.spec.get("interface").text().is_none() {
         // FRR decides by the node's subnets, which the input does not show.
         profile.report_loss(
-            "ironlb does not choose multihop BFD for an iBGP peer by itself: set bfd.multihop if the router is outside the nodes' subnets",
+            "ironlb does not choose multihop BFD for an iBGP peer by itself: set bfd.multihop if the router is outside \
+             the nodes' subnets",
         );
     }
     bfd
@@ -248,7 +250,8 @@ fn has_both_families(peer: &Peer<'_>, around: &Surroundings<'_>) -> bool {
 
     if around.installation.version.is_none() {
         peer.spec.report_loss(
-            "this peer gets only routes of its own address family: if MetalLB is older than 0.15, list both families in afiSafis",
+            "this peer gets only routes of its own address family: if MetalLB is older than 0.15, list both families \
+             in afiSafis",
         );
     }
     around.installation.version.is_some_and(|version| version < (15, 0))

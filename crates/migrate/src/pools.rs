@@ -276,7 +276,8 @@ fn service_selector(field: &Field<'_>) -> Value {
         return selectors::to_json_unless_empty(&union);
     }
     field.report_loss(
-        "ironlb has one serviceSelector: only Services of the first one get new addresses; give all these Services a common label",
+        "ironlb has one serviceSelector: only Services of the first one get new addresses; give all these Services a \
+         common label",
     );
     selectors.first().map_or(Value::Null, selectors::to_json)
 }
