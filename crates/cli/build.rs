@@ -13,8 +13,8 @@ fn main() {
     println!("cargo::rustc-env=IRONLB_COMMIT={commit:.12}");
 
     if std::env::var("CARGO_CFG_TARGET_ENV").is_ok_and(|environment| environment == "musl") {
-        // Unpacked, the relocations need half a megabyte of memory in each process. The option has no `-Wl,`, because a build for
-        // another architecture calls lld directly. gcc and lld both accept this form.
+        // Unpacked, the relocations need half a megabyte of memory in each process. The option has no `-Wl,`, because a
+        // build for another architecture calls lld directly. gcc and lld both accept this form.
         println!("cargo::rustc-link-arg-bins=-zpack-relative-relocs");
     }
 }
@@ -31,7 +31,8 @@ fn commit_of_checkout() -> Option<String> {
 }
 
 fn rev_parse(arguments: &[&str]) -> Option<String> {
-    // With `--git-dir`, git does not find another repository around the sources, and accepts a checkout of another user.
+    // With `--git-dir`, git does not find another repository around the sources, and accepts a checkout of another
+    // user.
     let output = Command::new("git").args(["--git-dir=../../.git", "rev-parse"]).args(arguments).output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }

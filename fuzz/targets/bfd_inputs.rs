@@ -1,5 +1,5 @@
-//! Two ends of BFD on a clock that the data moves, over a path that loses and repeats as it says: no panic; packets are never closer than
-//! the peer may be sent them; and what was lost is found within the Detection Time.
+//! Two ends of BFD on a clock that the data moves, over a path that loses and repeats as it says: no panic; packets are
+//! never closer than the peer may be sent them; and what was lost is found within the Detection Time.
 #![no_main]
 
 use std::num::NonZeroU8;

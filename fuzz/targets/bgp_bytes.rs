@@ -1,5 +1,5 @@
-//! Any bytes from a router, in any pieces, before a session and in one: no panic, nothing is written to a connection that was closed, and
-//! what can be read is written and read again as the same.
+//! Any bytes from a router, in any pieces, before a session and in one: no panic, nothing is written to a connection
+//! that was closed, and what can be read is written and read again as the same.
 #![no_main]
 
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Any inputs in any order, as a driver could hand them in: no panic, at most two connections, none used after its end, and a peer that is
-//! wanted always has something under way.
+//! Any inputs in any order, as a driver could hand them in: no panic, at most two connections, none used after its end,
+//! and a peer that is wanted always has something under way.
 #![no_main]
 
 #[path = "../../crates/bgp-proto/src/peer/properties/driver.rs"]

@@ -1,10 +1,10 @@
 //! What this node does in BGP: its AS number and router ID, its sessions, and the vips that it advertises.
 //!
-//! All eligible nodes advertise a vip, so BGP needs no election. Each node checks only whether it has the best preference. The plan is the
-//! same for all peers. [`BgpPlan::routes`] makes the routes for one peer.
+//! All eligible nodes advertise a vip, so BGP needs no election. Each node checks only whether it has the best
+//! preference. The plan is the same for all peers. [`BgpPlan::routes`] makes the routes for one peer.
 //!
-//! A node that is cordoned or drained withdraws a vip only if each of its routers has the vip from a better node. So if all nodes are
-//! cordoned, no node withdraws a vip.
+//! A node that is cordoned or drained withdraws a vip only if each of its routers has the vip from a better node. So if
+//! all nodes are cordoned, no node withdraws a vip.
 
 mod advertised;
 mod aggregates;
@@ -32,8 +32,9 @@ pub use identity::BgpIdentity;
 use sessions::RefusedPeer;
 pub use sessions::SessionSpec;
 
-/// Before this node withdraws a vip that other nodes advertise too, it advertises the vip for this time with GRACEFUL_SHUTDOWN and a local
-/// preference of 0 (RFC 8326). Chosen: within a second routers use another path, and packets on the old path have arrived.
+/// Before this node withdraws a vip that other nodes advertise too, it advertises the vip for this time with
+/// GRACEFUL_SHUTDOWN and a local preference of 0 (RFC 8326). Chosen: within a second routers use another path, and
+/// packets on the old path have arrived.
 pub const SHUTDOWN_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, PartialEq)]
@@ -120,7 +121,8 @@ fn with_refused_peers(
     if peers.is_empty() { cause } else { WithholdCause::NoSession { peers } }
 }
 
-/// The policy that the BgpConf names. If that policy is missing, this node advertises nothing, because the policy might reject any route.
+/// The policy that the BgpConf names. If that policy is missing, this node advertises nothing, because the policy might
+/// reject any route.
 fn policy_of(snapshot: &Snapshot) -> Result<Option<Arc<Policy>>, WithholdCause> {
     let Some(name) = identity::default_conf(snapshot).and_then(|conf| conf.policy.as_ref()) else { return Ok(None) };
     match snapshot.policies.get(name) {

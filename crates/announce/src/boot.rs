@@ -1,10 +1,11 @@
 //! How long a node counts as booting.
 //!
-//! A speaker uses the network of its node, so it can start before the node forwards connections. Cilium even passes its health check
-//! before it has attached its programs to the interfaces. So a booting node leaves each vip to the nodes that advertise it already
-//! (`bgp/advertised.rs`), and no node relies on a booting one (`bgp/routers.rs`).
+//! A speaker uses the network of its node, so it can start before the node forwards connections. Cilium even passes its
+//! health check before it has attached its programs to the interfaces. So a booting node leaves each vip to the nodes
+//! that advertise it already (`bgp/advertised.rs`), and no node relies on a booting one (`bgp/routers.rs`).
 //!
-//! The time counts from the first decision, not from the start of the kernel: a machine may run for days before it joins the cluster.
+//! The time counts from the first decision, not from the start of the kernel: a machine may run for days before it
+//! joins the cluster.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use ironlb_model::{Snapshot, Timestamp};
 
 use crate::LocalView;
 
-/// The longest wait for the health check. Chosen: kube-proxy may need a minute to find the API server, and its image may be pulled first.
+/// The longest wait for the health check. Chosen: kube-proxy may need a minute to find the API server, and its image
+/// may be pulled first.
 const HEALTH_WAIT: Duration = Duration::from_mins(2);
 
 /// The state of the first speaker after a boot, until its node is expected to forward connections.

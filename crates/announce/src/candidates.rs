@@ -14,12 +14,13 @@ use crate::interface::{Nic, own_nics, reported_nics};
 use crate::node_set::NodeSet;
 use crate::{ExcludeLabel, LocalView, Memory, WithholdCause};
 
-/// How long a node must be NotReady before other nodes are preferred. Chosen, because the restart of a kubelet is no outage.
+/// How long a node must be NotReady before other nodes are preferred. Chosen, because the restart of a kubelet is no
+/// outage.
 pub(crate) const NOT_READY_FOR: Duration = Duration::from_secs(60);
 
-/// How long a node must be without network before other nodes are preferred. Chosen, because Calico sets the condition at each restart of
-/// its pod. A restart takes seconds, and the kernel forwards packets meanwhile. If the network of a node never worked, other nodes are
-/// preferred at once.
+/// How long a node must be without network before other nodes are preferred. Chosen, because Calico sets the condition
+/// at each restart of its pod. A restart takes seconds, and the kernel forwards packets meanwhile. If the network of a
+/// node never worked, other nodes are preferred at once.
 pub(crate) const DISCONNECTED_FOR: Duration = Duration::from_secs(15);
 
 /// How suitable a node is as an owner. The first value is best.
@@ -75,7 +76,8 @@ pub(crate) struct Cordon {
     pub(crate) healthy: NodeSet,
 }
 
-/// The nodes that can own vips: their speakers are alive, they have a Node object, and `--exclude-label=strict` does not exclude them.
+/// The nodes that can own vips: their speakers are alive, they have a Node object, and `--exclude-label=strict` does
+/// not exclude them.
 #[derive(Debug)]
 pub(crate) struct Candidates<'a> {
     pub(crate) nodes: Vec<Candidate<'a>>,
@@ -100,7 +102,8 @@ pub(crate) struct Candidates<'a> {
     pub(crate) connected: NodeSet,
     /// The nodes whose kube-proxy is not known to fail.
     pub(crate) with_proxy: NodeSet,
-    /// The nodes whose kubelet and kube-proxy have both stopped, as when k3s exits. They send connections to pods that may be gone.
+    /// The nodes whose kubelet and kube-proxy have both stopped, as when k3s exits. They send connections to pods that
+    /// may be gone.
     pub(crate) stopped: NodeSet,
     /// The nodes of the best preference that are Ready, have no fault, and whose kube-proxy answers.
     pub(crate) healthy: NodeSet,
@@ -141,7 +144,8 @@ impl<'a> Candidates<'a> {
         }
     }
 
-    /// The groups of equally good owners for this Eip, best first. Health matters most, then a usable gateway, then the preference.
+    /// The groups of equally good owners for this Eip, best first. Health matters most, then a usable gateway, then the
+    /// preference.
     pub(crate) fn tiers_for(&self, eip: &Eip) -> Rc<[NodeSet]> {
         if eip.preferred_nodes.is_empty() && eip.gateways.is_empty() {
             return Rc::clone(&self.tiers);

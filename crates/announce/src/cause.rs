@@ -9,7 +9,8 @@ use ironlb_model::{DrainCause, EipName, InterfaceName, IpFamily, MacAddr, NodeNa
 /// Why this node does not announce a vip.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WithholdCause {
-    /// OpenELB still runs here, so ironlb only observes. A workload is named like "Deployment openelb-system/openelb-controller".
+    /// OpenELB still runs here, so ironlb only observes. A workload is named like "Deployment
+    /// openelb-system/openelb-controller".
     OpenElbRunning { workload: String },
     /// No Eip holds or lists the address, and this speaker has never seen one that did.
     NoPool,
@@ -33,7 +34,8 @@ pub enum WithholdCause {
     OthersPreferred,
     /// This node may not forward connections yet, and other nodes advertise the vip to its routers.
     NodeBooting,
-    /// No endpoint in the vip's family can take a connection. Here and below, `service` is the Service that got the vip first.
+    /// No endpoint in the vip's family can take a connection. Here and below, `service` is the Service that got the vip
+    /// first.
     NoEndpoints { service: ServiceId, family: IpFamily },
     /// This speaker has no snapshot or no open sockets yet.
     SpeakerNotReady,
@@ -59,7 +61,8 @@ pub enum WithholdCause {
     KubeProxyNotReady { service: ServiceId },
     /// The network of this node does not work, and another node can announce the vip.
     NetworkUnavailable,
-    /// This node, or each node with an endpoint, has lost the carrier of its cluster interface, and another node can serve the vip.
+    /// This node, or each node with an endpoint, has lost the carrier of its cluster interface, and another node can
+    /// serve the vip.
     NoCarrier,
     /// Another node is on the subnet of the vip, and this node is not.
     NotOnSubnet,
@@ -194,7 +197,8 @@ impl fmt::Display for WithholdCause {
                 "this node has just booted, and other nodes advertise this address; it waits for the health check of \
                  kube-proxy and for speaker.bootDelay",
             ),
-            // A condition of each Service with this address shows the message. One owner may not know the Services of another: name none.
+            // A condition of each Service with this address shows the message. One owner may not know the Services of
+            // another: name none.
             Self::NoEndpoints { family, .. } => write!(
                 f,
                 "no {family} endpoint behind this address can take a connection; check that the pods are ready and \
@@ -294,6 +298,7 @@ pub enum Remark {
     DrainRefusedLast,
     /// The Eip has protocol `vip`, which is served as Layer 2.
     VipAsLayer2,
-    /// Several Services share the vip, and their endpoints are on different nodes. Each node with an endpoint of one of them may announce it.
+    /// Several Services share the vip, and their endpoints are on different nodes. Each node with an endpoint of one of
+    /// them may announce it.
     Union,
 }

@@ -15,14 +15,16 @@ use crate::return_path::{Arrivals, arrivals};
 use crate::vips::Vip;
 use crate::{Gateways, LocalView, Memory, WithholdCause, health};
 
-/// What this node announces, and why it does not announce the rest. Every vip is in exactly one of `layer2`, `bgp` and `withheld`.
+/// What this node announces, and why it does not announce the rest. Every vip is in exactly one of `layer2`, `bgp` and
+/// `withheld`.
 ///
 /// A vip with both protocols is in `layer2` or `withheld` by the rules of Layer 2 alone. It may also be in `bgp`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Announcements {
     /// The vips that this node should own in Layer 2.
     pub layer2: BTreeMap<IpAddr, Layer2Spec>,
-    /// The vips that this node owns or can claim, and the interface on which it answers. Crate `membership` claims them.
+    /// The vips that this node owns or can claim, and the interface on which it answers. Crate `membership` claims
+    /// them.
     pub candidacies: BTreeMap<IpAddr, (InterfaceName, Candidacy)>,
     /// The vips in `candidacies` that no node has announced yet. They are probed first.
     pub new: BTreeSet<IpAddr>,
@@ -100,9 +102,11 @@ pub(crate) fn decide_on(
     }
 }
 
-/// True if BGP waits until a node has probed a new vip in Layer 2. A route would take the traffic of another host with this address.
+/// True if BGP waits until a node has probed a new vip in Layer 2. A route would take the traffic of another host with
+/// this address.
 ///
-/// If no node may answer for the vip, none can probe it. A node on another LAN hears no owner, and waits until the vip is no longer new.
+/// If no node may answer for the vip, none can probe it. A node on another LAN hears no owner, and waits until the vip
+/// is no longer new.
 fn waits_for_probe(vip: &Vip<'_>, layer2: &Layer2Decision, view: &LocalView, memory: &Memory) -> bool {
     vip.is_new
         && layer2.election_of(vip.address).is_some_and(|election| !election.nodes.is_empty())

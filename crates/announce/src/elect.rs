@@ -1,7 +1,8 @@
 //! Which node owns each vip.
 //!
-//! An owner keeps its vip while it may announce the vip. A vip without an owner goes to a node of the best preference. Among these nodes the
-//! rendezvous hash decides, but a node gets at most ceil(1.25 x the even share) of all vips with the same candidates.
+//! An owner keeps its vip while it may announce the vip. A vip without an owner goes to a node of the best preference.
+//! Among these nodes the rendezvous hash decides, but a node gets at most ceil(1.25 x the even share) of all vips with
+//! the same candidates.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -45,7 +46,8 @@ impl LoadGroup {
         *self.load.entry(node).or_default() += 1;
     }
 
-    /// Gives the vip to the node with the highest score among the nodes below the bound, or among all nodes if none is below.
+    /// Gives the vip to the node with the highest score among the nodes below the bound, or among all nodes if none is
+    /// below.
     fn assign(&mut self, vip: IpAddr, candidates: &Candidates<'_>) -> Option<usize> {
         let bound = self.bound();
         let is_below_bound = |n| self.load.get(&n).is_none_or(|load| *load < bound);
@@ -109,8 +111,8 @@ pub(crate) fn best_of(nodes: &NodeSet, tiers: &[NodeSet]) -> NodeSet {
     tiers.iter().find_map(|tier| nodes.overlap(tier)).unwrap_or_else(|| nodes.clone())
 }
 
-/// The node with the highest rendezvous score among the nodes that `is_allowed` accepts. `is_allowed` is called only for a node with the
-/// highest score so far.
+/// The node with the highest rendezvous score among the nodes that `is_allowed` accepts. `is_allowed` is called only
+/// for a node with the highest score so far.
 pub(crate) fn preferred(
     vip: IpAddr,
     nodes: impl Iterator<Item = usize>,

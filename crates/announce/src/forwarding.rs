@@ -16,8 +16,8 @@ pub(crate) fn other_proxy(interfaces: &Interfaces) -> Option<&'static str> {
     found.map(|(plugin, _)| plugin)
 }
 
-/// The failures that this node has found, and those in the current reports. An expired report does not count, because its speaker cannot
-/// check again.
+/// The failures that this node has found, and those in the current reports. An expired report does not count, because
+/// its speaker cannot check again.
 pub(crate) fn blocked_paths<'a>(
     snapshot: &'a Snapshot,
     own: &'a BTreeSet<BlockedPath>,

@@ -109,7 +109,8 @@ impl Gateways {
         }
     }
 
-    /// The search begins at a hash. So both speakers of an upgrade agree, and a new gateway seldom changes the number of another.
+    /// The search begins at a hash. So both speakers of an upgrade agree, and a new gateway seldom changes the number
+    /// of another.
     fn free_number(&self, gateway: IpAddr, interface: &InterfaceName) -> Option<u8> {
         let start = usize::try_from(fnv(format!("{gateway}%{interface}").bytes()) % u64::from(ReturnPath::MAX)).ok()?;
         let of_family = self.paths.iter().filter(|path| path.gateway.is_ipv4() == gateway.is_ipv4());
@@ -117,7 +118,8 @@ impl Gateways {
         (1..=ReturnPath::MAX).cycle().skip(start).take(ReturnPath::MAX.into()).find(|number| !taken.contains(number))
     }
 
-    /// The first problem of each Eip, with its gateway. `of_rules` gives the problem that the rules have with a gateway.
+    /// The first problem of each Eip, with its gateway. `of_rules` gives the problem that the rules have with a
+    /// gateway.
     #[must_use]
     pub fn problems(
         &self,
@@ -182,7 +184,8 @@ fn interface_to_gateway<'a>(group: &Group<'_>, interfaces: &'a Interfaces) -> Op
         return if has_subnet_of_vips { by_subnet } else { by_subnet.or_else(|| named_by(eip, interfaces)) };
     }
 
-    // Each interface has the link-local subnet. So the vips, the IPv4 gateway, or a name in the Eip must show the interface.
+    // Each interface has the link-local subnet. So the vips, the IPv4 gateway, or a name in the Eip must show the
+    // interface.
     let by_subnet = vips.iter().take(1).chain(&eip.gateways).find_map(|hint| on_subnet_of(*hint, eip, interfaces));
     by_subnet.or_else(|| named_by(eip, interfaces))
 }

@@ -1,7 +1,7 @@
 //! Which nodes can pass the traffic of a vip on, if some nodes have lost their link to the cluster.
 //!
-//! A node without the carrier of its cluster interface reaches only its own pods. A node without the API server has old rules in
-//! kube-proxy, and may reach no other node. A vip leaves such a node only for a node that reaches an endpoint.
+//! A node without the carrier of its cluster interface reaches only its own pods. A node without the API server has old
+//! rules in kube-proxy, and may reach no other node. A vip leaves such a node only for a node that reaches an endpoint.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -58,7 +58,8 @@ impl<'a> Faults<'a> {
 
     /// The nodes that may replace an owner without the API server. `None` for other owners.
     ///
-    /// Such an owner may still serve. So this is the last rule: a node that any other rule excludes does not get the vip.
+    /// Such an owner may still serve. So this is the last rule: a node that any other rule excludes does not get the
+    /// vip.
     pub(crate) fn successors(&self, vip: &Vip<'_>, with_proxy: &NodeSet) -> Option<NodeSet> {
         let owner = self.view.owners.get(&vip.address).filter(|owner| self.is_cut_off(owner))?;
         if !vip.has_endpoint_besides(|node| self.is_isolated(node)) {
@@ -120,8 +121,8 @@ impl<'a> Faults<'a> {
     }
 }
 
-/// True if this node takes a vip that `owner` may not announce, without an offer. A speaker with old objects never does this, so two nodes
-/// cannot take a vip from each other.
+/// True if this node takes a vip that `owner` may not announce, without an offer. A speaker with old objects never does
+/// this, so two nodes cannot take a vip from each other.
 pub(crate) fn may_replace(view: &LocalView, owner: &NodeName) -> bool {
     view.current_since.is_some() && view.faults.get(owner).is_some_and(|health| health.is_stale())
 }

@@ -1,8 +1,9 @@
 //! On which interface a node answers for a vip.
 //!
-//! The Eip names interfaces in `layer2.interfaces`, or else in `interface`. Of these, the first with a subnet that contains the vip is taken,
-//! or else the first that is up. If the Eip names none, the interface with the narrowest subnet that contains the vip is taken, or else the
-//! interface with the node's own address. An annotation of the node can choose the interface instead.
+//! The Eip names interfaces in `layer2.interfaces`, or else in `interface`. Of these, the first with a subnet that
+//! contains the vip is taken, or else the first that is up. If the Eip names none, the interface with the narrowest
+//! subnet that contains the vip is taken, or else the interface with the node's own address. An annotation of the node
+//! can choose the interface instead.
 
 use std::cmp::Reverse;
 use std::iter;
@@ -45,8 +46,8 @@ impl Nic<'_> {
             .max()
     }
 
-    /// The subnets of the interface. The address of a host alone does not show its LAN, so all interfaces without a subnet have one
-    /// subnet in common: the default prefix.
+    /// The subnets of the interface. The address of a host alone does not show its LAN, so all interfaces without a
+    /// subnet have one subnet in common: the default prefix.
     pub(crate) fn subnets(&self) -> impl Iterator<Item = Prefix> {
         let mut own = subnets(self.prefixes).peekable();
         let unknown = own.peek().is_none().then(Prefix::default);
@@ -81,15 +82,15 @@ pub(crate) fn reported_nics(report: Option<&SpeakerReport>) -> Vec<Nic<'_>> {
     reported.map(Nic::from).collect()
 }
 
-/// The interfaces of the node of a report. One that is down counts as up while the report shows hellos on it: it is still on the LAN of
-/// its vips.
+/// The interfaces of the node of a report. One that is down counts as up while the report shows hellos on it: it is
+/// still on the LAN of its vips.
 pub(crate) fn wired_nics<'a>(report: &'a SpeakerReport, view: &'a LocalView) -> Vec<Nic<'a>> {
     let nics = if report.node == view.node { own_nics(&view.interfaces) } else { reported_nics(Some(report)) };
     nics.into_iter().map(|nic| Nic { up: report.is_wired(nic.name, nic.up), ..nic }).collect()
 }
 
-/// The interface that reaches `target` without a router: the interface that has the address, or else the interface with the narrowest subnet
-/// that contains the address.
+/// The interface that reaches `target` without a router: the interface that has the address, or else the interface with
+/// the narrowest subnet that contains the address.
 fn on_link<'n>(nics: &[Nic<'n>], target: IpAddr) -> Option<Nic<'n>> {
     if let Some(nic) = nics.iter().find(|nic| nic.up && nic.has(target)) {
         return Some(*nic);
@@ -118,8 +119,8 @@ impl<'a> Choice<'a> {
         }
     }
 
-    /// The allowed interfaces of another node, best first. `None` if this node cannot know them: it does not know the routes of other
-    /// nodes, so it can check only a target on a subnet of the other node.
+    /// The allowed interfaces of another node, best first. `None` if this node cannot know them: it does not know the
+    /// routes of other nodes, so it can check only a target on a subnet of the other node.
     pub(crate) fn allows_other<'n>(&self, nics: &[Nic<'n>]) -> Option<Vec<Nic<'n>>> {
         match self {
             Self::CanReach(target) => on_link(nics, *target).map(|nic| vec![nic]),
@@ -127,10 +128,11 @@ impl<'a> Choice<'a> {
         }
     }
 
-    /// The allowed interfaces of this node, best first. `route` is the interface of the route to the `can_reach` target.
+    /// The allowed interfaces of this node, best first. `route` is the interface of the route to the `can_reach`
+    /// target.
     ///
-    /// The kernel's route to an address of the node itself names the loopback. Then the subnets decide, as in [`Choice::allows_other`], so
-    /// all nodes agree.
+    /// The kernel's route to an address of the node itself names the loopback. Then the subnets decide, as in
+    /// [`Choice::allows_other`], so all nodes agree.
     pub(crate) fn allows_own<'n>(&self, nics: &[Nic<'n>], route: Option<&InterfaceName>) -> Vec<Nic<'n>> {
         let named = |name: &InterfaceName| nics.iter().find(|nic| nic.is_called(name) && nic.up).copied();
         match self {
@@ -162,8 +164,8 @@ impl<'a> Choice<'a> {
         let mut with_vip = allowed.iter().filter(|nic| nic.narrowest(vip).is_some());
         match self {
             Self::Named(_) => with_vip.next().copied(),
-            // Of two interfaces on one subnet, the kernel usually routes through the one with the node's own address, and a strict
-            // `rp_filter` drops what arrives on the other. Otherwise the first name wins.
+            // Of two interfaces on one subnet, the kernel usually routes through the one with the node's own address,
+            // and a strict `rp_filter` drops what arrives on the other. Otherwise the first name wins.
             Self::Any | Self::CanReach(_) => {
                 with_vip.min_by_key(|nic| Reverse((nic.narrowest(vip), nic.has_address_of(node)))).copied()
             }
@@ -204,8 +206,8 @@ fn why_unusable(interface: &Interface) -> WithholdCause {
     }
 }
 
-/// The interfaces that the annotation of the node chooses, whatever the Eip says. `None` without the annotation, or if no interface that is up has
-/// such an address.
+/// The interfaces that the annotation of the node chooses, whatever the Eip says. `None` without the annotation, or if
+/// no interface that is up has such an address.
 pub(crate) fn chosen_by_node<'n>(nics: &[Nic<'n>], node: &Node) -> Option<Vec<Nic<'n>>> {
     let wanted = node.layer2_interface?;
     let has_address = |nic: &Nic<'_>| nic.prefixes.iter().any(|own| wanted.contains(&own.addr()));
@@ -217,8 +219,8 @@ fn up<'n>(nics: &[Nic<'n>]) -> Vec<Nic<'n>> {
     nics.iter().filter(|nic| nic.up).copied().collect()
 }
 
-/// The interfaces that a speaker reports: ARP requests arrive there, and they have an address that is not link-local or an Eip names them. A
-/// node has hundreds of other interfaces, one for each pod.
+/// The interfaces that a speaker reports: ARP requests arrive there, and they have an address that is not link-local or
+/// an Eip names them. A node has hundreds of other interfaces, one for each pod.
 pub(crate) fn to_report<'a>(
     interfaces: &'a Interfaces,
     is_named: impl Fn(&InterfaceName) -> bool + 'a,

@@ -1,7 +1,8 @@
 //! Whether a node may announce a vip and, if not, why.
 //!
-//! Layer 2 and BGP use these rules. [`Judge::judge`] first checks the conditions that are the same on all nodes. Then it
-//! applies each [`Rule`] to all nodes at once, because a speaker has only some milliseconds for 10,000 vips on 100 nodes.
+//! Layer 2 and BGP use these rules. [`Judge::judge`] first checks the conditions that are the same on all nodes. Then
+//! it applies each [`Rule`] to all nodes at once, because a speaker has only some milliseconds for 10,000 vips on 100
+//! nodes.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -21,7 +22,8 @@ use crate::node_set::NodeSet;
 use crate::vips::Vip;
 use crate::{LocalView, WithholdCause};
 
-/// The rules for a node, in order: the first rule that the node fails gives the reason. BGP has only `Selector` and `Endpoint`.
+/// The rules for a node, in order: the first rule that the node fails gives the reason. BGP has only `Selector` and
+/// `Endpoint`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rule {
     /// The `nodeSelector` of the Eip matches the node.
@@ -30,8 +32,8 @@ enum Rule {
     Interface,
     /// A connection that arrives at the node finds an endpoint.
     Endpoint,
-    /// One of these interfaces has a subnet with the vip. If no node passes, the nodes on the LAN of that subnet pass, or all nodes if
-    /// no node has the subnet.
+    /// One of these interfaces has a subnet with the vip. If no node passes, the nodes on the LAN of that subnet pass,
+    /// or all nodes if no node has the subnet.
     Subnet,
     /// The node can pass the traffic on (`health.rs`). This rule and the next ones are ignored if no node passes them.
     Health,
@@ -124,7 +126,8 @@ impl<'j> Judgement<'j> {
     fn prefer(&mut self, rule: Rule, passing: &NodeSet) {
         let mut remaining = self.nodes.clone();
         remaining.intersect(passing);
-        // Routers and hosts look for the vip on the LAN of its owner. So only nodes on the same LAN can replace an owner.
+        // Routers and hosts look for the vip on the LAN of its owner. So only nodes on the same LAN can replace an
+        // owner.
         if let Some(owner) = self.owner
             && self.nodes.contains(owner)
             && !passing.contains(owner)
@@ -170,7 +173,8 @@ impl<'j> Judgement<'j> {
         nodes
     }
 
-    /// Why this node may not announce the vip. `None` if it may, or if the only reason is that it is not on the owner's LAN.
+    /// Why this node may not announce the vip. `None` if it may, or if the only reason is that it is not on the owner's
+    /// LAN.
     pub(crate) fn why_withheld(&self) -> Option<WithholdCause> {
         match self.candidates.own {
             Some(own) => self.why_excluded(own),
@@ -178,7 +182,8 @@ impl<'j> Judgement<'j> {
         }
     }
 
-    /// Why a candidate may not announce the vip. If its interface is missing, the reason is the one that this node would have.
+    /// Why a candidate may not announce the vip. If its interface is missing, the reason is the one that this node
+    /// would have.
     pub(crate) fn why_excluded(&self, node: usize) -> Option<WithholdCause> {
         if self.nodes.contains(node) {
             return None;
@@ -283,7 +288,8 @@ impl<'a> Judge<'a> {
                 if let Some(nic) = rules.choice.interface_for(&rules.own_nics, node, address) {
                     interfaces.push((address, nic.name.clone()));
                 }
-                // An interface stays while it is down. So the report shows which LAN has the subnet of the Eip. A bridge may have no LAN.
+                // An interface stays while it is down. So the report shows which LAN has the subnet of the Eip. A
+                // bridge may have no LAN.
                 if let Some(nic) = rules.choice.interface_for(&allowed_and_wired, node, address)
                     && view.interfaces.by_name.get(nic.name).is_some_and(|own| !own.up && !own.bridge)
                 {
@@ -370,8 +376,9 @@ struct EipRules<'a> {
     with_off_subnet: NodeSet,
     /// For each subnet of those interfaces: the nodes that have it.
     lans: BTreeMap<Prefix, NodeSet>,
-    /// The nodes for which this node does not know whether they have an interface. This node elects none of them, because no node would
-    /// answer if the elected node had no interface. Each of them elects itself. If one of them is the owner, it has an interface.
+    /// The nodes for which this node does not know whether they have an interface. This node elects none of them,
+    /// because no node would answer if the elected node had no interface. Each of them elects itself. If one of them is
+    /// the owner, it has an interface.
     unknown: NodeSet,
     /// For each subnet of an interface that the Eip allows: the nodes that have it.
     subnets: BTreeMap<Prefix, NodeSet>,
@@ -381,7 +388,8 @@ struct EipRules<'a> {
     lans_of_subnets: OnceCell<BTreeMap<Prefix, BTreeSet<Prefix>>>,
     /// The interfaces of this node that the Eip allows.
     own_nics: Vec<Nic<'a>>,
-    /// The reason for vips for which this node has no interface. Computed once, because a node has hundreds of interfaces.
+    /// The reason for vips for which this node has no interface. Computed once, because a node has hundreds of
+    /// interfaces.
     no_interface: WithholdCause,
 }
 
@@ -478,7 +486,8 @@ impl<'a> EipRules<'a> {
         if candidates.excluded_vips.contains(&vip.address) {
             rules.push((Rule::Label, Cow::Borrowed(&candidates.not_excluded)));
         }
-        // With `Local`, the owner uses only its own pods. The rule `Endpoint` moves the vip when they are no longer ready.
+        // With `Local`, the owner uses only its own pods. The rule `Endpoint` moves the vip when they are no longer
+        // ready.
         if owner.is_some_and(|owner| candidates.stopped.contains(owner)) && !vip.is_local() {
             rules.push((Rule::Proxy, Cow::Borrowed(&candidates.healthy)));
         }
@@ -491,7 +500,8 @@ impl<'a> EipRules<'a> {
         rules
     }
 
-    /// The nodes that may take the vip of a cordoned owner. `None` for other owners. Other nodes see no owner while the vip is offered.
+    /// The nodes that may take the vip of a cordoned owner. `None` for other owners. Other nodes see no owner while the
+    /// vip is offered.
     fn after_cordon(&self, candidates: &Candidates<'_>, vip: IpAddr, owner: Option<usize>) -> Option<NodeSet> {
         let Cordon { cordoned, healthy } = candidates.cordons.get(&IpFamily::of(vip))?;
         let Some(owner) = owner else { return Some(healthy.clone()) };
@@ -505,8 +515,8 @@ impl<'a> EipRules<'a> {
         let mut subnets = self.subnets_with(vip).chain(of_family.map(|(_, nodes)| nodes));
         let successors = subnets.find(|nodes| nodes.contains(owner))?.overlap(healthy)?;
 
-        // Any of these nodes can take an offered vip, so one that cannot forward keeps the vip in place. A filter at the owner
-        // counts too, because the packets of earlier owners pass through it.
+        // Any of these nodes can take an offered vip, so one that cannot forward keeps the vip in place. A filter at
+        // the owner counts too, because the packets of earlier owners pass through it.
         let blocked = candidates.blocked.get(&(&self.eip.name, IpFamily::of(vip)));
         if blocked.is_some_and(|blocked| blocked.contains(owner) || blocked.overlap(&successors).is_some()) {
             return None;
@@ -531,8 +541,8 @@ impl<'a> EipRules<'a> {
         chosen_by_node(nics, node).or_else(|| self.choice.allows_other(nics)).unwrap_or_default()
     }
 
-    /// All subnets on the LAN that has the subnet of this vip. `None` if no node has that subnet. Dead nodes and interfaces without a
-    /// carrier count, because clients still look for the vip there.
+    /// All subnets on the LAN that has the subnet of this vip. `None` if no node has that subnet. Dead nodes and
+    /// interfaces without a carrier count, because clients still look for the vip there.
     fn lan_of(&self, vip: IpAddr, snapshot: &Snapshot, view: &LocalView) -> Option<&BTreeSet<Prefix>> {
         let lans = self.lans_of_subnets.get_or_init(|| self.find_lans_of_subnets(snapshot, view));
         // Of nested subnets, the smallest is the last.

@@ -1,12 +1,13 @@
 //! Whether kube-proxy on this node serves the Services of a vip yet.
 //!
-//! With `externalTrafficPolicy: Local` a node forwards connections only to its own endpoints. The speaker and kube-proxy see the first
-//! endpoint on their node at the same moment. kube-proxy then needs up to some seconds to program the node. Until then the node drops all
-//! connections to the vip.
+//! With `externalTrafficPolicy: Local` a node forwards connections only to its own endpoints. The speaker and
+//! kube-proxy see the first endpoint on their node at the same moment. kube-proxy then needs up to some seconds to
+//! program the node. Until then the node drops all connections to the vip.
 //!
-//! kube-proxy serves HTTP on the Service's `healthCheckNodePort`. The status is 200 after kube-proxy has programmed the node with a ready
-//! endpoint of the Service on the node, and 503 before (`pkg/proxy/healthcheck/service_health.go` of Kubernetes). So this node announces a
-//! vip only after kube-proxy has answered 200. If this node already announces the vip, it does not wait.
+//! kube-proxy serves HTTP on the Service's `healthCheckNodePort`. The status is 200 after kube-proxy has programmed the
+//! node with a ready endpoint of the Service on the node, and 503 before (`pkg/proxy/healthcheck/service_health.go` of
+//! Kubernetes). So this node announces a vip only after kube-proxy has answered 200. If this node already announces the
+//! vip, it does not wait.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -18,8 +19,8 @@ use crate::memory::Proxied;
 use crate::vips::{Served, Vip};
 use crate::{LocalView, Memory, ProxyProbe};
 
-/// The longest wait for kube-proxy. Chosen, because kube-proxy programs a node once a second by default (`minSyncPeriod`), and some
-/// replacements of kube-proxy do not serve the port.
+/// The longest wait for kube-proxy. Chosen, because kube-proxy programs a node once a second by default
+/// (`minSyncPeriod`), and some replacements of kube-proxy do not serve the port.
 pub(crate) const KUBE_PROXY_WAIT: Duration = Duration::from_secs(2);
 
 /// Updates `memory.proxied`, and returns the probes to kube-proxy for the vips that wait.
@@ -61,10 +62,11 @@ pub(crate) fn update_waits(
     probes
 }
 
-/// The address at which kube-proxy answers whether it serves this Service. `None` if the vip does not wait for kube-proxy.
+/// The address at which kube-proxy answers whether it serves this Service. `None` if the vip does not wait for
+/// kube-proxy.
 ///
-/// kube-proxy counts only ready endpoints, and has one server for each family. A terminating endpoint was ready before, so kube-proxy knows
-/// it already.
+/// kube-proxy counts only ready endpoints, and has one server for each family. A terminating endpoint was ready before,
+/// so kube-proxy knows it already.
 fn health_check_address(node: &Node, (service, endpoints): Served<'_>, vip: IpAddr) -> Option<SocketAddr> {
     if service.traffic_policy != TrafficPolicy::Local {
         return None;
@@ -80,7 +82,8 @@ fn health_check_address(node: &Node, (service, endpoints): Served<'_>, vip: IpAd
 }
 
 impl Memory {
-    /// True if this node does not announce the vip yet, because kube-proxy has not confirmed that it serves the Services.
+    /// True if this node does not announce the vip yet, because kube-proxy has not confirmed that it serves the
+    /// Services.
     #[must_use]
     pub fn waits_for_kube_proxy(&self, vip: IpAddr) -> bool {
         matches!(self.proxied.get(&vip), Some(Proxied::WaitsSince(_)))

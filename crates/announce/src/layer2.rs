@@ -230,7 +230,8 @@ impl<'a> Round<'a> {
     }
 }
 
-/// How this node takes part in the election. `None` if another node owns the vip, or if this node may not announce the vip.
+/// How this node takes part in the election. `None` if another node owns the vip, or if this node may not announce the
+/// vip.
 fn candidacy(vip: &VipCandidates, elected: usize, view: &LocalView, candidates: &Candidates<'_>) -> Option<Candidacy> {
     let owner = view.owners.get(&vip.vip);
     let rank = if candidates.own == Some(elected) {

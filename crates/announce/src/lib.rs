@@ -11,13 +11,14 @@
 //! - `report`: what the Speaker object shows;
 //! - `rebalance`: which vips to move to other nodes.
 //!
-//! This crate does no IO. It remembers only [`Memory`], which the caller keeps. Two nodes with the same view elect the same owner. Nodes
-//! with different views may elect two. Then the node with the worse claim stops (crate `membership`).
+//! This crate does no IO. It remembers only [`Memory`], which the caller keeps. Two nodes with the same view elect the
+//! same owner. Nodes with different views may elect two. Then the node with the worse claim stops (crate `membership`).
 //!
 //! Invariants:
 //! - Every vip is in exactly one of `layer2`, `bgp` and `withheld`. Each withheld vip has a [`WithholdCause`].
-//! - Among nodes with one view, exactly one has a vip in `layer2` if any node may announce the vip. There is one exception, before the
-//!   first claim: if a router leads to a `can_reach` target, each node knows only its own route and elects itself.
+//! - Among nodes with one view, exactly one has a vip in `layer2` if any node may announce the vip. There is one
+//!   exception, before the first claim: if a router leads to a `can_reach` target, each node knows only its own route
+//!   and elects itself.
 //! - An owner that still may announce the vip is never replaced.
 //!
 //! Start reading at [`step()`], then `decide.rs`.

@@ -1,4 +1,5 @@
-//! Facts that one speaker knows and the snapshot does not show: its own node, which nodes are alive, and which vips they own.
+//! Facts that one speaker knows and the snapshot does not show: its own node, which nodes are alive, and which vips
+//! they own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -11,8 +12,8 @@ use ironlb_model::{
 /// What the label `node.kubernetes.io/exclude-from-external-load-balancers` does (`--exclude-label`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum ExcludeLabel {
-    /// A node with the label announces a vip only if no other node can. kubeadm puts the label on every control-plane node, and a cluster of
-    /// one such node must work.
+    /// A node with the label announces a vip only if no other node can. kubeadm puts the label on every control-plane
+    /// node, and a cluster of one such node must work.
     #[default]
     LastResort,
     /// A node with the label never announces.
@@ -66,7 +67,8 @@ pub struct LocalView {
     pub faults: BTreeMap<NodeName, Health>,
     /// Since when the objects of this speaker have been current. `None` if they are not.
     pub current_since: Option<Timestamp>,
-    /// For each LAN of this node: the addresses that nodes have there, by their hellos. They show that two subnets are on one LAN.
+    /// For each LAN of this node: the addresses that nodes have there, by their hellos. They show that two subnets are
+    /// on one LAN.
     pub lans: Vec<BTreeSet<IpAddr>>,
     /// The owner of each vip, by the claims of the nodes that are alive.
     pub owners: BTreeMap<IpAddr, NodeName>,
@@ -86,7 +88,8 @@ pub struct LocalView {
     pub receives_forwarded: bool,
     /// The established BGP sessions, by the name of the BgpPeer.
     pub established: BTreeMap<String, Established>,
-    /// The aggregates without a discard route in the kernel. The node sends packets for their unused addresses back to a router.
+    /// The aggregates without a discard route in the kernel. The node sends packets for their unused addresses back to
+    /// a router.
     pub looping: BTreeSet<Prefix>,
     /// The probes that kube-proxy on this node has answered with yes.
     pub proxy_serves: BTreeSet<ProxyProbe>,

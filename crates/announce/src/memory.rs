@@ -16,8 +16,8 @@ pub struct Memory {
     pub answering: BTreeMap<IpAddr, InterfaceName>,
     /// True if the last decision saw this node without the label that excludes nodes from load balancing.
     pub was_included: bool,
-    /// The vips in `answering` that this node had when it got that label. It hands them over. It keeps vips that it takes later, so a node that
-    /// comes back takes nothing back.
+    /// The vips in `answering` that this node had when it got that label. It hands them over. It keeps vips that it
+    /// takes later, so a node that comes back takes nothing back.
     pub excluded_vips: BTreeSet<IpAddr>,
     /// `None` before the first decision.
     pub owners: Option<Arc<Owners>>,
@@ -39,8 +39,8 @@ pub struct Memory {
     pub disconnected_since: BTreeMap<NodeName, Option<Timestamp>>,
     /// Whether kube-proxy serves each vip that has an endpoint on this node and policy Local.
     pub proxied: BTreeMap<IpAddr, Proxied>,
-    /// True before the first decision, if another speaker ran on this node since the last boot. Routers may still have the routes of that
-    /// speaker, so no vip waits for kube-proxy.
+    /// True before the first decision, if another speaker ran on this node since the last boot. Routers may still have
+    /// the routes of that speaker, so no vip waits for kube-proxy.
     pub follows_another: bool,
     /// Set while this node is booting.
     pub boot: Option<Boot>,

@@ -2,7 +2,8 @@
 
 use smallvec::{SmallVec, smallvec};
 
-/// A set of nodes by their index among the candidates. All sets of one election have the same size, so equal sets compare equal.
+/// A set of nodes by their index among the candidates. All sets of one election have the same size, so equal sets
+/// compare equal.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct NodeSet(SmallVec<[u64; 2]>);
 

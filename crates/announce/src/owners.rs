@@ -9,8 +9,8 @@ use ironlb_model::{NodeName, Snapshot, Timestamp};
 use crate::LocalView;
 use crate::vips::Vip;
 
-/// Packets are forwarded to a former owner for at least this long. Chosen: the longest draining timeout of the load balancers of AWS and
-/// Google Cloud.
+/// Packets are forwarded to a former owner for at least this long. Chosen: the longest draining timeout of the load
+/// balancers of AWS and Google Cloud.
 const DRAINING_TIME: Duration = Duration::from_hours(1);
 
 /// The owners that one speaker has seen.

@@ -35,11 +35,14 @@ pub enum Imbalance {
     Uneven,
 }
 
-/// Returns vips to their preferred nodes, and balances each group of vips that the same nodes can own, with the fewest moves.
+/// Returns vips to their preferred nodes, and balances each group of vips that the same nodes can own, with the fewest
+/// moves.
 ///
-/// Afterwards, the numbers of vips that these nodes own in this group differ by one at most. The sums over all groups may differ by more.
+/// Afterwards, the numbers of vips that these nodes own in this group differ by one at most. The sums over all groups
+/// may differ by more.
 ///
-/// A report lists only some vips of a node that owns very many. The others count for the largest group, but they do not move.
+/// A report lists only some vips of a node that owns very many. The others count for the largest group, but they do not
+/// move.
 ///
 /// The snapshot needs the endpoints of all Services. `exclude_label` is the setting of the speakers.
 #[must_use]

@@ -51,8 +51,9 @@ pub(crate) fn report(
     }
 }
 
-/// The reasons that fit into the report, sorted by vip. The namespaces take turns, so one tenant cannot displace the reasons of others.
-/// `NoEndpoints` comes last in a namespace and in a turn, because many Services are scaled to zero on purpose.
+/// The reasons that fit into the report, sorted by vip. The namespaces take turns, so one tenant cannot displace the
+/// reasons of others. `NoEndpoints` comes last in a namespace and in a turn, because many Services are scaled to zero
+/// on purpose.
 fn fit_into_report(mut withheld: Vec<(IpAddr, WithholdCause)>, vips: &[Vip<'_>]) -> Vec<(IpAddr, WithholdCause)> {
     if withheld.len() > MAX_WITHHELD {
         withheld.sort_by_key(|(vip, reason)| (matches!(reason, WithholdCause::NoEndpoints { .. }), *vip));

@@ -1,7 +1,7 @@
 //! Whether the kernel of this node drops the packets of clients, or cannot send the replies back.
 //!
-//! The result is only a warning, because ironlb does not know where the clients are. It asks for two kinds: a client in the network of the
-//! vips, and a client behind the default route.
+//! The result is only a warning, because ironlb does not know where the clients are. It asks for two kinds: a client in
+//! the network of the vips, and a client behind the default route.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,13 +11,15 @@ use ironlb_model::{Interface, InterfaceName, Interfaces, IpFamily};
 
 use crate::{BgpPlan, LocalView};
 
-/// Stands for the clients of other networks. The address is for documentation (RFC 5737), so only the default route leads there.
+/// Stands for the clients of other networks. The address is for documentation (RFC 5737), so only the default route
+/// leads there.
 const FAR: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 51, 100, 1));
 
 /// The same for IPv6 (RFC 3849).
 const FAR_V6: IpAddr = IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0xfa, 0, 0, 0, 0, 1));
 
-/// At most this many clients of each interface are checked. Chosen: the ranges of a few Eips, and less than a millisecond of work.
+/// At most this many clients of each interface are checked. Chosen: the ranges of a few Eips, and less than a
+/// millisecond of work.
 const MAX_CLIENTS: usize = 32;
 
 /// For each interface on which packets for vips arrive: addresses that stand for the clients.
@@ -95,7 +97,8 @@ impl KernelPaths {
 pub enum BadReturnPath {
     /// The reverse-path filter drops packets from the network of `client`, or from other networks.
     Filter { interface: InterfaceName, mode: u8, client: Option<IpAddr>, has_address: bool },
-    /// No route to the network of `client` uses the interface. `other` is the interface of the route, if there is a route.
+    /// No route to the network of `client` uses the interface. `other` is the interface of the route, if there is a
+    /// route.
     NoRouteBack { interface: InterfaceName, client: IpAddr, other: Option<InterfaceName> },
 }
 
@@ -171,7 +174,8 @@ mod tests {
         let (filter, no_route) = (Some("Filter"), Some("NoRouteBack"));
         let (own, other, both, none): (&[&str], &[&str], &[&str], &[&str]) =
             (&["eth1"], &["eth0"], &["eth0", "eth1"], &[]);
-        // The vip, whether eth1 has an address, rp_filter of all and of eth1, the route to the vip's network, the default route.
+        // The vip, whether eth1 has an address, rp_filter of all and of eth1, the route to the vip's network, the
+        // default route.
         for (vip, has_address, [all, eth1], near, far, want) in [
             ("10.7.0.9", true, [0, 0], own, other, None),
             ("10.7.0.9", true, [0, 1], own, other, filter),

@@ -21,8 +21,8 @@ use crate::forwarding::other_proxy;
 use crate::vips::{Vip, vips};
 use crate::{Memory, Step, WithholdCause};
 
-/// The limit for the ports of a family, and for its source ranges, because tenants choose these numbers. Further addresses reject nothing,
-/// or stay silent. Chosen: five for each of 10,000 Services.
+/// The limit for the ports of a family, and for its source ranges, because tenants choose these numbers. Further
+/// addresses reject nothing, or stay silent. Chosen: five for each of 10,000 Services.
 const MAX_ELEMENTS: usize = 50_000;
 
 /// How the node handles Services.
@@ -126,7 +126,8 @@ impl RuleInputs<'_> {
         vips
     }
 
-    /// The interfaces for Layer 2, and those that lead to a BGP peer, a default gateway or other nodes. The rest may belong to pods.
+    /// The interfaces for Layer 2, and those that lead to a BGP peer, a default gateway or other nodes. The rest may
+    /// belong to pods.
     fn external_interfaces(&self) -> Vec<&Interface> {
         let decided = &self.step.announcements;
         let mut names: BTreeSet<&InterfaceName> = decided.interfaces.iter().chain(decided.arrivals.keys()).collect();

@@ -28,7 +28,8 @@ pub(crate) struct Vip<'a> {
     /// The Eip of the address. After that Eip was deleted: its last settings, if they are known.
     pub(crate) eip: Option<Arc<Eip>>,
     pub(crate) is_eip_deleted: bool,
-    /// True if no endpoint is usable, and all Services have `ironlb.io/announce: Always`. Each node then serves the vip by itself.
+    /// True if no endpoint is usable, and all Services have `ironlb.io/announce: Always`. Each node then serves the vip
+    /// by itself.
     pub(crate) is_served_without_endpoints: bool,
     /// True if no node has announced the vip yet, and the Eip forbids conflicts with other hosts.
     pub(crate) is_new: bool,
@@ -47,8 +48,8 @@ impl Vip<'_> {
     }
 }
 
-/// Every vip, in the order of the addresses. A Service that is being deleted has none. An address is not a vip if it is on a node on purpose, or
-/// if other software announces it.
+/// Every vip, in the order of the addresses. A Service that is being deleted has none. An address is not a vip if it is
+/// on a node on purpose, or if other software announces it.
 pub(crate) fn vips<'a>(snapshot: &'a Snapshot, memory: &Memory) -> Vec<Vip<'a>> {
     let pools = Pools::new(snapshot);
     let nodes = nodes_by_address(snapshot);
@@ -154,18 +155,19 @@ fn vip_of<'a>(
     })
 }
 
-/// True if ironlb or OpenELB allocated this address to the Service. Another load balancer announces the addresses that it wrote itself.
+/// True if ironlb or OpenELB allocated this address to the Service. Another load balancer announces the addresses that
+/// it wrote itself.
 fn is_announced_by_us(service: &Service, vip: IpAddr) -> bool {
     let has_record = service.addresses().any(|address| service.was_allocated(address));
-    // Without a record, a user or a GitOps tool may have changed the annotation. An announced address stays announced until the controller
-    // has corrected the annotation.
+    // Without a record, a user or a GitOps tool may have changed the annotation. An announced address stays announced
+    // until the controller has corrected the annotation.
     if has_record { service.was_allocated(vip) } else { service.is_assigned() }
 }
 
 /// The Services for which a vip is announced, and a reason for each other Service.
 ///
-/// Services may share an address while their ports are disjoint. But two leaders may allocate one address at the same time, and users
-/// change ports. Then the Service that got the address first is served.
+/// Services may share an address while their ports are disjoint. But two leaders may allocate one address at the same
+/// time, and users change ports. Then the Service that got the address first is served.
 fn resolve_port_clashes(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<WithholdCause>) {
     holders.sort_by(|(a, _), (b, _)| a.compare_allocation_time(b));
     holders.dedup_by_key(|(service, _)| &service.id);
@@ -184,8 +186,8 @@ fn resolve_port_clashes(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<W
     (served, clashes)
 }
 
-/// Settings for a vip whose Eip was deleted before this speaker started: both protocols if the Service shows both. Otherwise Layer 2 on
-/// the nodes' subnets, and BGP elsewhere.
+/// Settings for a vip whose Eip was deleted before this speaker started: both protocols if the Service shows both.
+/// Otherwise Layer 2 on the nodes' subnets, and BGP elsewhere.
 ///
 /// Only the controller's condition proves that no Eip has the vip: a snapshot may have a Service and not yet its Eip.
 fn of_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr) -> Option<Eip> {

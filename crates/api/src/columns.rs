@@ -1,4 +1,5 @@
-//! What `kubectl get` shows. The first three columns of an Eip are OpenELB's, by name, type and order: scripts read them.
+//! What `kubectl get` shows. The first three columns of an Eip are OpenELB's, by name, type and order: scripts read
+//! them.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceColumnDefinition;
 

@@ -3,8 +3,8 @@
 //! This module adds [`CRD_VERSION`] and the columns to each derived CRD. It also makes four changes:
 //! - It removes every `nullable`, so that `null` is treated as absent. Templates write `null` for an empty value.
 //! - It adds the rules, and the limits of label selectors.
-//! - It adds `v1alpha1` to OpenELB's kinds, with the same schema and status subresource. With a smaller schema, each write in `v1alpha1`
-//!   would remove the newer fields.
+//! - It adds `v1alpha1` to OpenELB's kinds, with the same schema and status subresource. With a smaller schema, each
+//!   write in `v1alpha1` would remove the newer fields.
 //! - It makes `spec` optional if no field of `spec` is required. The default is the empty object.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
@@ -18,7 +18,8 @@ use crate::{BgpConf, BgpPeer, Eip, Speaker, SpeakerSummary};
 use crate::{columns, limits};
 use ironlb_model::well_known::annotation;
 
-/// The version of the CRDs. Add 1 in each release that changes a schema or a rule. ironlb never replaces a CRD by an older one.
+/// The version of the CRDs. Add 1 in each release that changes a schema or a rule. ironlb never replaces a CRD by an
+/// older one.
 pub const CRD_VERSION: u32 = 1;
 
 /// The version OpenELB's kinds are stored in.
@@ -27,7 +28,8 @@ pub const STORED_VERSION: &str = "v1alpha2";
 /// OpenELB's older version, which stays served.
 pub const OLD_VERSION: &str = "v1alpha1";
 
-/// The first minor version of Kubernetes that accepts `isIP` and `isCIDR` in a new CRD. `scripts/manifests.sh` has the same number.
+/// The first minor version of Kubernetes that accepts `isIP` and `isCIDR` in a new CRD. `scripts/manifests.sh` has the
+/// same number.
 const RULES_SINCE: u32 = 31;
 
 /// The CRDs of Eip, BgpConf, BgpPeer, Speaker and SpeakerSummary.

@@ -1,7 +1,7 @@
 //! Patterns and schemas for the limits of ironlb's own fields. The `schemars` attributes of the fields use them.
 //!
-//! These limits are plain OpenAPI, so clusters without CEL enforce them too. OpenELB's fields have none, because each of its manifests must
-//! still apply. The Rust types accept any value, because an object can be older than its CRD.
+//! These limits are plain OpenAPI, so clusters without CEL enforce them too. OpenELB's fields have none, because each
+//! of its manifests must still apply. The Rust types accept any value, because an object can be older than its CRD.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     JSON, JSONSchemaProps, JSONSchemaPropsOrArray,
@@ -9,7 +9,8 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
 use serde_json::{Value, json};
 
 const IPV4: &str = r"((25[0-5]|(2[0-4]|1\d|[1-9])?\d)\.?\b){4}";
-/// Also matches too many groups around `::`. The exact pattern is several times as long, and the API server prints it with each refusal.
+/// Also matches too many groups around `::`. The exact pattern is several times as long, and the API server prints it
+/// with each refusal.
 const IPV6: &str = r"(([\da-fA-F]{1,4}:?\b){8}|([\da-fA-F]{1,4}:?\b){0,7}::([\da-fA-F]{1,4}:?\b){0,7})";
 /// 0 to 65535.
 const U16: &str = r"(6553[0-5]|655[0-2]\d|65[0-4]\d\d|6[0-4]\d{3}|[1-5]?\d{1,4})";

@@ -1,10 +1,10 @@
 //! The rules in CEL by which the API server refuses objects.
 //!
-//! The rules refuse the same objects as OpenELB's webhook. Of OpenELB's fields, the schema itself limits only AS numbers ([`crate::Asn`]),
-//! the protocol and the length of `address`.
+//! The rules refuse the same objects as OpenELB's webhook. Of OpenELB's fields, the schema itself limits only AS
+//! numbers ([`crate::Asn`]), the protocol and the length of `address`.
 //!
-//! If possible, a rule belongs to a single field. A rule accepts a field that did not change. So users can still edit and
-//! delete an object that is older than the rule.
+//! If possible, a rule belongs to a single field. A rule accepts a field that did not change. So users can still edit
+//! and delete an object that is older than the rule.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::ValidationRule;
 
@@ -37,8 +37,9 @@ pub struct CrdRule {
 impl CrdRule {
     pub(crate) fn to_validation(self) -> ValidationRule {
         ValidationRule {
-            // Kubernetes before 1.33 checks unchanged fields of the spec in each write of the status (kubernetes/kubernetes#129503). An
-            // object that is older than the rule could then get no condition that names its problem.
+            // Kubernetes before 1.33 checks unchanged fields of the spec in each write of the status
+            // (kubernetes/kubernetes#129503). An object that is older than the rule could then get no condition that
+            // names its problem.
             rule: format!("(oldSelf.hasValue() && oldSelf.value() == self) || ({})", self.rule),
             optional_old_self: Some(true),
             message: Some(self.message.to_owned()),
@@ -56,9 +57,10 @@ pub const MAX_ADDRESS_PARTS: usize = 512;
 
 /// Every rule.
 ///
-/// `address`: `split` has a limit, or the API server would estimate one part for each character. [`MAX_ADDRESS_PARTS`] need about 0.75 of the
-/// cost budget (measured on 1.36: 650 parts pass, 700 do not). The rule allows blanks around commas and dashes, although OpenELB refuses them.
-/// The rule does not check the order and the family of the ends of a range, because CEL cannot order IPv6 addresses.
+/// `address`: `split` has a limit, or the API server would estimate one part for each character. [`MAX_ADDRESS_PARTS`]
+/// need about 0.75 of the cost budget (measured on 1.36: 650 parts pass, 700 do not). The rule allows blanks around
+/// commas and dashes, although OpenELB refuses them. The rule does not check the order and the family of the ends of a
+/// range, because CEL cannot order IPv6 addresses.
 pub const RULES: &[CrdRule] = &[
     CrdRule {
         kind: "Eip",

@@ -1,5 +1,5 @@
-//! Kind `Speaker`: what the speaker of one node sees and does. Named after the node and written by that speaker. The controller only
-//! marks a report as expired.
+//! Kind `Speaker`: what the speaker of one node sees and does. Named after the node and written by that speaker. The
+//! controller only marks a report as expired.
 //!
 //! Kind `SpeakerSummary` has the part that other speakers need (`docs/design/watches-and-writes.md`).
 
@@ -141,7 +141,8 @@ impl SpeakerStatus {
     /// object is too large.
     #[must_use]
     pub fn within_limits(mut self) -> Self {
-        // Other nodes decide by the interfaces on which vips can be answered, and by their subnets. So these are cut last.
+        // Other nodes decide by the interfaces on which vips can be answered, and by their subnets. So these are cut
+        // last.
         if let Some(interfaces) = self.interfaces.as_mut().filter(|all| all.len() > MAX_INTERFACES) {
             interfaces.sort_by_key(|interface| interface.hellos.is_none());
         }

@@ -12,8 +12,8 @@ pub(crate) const SLOW: Interval = Interval(match NonZeroU32::new(1_000_000) {
 
 /// A time between packets: 1 microsecond to about 71 minutes, the range of the packet's fields.
 ///
-/// Zero is not allowed. RFC 5880 reserves zero as an interval to send. Zero as an interval to receive means "send nothing", and then BFD
-/// detects nothing.
+/// Zero is not allowed. RFC 5880 reserves zero as an interval to send. Zero as an interval to receive means "send
+/// nothing", and then BFD detects nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Interval(NonZeroU32);
 

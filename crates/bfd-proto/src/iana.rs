@@ -21,8 +21,8 @@ pub(crate) const SOURCE_PORTS: RangeInclusive<u16> = 49152..=65535;
 //# If BFD authentication is not in use on a session, all BFD Control
 //# packets for the session MUST be sent with a Time to Live (TTL) or Hop
 //# Limit value of 255.
-/// The TTL or hop limit of sent packets. RFC 5881 §5 requires 255 for a single hop. Over several hops, the peer can count the
-/// routers between.
+/// The TTL or hop limit of sent packets. RFC 5881 §5 requires 255 for a single hop. Over several hops, the peer can
+/// count the routers between.
 pub const TTL: u8 = 255;
 
 /// The session state of one side (RFC 5880 §4.1, "Sta").
@@ -73,7 +73,8 @@ impl fmt::Display for State {
     }
 }
 
-/// Why the state of a side last changed (RFC 5880 §4.1, "Diag"). Any five bits are valid, because a peer may know newer codes.
+/// Why the state of a side last changed (RFC 5880 §4.1, "Diag"). Any five bits are valid, because a peer may know newer
+/// codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Diagnostic(u8);
 

@@ -1,24 +1,27 @@
-//! BFD (Bidirectional Forwarding Detection) as a state machine: detects within milliseconds that the path to a router has failed.
+//! BFD (Bidirectional Forwarding Detection) as a state machine: detects within milliseconds that the path to a router
+//! has failed.
 //!
 //! This crate
 //! - reads and writes BFD Control packets ([`packet`]);
 //! - runs one session: its state, the intervals of both sides, Poll Sequences and the Detection Time ([`Session`]);
-//! - keeps all sessions of a node, and finds the session of a datagram and the session with the next deadline ([`Sessions`]).
+//! - keeps all sessions of a node, and finds the session of a datagram and the session with the next deadline
+//!   ([`Sessions`]).
 //!
-//! The crate has no socket, no clock and no source of randomness; the caller passes a seed. It does not decide what a failed
-//! session means for BGP (RFC 5882). Each change of state carries its [`StateChangeCause`], and the caller decides.
+//! The crate has no socket, no clock and no source of randomness; the caller passes a seed. It does not decide what a
+//! failed session means for BGP (RFC 5882). Each change of state carries its [`StateChangeCause`], and the caller
+//! decides.
 //!
-//! Standards: RFC 5880 in asynchronous mode, RFC 5881 (single hop), RFC 5883 (multihop). A peer may use Demand mode. Not
-//! implemented: Demand mode of our own, the Echo function, concatenated paths, and authentication.
+//! Standards: RFC 5880 in asynchronous mode, RFC 5881 (single hop), RFC 5883 (multihop). A peer may use Demand mode.
+//! Not implemented: Demand mode of our own, the Echo function, concatenated paths, and authentication.
 //!
 //! # How to drive the machines
 //!
-//! 1. Pass every input to `handle_input`. After each call, and after [`Session::new`], take outputs from `poll_output` until it
-//!    returns `None`.
+//! 1. Pass every input to `handle_input`. After each call, and after [`Session::new`], take outputs from `poll_output`
+//!    until it returns `None`.
 //! 2. Then call `poll_timeout`, and call `handle_timeout` at the returned time. An earlier call does no harm.
 //! 3. `now` must not go backwards. For a smaller value, the machine uses the largest value so far.
-//! 4. Only `handle_timeout` checks whether a Detection Time has passed. Before this call, pass all datagrams that wait in the
-//!    sockets. Otherwise a delay of this process looks like a silent peer.
+//! 4. Only `handle_timeout` checks whether a Detection Time has passed. Before this call, pass all datagrams that wait
+//!    in the sockets. Otherwise a delay of this process looks like a silent peer.
 //!
 //! Invariants:
 //! - every datagram is accepted, or dropped for exactly one [`DropReason`]. No bytes cause a panic;

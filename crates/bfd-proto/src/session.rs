@@ -142,8 +142,9 @@ struct Intervals {
 ///           +------+                      +------+
 /// ```
 ///
-/// The diagram is from RFC 5880 §6.2. Each label is the state that the peer sent; TIMER is the end of the Detection Time. `Disable`
-/// leads from every state to AdminDown, which is final. The crate documentation says how to drive the machine.
+/// The diagram is from RFC 5880 §6.2. Each label is the state that the peer sent; TIMER is the end of the Detection
+/// Time. `Disable` leads from every state to AdminDown, which is final. The crate documentation says how to drive the
+/// machine.
 #[derive(Debug)]
 pub struct Session {
     config: Config,
@@ -166,8 +167,8 @@ pub struct Session {
 }
 
 impl Session {
-    /// Creates a session in state Down, which sends its first packet at once. `seed` spreads the packets in time. Use a new random
-    /// value for each session.
+    /// Creates a session in state Down, which sends its first packet at once. `seed` spreads the packets in time. Use a
+    /// new random value for each session.
     #[must_use]
     pub fn new(now: Timestamp, local: Discriminator, config: Config, seed: u64) -> Self {
         let intervals = Intervals {

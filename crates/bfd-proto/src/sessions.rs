@@ -68,8 +68,8 @@ struct Entry {
 
 /// The BFD sessions of a node, as one state machine.
 ///
-/// Deadlines are in an ordered set, so the cost of a call grows only with the logarithm of the number of sessions. The crate
-/// documentation says how to drive the machine.
+/// Deadlines are in an ordered set, so the cost of a call grows only with the logarithm of the number of sessions. The
+/// crate documentation says how to drive the machine.
 #[derive(Debug)]
 pub struct Sessions {
     entries: BTreeMap<Discriminator, Entry>,
@@ -82,7 +82,8 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// Creates an empty set. `seed` is for discriminators, source ports and jitter. Use a new random value at each start.
+    /// Creates an empty set. `seed` is for discriminators, source ports and jitter. Use a new random value at each
+    /// start.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self {
@@ -144,8 +145,8 @@ impl Sessions {
         self.notices.retain(|notice| !matches!(notice, Notice::Of(of, _) if *of == id));
     }
 
-    /// Passes an input to one session, if the session exists. [`Input::Configure`] cannot change between single hop and multihop,
-    /// because the port differs. This needs a new session.
+    /// Passes an input to one session, if the session exists. [`Input::Configure`] cannot change between single hop and
+    /// multihop, because the port differs. This needs a new session.
     pub fn handle_input(&mut self, now: Timestamp, id: Discriminator, input: Input<'_>) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let input = match input {
@@ -214,8 +215,8 @@ impl Sessions {
         self.entries.get(&id).map(|entry| entry.source_port)
     }
 
-    /// Chooses another source port for a session and returns it, because another process uses the old one. Call it only before the
-    /// session's first packet. Otherwise the peer sees two ports.
+    /// Chooses another source port for a session and returns it, because another process uses the old one. Call it only
+    /// before the session's first packet. Otherwise the peer sees two ports.
     pub fn change_source_port(&mut self, id: Discriminator) -> Option<u16> {
         let entry = self.entries.get_mut(&id)?;
         // The old port stays marked as used, because another process has it.

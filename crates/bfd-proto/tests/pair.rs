@@ -68,7 +68,8 @@ impl Pair {
                         self.changes.push(Change { at: self.now, end, to, cause });
                     }
                     Output::PollEnded => {}
-                    // An end in AdminDown drops all packets. A restarted end drops packets that still have its old discriminator.
+                    // An end in AdminDown drops all packets. A restarted end drops packets that still have its old
+                    // discriminator.
                     Output::Dropped(reason) => {
                         assert!(
                             matches!(reason, DropReason::AdminDown | DropReason::UnknownDiscriminator),
@@ -233,7 +234,8 @@ fn silence_check_detects_a_wrong_limit() {
 
 #[test]
 fn session_survives_fewer_lost_packets_than_the_multiplier() {
-    // Two of three packets are lost. Packets follow each other after 75 to 100 % of 50 ms, so three gaps fit into 150 ms.
+    // Two of three packets are lost. Packets follow each other after 75 to 100 % of 50 ms, so three gaps fit into
+    // 150 ms.
     let mut pair = Pair::new([config(50, 50, 3), config(50, 50, 3)], 9, |_, _| false);
     pair.bring_up();
     pair.run(Duration::from_secs(1));

@@ -1,4 +1,5 @@
-//! Each RFC rule that is quoted in the code must also be quoted above a test. Each quote above a test must be in the code.
+//! Each RFC rule that is quoted in the code must also be quoted above a test. Each quote above a test must be in the
+//! code.
 #![expect(clippy::disallowed_methods, reason = "it looks at this crate's own text")]
 
 #[path = "quotes/check.rs"]

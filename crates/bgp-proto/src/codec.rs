@@ -1,11 +1,11 @@
 //! Encodes and decodes BGP messages. No other module knows their format.
 //!
-//! The codec parses messages without indexing, and keeps unknown capabilities, as RFC 5492 requires. For each error, the codec returns
-//! the NOTIFICATION or the reaction of RFC 7606. It keeps only the prefixes of a received UPDATE. It checks the attributes, but does not
-//! store them.
+//! The codec parses messages without indexing, and keeps unknown capabilities, as RFC 5492 requires. For each error,
+//! the codec returns the NOTIFICATION or the reaction of RFC 7606. It keeps only the prefixes of a received UPDATE. It
+//! checks the attributes, but does not store them.
 //!
-//! ironlb has its own codec. Other crates with all these features have ten times as much code, for address families that ironlb never
-//! uses. They also index into data from the network. The tests compare this codec with one of them.
+//! ironlb has its own codec. Other crates with all these features have ten times as much code, for address families
+//! that ironlb never uses. They also index into data from the network. The tests compare this codec with one of them.
 
 pub(crate) mod attribute;
 mod capability;

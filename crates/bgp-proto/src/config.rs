@@ -81,8 +81,8 @@ pub struct Timing {
     pub open_hold: Duration,
     /// The time in Idle after the first failure.
     pub idle_hold: Duration,
-    /// The longest time in Idle. The time doubles with each failure (DampPeerOscillations in RFC 4271). After a session of this length, the
-    /// next failure counts as the first one.
+    /// The longest time in Idle. The time doubles with each failure (DampPeerOscillations in RFC 4271). After a session
+    /// of this length, the next failure counts as the first one.
     pub idle_hold_max: Duration,
 }
 
@@ -91,8 +91,9 @@ impl Default for Timing {
         Self {
             hold: HoldTime::DEFAULT,
             keepalive: None,
-            // RFC 4271 §10 suggests 120 s, for routers with thousands of peers. A node usually has two peers, and a router that came back
-            // needs its routes soon. Chosen, because one SYN in five seconds costs almost nothing.
+            // RFC 4271 §10 suggests 120 s, for routers with thousands of peers. A node usually has two peers, and a
+            // router that came back needs its routes soon. Chosen, because one SYN in five seconds costs almost
+            // nothing.
             connect_retry: Duration::from_secs(5),
             // RFC 4271 §8.2.2: "A HoldTimer value of 4 minutes is suggested".
             open_hold: Duration::from_secs(240),
@@ -109,7 +110,8 @@ impl Default for Timing {
 pub struct FamilyConfig {
     /// The most paths of one prefix, if the peer accepts several (RFC 7911). `None`: one path.
     pub add_path: Option<NonZeroU8>,
-    /// True if our graceful restart capability leaves out this family. The peer then does not keep its routes while ironlb restarts.
+    /// True if our graceful restart capability leaves out this family. The peer then does not keep its routes while
+    /// ironlb restarts.
     pub without_restart: bool,
 }
 
@@ -117,7 +119,8 @@ pub struct FamilyConfig {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RestartConfig {
     time: u16,
-    /// True if the peer also keeps the routes after a NOTIFICATION (RFC 8538). The routes of a failed node then stay longer.
+    /// True if the peer also keeps the routes after a NOTIFICATION (RFC 8538). The routes of a failed node then stay
+    /// longer.
     pub notification: bool,
 }
 
@@ -155,10 +158,11 @@ pub enum BfdUse {
 pub struct OwnAddresses {
     /// The next hop of IPv4 routes.
     pub ipv4: Option<Ipv4Addr>,
-    /// The next hop of IPv6 routes. Also the next hop of IPv4 routes, if there is no IPv4 address and the peer accepts it (RFC 8950).
+    /// The next hop of IPv6 routes. Also the next hop of IPv4 routes, if there is no IPv4 address and the peer accepts
+    /// it (RFC 8950).
     pub ipv6: Option<Ipv6Addr>,
-    /// The link-local address, if both speakers are on one link. It is sent together with `ipv6` (RFC 2545 §3), or alone if `ipv6` is
-    /// `None`.
+    /// The link-local address, if both speakers are on one link. It is sent together with `ipv6` (RFC 2545 §3), or
+    /// alone if `ipv6` is `None`.
     pub link_local: Option<Ipv6Addr>,
 }
 

@@ -156,7 +156,8 @@ fn own_ipv6_next_hop(own: OwnAddresses) -> Option<WireNextHop> {
     }
 }
 
-/// The extended community of draft-ietf-idr-link-bandwidth §2: our AS number in two octets, then bytes per second as a 32-bit float.
+/// The extended community of draft-ietf-idr-link-bandwidth §2: our AS number in two octets, then bytes per second as a
+/// 32-bit float.
 fn link_bandwidth(bytes_per_second: u64, export: Export<'_>) -> [u8; 8] {
     // Non-transitive to internal peers, transitive to external ones.
     let kind = if export.session.is_internal() { 0x40 } else { 0x00 };

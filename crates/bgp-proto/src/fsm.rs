@@ -10,8 +10,9 @@
 //! RFC 9687 adds the send hold timer.
 //!
 //! Intended differences from the text of the RFC:
-//! - Connect: after a failed connection the state is Active, not Idle. In Idle, ironlb would refuse the peer's own connections. In Active,
-//!   a router can connect as soon as it is back. RFC 1771 said the same, and routers do the same.
+//! - Connect: after a failed connection the state is Active, not Idle. In Idle, ironlb would refuse the peer's own
+//!   connections. In Active, a router can connect as soon as it is back. RFC 1771 said the same, and routers do the
+//!   same.
 //! - Passive peers never connect, so their ConnectRetryTimer does not run.
 //! - OpenSent: ironlb does not answer a NOTIFICATION with a NOTIFICATION. RFC 4271 §6.4 says so for all NOTIFICATIONs.
 //! - OpenConfirm and Established: a second OPEN on one connection is an FSM error (RFC 6608), not a collision.
@@ -182,7 +183,8 @@ impl Fsm {
             }
             Event::ConnectionFailed => self.enter_active(context, DownReason::ConnectFailed),
 
-            // These events send no NOTIFICATION before our OPEN: SendNOTIFICATIONwithoutOPEN is off (RFC 4271 §8.2.1.1).
+            // These events send no NOTIFICATION before our OPEN: SendNOTIFICATIONwithoutOPEN is off (RFC 4271
+            // §8.2.1.1).
             Event::Notification(notification) => {
                 self.enter_idle(context, DownReason::NotificationReceived(notification), None);
             }
@@ -288,7 +290,8 @@ impl Fsm {
             Event::CollisionDump => {
                 self.enter_idle(context, DownReason::Collision, Some(Notification::cease(cease::COLLISION_RESOLUTION)));
             }
-            // Each state handles some of these events itself. The others cannot happen: the timers do not run, and the connection is up.
+            // Each state handles some of these events itself. The others cannot happen: the timers do not run, and the
+            // connection is up.
             Event::Start
             | Event::MayOpen
             | Event::ConnectionUp(..)
@@ -363,7 +366,8 @@ impl Fsm {
         }
     }
 
-    /// Restarts the send hold timer (RFC 9687). Each message that the socket took restarts it. Without a hold time, the timer does not run.
+    /// Restarts the send hold timer (RFC 9687). Each message that the socket took restarts it. Without a hold time, the
+    /// timer does not run.
     pub(crate) fn restart_send_hold(&mut self, context: &mut Context<'_>) {
         let hold = self.negotiated.as_ref().and_then(|negotiated| negotiated.hold_time);
         if let Some(hold) = hold

@@ -26,8 +26,8 @@ pub enum BfdState {
 /// An input of [`crate::Peer::handle_input`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
-    /// Open a session, and open it again after each failure. Nothing is sent before the first [`Input::Desired`]. Otherwise, after our
-    /// restart, the End-of-RIB of an empty table would remove all routes that the peer kept.
+    /// Open a session, and open it again after each failure. Nothing is sent before the first [`Input::Desired`].
+    /// Otherwise, after our restart, the End-of-RIB of an empty table would remove all routes that the peer kept.
     Start,
     /// End the session. Do not open it again before the next [`Input::Start`].
     Stop(Stop),
@@ -39,22 +39,23 @@ pub enum Input {
     Configure(Box<Config>),
     /// The connection that [`Output::Connect`] requested is up.
     Connected(ConnectionId),
-    /// The peer opened this connection. [`crate::Peer::next_connection`] gives the number. The answer is [`Output::Close`] if the
-    /// connection is refused.
+    /// The peer opened this connection. [`crate::Peer::next_connection`] gives the number. The answer is
+    /// [`Output::Close`] if the connection is refused.
     Accepted(ConnectionId),
     /// Bytes from the peer.
     Received(ConnectionId, Vec<u8>),
     /// The socket took some of the bytes to send. So the peer reads.
     Sent(ConnectionId),
-    /// The connection ended, or could not be opened. All bytes that arrived on this connection must be passed in before.
+    /// The connection ended, or could not be opened. All bytes that arrived on this connection must be passed in
+    /// before.
     Closed(ConnectionId),
     /// The state of the BFD session changed.
     Bfd(BfdState),
-    /// The link to a directly connected peer lost its carrier or was set down. An external session ends at once, not when the hold timer
-    /// expires. An internal session stays up, because its packets may take another route.
+    /// The link to a directly connected peer lost its carrier or was set down. An external session ends at once, not
+    /// when the hold timer expires. An internal session stays up, because its packets may take another route.
     ///
-    /// No NOTIFICATION is sent, because no packet can leave. If the link is up again before the peer detects the failure, a peer with
-    /// graceful restart keeps the routes.
+    /// No NOTIFICATION is sent, because no packet can leave. If the link is up again before the peer detects the
+    /// failure, a peer with graceful restart keeps the routes.
     LinkDown(ConnectionId),
 }
 
@@ -65,7 +66,8 @@ pub enum Output {
     Connect(ConnectionId),
     /// Send these bytes after all earlier bytes of this connection.
     Write(ConnectionId, Vec<u8>),
-    /// Close this connection when all earlier bytes are sent, or after one second. [`Input::Closed`] is not needed afterwards.
+    /// Close this connection when all earlier bytes are sent, or after one second. [`Input::Closed`] is not needed
+    /// afterwards.
     Close(ConnectionId),
     /// The state of the peer changed.
     State {
@@ -108,7 +110,8 @@ pub enum Notice {
     TreatedAsWithdraw(Fault),
     /// An attribute of an UPDATE had an error and was ignored.
     AttributeDiscarded(Fault),
-    /// The peer announced more than [`crate::COUNTED_AT_MOST`] prefixes of this family. ironlb does not count the others.
+    /// The peer announced more than [`crate::COUNTED_AT_MOST`] prefixes of this family. ironlb does not count the
+    /// others.
     MoreThanCounted(IpFamily),
     /// There were two connections to the peer. One was closed and the other one stays.
     CollisionResolved {

@@ -69,8 +69,8 @@ impl Slot {
 }
 
 impl Peer {
-    /// Returns a peer that is not started. Each peer of a process needs another `seed`, so that their timers do not expire together.
-    /// `restarted` is true if the peer may still have routes from an earlier run of this process.
+    /// Returns a peer that is not started. Each peer of a process needs another `seed`, so that their timers do not
+    /// expire together. `restarted` is true if the peer may still have routes from an earlier run of this process.
     #[must_use]
     pub fn new(config: Config, seed: u64, restarted: bool) -> Self {
         Self {
@@ -154,7 +154,8 @@ impl Peer {
         self.outputs.pop_front()
     }
 
-    /// The next message with routes, and the connection for it. Call this function only while the socket can take more bytes.
+    /// The next message with routes, and the connection for it. Call this function only while the socket can take more
+    /// bytes.
     ///
     /// Routes that are not fetched can still change. So a peer that does not read costs no memory.
     pub fn poll_update(&mut self, now: Timestamp) -> Option<(ConnectionId, Vec<u8>)> {
@@ -238,7 +239,8 @@ impl Peer {
                 }
             }
             BfdState::Up => {
-                // BFD ended the last session. The path works again, so the next attempt does not wait for the IdleHoldTimer.
+                // BFD ended the last session. The path works again, so the next attempt does not wait for the
+                // IdleHoldTimer.
                 if self.last_down.as_ref().is_some_and(|down| down.reason == DownReason::BfdDown) {
                     self.start_if_ready();
                 }
@@ -286,7 +288,8 @@ impl Peer {
         self.step(Slot::Second, event);
     }
 
-    /// The connection that a new one from the peer replaces. The peer opens only one connection at a time, so it no longer uses an older one that is not the session.
+    /// The connection that a new one from the peer replaces. The peer opens only one connection at a time, so it no
+    /// longer uses an older one that is not the session.
     fn abandoned_slot(&self) -> Option<Slot> {
         Slot::BOTH.into_iter().find(|slot| {
             self.fsm(*slot)
@@ -499,7 +502,8 @@ impl Peer {
     }
 }
 
-/// True if this end makes the next time in Idle longer. Our own decisions and a failed path do not count, because the peer caused neither.
+/// True if this end makes the next time in Idle longer. Our own decisions and a failed path do not count, because the
+/// peer caused neither.
 fn counts_as_failure(reason: &DownReason) -> bool {
     !matches!(
         reason,

@@ -7,7 +7,8 @@ use crate::{Refusal, State};
 /// The kind of stop. It decides which NOTIFICATION the peer gets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stop {
-    /// An operator stops the session. The peer gets Cease/Administrative Shutdown with this text (RFC 9003), if the text is not empty.
+    /// An operator stops the session. The peer gets Cease/Administrative Shutdown with this text (RFC 9003), if the
+    /// text is not empty.
     Shutdown(String),
     /// The peer was removed from the configuration. It gets Cease/Peer De-configured.
     Deconfigured,
@@ -80,8 +81,8 @@ pub enum DownReason {
 }
 
 impl DownReason {
-    /// True if the router has another session with this node, for example with a load balancer that ironlb replaces. That session may end
-    /// at any time, so ironlb never waits longer than `connect_retry`.
+    /// True if the router has another session with this node, for example with a load balancer that ironlb replaces.
+    /// That session may end at any time, so ironlb never waits longer than `connect_retry`.
     pub(crate) fn is_other_session(&self) -> bool {
         let collision = (error::CEASE, cease::COLLISION_RESOLUTION);
         matches!(self, Self::NotificationReceived(received) if (received.code, received.subcode) == collision)

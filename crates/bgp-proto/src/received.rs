@@ -6,8 +6,8 @@ use ironlb_model::{IpFamily, Prefix};
 
 use crate::codec::Inspected;
 
-/// The most prefixes of a family that are counted. Chosen: routers announce a default route or a few hundred routes to a node, and 10,000
-/// prefixes take half a megabyte.
+/// The most prefixes of a family that are counted. Chosen: routers announce a default route or a few hundred routes to
+/// a node, and 10,000 prefixes take half a megabyte.
 pub const COUNTED_AT_MOST: usize = 10_000;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -20,7 +20,8 @@ struct Count {
 
 /// The prefixes that the peer announced in this session and did not withdraw.
 ///
-/// The number of announcements is not enough: a peer may announce a prefix twice, or withdraw a prefix that it never announced.
+/// The number of announcements is not enough: a peer may announce a prefix twice, or withdraw a prefix that it never
+/// announced.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Received(BTreeMap<IpFamily, Count>);
 
@@ -85,7 +86,8 @@ mod tests {
         assert_eq!((received.count(&update([], 0..10)), received.prefixes(v4)), (none, COUNTED_AT_MOST - 10));
     }
 
-    /// Compares `read` with the size of a table. `read` gets the count, and the numbers of announced and of withdrawn prefixes.
+    /// Compares `read` with the size of a table. `read` gets the count, and the numbers of announced and of withdrawn
+    /// prefixes.
     fn equals_table_size(
         updates: &[(Vec<u32>, Vec<u32>)],
         read: fn(&Received, usize, usize) -> usize,

@@ -1,8 +1,8 @@
 //! Adj-RIB-Out: the routes that the peer has, the routes that it should have, and the messages that are needed.
 //!
-//! There is no queue of changes. Each route has two values: the one that was sent last, and the desired one. If they differ, the route is
-//! pending. So the memory for a slow peer depends only on the number of routes, not on the number of changes. The peer never gets a value
-//! that was replaced before it was sent.
+//! There is no queue of changes. Each route has two values: the one that was sent last, and the desired one. If they
+//! differ, the route is pending. So the memory for a slow peer depends only on the number of routes, not on the number
+//! of changes. The peer never gets a value that was replaced before it was sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -109,7 +109,8 @@ impl Session {
     }
 }
 
-/// All encoded attributes in use. Attributes with the same encoding have the same number, because the peer sees no difference.
+/// All encoded attributes in use. Attributes with the same encoding have the same number, because the peer sees no
+/// difference.
 #[derive(Debug, Clone, Default)]
 struct Sets {
     by_attributes: BTreeMap<(IpFamily, Arc<EncodedAttributes>), AttributesId>,
@@ -148,8 +149,8 @@ pub struct RibOut {
     sets: Sets,
     announce: BTreeMap<AttributesId, BTreeSet<RouteKey>>,
     withdraw: BTreeSet<RouteKey>,
-    /// Paths to withdraw whose prefix gets another path. They are withdrawn after the new path is sent, so that the prefix always has a
-    /// path.
+    /// Paths to withdraw whose prefix gets another path. They are withdrawn after the new path is sent, so that the
+    /// prefix always has a path.
     replaced: BTreeSet<RouteKey>,
     marks: BTreeMap<IpFamily, Marks>,
     withheld: BTreeMap<Withheld, usize>,
@@ -193,7 +194,8 @@ impl RibOut {
         *self = Self { desired, ..Self::default() };
     }
 
-    /// Sends all routes of an address family again, because the peer requested them. False if the session does not carry the family.
+    /// Sends all routes of an address family again, because the peer requested them. False if the session does not
+    /// carry the family.
     pub(crate) fn refresh(&mut self, family: IpFamily) -> bool {
         let enhanced = self.session.as_ref().is_some_and(|session| session.negotiated.enhanced_route_refresh);
         let Some(marks) = self.marks.get_mut(&family) else { return false };
@@ -276,7 +278,8 @@ impl RibOut {
                 continue;
             };
 
-            // The session may carry fewer paths of a prefix than desired. The ones with the lowest path identifiers are sent.
+            // The session may carry fewer paths of a prefix than desired. The ones with the lowest path identifiers are
+            // sent.
             let prefix = key.prefix.trunc();
             if current_prefix != Some(prefix) {
                 current_prefix = Some(prefix);

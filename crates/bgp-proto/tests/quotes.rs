@@ -1,5 +1,5 @@
-//! Checks the quotes of RFCs. Each sentence that is quoted at code is also quoted above a test, and each sentence above a test is also
-//! quoted at code. `specs/exceptions` lists the sentences that ironlb does not follow, with the reasons.
+//! Checks the quotes of RFCs. Each sentence that is quoted at code is also quoted above a test, and each sentence above
+//! a test is also quoted at code. `specs/exceptions` lists the sentences that ironlb does not follow, with the reasons.
 #![expect(clippy::disallowed_methods, reason = "the test reads this crate's source files")]
 
 #[path = "../../bfd-proto/tests/quotes/check.rs"]
@@ -9,8 +9,8 @@ use std::path::Path;
 
 use check::{Quote, faults, of_crate, quotes};
 
-/// Reads `specs/exceptions`. Each file has one sentence that ironlb does not follow on purpose. Returns the section and the words of each
-/// sentence, and the errors in the files.
+/// Reads `specs/exceptions`. Each file has one sentence that ironlb does not follow on purpose. Returns the section and
+/// the words of each sentence, and the errors in the files.
 fn exceptions(directory: &Path) -> (Vec<Quote>, Vec<String>) {
     let (mut all, mut wrong) = (Vec::new(), Vec::new());
     for entry in std::fs::read_dir(directory.join("specs/exceptions")).unwrap().flatten() {

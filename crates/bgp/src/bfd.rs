@@ -1,10 +1,10 @@
 //! BFD for BGP sessions: one thread drives all BFD sessions of the node with one set of sockets.
 //!
-//! The thread is separate from the tokio runtime, and has a higher priority if the process has the permission. Example: with an
-//! interval of 10 ms and a multiplier of 3, a router declares this node down after a delay of 30 ms.
+//! The thread is separate from the tokio runtime, and has a higher priority if the process has the permission. Example:
+//! with an interval of 10 ms and a multiplier of 3, a router declares this node down after a delay of 30 ms.
 //!
-//! The protocol rules are in [`ironlb_bfd_proto::Sessions`]. This module keeps the contract of that crate: it reads the sockets
-//! before it checks a Detection Time.
+//! The protocol rules are in [`ironlb_bfd_proto::Sessions`]. This module keeps the contract of that crate: it reads the
+//! sockets before it checks a Detection Time.
 //!
 //! [`crate::Bgp`] starts a driver for its sessions. Start reading at [`Driver`], then `worker`.
 
@@ -93,7 +93,8 @@ impl Ports {
     }
 }
 
-/// Controls the BFD thread. When the driver is dropped, the thread ends without a message to the peers. They detect the silence.
+/// Controls the BFD thread. When the driver is dropped, the thread ends without a message to the peers. They detect the
+/// silence.
 #[derive(Debug)]
 pub struct Driver {
     commands: Sender<Command>,
@@ -102,11 +103,11 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// Starts the thread without sessions. `seed` is for discriminators, ports and jitter. It must be a new random value at each
-    /// start.
+    /// Starts the thread without sessions. `seed` is for discriminators, ports and jitter. It must be a new random
+    /// value at each start.
     ///
-    /// The receiver gets each change of a session, in order. It ends when the thread ends: after a drop of the driver, or after a
-    /// panic. No session is monitored then.
+    /// The receiver gets each change of a session, in order. It ends when the thread ends: after a drop of the driver,
+    /// or after a panic. No session is monitored then.
     ///
     /// # Errors
     /// The system has no free thread or file descriptor.
@@ -117,22 +118,22 @@ impl Driver {
     fn start_at(seed: u64, ports: Ports) -> io::Result<(Self, mpsc::UnboundedReceiver<Change>)> {
         let waker = Arc::new(Waker::new()?);
         let (commands, receiver) = channel();
-        // The channel is unbounded, because the thread must not wait. A session changes its state only a few times a second, so the
-        // channel stays short.
+        // The channel is unbounded, because the thread must not wait. A session changes its state only a few times a
+        // second, so the channel stays short.
         let (changes, changed) = mpsc::unbounded_channel();
         let worker = Worker::new(seed, ports, receiver, changes, waker.clone());
         let thread = std::thread::Builder::new().name("bfd".into()).spawn(move || worker.run())?;
         Ok((Self { commands, waker, thread: Some(thread) }, changed))
     }
 
-    /// Sets all sessions by name. Unchanged sessions continue. Removed sessions go to AdminDown, so that their peers do not report
-    /// a failed path. Two sessions cannot have the same path.
+    /// Sets all sessions by name. Unchanged sessions continue. Removed sessions go to AdminDown, so that their peers do
+    /// not report a failed path. Two sessions cannot have the same path.
     pub fn set(&self, sessions: BTreeMap<String, (Path, Setup)>) {
         self.send(Command::Set(sessions));
     }
 
-    /// Puts all sessions into AdminDown before a restart of this process. Returns after one Detection Time, at most a second, so
-    /// that the peers can react. Later calls of [`Driver::set`] have no effect.
+    /// Puts all sessions into AdminDown before a restart of this process. Returns after one Detection Time, at most a
+    /// second, so that the peers can react. Later calls of [`Driver::set`] have no effect.
     pub async fn admin_down(&self) {
         let (done, is_done) = oneshot::channel();
         self.send(Command::AdminDown(done));

@@ -7,8 +7,8 @@ use crate::status::SharedStatus;
 use crate::supervisor::{SupervisorCommand, supervise};
 use crate::{Leave, Setup, Status};
 
-/// All BGP sessions of this node. All clones share the sessions. After the last clone is dropped, all tasks end and all connections
-/// close without a NOTIFICATION.
+/// All BGP sessions of this node. All clones share the sessions. After the last clone is dropped, all tasks end and all
+/// connections close without a NOTIFICATION.
 #[derive(Debug, Clone)]
 pub struct Bgp {
     commands: mpsc::UnboundedSender<SupervisorCommand>,
@@ -16,9 +16,9 @@ pub struct Bgp {
 }
 
 impl Bgp {
-    /// Starts without sessions and listeners, on the current tokio runtime. `seed` must be a new random value at each start.
-    /// `restarted` is true if a speaker ran on this node before, since the last boot. Routers may then still have its routes (the R
-    /// bit of RFC 4724).
+    /// Starts without sessions and listeners, on the current tokio runtime. `seed` must be a new random value at each
+    /// start. `restarted` is true if a speaker ran on this node before, since the last boot. Routers may then still
+    /// have its routes (the R bit of RFC 4724).
     ///
     /// # Panics
     /// Without a tokio runtime.
@@ -30,15 +30,15 @@ impl Bgp {
         Self { commands, shared }
     }
 
-    /// Sets the complete configuration; the same value again has no effect. A changed session is only reset if the change requires
-    /// this. The function never blocks and never fails. If a socket cannot be opened, the status shows the error, and ironlb
-    /// retries with back-off.
+    /// Sets the complete configuration; the same value again has no effect. A changed session is only reset if the
+    /// change requires this. The function never blocks and never fails. If a socket cannot be opened, the status shows
+    /// the error, and ironlb retries with back-off.
     pub fn configure(&self, setup: Setup) {
         self.send(SupervisorCommand::Configure(setup));
     }
 
-    /// Sets all routes of a session. The session sends no OPEN before the first call. Routes of a session that is not configured
-    /// yet are kept for it.
+    /// Sets all routes of a session. The session sends no OPEN before the first call. Routes of a session that is not
+    /// configured yet are kept for it.
     pub fn advertise(&self, session: &str, routes: Arc<Routes>) {
         self.send(SupervisorCommand::Advertise(session.to_owned(), routes));
     }
@@ -53,7 +53,8 @@ impl Bgp {
         self.shared.changes()
     }
 
-    /// Ends all sessions and listeners. The future completes within a few seconds. A later [`Bgp::configure`] starts as after a restart.
+    /// Ends all sessions and listeners. The future completes within a few seconds. A later [`Bgp::configure`] starts as
+    /// after a restart.
     pub fn leave(&self, how: Leave) -> impl Future<Output = ()> + Send + use<> {
         let (done, ended) = oneshot::channel();
         self.send(SupervisorCommand::Leave(how, done));

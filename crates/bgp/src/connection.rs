@@ -40,7 +40,8 @@ pub(crate) enum ConnectionState {
 pub(crate) enum ReadMode {
     /// Read only if tokio has reported the socket as readable.
     IfReady,
-    /// Ask the kernel, which also finds bytes that tokio has not reported yet. This is necessary before a timer expires.
+    /// Ask the kernel, which also finds bytes that tokio has not reported yet. This is necessary before a timer
+    /// expires.
     Direct,
 }
 
@@ -139,8 +140,8 @@ impl Connection {
             self.send()?;
         }
 
-        // A socket that is closed with unread bytes sends a RST, which may overtake the NOTIFICATION. So close only the sending
-        // side first, and read until the peer closes the connection too.
+        // A socket that is closed with unread bytes sends a RST, which may overtake the NOTIFICATION. So close only the
+        // sending side first, and read until the peer closes the connection too.
         SockRef::from(&self.stream).shutdown(Shutdown::Write)?;
         let mut buffer = [0; 4096];
         loop {

@@ -10,8 +10,8 @@ use ironlb_host::route::{Netlink, RouteError, has_gateway, interface_of};
 use rtnetlink::packet_route::address::{AddressHeaderFlags, AddressMessage};
 use rtnetlink::packet_route::link::LinkFlags;
 
-/// Timeout of a kernel query, and the delay before the next one. An answer normally takes less than a millisecond. It can take
-/// seconds while a node creates and removes many pods, because all of this needs one kernel lock.
+/// Timeout of a kernel query, and the delay before the next one. An answer normally takes less than a millisecond. It
+/// can take seconds while a node creates and removes many pods, because all of this needs one kernel lock.
 pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -129,8 +129,8 @@ pub(crate) fn scope_of(address: SocketAddr) -> Option<u32> {
 /// False if another node may have the same address, or if the address will be removed soon.
 fn is_usable(message: &AddressMessage) -> bool {
     let flags = message.header.flags;
-    // An IPv4 address is "secondary" if the interface has another one in the same subnet. An IPv6 address is "secondary" if it is
-    // temporary (RFC 8981).
+    // An IPv4 address is "secondary" if the interface has another one in the same subnet. An IPv6 address is
+    // "secondary" if it is temporary (RFC 8981).
     let unfit = AddressHeaderFlags::Tentative
         | AddressHeaderFlags::Dadfailed
         | AddressHeaderFlags::Deprecated

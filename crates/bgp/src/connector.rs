@@ -11,7 +11,8 @@ use crate::connection_path::{ConnectionPath, scope_of};
 use crate::neighbor::{self, NeighborError};
 use crate::transport::Transport;
 
-/// Longest time for one attempt. The kernel repeats the SYN after 1, 3 and 7 seconds. A peer that is silent for 10 seconds is down.
+/// Longest time for one attempt. The kernel repeats the SYN after 1, 3 and 7 seconds. A peer that is silent for 10
+/// seconds is down.
 const LONGEST_ATTEMPT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]

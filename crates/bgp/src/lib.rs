@@ -1,5 +1,5 @@
-//! BGP and BFD sessions of this node: sockets, timers and kernel queries around the state machines of the crates `bgp-proto` and
-//! `bfd-proto`.
+//! BGP and BFD sessions of this node: sockets, timers and kernel queries around the state machines of the crates
+//! `bgp-proto` and `bfd-proto`.
 //!
 //! This crate
 //! - listens, connects, and finds the session of each incoming connection ([`Bgp::configure`]);
@@ -9,8 +9,8 @@
 //! - runs BFD for the sessions that use it ([`bfd`]);
 //! - reports the state of each session, and why a session is not up ([`Bgp::status`]).
 //!
-//! The crate contains no protocol rules and does not decide which sessions and routes exist. It knows nothing of Kubernetes, and it
-//! changes no table of the kernel.
+//! The crate contains no protocol rules and does not decide which sessions and routes exist. It knows nothing of
+//! Kubernetes, and it changes no table of the kernel.
 //!
 //! Invariants:
 //! - each session has its own task, so a dead, slow or hostile peer delays no other session;

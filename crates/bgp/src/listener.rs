@@ -18,14 +18,15 @@ use crate::transport::set_ttl_and_class;
 
 pub(crate) type Keys = Arc<BTreeMap<IpAddr, Arc<str>>>;
 
-/// Connections that the kernel queues before they are accepted. Chosen: more than a node has routers, and they rarely connect at
-/// the same time.
+/// Connections that the kernel queues before they are accepted. Chosen: more than a node has routers, and they rarely
+/// connect at the same time.
 const BACKLOG: i32 = 64;
 
 /// Delay after an accept failed because the process or the kernel has no free file descriptor or memory.
 const OUT_OF_DESCRIPTORS: Duration = Duration::from_millis(200);
 
-/// The listening sockets: one for each address. "All addresses" means one for each family. So a failure of one affects no other.
+/// The listening sockets: one for each address. "All addresses" means one for each family. So a failure of one affects
+/// no other.
 pub(crate) fn sockets_of(listener: &crate::Listener) -> Vec<SocketAddr> {
     let mut addresses = listener.addresses.clone();
     if addresses.is_empty() {
@@ -108,8 +109,8 @@ fn open(address: SocketAddr) -> io::Result<TcpListener> {
     if address.is_ipv6() {
         socket.set_only_v6(true)?;
     }
-    // The kernel answers a SYN with these values. TTL 255 satisfies a peer that uses GTSM, and harms no other peer. Each session
-    // sets its own values after the accept.
+    // The kernel answers a SYN with these values. TTL 255 satisfies a peer that uses GTSM, and harms no other peer.
+    // Each session sets its own values after the accept.
     set_ttl_and_class(&socket, address.is_ipv6(), 255)?;
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;
@@ -158,8 +159,9 @@ fn is_of_connection(error: &io::Error) -> bool {
     ) || matches!(error.raw_os_error(), Some(libc::EPROTO | libc::ENOPROTOOPT | libc::EHOSTDOWN | libc::EOPNOTSUPP))
 }
 
-/// Sets the passwords of the socket and returns the passwords that are set now. If the kernel refuses one, ironlb tries again at
-/// the next change. The session then refuses connections without the password, because it sets the password itself.
+/// Sets the passwords of the socket and returns the passwords that are set now. If the kernel refuses one, ironlb tries
+/// again at the next change. The session then refuses connections without the password, because it sets the password
+/// itself.
 fn set_keys(listener: &TcpListener, is_v6: bool, before: &Keys, wanted: &Keys) -> Keys {
     let socket = SockRef::from(listener);
     let mut installed = BTreeMap::clone(before);

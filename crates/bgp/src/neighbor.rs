@@ -14,7 +14,8 @@ use rtnetlink::packet_route::neighbour::{
 };
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
-/// Time between two searches for the router of an unnumbered session. By RFC 4861 §10, a router answers within half a second.
+/// Time between two searches for the router of an unnumbered session. By RFC 4861 §10, a router answers within half a
+/// second.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
@@ -42,7 +43,8 @@ pub(crate) fn is_from(neighbor: &Neighbor, remote: SocketAddr) -> bool {
     }
 }
 
-/// Returns the address of the peer. For an unnumbered peer, the function waits until the address is known; cancel it to stop.
+/// Returns the address of the peer. For an unnumbered peer, the function waits until the address is known; cancel it to
+/// stop.
 pub(crate) async fn address_of(neighbor: &Neighbor, port: u16) -> Result<SocketAddr, NeighborError> {
     match neighbor {
         Neighbor::Address(address) => Ok(SocketAddr::new(*address, port)),
@@ -88,8 +90,8 @@ struct KnownNeighbor {
     address: Ipv6Addr,
 }
 
-/// Returns the router, or the only neighbor if none is a router. Of several routers, the lowest address wins, so that the result
-/// is always the same. Unnumbered sessions are only meant for links with two ends.
+/// Returns the router, or the only neighbor if none is a router. Of several routers, the lowest address wins, so that
+/// the result is always the same. Unnumbered sessions are only meant for links with two ends.
 fn choose_router(known: &[KnownNeighbor]) -> Option<Ipv6Addr> {
     if let [only] = known {
         return Some(only.address);
@@ -120,8 +122,8 @@ fn from_message(message: &NeighbourMessage) -> Option<KnownNeighbor> {
     address.is_unicast_link_local().then_some(KnownNeighbor { is_router, address })
 }
 
-/// Sends a Router Solicitation (RFC 4861 §4.1) and a Router Advertisement with lifetime 0 (§4.2), which makes this node no default
-/// router. Routers find an unnumbered peer by its advertisements.
+/// Sends a Router Solicitation (RFC 4861 §4.1) and a Router Advertisement with lifetime 0 (§4.2), which makes this node
+/// no default router. Routers find an unnumbered peer by its advertisements.
 fn solicit(index: u32) -> io::Result<()> {
     let socket = Socket::new(Domain::IPV6, Type::RAW, Some(Protocol::ICMPV6))?;
     socket.set_nonblocking(true)?;

@@ -43,8 +43,8 @@ struct TcpMd5Sig {
     key: [u8; MAX_KEY],
 }
 
-/// With a password, the kernel signs all segments to this address and drops unsigned segments from it (RFC 2385). `None` ends this.
-/// Accepted connections inherit the password of the listening socket.
+/// With a password, the kernel signs all segments to this address and drops unsigned segments from it (RFC 2385).
+/// `None` ends this. Accepted connections inherit the password of the listening socket.
 ///
 /// # Errors
 /// `InvalidInput` if the password is empty or too long. `ENOPROTOOPT` if the kernel was built without TCP MD5.
@@ -75,7 +75,8 @@ pub(crate) fn set_md5(socket: &Socket, peer: IpAddr, password: Option<&str>) -> 
     }
     match password {
         Some(_) => Err(io::Error::last_os_error()),
-        // Normally no password was set. If one is still set, the kernel continues to drop unsigned segments, which is safe.
+        // Normally no password was set. If one is still set, the kernel continues to drop unsigned segments, which is
+        // safe.
         None => Ok(()),
     }
 }

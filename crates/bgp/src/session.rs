@@ -1,7 +1,7 @@
 //! The task of one BGP session. It connects the session's state machine, its TCP connections and the supervisor.
 //!
-//! Each round has the same order: read received bytes, handle reached deadlines, carry out the outputs of the state machine, send
-//! bytes. All protocol decisions are in the state machine (`ironlb_bgp_proto::Peer`).
+//! Each round has the same order: read received bytes, handle reached deadlines, carry out the outputs of the state
+//! machine, send bytes. All protocol decisions are in the state machine (`ironlb_bgp_proto::Peer`).
 
 mod report;
 
@@ -31,7 +31,8 @@ const READ_BUFFER: usize = 64 * 1024;
 /// Batches of routes that are sent before other inputs are handled.
 const BATCHES: usize = 16;
 
-/// Incoming connections of one peer that may wait. Chosen: a peer needs one, and a second one while the first is closed.
+/// Incoming connections of one peer that may wait. Chosen: a peer needs one, and a second one while the first is
+/// closed.
 pub(crate) const INCOMING: usize = 4;
 
 /// The current input from the supervisor. A new value replaces the old one.
@@ -229,8 +230,8 @@ impl Task {
 
     fn use_path(&mut self, path: &ConnectionPath) {
         self.own = path.own;
-        // An unnumbered peer has no address in this end's IPv4 subnet. If the peer accepts IPv6 next hops for IPv4 routes, it gets
-        // them.
+        // An unnumbered peer has no address in this end's IPv4 subnet. If the peer accepts IPv6 next hops for IPv4
+        // routes, it gets them.
         let takes_ipv6 = self.peer.negotiated().is_some_and(|negotiated| negotiated.extended_next_hop);
         if takes_ipv6 && matches!(self.setup.neighbor, Neighbor::Interface(_)) {
             self.own.ipv4 = None;
@@ -332,7 +333,8 @@ impl Task {
         self.retry_unknown_path(id);
     }
 
-    /// Repeats the kernel query until the interface is known. Without the addresses of the interface, some routes have no next hop.
+    /// Repeats the kernel query until the interface is known. Without the addresses of the interface, some routes have
+    /// no next hop.
     fn retry_unknown_path(&mut self, id: ConnectionId) {
         let Some(connection) = self.connections.get(&id) else { return };
         if connection.path.is_known() || self.path_retries.contains(&id) {

@@ -74,12 +74,12 @@ impl fmt::Debug for Session {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Leave {
-    /// ironlb will run on this node again. The connections close without a NOTIFICATION, so that peers with graceful restart keep
-    /// the routes (RFC 4724). BFD goes to AdminDown after the peers have closed their connections.
+    /// ironlb will run on this node again. The connections close without a NOTIFICATION, so that peers with graceful
+    /// restart keep the routes (RFC 4724). BFD goes to AdminDown after the peers have closed their connections.
     ///
-    /// The order is necessary because of FRR 8.4 and BIRD 2.0. They treat BFD's AdminDown as a failure, against RFC 5882 §3.2. If
-    /// the BGP session is still up, they end it with a Cease and remove the routes (measured). BIRD removes the routes even
-    /// afterwards, unless `bfd graceful` is configured.
+    /// The order is necessary because of FRR 8.4 and BIRD 2.0. They treat BFD's AdminDown as a failure, against RFC
+    /// 5882 §3.2. If the BGP session is still up, they end it with a Cease and remove the routes (measured). BIRD
+    /// removes the routes even afterwards, unless `bfd graceful` is configured.
     ForRestart,
     /// The node is being drained. Peers receive a Cease with the subcode Administrative Shutdown and remove the routes.
     ForGood,

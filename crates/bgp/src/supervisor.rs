@@ -26,8 +26,8 @@ use crate::{Leave, Session, Setup, bfd, neighbor};
 /// Shortest time between two log lines about refused connections, and between two status updates for them.
 const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Time limit for the end of all BGP sessions. Each connection has one second to send its last message. BFD ends afterwards, within
-/// a second.
+/// Time limit for the end of all BGP sessions. Each connection has one second to send its last message. BFD ends
+/// afterwards, within a second.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Delay before a session restarts after a panic of its task. Chosen: a repeated panic then does not flood the log.
@@ -280,7 +280,8 @@ impl Supervisor {
         let found = |name: &str| self.running.get(name).and_then(|running| running.found);
         self.listeners.set_keys(&self.current, found);
 
-        // The Cease of a removed session must arrive first. Otherwise BIRD with `bfd graceful` keeps its routes for the restart time.
+        // The Cease of a removed session must arrive first. Otherwise BIRD with `bfd graceful` keeps its routes for the
+        // restart time.
         if !self.closing.is_empty() {
             return;
         }
@@ -291,7 +292,8 @@ impl Supervisor {
     }
 
     fn on_bfd_change(&self, change: bfd::Change) {
-        // A BFD session reports its own end. By then, the BGP session of this name may have no BFD, or another neighbor.
+        // A BFD session reports its own end. By then, the BGP session of this name may have no BFD, or another
+        // neighbor.
         if !self.bfd.has(&change.session) || self.closing.values().any(|name| **name == *change.session) {
             return;
         }

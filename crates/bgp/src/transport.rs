@@ -14,12 +14,12 @@ use crate::raw;
 /// DSCP CS6, network control, in the upper six bits (RFC 4594 §3.2). RFC 791 calls the same value Internetwork Control.
 const NETWORK_CONTROL: u32 = 0xc0;
 
-/// Limit of unsent bytes in the kernel: enough for a gigabit link with a round trip of a millisecond. Routes in this buffer cannot
-/// be changed any more, which matters with a slow peer. Chosen.
+/// Limit of unsent bytes in the kernel: enough for a gigabit link with a round trip of a millisecond. Routes in this
+/// buffer cannot be changed any more, which matters with a slow peer. Chosen.
 const UNSENT_LIMIT: u32 = 128 * 1024;
 
-/// How long the kernel tries to send the last bytes of a closed connection. Chosen: a peer that acknowledges nothing for so long
-/// has already lost the connection.
+/// How long the kernel tries to send the last bytes of a closed connection. Chosen: a peer that acknowledges nothing
+/// for so long has already lost the connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,7 +41,8 @@ impl std::fmt::Debug for Password {
 
 impl Transport {
     pub(crate) fn of(session: &Session) -> Self {
-        // GTSM: a neighbor on the same link sends with a TTL of 255 (RFC 5082 §3). Each router between reduces the TTL by one.
+        // GTSM: a neighbor on the same link sends with a TTL of 255 (RFC 5082 §3). Each router between reduces the TTL
+        // by one.
         let (ttl, minimum_ttl) = match session.distance {
             Distance::Default if session.config.is_internal() => (64, 0),
             Distance::Default => (1, 0),

@@ -107,7 +107,8 @@ impl<'a> Session<'a> {
         Some(families.iter().filter_map(|family| family.advertised).fold(0, i64::saturating_add))
     }
 
-    /// Since when the session is established, or when it last ended. The time of each other state is too short to matter.
+    /// Since when the session is established, or when it last ended. The time of each other state is too short to
+    /// matter.
     fn since(self) -> Option<Timestamp> {
         let session = self.current()?;
         let time = if self.is_established() { &session.established_time } else { &session.last_end_time };

@@ -20,7 +20,8 @@ pub(crate) struct Kubeconfig {
     #[arg(long, value_name = "NAME")]
     context: Option<String>,
 
-    /// ironlb's namespace, needed only if you lack the permission to search for it. The command always covers the whole cluster.
+    /// ironlb's namespace, needed only if you lack the permission to search for it. The command always covers the whole
+    /// cluster.
     #[arg(long, short, value_name = "NAMESPACE")]
     namespace: Option<String>,
 }

@@ -34,7 +34,8 @@ use crate::docs::help_footer;
 /// The first 12 digits of the commit, or `unknown`. From `build.rs`.
 const COMMIT: &str = env!("IRONLB_COMMIT");
 
-/// A bare-metal load balancer for Kubernetes: addresses for Services of type LoadBalancer, announced by ARP, NDP and BGP.
+/// A bare-metal load balancer for Kubernetes: addresses for Services of type LoadBalancer, announced by ARP, NDP and
+/// BGP.
 #[derive(Debug, Parser)]
 #[command(name = "ironlb", version = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("IRONLB_COMMIT"), ")"))]
 #[command(after_help = help_footer(&["doctor", "explain svc/web -n shop"], "command-line.md"))]
@@ -57,7 +58,8 @@ enum Command {
     /// Show whether ironlb works in this cluster, and which Services have no address or no announcement.
     #[command(after_help = help_footer(&["status", "status --wait --timeout 2m"], "command-line.md#status"))]
     Status(status::Args),
-    /// List problems and how to fix them, and connect to each announced address. The exit code is 1 for an error, and 3 if a check has no result.
+    /// List problems and how to fix them, and connect to each announced address. The exit code is 1 for an error, and 3
+    /// if a check has no result.
     #[command(after_help = help_footer(&["doctor", "doctor --no-connect -o json"], "command-line.md#doctor"))]
     Doctor(doctor::Args),
     /// List the BGP sessions, one line for each node and peer.

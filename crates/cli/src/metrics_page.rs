@@ -1,4 +1,5 @@
-//! Generates `docs/metrics.md` from the tables of the metrics. `make metrics-page` writes the file, and the test only compares it.
+//! Generates `docs/metrics.md` from the tables of the metrics. `make metrics-page` writes the file, and the test only
+//! compares it.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! `ironlb migrate metallb`: converts MetalLB's configuration, and checks the migration. It changes nothing in the cluster.
+//! `ironlb migrate metallb`: converts MetalLB's configuration, and checks the migration. It changes nothing in the
+//! cluster.
 
 mod input;
 
@@ -54,7 +55,8 @@ pub(crate) struct Args {
     #[arg(long, value_name = "DIRECTORY", default_value = "from-metallb")]
     output_dir: PathBuf,
 
-    /// Before the migration, check whether an address or its sharing would change. After it, check that each address is unchanged and announced.
+    /// Before the migration, check whether an address or its sharing would change. After it, check that each address is
+    /// unchanged and announced.
     #[arg(long)]
     check: bool,
 

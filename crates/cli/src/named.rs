@@ -1,4 +1,5 @@
-//! Checks that all names in pages and messages exist: flags, commands, chart values, fields, annotations and targets of make.
+//! Checks that all names in pages and messages exist: flags, commands, chart values, fields, annotations and targets of
+//! make.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -100,8 +101,8 @@ fn of_code(text: &str) -> Vec<String> {
     read.collect()
 }
 
-/// The lines of a page. Commands are in backquotes, also in a code block. In a table of fields, fields get the prefix `spec.`, as in a
-/// sentence. An API server checks the fields of manifests (`crates/k8s/tests/real/pages.rs`).
+/// The lines of a page. Commands are in backquotes, also in a code block. In a table of fields, fields get the prefix
+/// `spec.`, as in a sentence. An API server checks the fields of manifests (`crates/k8s/tests/real/pages.rs`).
 fn of_page(page: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut is_table_of_fields = false;
@@ -147,7 +148,8 @@ fn lines() -> Result<Vec<Line>> {
     Ok(lines)
 }
 
-/// Fails with every name that does not exist, and its line. `sample` is a line with such a name, and `unknown` must find that name.
+/// Fails with every name that does not exist, and its line. `sample` is a line with such a name, and `unknown` must
+/// find that name.
 pub(crate) fn all_exist(sample: &str, unknown: impl Fn(&str) -> Vec<String>) -> Result<()> {
     ensure!(!unknown(sample).is_empty(), "the test finds nothing in {sample:?}");
     let problems: Vec<String> = lines()?
@@ -253,7 +255,8 @@ fn chart_values_exist() -> Result<()> {
     let has = |path: &str| {
         path.split('.').try_fold(&values, |value, name| value.get(name).or(is_open(value).then_some(value))).is_some()
     };
-    // Helm refuses a default that the schema does not have. This is the other direction. Only an umbrella chart sets the two exceptions.
+    // Helm refuses a default that the schema does not have. This is the other direction. Only an umbrella chart sets
+    // the two exceptions.
     for (name, value) in schema["properties"]
         .as_object()
         .context("properties")?

@@ -1,4 +1,5 @@
-//! What the commands print. Texts of objects come from tenants, so all output passes this file, which escapes control characters.
+//! What the commands print. Texts of objects come from tenants, so all output passes this file, which escapes control
+//! characters.
 
 use std::fmt::{self, Write as _};
 use std::io::{self, Write as _};

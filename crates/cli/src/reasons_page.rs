@@ -1,4 +1,5 @@
-//! Generates `docs/reasons.md` from the table of reasons. `make reasons-page` writes the file, and the test only compares it.
+//! Generates `docs/reasons.md` from the table of reasons. `make reasons-page` writes the file, and the test only
+//! compares it.
 
 use anyhow::{Result, ensure};
 use ironlb_model::{Reason, Severity};

@@ -1,4 +1,5 @@
-//! `ironlb rebalance`: shows which addresses in Layer 2 to move so that all nodes own about the same number, and moves them.
+//! `ironlb rebalance`: shows which addresses in Layer 2 to move so that all nodes own about the same number, and moves
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

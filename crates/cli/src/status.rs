@@ -1,6 +1,7 @@
 //! `ironlb status`: whether ironlb works in this cluster, and which Services have no address or no announcement.
 //!
-//! The states of the Services come from crate `diagnose`, as in `doctor`. With `--wait`, all checks of `doctor` run, except the connection test.
+//! The states of the Services come from crate `diagnose`, as in `doctor`. With `--wait`, all checks of `doctor` run,
+//! except the connection test.
 
 pub(crate) mod json;
 
@@ -23,7 +24,8 @@ use crate::facts::ClusterFacts;
 use crate::output::{Output, Screen, Tone, escaped};
 use crate::table::Table;
 
-/// How many Services each list has. Chosen, because a screen has some forty lines, and most Services have the same reason.
+/// How many Services each list has. Chosen, because a screen has some forty lines, and most Services have the same
+/// reason.
 const MAX_LISTED: usize = 20;
 
 /// With more nodes, one line stands for the healthy ones. Chosen like [`MAX_LISTED`].
@@ -75,7 +77,8 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<ExitCode> {
 
 /// Reads the cluster until it is healthy or the time is over. Returns the last result.
 ///
-/// It must be healthy twice in a row, because the statuses do not yet show a change that was made just before the command.
+/// It must be healthy twice in a row, because the statuses do not yet show a change that was made just before the
+/// command.
 pub(crate) async fn wait(timeout: Duration, mut read: impl AsyncFnMut() -> ClusterFacts) -> (ClusterFacts, Findings) {
     let start = Instant::now();
     let mut was_healthy = false;

@@ -1,4 +1,5 @@
-//! The binary with the environment of a workstation. A socket on the loopback interface takes the place of the proxy or the API server.
+//! The binary with the environment of a workstation. A socket on the loopback interface takes the place of the proxy or
+//! the API server.
 #![expect(clippy::unwrap_used, reason = "a failed step is a failed test")]
 
 use std::fs;

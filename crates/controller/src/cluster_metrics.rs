@@ -1,6 +1,7 @@
 //! The metrics about the cluster. Only the leader has series of them.
 //!
-//! No label is named `namespace`, `service` or `node`, because scrape configurations set these for the pod of the controller.
+//! No label is named `namespace`, `service` or `node`, because scrape configurations set these for the pod of the
+//! controller.
 
 use std::collections::BTreeMap;
 

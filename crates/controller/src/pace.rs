@@ -7,11 +7,12 @@ use std::time::Duration;
 use ironlb_host::CpuShare;
 use ironlb_model::Timestamp;
 
-/// Decisions may use one core divided by this. Chosen: a stream of changes over 100 s then costs 3 s of CPU time for decisions.
+/// Decisions may use one core divided by this. Chosen: a stream of changes over 100 s then costs 3 s of CPU time for
+/// decisions.
 const DIVISOR: u32 = 40;
 
-/// Decisions may use this much CPU time at once. Chosen: a single Service causes about six decisions, and each takes 50 ms beside 10,000
-/// other Services (`docs/performance.md`). So a single Service never waits.
+/// Decisions may use this much CPU time at once. Chosen: a single Service causes about six decisions, and each takes
+/// 50 ms beside 10,000 other Services (`docs/performance.md`). So a single Service never waits.
 const BURST: Duration = Duration::from_millis(500);
 
 /// The longest pause. A tenant's stream of changes delays the Services of others by at most this time.

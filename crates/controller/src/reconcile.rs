@@ -24,24 +24,25 @@ use crate::act::{act, unreadable_event};
 use crate::metrics::ControllerMetrics;
 use crate::pace::DecisionPace;
 
-/// The number of writes in flight at the same time. Measured (`make bench`): an API server with two cores carries out about 1,000 writes
-/// in a second, with 8 in flight and also with 64. A larger API server can use more. With few writes in flight, one slow answer delays
-/// the others.
+/// The number of writes in flight at the same time. Measured (`make bench`): an API server with two cores carries out
+/// about 1,000 writes in a second, with 8 in flight and also with 64. A larger API server can use more. With few writes
+/// in flight, one slow answer delays the others.
 const WRITES_AT_ONCE: usize = 32;
 
-/// Changes within this time lead to one round. Chosen: a list of 10,000 objects makes a few rounds, and no user notices the delay.
+/// Changes within this time lead to one round. Chosen: a list of 10,000 objects makes a few rounds, and no user notices
+/// the delay.
 const DEBOUNCE: Duration = Duration::from_millis(5);
 
-/// After the API server could not be reached, writes pause for this time. Chosen: a tenth of the time that a restart of the API server
-/// takes.
+/// After the API server could not be reached, writes pause for this time. Chosen: a tenth of the time that a restart of
+/// the API server takes.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// The longest pause while the API server answers with 429. After the API server has recovered, the controller starts to write again at
-/// most this much later.
+/// The longest pause while the API server answers with 429. After the API server has recovered, the controller starts
+/// to write again at most this much later.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
-/// How often a former leader checks whether its unanswered writes have succeeded, with [`PAUSE`] between two checks. Chosen: two minutes,
-/// as long as the attempts to write an Event take.
+/// How often a former leader checks whether its unanswered writes have succeeded, with [`PAUSE`] between two checks.
+/// Chosen: two minutes, as long as the attempts to write an Event take.
 const CHECKS_AFTER_TERM: usize = 240;
 
 #[derive(Debug, Clone)]
@@ -90,8 +91,8 @@ struct Leader {
     other_load_balancers: Vec<OtherLoadBalancer>,
 }
 
-/// Decides and writes until the term ends: `ended` is cancelled when this replica loses the lead or stops. Returns when the API server can
-/// carry out no more write of this term.
+/// Decides and writes until the term ends: `ended` is cancelled when this replica loses the lead or stops. Returns when
+/// the API server can carry out no more write of this term.
 pub(crate) async fn lead(context: Context, term: Term, ended: CancellationToken) {
     // After a restore of etcd, the memory would wait for versions that no longer exist. So the leader starts over.
     while !ended.is_cancelled() {
@@ -131,8 +132,8 @@ async fn lead_until_restore(context: Context, term: Term, ended: &CancellationTo
 
 /// Lists the Services and Eips again. False if the term ended before that succeeded.
 ///
-/// The API server may carry out a write of an earlier leader for one request timeout. A leader that released its Lease has waited for
-/// its writes. In that case there is no wait.
+/// The API server may carry out a write of an earlier leader for one request timeout. A leader that released its Lease
+/// has waited for its writes. In that case there is no wait.
 async fn list_before_leading(context: &Context, term: &Term, ended: &CancellationToken) -> bool {
     let wait = if term.was_free { Duration::ZERO } else { REQUEST_TIMEOUT };
     tokio::select! {
@@ -205,8 +206,8 @@ impl Leader {
         }
     }
 
-    /// Sends the Events that remain after the term. A stall of the API server ends the term, and the next leader does not know which
-    /// writes the API server has carried out since.
+    /// Sends the Events that remain after the term. A stall of the API server ends the term, and the next leader does
+    /// not know which writes the API server has carried out since.
     async fn send_late_events(self) {
         let Self { context, mut memory, waiting, .. } = self;
         for planned in waiting {
@@ -229,7 +230,8 @@ impl Leader {
         }
     }
 
-    /// Starts writes, decides if none is left to start, and returns when the next round is due. A write that ends also makes a round due.
+    /// Starts writes, decides if none is left to start, and returns when the next round is due. A write that ends also
+    /// makes a round due.
     fn round(&mut self, now: Timestamp) -> Option<Timestamp> {
         if let Some(until) = self.pause_until.filter(|until| *until > now) {
             return Some(until);
@@ -253,7 +255,8 @@ impl Leader {
 
         let cpu_time_before = clock::thread_cpu_time();
         let due = self.decide(now);
-        // The next decision is due at once if this one could not return all writes. The API server sets the pace of such decisions.
+        // The next decision is due at once if this one could not return all writes. The API server sets the pace of
+        // such decisions.
         if due.is_none_or(|at| at > now) {
             self.pace.decided(clock::thread_cpu_time().saturating_sub(cpu_time_before), clock::now());
         }
@@ -379,8 +382,8 @@ impl Leader {
     fn on_write_finished(&mut self, done: Result<FinishedWrite, tokio::task::JoinError>) {
         let FinishedWrite { id, action, object, outcome, was_sent } = match done {
             Ok(ended) => ended,
-            // A write task only waits for an answer, so a panic is a bug. If the process continued, it would never write this object
-            // again.
+            // A write task only waits for an answer, so a panic is a bug. If the process continued, it would never
+            // write this object again.
             Err(error) => std::panic::resume_unwind(error.into_panic()),
         };
         let now = clock::now();

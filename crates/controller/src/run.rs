@@ -30,8 +30,8 @@ const LOG_AFTER: Duration = Duration::from_secs(5);
 /// Runs the controller until `shutdown`, and stops it in order. `commit` is the commit of this build.
 ///
 /// # Errors
-/// Problems that the operator has to solve: missing credentials, or a socket that cannot be opened. For other problems the controller
-/// waits.
+/// Problems that the operator has to solve: missing credentials, or a socket that cannot be opened. For other problems
+/// the controller waits.
 pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) -> anyhow::Result<()> {
     let Args { cluster, pod_name, conflict_quarantine, telemetry } = args;
     telemetry.start_logging()?;

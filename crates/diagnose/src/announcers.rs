@@ -62,7 +62,8 @@ pub struct Announcers<'a> {
     withheld: Vec<Withholding<'a>>,
     /// A node whose report does not list all its vips.
     truncated_node: Option<&'a NodeName>,
-    /// True if a list of owned vips was cut below its limit, because the Speaker was too large. That cut does not spare new vips.
+    /// True if a list of owned vips was cut below its limit, because the Speaker was too large. That cut does not spare
+    /// new vips.
     may_omit_new_vips: bool,
     /// The vips that an expired report of a Ready node lists, with this node.
     expired: BTreeMap<IpAddr, &'a NodeName>,
@@ -155,7 +156,8 @@ impl<'a> Announcers<'a> {
         Some(condition(ANNOUNCED, worst.status, worst.reason, text))
     }
 
-    /// The record without the vips that a node announces. After all vips were announced, the earlier addresses do not matter either.
+    /// The record without the vips that a node announces. After all vips were announced, the earlier addresses do not
+    /// matter either.
     #[must_use]
     pub fn without_announced(&self, mut record: Record, verdict: &Verdict) -> Record {
         if record.unannounced.is_empty() {
@@ -173,7 +175,8 @@ impl<'a> Announcers<'a> {
         record
     }
 
-    /// True if a node announces this new vip, or if the reports cannot show it. A vip that may have clients must not be replaced.
+    /// True if a node announces this new vip, or if the reports cannot show it. A vip that may have clients must not be
+    /// replaced.
     fn may_be_announced(&self, vip: &Vip) -> bool {
         if self.is_answered(vip) || self.is_advertised(vip) {
             return true;
@@ -322,8 +325,9 @@ impl<'a> Announcers<'a> {
         self.is_advertised(of).then(|| found(ConditionStatus::True, Reason::Bgp, ADVERTISED.to_owned()))
     }
 
-    /// The reason for the condition. If a working node is on the subnet of a vip, a `Local` Service only lacks an endpoint there.
-    /// The reason of the nodes would fire a critical alert, although a tenant chooses where its pods run.
+    /// The reason for the condition. If a working node is on the subnet of a vip, a `Local` Service only lacks an
+    /// endpoint there. The reason of the nodes would fire a critical alert, although a tenant chooses where its pods
+    /// run.
     fn reason_for_tenant(&self, of: &Vip, reason: Reason) -> Reason {
         if reason == Reason::NodeNotOnSubnet && self.causes.is_local(of) { Reason::NoLocalEndpoint } else { reason }
     }
@@ -356,7 +360,8 @@ impl<'a> Announcers<'a> {
             reports.retain(|one| !one.lacks_session());
         }
 
-        // The objects of all nodes can say more than one speaker. But without any report, a node with a cut list may announce the vip.
+        // The objects of all nodes can say more than one speaker. But without any report, a node with a cut list may
+        // announce the vip.
         let reported = most_frequent(&reports);
         let is_certain = !self.current.is_empty() && (reported.is_some() || self.truncated_node.is_none());
         if is_certain && let Some((reason, cause)) = self.causes.find_cause(of, protocol, reported) {

@@ -104,8 +104,8 @@ pub fn peer_conditions(snapshot: &Snapshot, peer: &BgpPeer) -> Vec<Condition> {
     [accepted, ready(state)].into_iter().chain(established).chain(issues).collect()
 }
 
-/// Fails unless a node tries to have this session. The state of the session is ignored, because tools such as Flux would stop
-/// while a router is down.
+/// Fails unless a node tries to have this session. The state of the session is ignored, because tools such as Flux
+/// would stop while a router is down.
 fn check_used_by_nodes(snapshot: &Snapshot, peer: &str, peering: &Peering) -> Result<String, Found> {
     if !is_bgp_configured(snapshot) {
         return Err((Reason::BgpNotConfigured, NO_CONF.to_owned()));

@@ -1,6 +1,7 @@
 //! Why clients do not reach a vip, as far as the Nodes, the Eip and the reports of all speakers together show it.
 //!
-//! One speaker reports for all, and knows only its own reason. The cause may be on another node, or no speaker may be there to report it.
+//! One speaker reports for all, and knows only its own reason. The cause may be on another node, or no speaker may be
+//! there to report it.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +30,8 @@ struct Subnets<'a> {
     prefix_lengths: BTreeSet<u8>,
 }
 
-/// Each part is computed when it is first needed, because thousands of vips may have one cause, and mostly no vip has any.
+/// Each part is computed when it is first needed, because thousands of vips may have one cause, and mostly no vip has
+/// any.
 #[derive(Debug)]
 pub(crate) struct Causes<'a> {
     snapshot: &'a Snapshot,
@@ -66,7 +68,8 @@ impl<'a> Causes<'a> {
         self.eips.get(vip.eip.as_ref()?).map(|(eip, _)| *eip)
     }
 
-    /// True if other software announces the vip. After its Eip was deleted, only the condition of the Service shows that.
+    /// True if other software announces the vip. After its Eip was deleted, only the condition of the Service shows
+    /// that.
     pub(crate) fn is_external(&self, vip: &Vip) -> bool {
         if let Some(eip) = self.eip(vip) {
             return eip.is_external();
@@ -81,7 +84,8 @@ impl<'a> Causes<'a> {
         Some((&node.name, self.snapshot.is_alive(node)))
     }
 
-    /// Why no node announces the vip. `None` if the objects do not say it better than the reason that a speaker has `reported`.
+    /// Why no node announces the vip. `None` if the objects do not say it better than the reason that a speaker has
+    /// `reported`.
     pub(crate) fn find_cause(&self, vip: &Vip, protocol: Protocol, reported: Option<&str>) -> Option<Found> {
         let (eip, [in_layer2, in_bgp]) = self.eips.get(vip.eip.as_ref()?)?;
         let cached = if protocol == Protocol::Bgp { in_bgp } else { in_layer2 };
@@ -164,8 +168,9 @@ impl<'a> Causes<'a> {
         Some((Reason::NotAnnounced, message))
     }
 
-    /// The cause if this node answers on an interface that is on another LAN than the vip's subnet. In doubt it is on the same LAN: if the
-    /// interface has no subnet, if the user chose it on the Node, or if it shares a subnet or hellos with an interface on the vip's subnet.
+    /// The cause if this node answers on an interface that is on another LAN than the vip's subnet. In doubt it is on
+    /// the same LAN: if the interface has no subnet, if the user chose it on the Node, or if it shares a subnet or
+    /// hellos with an interface on the vip's subnet.
     pub(crate) fn on_other_lan(&self, vip: &Vip, node: &NodeName, interface: &InterfaceName) -> Option<Found> {
         let own = self.snapshot.speakers.get(node)?.interfaces.iter().find(|own| own.name == *interface)?;
         let is_chosen = self.snapshot.nodes.get(node)?.layer2_interface.is_some();
@@ -180,7 +185,8 @@ impl<'a> Causes<'a> {
         (!is_in_doubt).then(|| describe_subnet_nics(self.snapshot, &nics))
     }
 
-    /// The interfaces that have a subnet with this vip, and on which its Eip lets the nodes answer. Empty without Layer 2 and for `can_reach`.
+    /// The interfaces that have a subnet with this vip, and on which its Eip lets the nodes answer. Empty without Layer
+    /// 2 and for `can_reach`.
     pub(crate) fn on_subnet(&self, vip: &Vip) -> Vec<Nic<'a>> {
         let Some(eip) = self.eip(vip).filter(|eip| eip.in_layer2()) else { return Vec::new() };
         let index = self.subnets.get_or_init(|| self.index_subnets());

@@ -10,7 +10,8 @@ use crate::text::escaped;
 /// The longest message in bytes. Chosen: every watch of 10,000 Services keeps their conditions in memory.
 const MAX_MESSAGE: usize = 1024;
 
-/// A condition. A message that is too long is cut. It may have text of a tenant, which `kubectl -o jsonpath` prints as it is.
+/// A condition. A message that is too long is cut. It may have text of a tenant, which `kubectl -o jsonpath` prints as
+/// it is.
 #[must_use]
 pub fn condition(kind: &str, status: ConditionStatus, reason: &str, message: String) -> Condition {
     // Unlike `all`, a fold has no early exit, so the compiler can check many bytes at once.
@@ -27,7 +28,8 @@ pub(crate) fn ready(state: Result<String, (Reason, String)>) -> Condition {
     }
 }
 
-/// Fails if these conditions report an invalid field. Such an object is not Ready, even if ironlb uses its other fields.
+/// Fails if these conditions report an invalid field. Such an object is not Ready, even if ironlb uses its other
+/// fields.
 pub(crate) fn check_fields(issues: &[Condition]) -> Result<(), (Reason, String)> {
     match issues.iter().find(|issue| issue.kind == Reason::InvalidField) {
         Some(invalid) => Err((Reason::InvalidField, invalid.message.clone())),

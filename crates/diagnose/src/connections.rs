@@ -1,6 +1,7 @@
 //! The connection test of `doctor`: where it connects, and what a failure means.
 //!
-//! The reports of the speakers show only what ironlb does. A connection from outside the cluster shows what a client sees.
+//! The reports of the speakers show only what ironlb does. A connection from outside the cluster shows what a client
+//! sees.
 
 mod failure;
 
@@ -76,7 +77,8 @@ impl fmt::Display for Outcome {
 
 /// One target for each TCP port of each announced address, and the number of announced addresses without a TCP port.
 ///
-/// The first targets cover all Eips, and then all addresses. So a Service with many ports cannot use up the limit of the test.
+/// The first targets cover all Eips, and then all addresses. So a Service with many ports cannot use up the limit of
+/// the test.
 #[must_use]
 pub fn connection_targets(snapshot: &Snapshot, ironlb: &Installation) -> (Vec<Target>, usize) {
     let announcers = Announcers::new(snapshot);
@@ -188,7 +190,8 @@ pub fn connection_findings(snapshot: &Snapshot, attempts: &[Attempt], own: &[Pre
     found.0
 }
 
-/// The subnet that this machine shares with the node, if the machine needs a router for an address that the node advertises.
+/// The subnet that this machine shares with the node, if the machine needs a router for an address that the node
+/// advertises.
 fn subnet_with_direct_replies(report: &SpeakerReport, own: &[Prefix]) -> Option<Prefix> {
     if !report.ready {
         return None;

@@ -1,6 +1,7 @@
 //! The state of an Eip: the addresses in use, and its conditions.
 //!
-//! The counters come from the statuses of Services. So an address counts only after the write on its Service has succeeded.
+//! The counters come from the statuses of Services. So an address counts only after the write on its Service has
+//! succeeded.
 
 mod capacity;
 mod conditions;
@@ -21,11 +22,12 @@ use ironlb_model::{
 use crate::condition::{add_problem, issue_conditions};
 use crate::text::counted;
 
-/// `status.used` has at most this many entries. Chosen with [`MAX_USED_BYTES`]: etcd takes 1.5 MiB for an object by default.
+/// `status.used` has at most this many entries. Chosen with [`MAX_USED_BYTES`]: etcd takes 1.5 MiB for an object by
+/// default.
 pub const MAX_USED_ENTRIES: usize = 20_000;
 
-/// `status.used` has at most this size: half of what etcd takes for an object by default. `managedFields` repeats each key and needs the
-/// other half.
+/// `status.used` has at most this size: half of what etcd takes for an object by default. `managedFields` repeats each
+/// key and needs the other half.
 pub const MAX_USED_BYTES: usize = 768 * 1024;
 
 /// Addresses in use, sorted. An address that several Services share has an entry for each.
@@ -187,7 +189,8 @@ fn listable_len(used: &Used<'_>) -> usize {
 
 /// The size of an entry in JSON: both texts, four quotes, a colon and a comma.
 fn entry_bytes(address: IpAddr, holders: &[(IpAddr, &ServiceId)]) -> usize {
-    // The longest text of an address: 15 characters (IPv4), 39 (IPv6). An upper bound is enough, and is fast to compute.
+    // The longest text of an address: 15 characters (IPv4), 39 (IPv6). An upper bound is enough, and is fast to
+    // compute.
     let key = if address.is_ipv4() { 15 } else { 39 };
     let names: usize = holders.iter().map(|(_, id)| id.namespace.as_str().len() + id.name.len() + 2).sum();
     key + names + 6

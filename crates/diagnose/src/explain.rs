@@ -1,6 +1,7 @@
 //! The answer of `ironlb explain`: the decision on one Service, and what led to it.
 //!
-//! This file has no rules. The functions that decide also make the explanation, so it always agrees with the controller.
+//! This file has no rules. The functions that decide also make the explanation, so it always agrees with the
+//! controller.
 
 mod silent;
 
@@ -28,7 +29,8 @@ pub struct Explanation {
     pub families: Vec<AddressSearch>,
     /// The vips of the verdict.
     pub vips: Vec<VipReport>,
-    /// The state of the Service, in the form of its conditions. Empty if the Service is not ours, or while OpenELB runs.
+    /// The state of the Service, in the form of its conditions. Empty if the Service is not ours, or while OpenELB
+    /// runs.
     pub conditions: Vec<Condition>,
     pub endpoints: Option<Arc<Endpoints>>,
     /// Mistakes in this Service and in the Eips.

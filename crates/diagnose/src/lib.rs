@@ -10,8 +10,8 @@
 //! | `ironlb status` | [`service_states`] |
 //! | `ironlb doctor` | [`findings()`] |
 //!
-//! All of them take the address from the plan of crate `ipam`, and its announcement from [`Announcers`]. The names, severities and fixes are
-//! in [`Reason`](ironlb_model::Reason). This crate writes nothing and remembers nothing.
+//! All of them take the address from the plan of crate `ipam`, and its announcement from [`Announcers`]. The names,
+//! severities and fixes are in [`Reason`](ironlb_model::Reason). This crate writes nothing and remembers nothing.
 //!
 //! Start reading at [`service_conditions`].
 

@@ -11,7 +11,8 @@ pub(crate) enum Protocol {
     Bgp,
 }
 
-/// Why a node does not announce a vip. The reason comes from the objects. A node with a later reason is nearer to announcing.
+/// Why a node does not announce a vip. The reason comes from the objects. A node with a later reason is nearer to
+/// announcing.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Obstacle {
     NodeNotReady,

@@ -1,7 +1,7 @@
 //! The state of the cluster in numbers, for the metrics of the leader.
 //!
-//! The numbers come from the functions that make the conditions, not from the conditions on the objects. So they are also true while the
-//! API server refuses a write.
+//! The numbers come from the functions that make the conditions, not from the conditions on the objects. So they are
+//! also true while the API server refuses a write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -19,7 +19,8 @@ use crate::service::current_conditions;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Overview {
     pub eips: Vec<EipState>,
-    /// The number of Services that have an address, by namespace and by the reason of their condition `AddressAssigned`.
+    /// The number of Services that have an address, by namespace and by the reason of their condition
+    /// `AddressAssigned`.
     pub assigned: BTreeMap<(NamespaceName, Reason), usize>,
     /// The number of Services that wait for an address, by namespace and reason.
     pub waiting: BTreeMap<(NamespaceName, Reason), usize>,
@@ -96,7 +97,8 @@ impl Overview {
     }
 }
 
-/// Counts the states of all objects for this plan. `unreadable` are the issues of objects that the snapshot does not have.
+/// Counts the states of all objects for this plan. `unreadable` are the issues of objects that the snapshot does not
+/// have.
 #[must_use]
 pub fn overview(snapshot: &Snapshot, plan: &Plan, overlay: &Overlay, unreadable: &[Issue]) -> Overview {
     let mut all = Overview::default();

@@ -11,7 +11,8 @@ use crate::announcers::Announcers;
 use crate::condition::condition;
 use crate::text::joined;
 
-/// The conditions `AddressAssigned` and `Announced` that a Service of ours should have. Without an address it has only the first.
+/// The conditions `AddressAssigned` and `Announced` that a Service of ours should have. Without an address it has only
+/// the first.
 #[must_use]
 pub fn service_conditions(
     service: &Service,
@@ -48,7 +49,8 @@ pub struct ServiceState {
     pub announced: Option<Condition>,
 }
 
-/// The state of each Service that ironlb serves. If objects are `missing` that decide it, the conditions on the Services are used.
+/// The state of each Service that ironlb serves. If objects are `missing` that decide it, the conditions on the
+/// Services are used.
 #[must_use]
 pub fn service_states(snapshot: &Snapshot, missing: &[Missing]) -> Vec<ServiceState> {
     let deciding =

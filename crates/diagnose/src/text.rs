@@ -2,7 +2,8 @@
 
 use std::fmt::Display;
 
-/// A message names at most this many nodes or addresses. Chosen: they fit in a line, and mostly all have the same cause.
+/// A message names at most this many nodes or addresses. Chosen: they fit in a line, and mostly all have the same
+/// cause.
 pub const MAX_NAMED: usize = 3;
 
 /// The first names, and the number of the others.

@@ -16,7 +16,8 @@ pub fn random_up_to(longest: Duration) -> Duration {
     longest.mul_f64(fastrand::f64())
 }
 
-/// Waits that double from the first to a limit. Up to 100 % is added at random, so that many nodes do not retry at the same moment.
+/// Waits that double from the first to a limit. Up to 100 % is added at random, so that many nodes do not retry at the
+/// same moment.
 #[derive(Debug)]
 pub struct Backoff {
     policy: ExponentialBuilder,

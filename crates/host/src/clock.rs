@@ -11,12 +11,12 @@ const SINCE_BOOT: ClockId = ClockId::CLOCK_BOOTTIME;
 #[cfg(not(target_os = "linux"))]
 const SINCE_BOOT: ClockId = ClockId::CLOCK_MONOTONIC;
 
-/// The time since the machine started (`CLOCK_BOOTTIME`). It continues while the machine is suspended, so a suspended node finds its
-/// deadlines expired.
+/// The time since the machine started (`CLOCK_BOOTTIME`). It continues while the machine is suspended, so a suspended
+/// node finds its deadlines expired.
 #[must_use]
 pub fn now() -> Timestamp {
-    // The call fails only for an unknown clock, and Linux has had this one since 2.6.39. The largest value is the safe answer: all
-    // deadlines are over.
+    // The call fails only for an unknown clock, and Linux has had this one since 2.6.39. The largest value is the safe
+    // answer: all deadlines are over.
     clock_gettime(SINCE_BOOT).map_or(Timestamp::from_nanos(u64::MAX), |time| Timestamp::ZERO + Duration::from(time))
 }
 
@@ -42,8 +42,8 @@ pub fn thread_cpu_time() -> Duration {
 
 /// Waits until `at`. If `at` is `None`, the wait never ends. Cancel-safe.
 ///
-/// Tokio's clock stops while the machine is suspended, so the wait may end late, but never early. Do not use this function for a deadline
-/// that protects other nodes.
+/// Tokio's clock stops while the machine is suspended, so the wait may end late, but never early. Do not use this
+/// function for a deadline that protects other nodes.
 pub async fn sleep_until(at: Option<Timestamp>) {
     match at {
         Some(at) => tokio::time::sleep(at.since(now())).await,

@@ -32,7 +32,8 @@ impl CpuShare {
         let available = self.left.saturating_add(now.since(self.checked) / self.divisor).min(self.burst);
         self.left = available.saturating_sub(spent);
 
-        // The pause compensates for the CPU time above the share. So the time of the pause does not count for the next share.
+        // The pause compensates for the CPU time above the share. So the time of the pause does not count for the next
+        // share.
         let pause = spent.saturating_sub(available).saturating_mul(self.divisor);
         self.checked = now + pause;
         self.used = used;
@@ -46,7 +47,8 @@ mod tests {
 
     const BURST: Duration = Duration::from_millis(50);
 
-    /// Works for `work` and rests for `rest`, again and again, for ten seconds. Returns the share of a core and the number of pauses.
+    /// Works for `work` and rests for `rest`, again and again, for ten seconds. Returns the share of a core and the
+    /// number of pauses.
     fn run(divisor: u32, work: Duration, rest: Duration) -> (f64, u32) {
         let start = Timestamp::from_millis(1_000);
         let (mut now, mut used, mut pauses) = (start, Duration::ZERO, 0);

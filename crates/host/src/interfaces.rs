@@ -1,7 +1,7 @@
 //! This node's interfaces and addresses, as one immutable value.
 //!
-//! A netlink message only shows that something changed. Then all interfaces are read again, and published if they differ. So a lost message
-//! needs no special code.
+//! A netlink message only shows that something changed. Then all interfaces are read again, and published if they
+//! differ. So a lost message needs no special code.
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
@@ -25,18 +25,21 @@ use tracing::{info, warn};
 
 use crate::backoff::Backoff;
 
-/// Messages within this time cause one reading. Chosen: longer than the kernel takes to send the few messages that one `ip` command causes.
+/// Messages within this time cause one reading. Chosen: longer than the kernel takes to send the few messages that one
+/// `ip` command causes.
 const DEBOUNCE: Duration = Duration::from_millis(5);
 
 /// Messages within this time count as one change. Chosen: on a busy node, pods change interfaces many times a second.
 const COUNT_DEBOUNCE: Duration = Duration::from_millis(500);
 
-/// Waits between attempts to connect. Chosen: short, because a node that does not know its interfaces cannot answer for new vips.
+/// Waits between attempts to connect. Chosen: short, because a node that does not know its interfaces cannot answer for
+/// new vips.
 const FIRST_DELAY: Duration = Duration::from_millis(100);
 const LONGEST_DELAY: Duration = Duration::from_secs(5);
 
-/// The longest time for one reading. It takes about 1 ms for 100 interfaces (measured), and seconds while many pods start and stop: the
-/// kernel has one lock for all of this. After this time the end of the list was lost, because the buffer of the socket was full.
+/// The longest time for one reading. It takes about 1 ms for 100 interfaces (measured), and seconds while many pods
+/// start and stop: the kernel has one lock for all of this. After this time the end of the list was lost, because the
+/// buffer of the socket was full.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, thiserror::Error)]
@@ -145,8 +148,8 @@ async fn read_after_change(mut subscription: Subscription) -> Result<(Subscripti
     Ok((subscription, interfaces))
 }
 
-/// Counts changes of interfaces and addresses, also those that [`Interfaces`] does not show, such as the end of duplicate address
-/// detection. Never returns.
+/// Counts changes of interfaces and addresses, also those that [`Interfaces`] does not show, such as the end of
+/// duplicate address detection. Never returns.
 pub async fn count_changes(changes: watch::Sender<u64>) {
     let mut backoff = Backoff::new(FIRST_DELAY, LONGEST_DELAY);
     loop {
@@ -280,8 +283,8 @@ fn mac_of(link: &LinkMessage) -> Option<MacAddr> {
         .filter(|mac| mac.is_unicast())
 }
 
-/// True if the frames of this interface's ports belong to this interface, as for a bridge or bond. A VRF only groups interfaces for
-/// routing, and they keep their frames.
+/// True if the frames of this interface's ports belong to this interface, as for a bridge or bond. A VRF only groups
+/// interfaces for routing, and they keep their frames.
 fn owns_frames_of_ports(link: &LinkMessage) -> bool {
     !is_kind(link, InfoKind::Vrf)
 }
@@ -298,8 +301,8 @@ fn prefix_of(message: &AddressMessage) -> Option<Prefix> {
     Prefix::new(address_of(message)?, message.header.prefix_len).ok()
 }
 
-/// This node's address in the message. On a point-to-point link `Address` is the peer's and `Local` is ours; on other links both are equal,
-/// or only one exists.
+/// This node's address in the message. On a point-to-point link `Address` is the peer's and `Local` is ours; on other
+/// links both are equal, or only one exists.
 #[must_use]
 pub fn address_of(message: &AddressMessage) -> Option<IpAddr> {
     let local = message.attributes.iter().find_map(|attribute| match attribute {

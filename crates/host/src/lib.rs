@@ -1,7 +1,7 @@
 //! Facts about the host: its clocks, its interfaces and routes, and the threads of this process.
 //!
-//! The crates that do IO share this crate, because they must not use each other. This crate decides nothing. Only `policy_routing`
-//! changes the kernel's tables. The unsafe code is in `raw.rs`.
+//! The crates that do IO share this crate, because they must not use each other. This crate decides nothing. Only
+//! `policy_routing` changes the kernel's tables. The unsafe code is in `raw.rs`.
 //!
 //! The kubectl plugin also runs on macOS, so the commands may use only the modules that are not limited to Linux.
 

@@ -74,8 +74,8 @@ impl MarkRule {
     }
 }
 
-/// All changes are idempotent. If one fails, the administrator must act: the process lacks `NET_ADMIN`, the kernel lacks policy routing, or
-/// the gateway is not on the link.
+/// All changes are idempotent. If one fails, the administrator must act: the process lacks `NET_ADMIN`, the kernel
+/// lacks policy routing, or the gateway is not on the link.
 impl Netlink {
     /// The rules of all speakers that have run on this node. A family whose rules cannot be read has none.
     pub async fn mark_rules(&self) -> Vec<MarkRule> {
@@ -99,7 +99,8 @@ impl Netlink {
         ignore_errno(Errno::ENOENT, self.handle.rule().del(rule.message()).execute().await)
     }
 
-    /// Adds the default route to the table of `rule`. Without `replaces`, a route that exists stays, with what it has learned of path MTUs.
+    /// Adds the default route to the table of `rule`. Without `replaces`, a route that exists stays, with what it has
+    /// learned of path MTUs.
     pub async fn add_route(&self, rule: MarkRule, hop: NextHop, replaces: bool) -> io::Result<()> {
         let mut route = rule.route();
         route.header.flags.set(RouteFlags::Onlink, hop.onlink);

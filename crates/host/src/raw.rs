@@ -8,7 +8,8 @@ pub(crate) fn request_realtime() -> io::Result<()> {
     // SAFETY: all fields are integers, for which zero is valid (musl has more of them than the standard names).
     let mut parameter: libc::sched_param = unsafe { std::mem::zeroed() };
     parameter.sched_priority = 1;
-    // SAFETY: the thread is the calling one, and the parameter outlives the call. (Not `sched_setscheduler`, which musl refuses.)
+    // SAFETY: the thread is the calling one, and the parameter outlives the call. (Not `sched_setscheduler`, which musl
+    // refuses.)
     let result = unsafe { libc::pthread_setschedparam(libc::pthread_self(), libc::SCHED_FIFO, &raw const parameter) };
     match result {
         0 => Ok(()),
@@ -42,7 +43,8 @@ pub(crate) fn request_nice() -> io::Result<()> {
         deadline: 0,
         period: 0,
     };
-    // SAFETY: thread 0 is the calling one. The attributes have the size that they say, are only read, and outlive the call.
+    // SAFETY: thread 0 is the calling one. The attributes have the size that they say, are only read, and outlive the
+    // call.
     let result = unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const attributes, 0) };
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }

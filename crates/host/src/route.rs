@@ -31,8 +31,8 @@ pub enum RouteError {
     Netlink(#[from] rtnetlink::Error),
 }
 
-/// A netlink connection for a few requests. Opening the connection and the first answer take 28 us (measured). The connection ends when
-/// this value is dropped.
+/// A netlink connection for a few requests. Opening the connection and the first answer take 28 us (measured). The
+/// connection ends when this value is dropped.
 #[derive(Debug)]
 pub struct Netlink {
     pub handle: Handle,
@@ -49,8 +49,8 @@ impl Netlink {
         Ok(Self { handle, _connection: tasks })
     }
 
-    /// The route to `address`; `None` if the kernel would not send there. For a packet that this node forwards, `forwarded` is its source
-    /// and the index of the interface on which it arrived.
+    /// The route to `address`; `None` if the kernel would not send there. For a packet that this node forwards,
+    /// `forwarded` is its source and the index of the interface on which it arrived.
     ///
     /// # Errors
     /// [`RouteError::Netlink`]: the kernel does not answer.
@@ -72,8 +72,8 @@ impl Netlink {
         self.look_up_route(query).await
     }
 
-    /// The interfaces of all next hops of the route to `address`; empty if there is no route. `None` if the route names no interface
-    /// towards another host, as for an address of this node.
+    /// The interfaces of all next hops of the route to `address`; empty if there is no route. `None` if the route names
+    /// no interface towards another host, as for an address of this node.
     ///
     /// # Errors
     /// [`RouteError::Netlink`]: the kernel does not answer.
@@ -139,12 +139,12 @@ pub fn has_gateway(route: &RouteMessage) -> bool {
     route.attributes.iter().any(is_gateway)
 }
 
-/// The interface through which the kernel would send to `address` now (`interface: can_reach:IP`); for an address of this node that is
-/// `lo`. The route may change at any time.
+/// The interface through which the kernel would send to `address` now (`interface: can_reach:IP`); for an address of
+/// this node that is `lo`. The route may change at any time.
 ///
 /// # Errors
-/// [`RouteError::NoRoute`] and [`RouteError::NoInterface`] are for the user: the address is wrong or the route is missing. The others are for
-/// the node's administrator.
+/// [`RouteError::NoRoute`] and [`RouteError::NoInterface`] are for the user: the address is wrong or the route is
+/// missing. The others are for the node's administrator.
 pub async fn route_interface(address: IpAddr) -> Result<InterfaceName, RouteError> {
     let netlink = Netlink::connect()?;
     let route = netlink.route_to(address, None).await?.ok_or(RouteError::NoRoute(address))?;
@@ -166,7 +166,8 @@ pub async fn default_gateway(family: IpFamily) -> Result<Option<IpAddr>, RouteEr
 }
 
 fn remote_address(family: IpFamily) -> IpAddr {
-    // These addresses are for documentation (RFC 5737, RFC 3849), so only the default route leads there. The kernel sends nothing.
+    // These addresses are for documentation (RFC 5737, RFC 3849), so only the default route leads there. The kernel
+    // sends nothing.
     match family {
         IpFamily::V4 => IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
         IpFamily::V6 => IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
@@ -206,12 +207,14 @@ fn next_hop(family: IpFamily, attributes: &[RouteAttribute], interface: u32) -> 
     Some(DefaultGateway { family, address, interface: name_of_index(interface)? })
 }
 
-/// True if this node would forward a packet for `address` to a router. ironlb checks this for unused addresses of an advertised aggregate.
+/// True if this node would forward a packet for `address` to a router. ironlb checks this for unused addresses of an
+/// advertised aggregate.
 ///
-/// A router sends such a packet here because of the aggregate. If this node's default route leads to a router, that router sends the packet
-/// back because of the same aggregate, until its TTL ends.
+/// A router sends such a packet here because of the aggregate. If this node's default route leads to a router, that
+/// router sends the packet back because of the same aggregate, until its TTL ends.
 ///
-/// `from` is the router that sends the packet. Rules may treat packets that the node sends and packets that it forwards differently.
+/// `from` is the router that sends the packet. Rules may treat packets that the node sends and packets that it forwards
+/// differently.
 ///
 /// # Errors
 /// [`RouteError::Connect`] and [`RouteError::Netlink`] are for the node's administrator.

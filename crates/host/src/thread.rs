@@ -32,8 +32,8 @@ impl Waker {
     }
 }
 
-/// Waits until a file can be read, `waker` is woken, or `timeout` has passed. Returns for each file whether it can be read. A file with an
-/// error counts as readable.
+/// Waits until a file can be read, `waker` is woken, or `timeout` has passed. Returns for each file whether it can be
+/// read. A file with an error counts as readable.
 ///
 /// # Errors
 /// The kernel is out of memory.
@@ -66,8 +66,8 @@ pub fn wait<const N: usize>(
     }))
 }
 
-/// Lets the calling thread run before ordinary threads. On a busy machine an ordinary thread answers after milliseconds, this one after
-/// tens of microseconds (measured). Limit the thread with [`crate::CpuShare`].
+/// Lets the calling thread run before ordinary threads. On a busy machine an ordinary thread answers after
+/// milliseconds, this one after tens of microseconds (measured). Limit the thread with [`crate::CpuShare`].
 ///
 /// Without real-time priority, as with cgroup v1 on some kernels, the thread gets the highest ordinary priority.
 ///

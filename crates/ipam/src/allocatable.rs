@@ -13,7 +13,8 @@ use crate::in_use::{InUse, User};
 /// Addresses that speakers report as used, by node.
 pub(crate) type Reported = BTreeMap<NodeName, Vec<IpAddr>>;
 
-/// The nodes with their addresses. The node with the most addresses comes first, because a false report that empties an Eip has many.
+/// The nodes with their addresses. The node with the most addresses comes first, because a false report that empties an
+/// Eip has many.
 pub(crate) fn most_first(reported: &Reported) -> Vec<(&NodeName, &Vec<IpAddr>)> {
     let mut nodes: Vec<_> = reported.iter().collect();
     nodes.sort_by_key(|(_, addresses)| Reverse(addresses.len()));
@@ -59,7 +60,8 @@ impl<'a> AllocatablePools<'a> {
         self.reported.get(&(index, family))
     }
 
-    /// The addresses that this Eip can allocate: its pool without addresses in use, and without those that belong to other Eips.
+    /// The addresses that this Eip can allocate: its pool without addresses in use, and without those that belong to
+    /// other Eips.
     #[must_use]
     pub fn pool(&self, index: EipIndex) -> &Pool {
         &self.allocatable[index.number()]

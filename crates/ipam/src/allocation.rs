@@ -94,8 +94,9 @@ impl<'a> Allocation<'a> {
         allocation
     }
 
-    /// Blocks the addresses that a Service with a write in flight gets in a later plan: the one that it requests, and the one that it had
-    /// before its status was lost. This plan allocates nothing to the Service, but the Eip may be newer than the write, or the write may fail.
+    /// Blocks the addresses that a Service with a write in flight gets in a later plan: the one that it requests, and
+    /// the one that it had before its status was lost. This plan allocates nothing to the Service, but the Eip may be
+    /// newer than the write, or the write may fail.
     fn block_for_later(&mut self, service: &'a Service, written: &[IpAddr]) {
         for family in IpFamily::ALL {
             let is_of_family = |address: &IpAddr| IpFamily::of(*address) == family;
@@ -203,8 +204,8 @@ impl<'a> Allocation<'a> {
         Ok(())
     }
 
-    /// The address that the Service held before its status was lost, if it is still free. Error while the Service waits for the Eip of
-    /// that address. Other refusals are not reported.
+    /// The address that the Service held before its status was lost, if it is still free. Error while the Service waits
+    /// for the Eip of that address. Other refusals are not reported.
     pub(crate) fn allocate_remembered(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         let address = need.remembered?;
         let may_wait = need.outcome.is_none() && !self.overlay.waited.contains(&service.id);
@@ -217,7 +218,8 @@ impl<'a> Allocation<'a> {
         Some(Ok((address, eip)))
     }
 
-    /// The address that another controller has cleared from the status. It comes before all requests, because they may have waited for it.
+    /// The address that another controller has cleared from the status. It comes before all requests, because they may
+    /// have waited for it.
     ///
     /// ironlb's own record is valid here only with the condition, which a copied manifest does not have.
     pub(crate) fn allocate_cleared(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
@@ -253,8 +255,8 @@ impl<'a> Allocation<'a> {
         None
     }
 
-    /// An address of the sharing key, or else the lowest free address of the first Eip with room. The key has no pass of its own, because
-    /// its first Service may get its address in this pass.
+    /// An address of the sharing key, or else the lowest free address of the first Eip with room. The key has no pass
+    /// of its own, because its first Service may get its address in this pass.
     pub(crate) fn allocate_any(&mut self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         if let Some(shared) = self.allocate_shared(service, need) {
             return Some(shared);
@@ -334,8 +336,8 @@ impl<'a> Allocation<'a> {
     }
 }
 
-/// The reason to report if two Eips have no address. Full Eips are reported together. An exceeded quota comes before a full Eip, because a
-/// larger Eip would not help. Otherwise the first reason is reported.
+/// The reason to report if two Eips have no address. Full Eips are reported together. An exceeded quota comes before a
+/// full Eip, because a larger Eip would not help. Otherwise the first reason is reported.
 fn merge_refusals(before: RefusalCause, next: RefusalCause) -> RefusalCause {
     match (before, next) {
         (

@@ -12,8 +12,8 @@ use ironlb_model::{
 
 use crate::in_use::User;
 
-/// Another Service, in a message to the owner of one. The message names it only if both are in one namespace: a tenant must not learn
-/// about the Services of others.
+/// Another Service, in a message to the owner of one. The message names it only if both are in one namespace: a tenant
+/// must not learn about the Services of others.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OtherService {
     id: ServiceId,
@@ -60,8 +60,9 @@ pub enum RefusalCause {
     /// Every address of the Eips that were tried, in this order, is in use.
     ///
     /// `used` and `total` count the addresses without a reservation.
-    /// `reserved` counts the reserved addresses, held or not. The numbers change only with the Eips: thousands of Services may wait, and
-    /// each Service gets an Event when the message changes. `reporters` are nodes whose Speakers report addresses of the Eips as used.
+    /// `reserved` counts the reserved addresses, held or not. The numbers change only with the Eips: thousands of
+    /// Services may wait, and each Service gets an Event when the message changes. `reporters` are nodes whose Speakers
+    /// report addresses of the Eips as used.
     EipFull { eips: Vec<EipName>, used: u128, total: u128, reserved: u128, in_conflict: bool, reporters: Vec<NodeName> },
     /// The namespace has as many addresses of the Eip as `spec.quota` allows.
     QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64 },
@@ -85,7 +86,8 @@ pub enum RefusalCause {
     Reserved { address: IpAddr, eip: EipName, index: usize },
     /// A host outside the cluster uses the requested address.
     InConflict { address: IpAddr, eip: EipName, mac: MacAddr, node: NodeName },
-    /// Another Service holds the requested address and uses the same port. `port` is none where ironlb does not serve the other Service.
+    /// Another Service holds the requested address and uses the same port. `port` is none where ironlb does not serve
+    /// the other Service.
     RequestTaken { address: IpAddr, by: OtherService, port: Option<Port> },
     /// Another Service holds the requested address, and requests the address `held` of this one.
     RequestsSwapped { address: IpAddr, held: IpAddr, by: OtherService },
@@ -101,7 +103,8 @@ pub enum RefusalCause {
     OtherLoadBalancer { other: OtherLoadBalancer, class: String },
     /// These workloads of OpenELB still run in the cluster.
     OpenElbRunning { what: Vec<String> },
-    /// These objects of OpenELB were found after ironlb had taken over. OpenELB serves the Services with its annotation, too.
+    /// These objects of OpenELB were found after ironlb had taken over. OpenELB serves the Services with its
+    /// annotation, too.
     OpenElbAfterTakeOver { what: Vec<String> },
     /// Another controller changes the status back every time. `by` is that controller's name in `managedFields`.
     StatusContended { by: Option<String> },
@@ -121,8 +124,8 @@ pub enum RefusalCause {
     HeldInOtherEip { address: IpAddr, eip: Option<EipName>, named: EipName },
     /// The held address is reserved for other Services.
     HeldAgainstReservation { address: IpAddr, eip: EipName, index: usize },
-    /// OpenELB 0.5 gave the address that `spec.loadBalancerIP` requests. There that field overrode the annotation, which requests
-    /// `requested`.
+    /// OpenELB 0.5 gave the address that `spec.loadBalancerIP` requests. There that field overrode the annotation,
+    /// which requests `requested`.
     HeldByOlderRule { address: IpAddr, requested: IpAddr },
     /// An annotation requests `requested`. The Service had it, and another address, before ironlb read both.
     RequestIgnored { by: RequestSource, requested: Vec<IpAddr> },

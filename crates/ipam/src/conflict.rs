@@ -1,10 +1,11 @@
 //! Which addresses a host outside the cluster uses, as the speakers report.
 //!
-//! A conflict stays active for some time after a node last heard the host. The controller measures that time on its own clock, from the moment at
-//! which the report changed, because the time in the report comes from another machine. A new leader counts all reported conflicts as new.
-//! So a conflict may last longer than configured, but never shorter.
+//! A conflict stays active for some time after a node last heard the host. The controller measures that time on its own
+//! clock, from the moment at which the report changed, because the time in the report comes from another machine. A new
+//! leader counts all reported conflicts as new. So a conflict may last longer than configured, but never shorter.
 //!
-//! A conflict that a report drops early ends at once. It may come from a false write, which the node's speaker has corrected.
+//! A conflict that a report drops early ends at once. It may come from a false write, which the node's speaker has
+//! corrected.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,8 +18,8 @@ use crate::overlay::AddressConflict;
 /// An address, the host that uses it, and the node that heard the host.
 type Heard = (IpAddr, MacAddr, NodeName);
 
-/// A speaker lists a conflict for [`CONFLICT_COUNTS`]. The controller may see the first report this much later. Chosen: a speaker writes
-/// every 2 s, and tries again after 10 s.
+/// A speaker lists a conflict for [`CONFLICT_COUNTS`]. The controller may see the first report this much later. Chosen:
+/// a speaker writes every 2 s, and tries again after 10 s.
 const REPORT_DELAY: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -8,9 +8,11 @@ use ironlb_model::Pools;
 use crate::cause::{OtherService, RefusalCause};
 use crate::verdict::ServiceVerdict;
 
-/// Adds notes about the entries of the Services at the positions `listing`. A Service gets each kind of note once, however long the lists are.
+/// Adds notes about the entries of the Services at the positions `listing`. A Service gets each kind of note once,
+/// however long the lists are.
 ///
-/// These notes come last, because the first note is the reason of the condition, and later plans and speakers read some reasons.
+/// These notes come last, because the first note is the reason of the condition, and later plans and speakers read some
+/// reasons.
 pub(crate) fn add_notes(services: &mut [ServiceVerdict], listing: &[usize], pools: &Pools<'_>) {
     if listing.is_empty() {
         return;

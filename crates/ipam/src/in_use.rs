@@ -1,6 +1,7 @@
 //! Addresses that the cluster or its network uses, and addresses that no client can reach.
 //!
-//! No Service gets such an address: `AllocatablePools` removes them from each Eip. A Service that holds one already keeps it.
+//! No Service gets such an address: `AllocatablePools` removes them from each Eip. A Service that holds one already
+//! keeps it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -32,7 +33,8 @@ pub enum User {
     CanReach(EipName),
     /// `spec.clusterIPs` or `spec.externalIPs` of this Service has the address.
     Service(ServiceId),
-    /// It is the network or broadcast address (IPv4) or the anycast address of the routers (IPv6, RFC 4291 section 2.6.1) of a subnet.
+    /// It is the network or broadcast address (IPv4) or the anycast address of the routers (IPv6, RFC 4291 section
+    /// 2.6.1) of a subnet.
     SubnetEnd { subnet: Prefix, node: NodeName },
     /// It is not a unicast address, or it is valid on a single host or link only.
     NoHost,
@@ -65,8 +67,9 @@ impl fmt::Display for User {
     }
 }
 
-/// Both ends of each range that holds no address of a Service: "this network", loopback, link-local, multicast and the limited broadcast
-/// address (RFC 6890); for IPv6 the unspecified address, loopback, link-local and multicast (RFC 4291 section 2.4).
+/// Both ends of each range that holds no address of a Service: "this network", loopback, link-local, multicast and the
+/// limited broadcast address (RFC 6890); for IPv6 the unspecified address, loopback, link-local and multicast (RFC 4291
+/// section 2.4).
 const NO_HOST: [(IpAddr, IpAddr); 8] = [
     v4([0, 0, 0, 0], [0, 255, 255, 255]),
     v4([127, 0, 0, 0], [127, 255, 255, 255]),
@@ -99,8 +102,8 @@ impl InUse {
     /// Reads the snapshot, except the statuses of Services.
     pub(crate) fn new(snapshot: &Snapshot, pools: &Pools<'_>) -> Self {
         let mut certain = Users { users: BTreeMap::new(), pools };
-        // These uses do not count for an address that a Service holds. A load balancer may have bound a vip on an interface, and the
-        // address in `can_reach` may be any on the LAN.
+        // These uses do not count for an address that a Service holds. A load balancer may have bound a vip on an
+        // interface, and the address in `can_reach` may be any on the LAN.
         let mut uncertain = Users { users: BTreeMap::new(), pools };
 
         for node in snapshot.nodes.values() {
@@ -212,7 +215,8 @@ fn add_reported(snapshot: &Snapshot, certain: &mut Users<'_>, uncertain: &mut Us
                 uncertain.add(prefix.addr(), user);
             }
             for prefix in interface.prefixes.iter().filter(|prefix| is_subnet(prefix)) {
-                // A subnet with the address of a Node object, or with two nodes, is a LAN. Others are bridges for the pods of one node.
+                // A subnet with the address of a Node object, or with two nodes, is a LAN. Others are bridges for the
+                // pods of one node.
                 let is_of_node = node.all_addresses().any(|address| address == prefix.addr());
                 let first = *first_address_in.entry(prefix.trunc()).or_insert(prefix.addr());
                 if is_of_node || first != prefix.addr() {
@@ -243,8 +247,8 @@ fn reserved_ends(subnet: Prefix) -> Vec<IpAddr> {
 
 /// The entries of `spec.externalIPs` that block an address, each with its Service.
 ///
-/// kube-proxy sends traffic for such an address to the Service that lists it. But each tenant can list any address, so an entry blocks only
-/// an address that its namespace could also get.
+/// kube-proxy sends traffic for such an address to the Service that lists it. But each tenant can list any address, so
+/// an entry blocks only an address that its namespace could also get.
 fn blocking_external_ips<'a>(snapshot: &'a Snapshot, pools: &Pools<'_>) -> Vec<(IpAddr, &'a Service)> {
     let mut entries = Vec::new();
     for service in snapshot.services.values() {
@@ -287,7 +291,8 @@ fn is_open_to(namespace: &NamespaceName, address: IpAddr, eip: &Eip, snapshot: &
     if eip.enforce_selectors && !matches_namespace(eip, namespace, snapshot) {
         return false;
     }
-    // A Service whose status was lost gets its address back. Its annotation proves nothing, because a tenant can write it.
+    // A Service whose status was lost gets its address back. Its annotation proves nothing, because a tenant can write
+    // it.
     let was_held = eip.status.used.get(&address).into_iter().flatten().any(|id| snapshot.services.contains_key(id));
     !was_held && !eip.reservations.iter().any(|reservation| reservation.addresses.contains(address))
 }

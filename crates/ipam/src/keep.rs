@@ -1,7 +1,7 @@
 //! Which addresses a Service keeps, and what it still needs.
 //!
-//! A Service of ours keeps the addresses in its status. Only the user moves an address. After a new request, ironlb replaces the address as
-//! soon as it can allocate the requested one.
+//! A Service of ours keeps the addresses in its status. Only the user moves an address. After a new request, ironlb
+//! replaces the address as soon as it can allocate the requested one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -20,8 +20,8 @@ use crate::sharing::{Clash, SharingState, sharing_state};
 use crate::taken::Taken;
 use crate::verdict::{Verdict, Vip};
 
-/// A Service gets at most this number of other addresses if other hosts use its new ones. Chosen: a host that answers for every address must not
-/// use up the Eip.
+/// A Service gets at most this number of other addresses if other hosts use its new ones. Chosen: a host that answers
+/// for every address must not use up the Eip.
 const REPLACEMENTS: usize = 3;
 
 /// The passes of a plan, in order. `Remembered` also runs first, for the addresses that another controller has cleared.
@@ -55,8 +55,8 @@ impl Need {
         Self { family: IpFamily::of(old), requested: None, remembered: None, replaces: vec![old], outcome: None }
     }
 
-    /// True if this pass looks at the need. A Service whose request was refused still gets back the address that it held before its status
-    /// was lost.
+    /// True if this pass looks at the need. A Service whose request was refused still gets back the address that it
+    /// held before its status was lost.
     pub(crate) fn is_open(&self, pass: Pass) -> bool {
         self.outcome.is_none() || (pass == Pass::Remembered && matches!(self.outcome, Some(Err(_))))
     }
@@ -81,7 +81,8 @@ pub(crate) struct View<'a> {
     pub(crate) listed: BTreeMap<&'a ServiceId, Vec<IpAddr>>,
 }
 
-/// The addresses that OpenELB's Eips list as used, by Service. They apply only while the Eip has no condition of ironlb.
+/// The addresses that OpenELB's Eips list as used, by Service. They apply only while the Eip has no condition of
+/// ironlb.
 pub(crate) fn listed_by_openelb(snapshot: &Snapshot) -> BTreeMap<&ServiceId, Vec<IpAddr>> {
     let mut listed: BTreeMap<&ServiceId, Vec<IpAddr>> = BTreeMap::new();
     for eip in snapshot.eips.values().filter(|eip| eip.status.conditions.is_empty()) {
@@ -157,7 +158,8 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
 /// The addresses that a Service releases when it is no longer ours.
 fn released_on_leaving(service: &Service, view: &View<'_>) -> Vec<IpAddr> {
     if !service.is_load_balancer && service.ingress.is_empty() {
-        // The API server has removed the status together with the type. ironlb still sends an Event about the released address.
+        // The API server has removed the status together with the type. ironlb still sends an Event about the released
+        // address.
         return service.record.allocated().collect();
     }
     service.addresses().filter(|address| is_written_by_us(service, *address, view)).collect()
@@ -174,7 +176,8 @@ impl Draft<'_> {
         self.verdict.vips.push(Vip { address, eip, is_new: false, is_restored: false, shared_with: None });
     }
 
-    /// Records which Services share the addresses of this one. Releases an address that two leaders gave out at the same time.
+    /// Records which Services share the addresses of this one. Releases an address that two leaders gave out at the
+    /// same time.
     fn apply_sharing_rules(&mut self, view: &View<'_>) {
         let Verdict { vips, released, notes, .. } = &mut self.verdict;
         for vip in vips.iter_mut() {
@@ -247,14 +250,14 @@ impl Draft<'_> {
         }
 
         let remembered = if has_one { None } else { self.remembered(family, view) };
-        // While another load balancer also serves the Service, it gets no new address. An address that it held before its status was lost
-        // is not new.
+        // While another load balancer also serves the Service, it gets no new address. An address that it held before
+        // its status was lost is not new.
         let outcome = other_server(service, view.snapshot).map(Err);
         Some(Need { family, requested, remembered, replaces, outcome })
     }
 
-    /// Notes that an address is kept although the annotation requests another. The note comes first, because the first note is the reason
-    /// of the condition, and later plans read that reason.
+    /// Notes that an address is kept although the annotation requests another. The note comes first, because the first
+    /// note is the reason of the condition, and later plans read that reason.
     fn add_note_on_older_rule(&mut self) {
         let held = self.verdict.addresses().find(|address| is_held_by_older_rule(self.service, *address));
         let Some(address) = held else { return };
@@ -326,7 +329,8 @@ impl Draft<'_> {
         names(self.service).find(|name| vip.eip.is_some() || view.pools.named(name).is_some()).map(EipName::from)
     }
 
-    /// The address of this family that the Service held before its status was lost. Its own record overrides that of OpenELB.
+    /// The address of this family that the Service held before its status was lost. Its own record overrides that of
+    /// OpenELB.
     ///
     /// The address of another load balancer applies only after the removal of that load balancer.
     fn remembered(&self, family: IpFamily, view: &View<'_>) -> Option<IpAddr> {
@@ -348,7 +352,8 @@ impl Draft<'_> {
     }
 }
 
-/// The refusal for a Service that another load balancer serves, too. OpenELB goes by the annotation and ignores the class.
+/// The refusal for a Service that another load balancer serves, too. OpenELB goes by the annotation and ignores the
+/// class.
 pub(crate) fn other_server(service: &Service, snapshot: &Snapshot) -> Option<RefusalCause> {
     if service.opt_in == OptIn::OpenElb && !snapshot.late_openelb.is_empty() {
         return Some(RefusalCause::OpenElbAfterTakeOver { what: snapshot.late_openelb.clone() });
@@ -357,8 +362,8 @@ pub(crate) fn other_server(service: &Service, snapshot: &Snapshot) -> Option<Ref
     Some(RefusalCause::OtherLoadBalancer { other, class: snapshot.settings.first_class().to_owned() })
 }
 
-/// True if ironlb keeps this address of the status. Either ironlb or OpenELB allocated it, or an Eip can allocate it and no other load
-/// balancer can have written it.
+/// True if ironlb keeps this address of the status. Either ironlb or OpenELB allocated it, or an Eip can allocate it
+/// and no other load balancer can have written it.
 #[must_use]
 pub fn is_held(service: &Service, address: IpAddr, snapshot: &Snapshot, pools: &AllocatablePools<'_>) -> bool {
     if service.was_allocated(address) {
@@ -374,16 +379,16 @@ pub fn is_held(service: &Service, address: IpAddr, snapshot: &Snapshot, pools: &
     eip.pool.contains(address) || !eip.spans(address)
 }
 
-/// True if OpenELB 0.5 allocated this address, because it used `spec.loadBalancerIP` before the annotation. The address stays until the
-/// user removes one of the two requests. After ironlb has removed OpenELB's finalizer, the reason of the condition shows that OpenELB
-/// allocated the address.
+/// True if OpenELB 0.5 allocated this address, because it used `spec.loadBalancerIP` before the annotation. The address
+/// stays until the user removes one of the two requests. After ironlb has removed OpenELB's finalizer, the reason of
+/// the condition shows that OpenELB allocated the address.
 fn is_held_by_older_rule(service: &Service, address: IpAddr) -> bool {
     service.overruled_request == Some(address)
         && (service.has_openelb_finalizer || has_reason(service, Reason::ConflictingRequests))
 }
 
-/// True if ironlb removes this address from a Service that is no longer ours. Another load balancer may have written its own address, so
-/// ironlb removes only an address that it recorded.
+/// True if ironlb removes this address from a Service that is no longer ours. Another load balancer may have written
+/// its own address, so ironlb removes only an address that it recorded.
 fn is_written_by_us(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
     let is_recorded = !service.record.addresses.is_empty() || view.pools.eip_of(address, &service.id).is_some();
     is_recorded && service.was_allocated(address)
@@ -391,15 +396,16 @@ fn is_written_by_us(service: &Service, address: IpAddr, view: &View<'_>) -> bool
 
 /// True if the user has named another Eip since the Service got this address, and that Eip does not have the address.
 ///
-/// Only the record on the Service shows what the user has changed. The Eip that has the address now does not show this, because users edit
-/// Eips. Without a record, nothing counts as changed.
+/// Only the record on the Service shows what the user has changed. The Eip that has the address now does not show this,
+/// because users edit Eips. Without a record, nothing counts as changed.
 fn is_requested_elsewhere(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
     has_changed_eip(service, address) == Some(true)
         && names(service).next().is_some()
         && !is_in_named_eip(service, address, view)
 }
 
-/// True if another host uses an address of this Service, no node has announced the address yet, and the Service can get another one.
+/// True if another host uses an address of this Service, no node has announced the address yet, and the Service can get
+/// another one.
 fn is_used_by_other_host(service: &Service, address: IpAddr, view: &View<'_>) -> bool {
     let is_earlier = |other: &&IpAddr| **other != address && IpFamily::of(**other) == IpFamily::of(address);
     view.taken.is_in_conflict(address)

@@ -1,20 +1,24 @@
 //! Which Service gets which address from which Eip, and why a Service gets none.
 //!
-//! [`plan()`] decides, from a [`Snapshot`](ironlb_model::Snapshot) of the cluster, which addresses each Service holds. This crate cannot
-//! see which node announces an address, or what is written to objects.
+//! [`plan()`] decides, from a [`Snapshot`](ironlb_model::Snapshot) of the cluster, which addresses each Service holds.
+//! This crate cannot see which node announces an address, or what is written to objects.
 //!
 //! The rules, in the order in which [`plan()`] applies them:
 //!
-//! 1. A Service is ours by its class, else by the annotation that opts in, else by `--service-selection` ([`check_ours()`]).
-//!    A Service with an address stays ours if only the settings change.
-//! 2. **A Service keeps its addresses**, whatever happens to their Eip. Only the user moves an address: by a new request that can be
-//!    granted, by opting out, by changing the type or the families, by deleting the Service. `corrected.rs` has the one exception.
-//! 3. Requested addresses come next: by annotation or by `loadBalancerIP`. The oldest Service comes first, then the name decides. A Service
-//!    shares an address with its holders if all of them request it, the Eip allows it, the ports differ, and no announcement changes.
-//! 4. Then the addresses that Services held before their status was lost. If no Eip has such an address, the Service waits for five minutes.
+//! 1. A Service is ours by its class, else by the annotation that opts in, else by `--service-selection`
+//!    ([`check_ours()`]). A Service with an address stays ours if only the settings change.
+//! 2. **A Service keeps its addresses**, whatever happens to their Eip. Only the user moves an address: by a new
+//!    request that can be granted, by opting out, by changing the type or the families, by deleting the Service.
+//!    `corrected.rs` has the one exception.
+//! 3. Requested addresses come next: by annotation or by `loadBalancerIP`. The oldest Service comes first, then the
+//!    name decides. A Service shares an address with its holders if all of them request it, the Eip allows it, the
+//!    ports differ, and no announcement changes.
+//! 4. Then the addresses that Services held before their status was lost. If no Eip has such an address, the Service
+//!    waits for five minutes.
 //! 5. Then reserved addresses.
-//! 6. Then any address: the lowest free one of the first Eip with room. The order of Eips: named by the Service, bound to it, default, of
-//!    the requested protocol (OpenELB 0.5), bound to no Service. Within each group the priority decides, then the name.
+//! 6. Then any address: the lowest free one of the first Eip with room. The order of Eips: named by the Service, bound
+//!    to it, default, of the requested protocol (OpenELB 0.5), bound to no Service. Within each group the priority
+//!    decides, then the name.
 //! 7. A Service that does not get what it requests has a [`RefusalCause`], which says what to do.
 //!
 //! Invariants:

@@ -1,6 +1,7 @@
 //! What the controller knows and the snapshot does not show yet.
 //!
-//! A watch lags behind the writes of the controller. A plan without the last write would give the same address to two Services.
+//! A watch lags behind the writes of the controller. A plan without the last write would give the same address to two
+//! Services.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -8,14 +9,16 @@ use std::time::Duration;
 
 use ironlb_model::{MacAddr, NodeName, ServiceId};
 
-/// How long a restored Service waits for the Eip of its address. Chosen: a tool restores thousands of objects in this time, and a copied manifest does not wait for long.
+/// How long a restored Service waits for the Eip of its address. Chosen: a tool restores thousands of objects in this
+/// time, and a copied manifest does not wait for long.
 pub(crate) const RESTORE_WAIT: Duration = Duration::from_mins(5);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Overlay {
     /// The addresses that the controller wrote to a Service, while the snapshot shows an older version of the Service.
     pub written: BTreeMap<ServiceId, Vec<IpAddr>>,
-    /// Services whose status another controller keeps changing back, with the controller's name if the API server knows it.
+    /// Services whose status another controller keeps changing back, with the controller's name if the API server knows
+    /// it.
     pub contended: BTreeMap<ServiceId, Option<String>>,
     /// Addresses that a host outside the cluster uses, whatever `conflictDetection` of their Eip says.
     pub conflicts: BTreeMap<IpAddr, AddressConflict>,

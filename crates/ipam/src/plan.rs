@@ -31,8 +31,9 @@ impl Plan {
 
 /// Decides which addresses each Service holds.
 ///
-/// Services keep their addresses. The others get one in several passes: see `Pass` in `keep.rs`. Within a pass the oldest Service comes
-/// first, then the name decides. An address that this plan releases is not free before the snapshot shows that.
+/// Services keep their addresses. The others get one in several passes: see `Pass` in `keep.rs`. Within a pass the
+/// oldest Service comes first, then the name decides. An address that this plan releases is not free before the
+/// snapshot shows that.
 #[must_use]
 pub fn plan(snapshot: &Snapshot, overlay: &Overlay) -> Plan {
     observed_plan(snapshot, overlay, &mut ())
@@ -136,7 +137,8 @@ impl<'a> Drafts<'a> {
 
             if pass == Pass::Any {
                 complete_verdict(verdict, service, needs.drain(..));
-                // The controller does not write such a status for now. The address was taken only so that no other Service gets it.
+                // The controller does not write such a status for now. The address was taken only so that no other
+                // Service gets it.
                 if allocation.overlay.contended.contains_key(&service.id) {
                     verdict.vips.retain(|vip| !vip.is_new);
                 }

@@ -12,8 +12,8 @@ use crate::in_use::User;
 use crate::requested::{has_changed_eip, names};
 use crate::taken::{Taken, is_buggy};
 
-/// Why an Eip is offered to a Service, in the order of precedence. ironlb tries only one kind: the first with an Eip that can serve the
-/// Service.
+/// Why an Eip is offered to a Service, in the order of precedence. ironlb tries only one kind: the first with an Eip
+/// that can serve the Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Offer {
     /// The Service names the Eip.
@@ -83,7 +83,8 @@ impl<'a> Precedence<'a> {
         }))
     }
 
-    /// The Eips that are offered to this Service. A Service that names Eips is offered no other. Error if a named Eip does not exist.
+    /// The Eips that are offered to this Service. A Service that names Eips is offered no other. Error if a named Eip
+    /// does not exist.
     pub(crate) fn offers(&mut self, service: &'a Service) -> Result<Offers, RefusalCause> {
         let named = self.named(service)?;
         let mut bound = Vec::new();
@@ -158,8 +159,8 @@ impl<'a> Precedence<'a> {
         Ok(eip)
     }
 
-    /// The Eip from which the Service can get back this address. If the user still names the same Eip, the address may be in another Eip
-    /// now.
+    /// The Eip from which the Service can get back this address. If the user still names the same Eip, the address may
+    /// be in another Eip now.
     pub(crate) fn for_remembered(&self, service: &Service, address: IpAddr, taken: &Taken<'_>) -> Option<EipIndex> {
         if !taken.is_free(address) {
             return None;
@@ -169,8 +170,8 @@ impl<'a> Precedence<'a> {
         self.check_requested(eip?, service, address).ok()
     }
 
-    /// True if no Eip has this recorded address, and the Service would get it back from a new Eip. If an Eip that the Service names is
-    /// missing, the Service waits for that one without a limit.
+    /// True if no Eip has this recorded address, and the Service would get it back from a new Eip. If an Eip that the
+    /// Service names is missing, the Service waits for that one without a limit.
     pub(crate) fn lacks_eip_of(&self, service: &Service, address: IpAddr) -> bool {
         self.pools.spanning(address).is_none()
             && service.record.all().any(|recorded| recorded == address)
@@ -220,7 +221,8 @@ impl<'a> Precedence<'a> {
         }
     }
 
-    /// True if this Eip can allocate an address that is reserved for the Service. If the Service names Eips, this one must be among them.
+    /// True if this Eip can allocate an address that is reserved for the Service. If the Service names Eips, this one
+    /// must be among them.
     pub(crate) fn serves_reservation(&self, index: EipIndex, service: &Service, family: IpFamily) -> bool {
         let name = self.pools.eip(index).name.as_str();
         let is_named = names(service).next().is_none() || names(service).any(|named| named == name);
@@ -281,7 +283,8 @@ impl<'a> Precedence<'a> {
     }
 }
 
-/// The protocol that limits the choice of an Eip. As in OpenELB 0.5, only Services that opt in by annotation have this limit.
+/// The protocol that limits the choice of an Eip. As in OpenELB 0.5, only Services that opt in by annotation have this
+/// limit.
 fn wanted_protocol(service: &Service) -> Option<Announcement> {
     match service.opt_in {
         OptIn::Ours | OptIn::OpenElb => service.wanted_protocol,

@@ -1,7 +1,7 @@
 //! How many addresses of an Eip a namespace may hold.
 //!
-//! A quota refuses new addresses. No Service loses an address. An address that several Services of a namespace share counts once. A
-//! reservation for a Service overrides the quota.
+//! A quota refuses new addresses. No Service loses an address. An address that several Services of a namespace share
+//! counts once. A reservation for a Service overrides the quota.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -39,8 +39,8 @@ impl<'a> Quotas<'a> {
         }
     }
 
-    /// Error if the namespace would exceed the quota of this Eip. `address` is the requested address. The addresses in `replaces` do not
-    /// count, because the Service releases them.
+    /// Error if the namespace would exceed the quota of this Eip. `address` is the requested address. The addresses in
+    /// `replaces` do not count, because the Service releases them.
     pub(crate) fn check(
         &self,
         pools: &AllocatablePools<'_>,

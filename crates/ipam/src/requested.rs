@@ -27,7 +27,8 @@ pub fn wanted_families(service: &Service) -> &[IpFamily] {
     given.get(..count).unwrap_or(given)
 }
 
-/// Whether the Service names other Eips than when it got this address. `None` without a record, as after `kubectl replace`.
+/// Whether the Service names other Eips than when it got this address. `None` without a record, as after
+/// `kubectl replace`.
 pub(crate) fn has_changed_eip(service: &Service, address: IpAddr) -> Option<bool> {
     let before = &service.record.addresses.iter().find(|allocated| allocated.ip == address)?.requested_eip;
     let as_set = |text| names_in(text).collect::<BTreeSet<_>>();

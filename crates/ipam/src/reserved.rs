@@ -1,7 +1,8 @@
 //! Which Services may have a reserved address.
 //!
-//! ironlb first allocates requested addresses, and those that Services held before their status was lost. Then each Service gets an address
-//! that is reserved for it. No other Service gets the address. A Service that held the address before the reservation keeps it.
+//! ironlb first allocates requested addresses, and those that Services held before their status was lost. Then each
+//! Service gets an address that is reserved for it. No other Service gets the address. A Service that held the address
+//! before the reservation keeps it.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -81,7 +82,8 @@ impl<'a> Reserved<'a> {
         self.of(address).filter(|entry| !entry.reservation.reservee.includes(service))
     }
 
-    /// The reservations for this Service, with their positions. Those that name the Service come before those that select its labels.
+    /// The reservations for this Service, with their positions. Those that name the Service come before those that
+    /// select its labels.
     pub(crate) fn for_service<'r>(&'r self, service: &'r Service) -> impl Iterator<Item = (usize, &'r Entry<'a>)> + 'r {
         let by_name = self.by_service.get(&service.id).into_iter().flatten();
         let by_selector = self.by_selector.iter();

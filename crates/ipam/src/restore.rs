@@ -1,7 +1,8 @@
 //! How long a restored Service waits for the Eip of its old address.
 //!
-//! A backup tool creates one object after another, so a Service may come before its Eip. The controller measures the wait on its own clock.
-//! For a new leader, the wait begins again. So it does with the first Eip, because the other Eips may be a moment behind it.
+//! A backup tool creates one object after another, so a Service may come before its Eip. The controller measures the
+//! wait on its own clock. For a new leader, the wait begins again. So it does with the first Eip, because the other
+//! Eips may be a moment behind it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +33,8 @@ impl RestoreWaits {
         self.waits.iter().filter(|(_, (_, until))| *until <= now).map(|(id, _)| id.clone()).collect()
     }
 
-    /// Begins the wait of the Services that wait in this plan for the first time. Returns the time at which the next wait ends.
+    /// Begins the wait of the Services that wait in this plan for the first time. Returns the time at which the next
+    /// wait ends.
     pub fn start_waits(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
         for entry in &plan.services {
             if entry.verdict.unmet.iter().chain(&entry.verdict.notes).any(RefusalCause::is_wait_for_eip) {

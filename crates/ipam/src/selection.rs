@@ -37,8 +37,8 @@ pub fn check_ours(service: &Service, settings: &Settings) -> Result<(), NotOurs>
     })
 }
 
-/// What to change on a Service that is not ours for this reason, but is plainly meant for ironlb. `None` for any other Service, and if
-/// another load balancer serves it.
+/// What to change on a Service that is not ours for this reason, but is plainly meant for ironlb. `None` for any other
+/// Service, and if another load balancer serves it.
 #[must_use]
 pub fn how_to_opt_in(service: &Service, why: NotOurs, snapshot: &Snapshot) -> Option<String> {
     // With the label, the address is from OpenELB or ironlb.
@@ -67,8 +67,8 @@ pub fn how_to_opt_in(service: &Service, why: NotOurs, snapshot: &Snapshot) -> Op
     }
 }
 
-/// True if the Service has an annotation of ironlb or OpenELB, requests an address of an Eip, or a default Eip exists. In OpenELB 0.5, a default Eip
-/// served Services without any annotation.
+/// True if the Service has an annotation of ironlb or OpenELB, requests an address of an Eip, or a default Eip exists.
+/// In OpenELB 0.5, a default Eip served Services without any annotation.
 fn asks_for_an_eip(service: &Service, snapshot: &Snapshot) -> bool {
     let key = service.details.as_ref().and_then(|details| details.sharing_key.as_ref());
     let names_eip = service.wanted_eip.is_some() && matches!(service.eip_annotation(), EIP | WANTED_EIP);
@@ -79,10 +79,11 @@ fn asks_for_an_eip(service: &Service, snapshot: &Snapshot) -> bool {
         || snapshot.eips.values().any(|eip| eip.is_default || service.requested.iter().any(|a| eip.spans(*a)))
 }
 
-/// True if ironlb or OpenELB wrote on this Service, and its owner has taken it away since. It then releases its addresses.
+/// True if ironlb or OpenELB wrote on this Service, and its owner has taken it away since. It then releases its
+/// addresses.
 ///
-/// If only the settings do not select the Service, they may be a mistake. So its addresses and its record stay. The label proves nothing,
-/// because manifests in Git may have it.
+/// If only the settings do not select the Service, they may be a mistake. So its addresses and its record stay. The
+/// label proves nothing, because manifests in Git may have it.
 pub(crate) fn has_left(service: &Service, why: NotOurs) -> bool {
     match why {
         NotOurs::OtherClass | NotOurs::NotAnnotated => service.has_opted_out(),

@@ -1,4 +1,5 @@
-//! The holders of a shared address, kept so that a new Service is compared with only a few of them. `sharing.rs` has the rules.
+//! The holders of a shared address, kept so that a new Service is compared with only a few of them. `sharing.rs` has
+//! the rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -22,16 +23,17 @@ pub(crate) fn have_same_nodes(a: &Service, b: &Service) -> bool {
 /// A Service is compared with each of this many holders of its address. Chosen: few addresses have more.
 pub(crate) const COMPARED: usize = 16;
 
-/// The holders of a shared address with which a Service is compared. A tenant can put thousands of Services on one address, so a plan
-/// cannot compare all pairs.
+/// The holders of a shared address with which a Service is compared. A tenant can put thousands of Services on one
+/// address, so a plan cannot compare all pairs.
 ///
-/// Of the holders after the first [`COMPARED`], some stand for all: if a Service cannot share with a holder, it cannot share with one of
-/// [`Sharers::compared_with`].
+/// Of the holders after the first [`COMPARED`], some stand for all: if a Service cannot share with a holder, it cannot
+/// share with one of [`Sharers::compared_with`].
 #[derive(Debug, Default)]
 pub(crate) struct Sharers<'a> {
     ids: BTreeSet<&'a ServiceId>,
     first: Vec<&'a Service>,
-    /// For each rule of sharing except that of ports: a later holder that breaks the rule, or differs from the first holder.
+    /// For each rule of sharing except that of ports: a later holder that breaks the rule, or differs from the first
+    /// holder.
     unlike: [Option<&'a Service>; 6],
     /// The later holders that use each port. Two are enough, because one may be the Service that asks.
     ports: BTreeMap<Port, [Option<&'a Service>; 2]>,
@@ -96,7 +98,8 @@ impl<'a> Sharers<'a> {
 
 /// True if the Service shares its address without a sharing key.
 ///
-/// OpenELB lets all Services that request an address share it. The annotations of ironlb, MetalLB and Cilium need a key for that.
+/// OpenELB lets all Services that request an address share it. The annotations of ironlb, MetalLB and Cilium need a key
+/// for that.
 pub(crate) fn offers_without_key(service: &Service) -> bool {
     let source = service.request_source.and_then(RequestSource::annotation);
     if service.sharing_key().is_some() || source == Some(ADDRESSES) {

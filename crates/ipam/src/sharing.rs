@@ -1,9 +1,10 @@
 //! Whether two Services may share an address.
 //!
-//! Both Services must consent: they request the address, or have the same sharing key. Otherwise a Service could take port 80 on the address of a web shop that uses port 443, and get
-//! a certificate for the name of the shop. The Eip must allow that their namespaces share, and the ports must differ. The new Service must
-//! not change where the first one is announced: both have the same traffic policy, and for `Local` the same selector, so that the same
-//! nodes have ready endpoints.
+//! Both Services must consent: they request the address, or have the same sharing key. Otherwise a Service could take
+//! port 80 on the address of a web shop that uses port 443, and get a certificate for the name of the shop. The Eip
+//! must allow that their namespaces share, and the ports must differ. The new Service must not change where the first
+//! one is announced: both have the same traffic policy, and for `Local` the same selector, so that the same nodes have
+//! ready endpoints.
 
 use std::cmp::Ordering;
 use std::net::IpAddr;
@@ -72,7 +73,8 @@ pub(crate) fn may_join(
         }
 
         let consents = both_consent(holder, service, address);
-        // The other refusals reveal which ports the holder uses. Only its own namespace may learn them before the holder consents.
+        // The other refusals reveal which ports the holder uses. Only its own namespace may learn them before the
+        // holder consents.
         if !consents && holder.id.namespace != service.id.namespace {
             return Err(RefusalCause::SharingNotRequested { address, by: by() });
         }
@@ -95,9 +97,11 @@ pub(crate) enum SharingState {
     First,
     /// The Service shares with the first holder.
     Shares { with: ServiceId },
-    /// Two Services hold the address and cannot share it. Both keep it: OpenELB allocated it to both, or a user has changed a port since.
+    /// Two Services hold the address and cannot share it. Both keep it: OpenELB allocated it to both, or a user has
+    /// changed a port since.
     Clashes { with: ServiceId, clash: Option<Clash> },
-    /// The Service shares an address that it could not join today. OpenELB or an earlier setting of the Eip allowed it, so both keep the address.
+    /// The Service shares an address that it could not join today. OpenELB or an earlier setting of the Eip allowed it,
+    /// so both keep the address.
     Tolerated { with: ServiceId },
     /// Two leaders allocated the address at the same time, and this Service got it later.
     MustRelease,
@@ -105,9 +109,10 @@ pub(crate) enum SharingState {
 
 /// How this Service of ours holds an address in its status.
 ///
-/// After a race of two leaders, both Services have the reason `Assigned`. So the conditions show whether the cause is a race, or OpenELB or
-/// a later change of a port. After a race, the Service that got the address later loses it. If ironlb or OpenELB allocated the address to
-/// only one of the two, the other Service loses it. If the cause is not clear, both keep the address.
+/// After a race of two leaders, both Services have the reason `Assigned`. So the conditions show whether the cause is a
+/// race, or OpenELB or a later change of a port. After a race, the Service that got the address later loses it. If
+/// ironlb or OpenELB allocated the address to only one of the two, the other Service loses it. If the cause is not
+/// clear, both keep the address.
 pub(crate) fn sharing_state(
     service: &Service,
     address: IpAddr,
@@ -127,8 +132,9 @@ pub(crate) fn sharing_state(
     let mut clash: Option<(&Service, Option<Clash>)> = None;
     for other in taken.compared(address, service) {
         if !shows(other, address) {
-            // The address was allocated to the other Service, whose status does not show it yet. A Service that joined on purpose must keep
-            // its reason until then. With `Assigned` on both, one of them would lose the address later.
+            // The address was allocated to the other Service, whose status does not show it yet. A Service that joined
+            // on purpose must keep its reason until then. With `Assigned` on both, one of them would lose the address
+            // later.
             pending = pending.or(Some(other));
             continue;
         }
@@ -175,12 +181,12 @@ pub(crate) fn sharing_state(
     }
 }
 
-/// True if two leaders allocated the address to both Services and this one got it later, or if it was allocated only to the other one. If
-/// the two may share the address, both keep it.
+/// True if two leaders allocated the address to both Services and this one got it later, or if it was allocated only to
+/// the other one. If the two may share the address, both keep it.
 fn must_release(service: &Service, other: &Service, address: IpAddr, between: Option<Clash>, consents: bool) -> bool {
     if service.was_allocated(address) != other.was_allocated(address) {
-        // Both may have the address from another load balancer. Then ironlb has only recorded it on one of them so far, or the owner of that
-        // one has written the record.
+        // Both may have the address from another load balancer. Then ironlb has only recorded it on one of them so far,
+        // or the owner of that one has written the record.
         let is_inherited = service.record.inherited.contains(&address) || have_same_key(service, other);
         return between.is_some() && other.was_allocated(address) && !is_inherited;
     }
@@ -196,7 +202,8 @@ fn shows(service: &Service, address: IpAddr) -> bool {
     service.addresses().any(|held| held == address)
 }
 
-/// True if `a` comes before `b` on a shared address. The Service with the reason `Assigned` comes first, so that the order never changes.
+/// True if `a` comes before `b` on a shared address. The Service with the reason `Assigned` comes first, so that the
+/// order never changes.
 fn comes_first(a: &Service, b: &Service) -> bool {
     order(a) < order(b)
 }

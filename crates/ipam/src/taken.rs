@@ -12,21 +12,23 @@ use crate::allocatable::AllocatablePools;
 use crate::overlay::Overlay;
 use crate::sharers::Sharers;
 
-/// A Service tries this many addresses of its sharing key in its own namespace, and as many in all. Chosen: a key has several addresses only
-/// if ports clash, and a tenant can put one key on thousands of Services.
+/// A Service tries this many addresses of its sharing key in its own namespace, and as many in all. Chosen: a key has
+/// several addresses only if ports clash, and a tenant can put one key on thousands of Services.
 const TRIED_FOR_KEY: usize = 8;
 
-/// Every address that is not free, with its holders. A plan builds this value once and adds each address that it allocates.
+/// Every address that is not free, with its holders. A plan builds this value once and adds each address that it
+/// allocates.
 ///
-/// An address is taken if the status of any Service shows it, or if the controller wrote it to a Service and the snapshot does not show
-/// that yet.
+/// An address is taken if the status of any Service shows it, or if the controller wrote it to a Service and the
+/// snapshot does not show that yet.
 #[derive(Debug)]
 pub(crate) struct Taken<'a> {
     settings: &'a Settings,
     holders: BTreeMap<IpAddr, Holders<'a>>,
     /// The addresses with several holders. They are few, so a search is fast.
     shared: BTreeMap<IpAddr, Sharers<'a>>,
-    /// The addresses of Services with a sharing key. Each is there with the namespace of its holder, and without a namespace.
+    /// The addresses of Services with a sharing key. Each is there with the namespace of its holder, and without a
+    /// namespace.
     keyed: BTreeSet<(&'a str, Option<&'a NamespaceName>, IpAddr)>,
     /// Addresses that ironlb does not allocate for now, although no Service holds them.
     blocked: BTreeSet<IpAddr>,
@@ -102,7 +104,8 @@ impl<'a> Taken<'a> {
         }
     }
 
-    /// Addresses of this family that Services with the sharing key of this one hold. Those of its own namespace come first.
+    /// Addresses of this family that Services with the sharing key of this one hold. Those of its own namespace come
+    /// first.
     pub(crate) fn with_key_of(&self, service: &'a Service, family: IpFamily) -> Vec<IpAddr> {
         let Some(key) = service.sharing_key() else { return Vec::new() };
         let (lowest, highest): (IpAddr, IpAddr) = match family {
@@ -174,7 +177,8 @@ impl<'a> Taken<'a> {
         in_range.flat_map(|(address, holders)| holders.iter().map(|holder| (*address, holder)))
     }
 
-    /// The number of held or blocked addresses of this family, and the number of all addresses that ironlb may allocate.
+    /// The number of held or blocked addresses of this family, and the number of all addresses that ironlb may
+    /// allocate.
     pub(crate) fn count_used(&self, pool: &Pool, family: IpFamily, avoid_buggy: bool) -> (PoolSize, PoolSize) {
         let mut used: PoolSize = 0;
         let mut total: PoolSize = 0;
@@ -239,8 +243,8 @@ pub(crate) enum PoolPart {
 
 /// Where the search for a free address continues, for each part and family.
 ///
-/// While a plan is made, no address becomes free. So the search never goes back, and a plan that allocates a whole pool reads the pool
-/// once.
+/// While a plan is made, no address becomes free. So the search never goes back, and a plan that allocates a whole pool
+/// reads the pool once.
 #[derive(Debug, Default)]
 pub(crate) struct FreeCursor {
     /// The next address to look at. `None` at the end.

@@ -1,7 +1,7 @@
 //! The steps of the search for an address, for `ironlb explain`.
 //!
-//! This file has no rules. `explain` makes the same plan as the controller, and each line comes from the function that decided. So the
-//! explanation always agrees with the controller.
+//! This file has no rules. `explain` makes the same plan as the controller, and each line comes from the function that
+//! decided. So the explanation always agrees with the controller.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -19,7 +19,8 @@ use crate::precedence::{NotOffered, Offer};
 use crate::requested::wanted_families;
 use crate::verdict::Verdict;
 
-/// The plan, and the search for an address of each family of one Service. No search if the Service is not ours or does not exist.
+/// The plan, and the search for an address of each family of one Service. No search if the Service is not ours or does
+/// not exist.
 #[must_use]
 pub fn trace(snapshot: &Snapshot, overlay: &Overlay, id: &ServiceId) -> (Plan, Vec<AddressSearch>) {
     let mut trace = Trace { id, settled: BTreeMap::new(), idle: BTreeMap::new() };
@@ -39,7 +40,8 @@ pub struct AddressSearch {
     pub sought: Sought,
     /// An address that the Service held before its status was lost, and does not get back.
     pub lost: Option<LostAddress>,
-    /// Every Eip. Those that are offered come first, in the order in which they are tried. The others follow by priority and name.
+    /// Every Eip. Those that are offered come first, in the order in which they are tried. The others follow by
+    /// priority and name.
     pub eips: Vec<EipReport>,
     pub outcome: Option<Result<IpAddr, RefusalCause>>,
 }

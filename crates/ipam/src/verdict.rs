@@ -61,7 +61,8 @@ pub struct Verdict {
     pub notes: Vec<RefusalCause>,
     /// How to replace the addresses that are outside their Eip, excluded, or in conflict, with a kubectl command.
     pub advice: Option<String>,
-    /// True if the Service was ours or OpenELB's and is not ours now. ironlb then removes everything that ironlb or OpenELB wrote on it.
+    /// True if the Service was ours or OpenELB's and is not ours now. ironlb then removes everything that ironlb or
+    /// OpenELB wrote on it.
     pub no_longer_ours: bool,
     /// True if the snapshot does not show the last write on this Service yet, or on one that must move together
     /// with it. Nothing is decided until then.
@@ -107,8 +108,8 @@ impl Verdict {
         self.vips.iter().map(|vip| vip.address)
     }
 
-    /// The reason of the condition `ironlb.io/AddressAssigned`. The next plan reads it: only a Service with `Assigned` gives way after a
-    /// race of two leaders.
+    /// The reason of the condition `ironlb.io/AddressAssigned`. The next plan reads it: only a Service with `Assigned`
+    /// gives way after a race of two leaders.
     #[must_use]
     pub fn reason(&self) -> Reason {
         let notes = self.notes.iter().filter(|note| !matches!(note, RefusalCause::SecondFamilyMissing { .. }));
@@ -174,7 +175,8 @@ impl Verdict {
         entries
     }
 
-    /// The addresses of another load balancer to record. The record outlasts the status, and ends when ironlb serves the Service.
+    /// The addresses of another load balancer to record. The record outlasts the status, and ends when ironlb serves
+    /// the Service.
     fn inherited(&self, service: &Service) -> Vec<IpAddr> {
         if !self.vips.is_empty() {
             return Vec::new();

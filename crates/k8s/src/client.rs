@@ -26,12 +26,12 @@ use tower::{BoxError, Service, ServiceBuilder};
 use self::counters::Requests;
 use self::throttle::Throttle;
 
-/// The time limit of a request. A leader stops 10 s after its last renewal, and another one may start after 15 s. A request of the old
-/// leader must end in these 5 s, and 1 s is the margin.
+/// The time limit of a request. A leader stops 10 s after its last renewal, and another one may start after 15 s. A
+/// request of the old leader must end in these 5 s, and 1 s is the margin.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The time limit for one page of a list. Chosen, because a page has up to 500 objects and a busy API server sends 10,000 Services in a few
-/// seconds.
+/// The time limit for one page of a list. Chosen, because a page has up to 500 objects and a busy API server sends
+/// 10,000 Services in a few seconds.
 pub const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// TCP sends a keep-alive after this time without data, and one more a second later. So a silent connection ends after
@@ -39,7 +39,8 @@ pub const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 const KEEP_ALIVE_TIME: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The largest read buffer of a connection, in bytes. Chosen: less than the default of 400 KiB, because each speaker has several connections.
+/// The largest read buffer of a connection, in bytes. Chosen: less than the default of 400 KiB, because each speaker
+/// has several connections.
 const READ_BUFFER: usize = 32 * 1024;
 
 #[derive(Debug, Clone, Default)]
@@ -152,8 +153,8 @@ pub(crate) fn with_causes(error: &dyn std::error::Error) -> String {
 pub struct Clients {
     /// For everything except Leases.
     pub ordinary: Client,
-    /// For Leases. It has its own connections, so a renewal does not wait for a list. A read timeout ends a connection that no longer
-    /// works.
+    /// For Leases. It has its own connections, so a renewal does not wait for a list. A read timeout ends a connection
+    /// that no longer works.
     pub lease: Client,
     /// The pause that the API server requested from the ordinary client.
     pub throttle: Throttle,
@@ -199,7 +200,8 @@ impl Clients {
             return Ok(Self { server, ..Self::with_transport(config, socks)? });
         }
 
-        // Like kubectl, check an HTTPS proxy with the certificate authority of the kubeconfig. The exec plugin must not run for this.
+        // Like kubectl, check an HTTPS proxy with the certificate authority of the kubeconfig. The exec plugin must not
+        // run for this.
         let mut for_proxy = config.clone();
         for_proxy.auth_info.exec = None;
         let mut tunnel =
@@ -220,7 +222,8 @@ impl Clients {
     {
         let auth = config.auth_layer()?;
         if auth.is_some() {
-            // kube would run the exec plugin again to look for a certificate. A plugin may ask for a password each time.
+            // kube would run the exec plugin again to look for a certificate. A plugin may ask for a password each
+            // time.
             config.auth_info.exec = None;
         }
 
@@ -244,11 +247,12 @@ impl Clients {
 fn tcp_connector() -> HttpConnector {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
-    // Without this limit, the kernel retransmits data for minutes, even after the request of ironlb has timed out. A leader without a
-    // network connection could then write after another leader has started.
+    // Without this limit, the kernel retransmits data for minutes, even after the request of ironlb has timed out. A
+    // leader without a network connection could then write after another leader has started.
     #[cfg(target_os = "linux")]
     tcp.set_tcp_user_timeout(Some(REQUEST_TIMEOUT));
-    // A watch sends nothing, so it would not notice that packets are dropped or that the address of its node has changed.
+    // A watch sends nothing, so it would not notice that packets are dropped or that the address of its node has
+    // changed.
     tcp.set_keepalive(Some(KEEP_ALIVE_TIME));
     tcp.set_keepalive_interval(Some(KEEP_ALIVE_INTERVAL));
     tcp

@@ -1,6 +1,7 @@
 //! Leases: which controller leads, and which speakers still run.
 //!
-//! `election.rs` and `silence.rs` have the rules, without IO. `leadership.rs` and `speaker_leases.rs` send the requests.
+//! `election.rs` and `silence.rs` have the rules, without IO. `leadership.rs` and `speaker_leases.rs` send the
+//! requests.
 
 pub mod election;
 pub(crate) mod leadership;

@@ -1,7 +1,7 @@
 //! Everything that ironlb reads from the Kubernetes API server and writes to it.
 //!
-//! An object is translated into a value of `ironlb_model` when it arrives, and then dropped. A write carries out what the controller or the
-//! speaker decided. This crate decides nothing and knows no rule about Services or Eips.
+//! An object is translated into a value of `ironlb_model` when it arrives, and then dropped. A write carries out what
+//! the controller or the speaker decided. This crate decides nothing and knows no rule about Services or Eips.
 //!
 //! The parts:
 //! - [`client`] connects to the API server.

@@ -59,7 +59,8 @@ pub enum EndpointsOf<'a> {
     All,
 }
 
-/// Reads the cluster once, and these endpoints. If the user may not list all Services or namespaces, only the requested one is read.
+/// Reads the cluster once, and these endpoints. If the user may not list all Services or namespaces, only the requested
+/// one is read.
 pub async fn read_cluster(
     client: &Client,
     settings: &Settings,
@@ -174,8 +175,8 @@ async fn read_requested(
 
 /// Finds the Deployment of the controller in all namespaces. `None` if there is none.
 ///
-/// Without the permission to do so, it looks in the default namespace, and then in the user's own. In a pod of the controller, this is
-/// ironlb's namespace.
+/// Without the permission to do so, it looks in the default namespace, and then in the user's own. In a pod of the
+/// controller, this is ironlb's namespace.
 pub async fn controller(client: &Client, given_namespace: Option<&str>) -> Result<Option<Controller>, Missing> {
     match find_deployment(client, given_namespace).await {
         Ok(found) => Ok(found.map(read_controller)),
@@ -213,7 +214,8 @@ fn read_controller(deployment: Deployment) -> Controller {
     }
 }
 
-/// The namespace of the controller. A tenant can create a Deployment of the same name, so the ClusterRoleBinding decides.
+/// The namespace of the controller. A tenant can create a Deployment of the same name, so the ClusterRoleBinding
+/// decides.
 async fn controller_namespace(client: &Client) -> Result<String, WatchError> {
     let namespaces = match namespaces_with::<Deployment>(client, CONTROLLER).await {
         Err(WatchError::Refused { code: 403, .. }) => Vec::new(),

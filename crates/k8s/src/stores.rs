@@ -131,8 +131,8 @@ impl<K: Kind> Watched<K> {
     /// Reads all objects in a consistent list that begins after this call. Returns when the list is in the store.
     ///
     /// # Errors
-    /// [`WatchError`] if the list failed. The store is then unchanged. Each page has a time limit. The whole list has none, because a
-    /// list that always exceeds it would stop the controller forever.
+    /// [`WatchError`] if the list failed. The store is then unchanged. Each page has a time limit. The whole list has
+    /// none, because a list that always exceeds it would stop the controller forever.
     pub async fn list_fresh(&self) -> Result<(), WatchError> {
         let relists = self.relists.as_ref().ok_or(WatchError::Stopped)?;
         let (sender, receiver) = oneshot::channel();
@@ -230,14 +230,15 @@ impl Stores {
 
     /// The last time at which all objects were known to be current; `None` while they are current. Sends no request.
     ///
-    /// The objects are out of date before their first list, after 10 s without contact, and after a restore of etcd. Only a new list makes
-    /// them current again.
+    /// The objects are out of date before their first list, after 10 s without contact, and after a restore of etcd.
+    /// Only a new list makes them current again.
     #[must_use]
     pub fn out_of_date_since(&self) -> Option<Timestamp> {
         self.contact.out_of_date_since(now())
     }
 
-    /// How often etcd was seen to be restored from a backup. Versions from before a restore cannot be compared with later ones.
+    /// How often etcd was seen to be restored from a backup. Versions from before a restore cannot be compared with
+    /// later ones.
     #[must_use]
     pub fn restores(&self) -> u64 {
         self.contact.restores()
@@ -275,8 +276,8 @@ impl Stores {
         awaited
     }
 
-    /// The cluster as the watches show it now. `None` until every watch has finished its first list, because a missing object would look
-    /// deleted.
+    /// The cluster as the watches show it now. `None` until every watch has finished its first list, because a missing
+    /// object would look deleted.
     #[must_use]
     pub fn snapshot(&self, settings: &Settings) -> Option<Snapshot> {
         if !self.awaited().is_empty() {
@@ -339,7 +340,8 @@ impl Stores {
         all.into_iter().flatten().collect()
     }
 
-    /// The objects that cannot be read: the issue and the uid of each. They have no value, so decisions do not mention them.
+    /// The objects that cannot be read: the issue and the uid of each. They have no value, so decisions do not mention
+    /// them.
     #[must_use]
     pub fn unreadable(&self) -> Vec<(Issue, String)> {
         [

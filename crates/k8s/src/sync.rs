@@ -18,8 +18,8 @@ pub(crate) fn send_if_changed<T: PartialEq>(sender: &watch::Sender<T>, value: T)
     });
 }
 
-/// Wakes one loop. The signal carries no data, and ten signals wake the loop once. So a lost or repeated watch event does no harm. Clones
-/// are the same signal.
+/// Wakes one loop. The signal carries no data, and ten signals wake the loop once. So a lost or repeated watch event
+/// does no harm. Clones are the same signal.
 #[derive(Debug, Clone, Default)]
 pub struct Signal(Arc<Notify>);
 

@@ -1,7 +1,7 @@
 //! One watch: `kube_runtime::watcher` lists everything and follows the changes, and a `Store` keeps the result.
 //!
-//! `received.rs` parses an object, `kind.rs` translates it, and `store.rs` keeps the value. `freshness.rs` and `contact.rs` say whether the
-//! values are current.
+//! `received.rs` parses an object, `kind.rs` translates it, and `store.rs` keeps the value. `freshness.rs` and
+//! `contact.rs` say whether the values are current.
 
 pub(crate) mod contact;
 mod freshness;
@@ -34,16 +34,16 @@ use self::store::{Listing, Store};
 use crate::client::throttle::Throttle;
 use crate::client::{LIST_TIMEOUT, REQUEST_TIMEOUT, WatchError};
 
-/// The API server ends a watch after this time, plus up to as much again so that watches do not end together. `watcher` closes a silent
-/// connection 5 s later. Its default is 290 s.
+/// The API server ends a watch after this time, plus up to as much again so that watches do not end together. `watcher`
+/// closes a silent connection 5 s later. Its default is 290 s.
 const WATCH_TIME: Duration = Duration::from_secs(30);
 
-/// After a watch of at least this length, the back-off starts again. A shorter watch counts as failed. Otherwise ironlb would send
-/// requests without a pause to a proxy that ends each watch at once.
+/// After a watch of at least this length, the back-off starts again. A shorter watch counts as failed. Otherwise ironlb
+/// would send requests without a pause to a proxy that ends each watch at once.
 const MIN_WATCH_TIME: Duration = Duration::from_secs(1);
 
-/// The first delay after a failure. Chosen, because a restarting API server refuses requests for seconds, and a short interruption ends
-/// within milliseconds.
+/// The first delay after a failure. Chosen, because a restarting API server refuses requests for seconds, and a short
+/// interruption ends within milliseconds.
 const FIRST_DELAY: Duration = Duration::from_millis(200);
 
 /// The longest delay. ironlb detects at most this much later that the API server answers again.
@@ -161,7 +161,8 @@ impl<K: Kind> Watch<K> {
     /// Reads the newest state of all objects, and replaces the contents of the store in one step.
     async fn list(&mut self, events: &mut Events<K>) -> Result<(), WatchError> {
         let mut listing = Listing::new();
-        // `watcher` does not pass on the version of the list itself. The version of the store may be of an etcd before its restore.
+        // `watcher` does not pass on the version of the list itself. The version of the store may be of an etcd before
+        // its restore.
         let mut version = ResourceVersion(0);
         let mut slowest = Duration::ZERO;
         loop {
@@ -263,7 +264,8 @@ impl<K: Kind> Watch<K> {
     }
 }
 
-/// A client for `watcher`. It limits the time of requests and records when a watch is open, because `watcher` does neither.
+/// A client for `watcher`. It limits the time of requests and records when a watch is open, because `watcher` does
+/// neither.
 fn observed<K: Kind>(client: Client, store: Arc<Store<K>>) -> Client {
     let namespace = client.default_namespace().to_owned();
     let service = service_fn(move |request| send_observed(client.clone(), Arc::clone(&store), request));

@@ -1,7 +1,7 @@
 //! Writes to all objects except Leases. Each write of a [`Writer`] is one request, and returns its outcome.
 //!
-//! The patches are plain JSON, so tests can compare them. [`events`] has a queue of its own. [`crds`] and [`objects`] apply what the
-//! chart installs.
+//! The patches are plain JSON, so tests can compare them. [`events`] has a queue of its own. [`crds`] and [`objects`]
+//! apply what the chart installs.
 
 mod bgp;
 mod condition;
@@ -76,8 +76,8 @@ impl Writer {
         }
     }
 
-    /// Removes the finalizer of OpenELB from an Eip, BgpConf or BgpPeer. This needs its own request, because the status subresource of a
-    /// custom resource does not change metadata.
+    /// Removes the finalizer of OpenELB from an Eip, BgpConf or BgpPeer. This needs its own request, because the status
+    /// subresource of a custom resource does not change metadata.
     pub async fn remove_finalizer(&self, object: &ObjectRef, seen: ResourceVersion) -> Outcome {
         match object {
             ObjectRef::Eip(name) => self.remove_finalizer_of::<api::Eip>(name.as_str(), finalizer::EIP, seen).await,
@@ -127,8 +127,8 @@ impl Writer {
         speaker::apply::<api::SpeakerSummary>(&self.client, node.as_str(), status).await
     }
 
-    /// Marks the report of `node` as expired, and replaces its conditions. The rest stays, because a speaker that has only lost the API
-    /// server still uses its key and its addresses. A speaker that is back replaces the whole status.
+    /// Marks the report of `node` as expired, and replaces its conditions. The rest stays, because a speaker that has
+    /// only lost the API server still uses its key and its addresses. A speaker that is back replaces the whole status.
     pub async fn expire_speaker(&self, node: &NodeName) -> Outcome {
         // The summary comes first, because other nodes may withhold routes until they read it.
         // Conditions that the node has forged must go, or the admission policy refuses the write.

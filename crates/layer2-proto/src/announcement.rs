@@ -10,11 +10,12 @@ use crate::rate::{Bucket, Rate};
 
 /// Pauses between the announcements of one vip. The vip is announced at 0, 0.1, 1.1, 2.2 and 4 s.
 ///
-/// Chosen for three reasons. A frame can be lost. Linux can ignore an announcement if the neighbor entry is younger than a second
-/// (`locktime`), so three repeats come later than that. Some switches forward frames only seconds after the port is up.
+/// Chosen for three reasons. A frame can be lost. Linux can ignore an announcement if the neighbor entry is younger
+/// than a second (`locktime`), so three repeats come later than that. Some switches forward frames only seconds after
+/// the port is up.
 ///
-/// IPv6 vips have the same times, although RFC 4861 section 7.2.6 allows only three advertisements, a second apart. A client that misses
-/// all announcements of a new owner cannot reach the vip for half a minute (measured).
+/// IPv6 vips have the same times, although RFC 4861 section 7.2.6 allows only three advertisements, a second apart. A
+/// client that misses all announcements of a new owner cannot reach the vip for half a minute (measured).
 const SPACING: [Duration; 4] = [
     Duration::from_millis(100),
     Duration::from_millis(1_000),
@@ -54,8 +55,9 @@ impl Pending {
 ///                    +-------- gain ---------+      lose: from anywhere to idle, at once
 /// ```
 ///
-/// A pause begins when the previous announcement is taken. So a vip that waited for the rate limit is not announced twice in a
-/// row. The rate limit decides how long a round of many vips takes. Each vip is announced once before any vip is repeated.
+/// A pause begins when the previous announcement is taken. So a vip that waited for the rate limit is not announced
+/// twice in a row. The rate limit decides how long a round of many vips takes. Each vip is announced once before any
+/// vip is repeated.
 #[derive(Debug, Clone)]
 pub(crate) struct Schedule {
     pace: Rate,
@@ -66,7 +68,8 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// `pace` limits the announced vips: their rate and their burst. After the repeats, the announcement of each vip is repeated after each `refresh`.
+    /// `pace` limits the announced vips: their rate and their burst. After the repeats, the announcement of each vip is
+    /// repeated after each `refresh`.
     pub(crate) fn new(pace: Rate, refresh: Option<Duration>) -> Self {
         Self { pace, refresh, bucket: Bucket::default(), pending: BTreeMap::new(), queue: BTreeSet::new() }
     }

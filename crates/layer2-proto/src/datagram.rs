@@ -3,7 +3,8 @@
 //! The IP destination is always the broadcast address. So no kernel answers with an ICMP error, although no process has
 //! the port (RFC 1122 section 3.2.2), and the receiver needs no IPv4 address.
 //!
-//! Only a host on the LAN can make such a frame. A pod or a host behind a router cannot, because its packets are forwarded.
+//! Only a host on the LAN can make such a frame. A pod or a host behind a router cannot, because its packets are
+//! forwarded.
 
 use std::net::Ipv4Addr;
 
@@ -17,7 +18,8 @@ use pnet_packet::udp::{self, MutableUdpPacket, Udp, UdpPacket};
 /// The port of sender and receiver (RFC 4727 section 6, for experiments).
 pub const PORT: u16 = 1021;
 
-/// The time to live. Each router and each node that forwards a packet lowers it, so a forwarded packet never has 255 (RFC 5082).
+/// The time to live. Each router and each node that forwards a packet lowers it, so a forwarded packet never has 255
+/// (RFC 5082).
 pub const TTL: u8 = 255;
 
 const ETHERNET: usize = 14;
@@ -27,7 +29,8 @@ const UDP: usize = 8;
 /// The longest frame without a VLAN tag.
 pub const MAX_FRAME: usize = 1514;
 
-/// Makes a frame. `address` is 0.0.0.0 if the interface has no IPv4 address, as in DHCP. `None` if the payload is too long.
+/// Makes a frame. `address` is 0.0.0.0 if the interface has no IPv4 address, as in DHCP. `None` if the payload is too
+/// long.
 #[must_use]
 pub fn frame(source: MacAddr, destination: MacAddr, address: Ipv4Addr, payload: &[u8]) -> Option<Vec<u8>> {
     let mut bytes = vec![0; ETHERNET + IPV4 + UDP + payload.len()];

@@ -29,7 +29,8 @@ pub enum DropReason {
     Reply,
     /// The ARP operation is neither request nor reply.
     UnknownOperation,
-    /// Another station uses one of our vips. [`Output::ForeignClaim`](crate::Output::ForeignClaim) reports the conflict.
+    /// Another station uses one of our vips. [`Output::ForeignClaim`](crate::Output::ForeignClaim) reports the
+    /// conflict.
     ForeignClaim,
     /// The request is for an address that is not a vip of this interface.
     NotOurs,

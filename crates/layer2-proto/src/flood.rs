@@ -1,7 +1,7 @@
 //! Which hosts flood a socket.
 //!
-//! A flood fills the receive buffer, and the frames of all other hosts are lost. So the kernel must pass only a sample of the frames of a
-//! flooding host. The sample shows whether the flood goes on.
+//! A flood fills the receive buffer, and the frames of all other hosts are lost. So the kernel must pass only a sample
+//! of the frames of a flooding host. The sample shows whether the flood goes on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

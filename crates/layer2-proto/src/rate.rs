@@ -13,7 +13,8 @@ pub struct Rate {
 }
 
 impl Rate {
-    /// `per_second` is the long-term rate. `burst` is the number that may follow each other without a pause. Zero counts as one.
+    /// `per_second` is the long-term rate. `burst` is the number that may follow each other without a pause. Zero
+    /// counts as one.
     #[must_use]
     pub const fn new(per_second: u32, burst: u32) -> Self {
         Self { per_second: at_least_one(per_second), burst: at_least_one(burst) }
@@ -63,14 +64,14 @@ impl Bucket {
     }
 }
 
-/// Number of buckets for all senders. Chosen: Linux' neighbor table has the same limit (`gc_thresh3`), and the buckets need only
-/// 8 KiB for each interface.
+/// Number of buckets for all senders. Chosen: Linux' neighbor table has the same limit (`gc_thresh3`), and the buckets
+/// need only 8 KiB for each interface.
 const SOURCES: usize = 1024;
 
 /// One bucket for each sender, in fixed memory. Senders with the same hash share a bucket.
 ///
-/// An attacker could choose a MAC address that shares another sender's bucket. This is no new risk: the attacker could also use
-/// the other sender's MAC address.
+/// An attacker could choose a MAC address that shares another sender's bucket. This is no new risk: the attacker could
+/// also use the other sender's MAC address.
 #[derive(Debug, Clone)]
 pub(crate) struct Sources {
     buckets: Vec<Bucket>,

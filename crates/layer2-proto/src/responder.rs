@@ -11,11 +11,12 @@ use crate::drop_reason::DropReason;
 use crate::packet::{Frame, Packet, arp};
 use crate::rate::{Bucket, Rate, Sources};
 
-/// A continuing conflict is reported once in this time. Chosen: readers react within seconds, and a storm of frames must not
-/// delay the first report of another vip.
+/// A continuing conflict is reported once in this time. Chosen: readers react within seconds, and a storm of frames
+/// must not delay the first report of another vip.
 const CONFLICT_REPEAT: Duration = Duration::from_secs(1);
 
-/// At most this number of hosts is reported for a vip in [`CONFLICT_REPEAT`]. One host can send frames with many MAC addresses.
+/// At most this number of hosts is reported for a vip in [`CONFLICT_REPEAT`]. One host can send frames with many MAC
+/// addresses.
 const CONFLICTING_HOSTS: usize = 4;
 
 /// A limit that is extended within this time after its end was only late. Other nodes wait as long for a speaker that
@@ -25,20 +26,22 @@ const EXTENDED_WITHIN: Duration = Duration::from_secs(2);
 /// Limits for the frames that a responder sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Config {
-    /// Answers to one sender. The default is 2,000 a second. Chosen: a router that lost its table of neighbors sends requests for all its
-    /// vips in one burst, and must get all answers. This load is small for the node.
+    /// Answers to one sender. The default is 2,000 a second. Chosen: a router that lost its table of neighbors sends
+    /// requests for all its vips in one burst, and must get all answers. This load is small for the node.
     pub per_source: Rate,
-    /// Answers to all senders. The default is 10,000 a second. Chosen: this needs a twentieth of a core (measured: 20,000 a
-    /// second need 10.7 % of one). When three quarters of the limit are used, probes get no answer. The last quarter is for requests.
+    /// Answers to all senders. The default is 10,000 a second. Chosen: this needs a twentieth of a core (measured:
+    /// 20,000 a second need 10.7 % of one). When three quarters of the limit are used, probes get no answer. The last
+    /// quarter is for requests.
     pub total: Rate,
-    /// A host floods if it sends more frames than this in a second ([`Floods`](crate::Floods)). The default is 20,000. Chosen: these frames
-    /// need a tenth of a core.
+    /// A host floods if it sends more frames than this in a second ([`Floods`](crate::Floods)). The default is 20,000.
+    /// Chosen: these frames need a tenth of a core.
     pub flood: u32,
-    /// Announced vips, with two frames for an IPv4 vip, one more for each gateway, and one frame for an IPv6 vip. The default is 500 a second. Chosen: access switches
-    /// limit ARP to about 1,000 frames a second. The default for a burst is 50 vips, because small limiters hold that many frames.
+    /// Announced vips, with two frames for an IPv4 vip, one more for each gateway, and one frame for an IPv6 vip. The
+    /// default is 500 a second. Chosen: access switches limit ARP to about 1,000 frames a second. The default for a
+    /// burst is 50 vips, because small limiters hold that many frames.
     pub announcements: Rate,
-    /// Repeats the gratuitous ARP or Neighbor Advertisement of each vip after this time, for routers that forget it. Off by
-    /// default: hosts repeat their requests.
+    /// Repeats the gratuitous ARP or Neighbor Advertisement of each vip after this time, for routers that forget it.
+    /// Off by default: hosts repeat their requests.
     pub refresh: Option<Duration>,
 }
 
@@ -72,10 +75,11 @@ pub enum PacketType {
 /// An input of a responder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input<'a> {
-    /// All vips for which this interface answers. A vip that is no longer in the set is not answered or announced any more. A new
-    /// vip is announced.
+    /// All vips for which this interface answers. A vip that is no longer in the set is not answered or announced any
+    /// more. A new vip is announced.
     SetVips(BTreeSet<IpAddr>),
-    /// Sends gratuitous ARP or unsolicited Neighbor Advertisements for these vips, as if they were new. Other vips are ignored.
+    /// Sends gratuitous ARP or unsolicited Neighbor Advertisements for these vips, as if they were new. Other vips are
+    /// ignored.
     Announce(BTreeSet<IpAddr>),
     /// Announces these vips once, because another host uses them.
     Defend(BTreeSet<IpAddr>),
@@ -83,10 +87,11 @@ pub enum Input<'a> {
     SetMac(Option<MacAddr>),
     /// The MAC addresses of all interfaces of this host. Their frames are neither answered nor conflicts.
     SetHostMacs(BTreeSet<MacAddr>),
-    /// The IPv4 gateways on the LAN. Some routers ignore announcements and learn only from requests, so each IPv4 vip also sends requests for them.
+    /// The IPv4 gateways on the LAN. Some routers ignore announcements and learn only from requests, so each IPv4 vip
+    /// also sends requests for them.
     SetGateways(BTreeSet<Ipv4Addr>),
-    /// Whether the interface can send frames. It cannot without a carrier or socket, or if it is down. When the link comes up,
-    /// every vip is announced.
+    /// Whether the interface can send frames. It cannot without a carrier or socket, or if it is down. When the link
+    /// comes up, every vip is announced.
     SetLink {
         /// True if the interface can send frames.
         up: bool,
@@ -142,7 +147,8 @@ pub enum Output {
     },
     /// The received frame got no answer.
     Ignored(DropReason),
-    /// A conflict: another station uses one of our vips (RFC 5227 section 2.4). Reported once a second for each vip and station.
+    /// A conflict: another station uses one of our vips (RFC 5227 section 2.4). Reported once a second for each vip and
+    /// station.
     ForeignClaim {
         /// The vip.
         vip: IpAddr,

@@ -1,9 +1,10 @@
-//! Measures the latency of ARP or Neighbor Discovery answers, and compares it with the kernel's answers on the same link in the same run.
+//! Measures the latency of ARP or Neighbor Discovery answers, and compares it with the kernel's answers on the same
+//! link in the same run.
 //!
-//! `arp_latency [--family 4|6] [--rate PER_SECOND] [--count N] [--busy THREADS]`, as root. The program creates its own network namespace. Blocks of
-//! requests for an address of the kernel and for a vip alternate, so that both are measured under the same load. `--busy` adds threads
-//! that only use CPU time. The last line is for scripts: `ratio_p50=... vip_p50_us=... vip_p99_us=... kernel_p50_us=... kernel_p99_us=...
-//! lost=...`.
+//! `arp_latency [--family 4|6] [--rate PER_SECOND] [--count N] [--busy THREADS]`, as root. The program creates its own
+//! network namespace. Blocks of requests for an address of the kernel and for a vip alternate, so that both are
+//! measured under the same load. `--busy` adds threads that only use CPU time. The last line is for scripts:
+//! `ratio_p50=... vip_p50_us=... vip_p99_us=... kernel_p50_us=... kernel_p99_us=... lost=...`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -173,8 +174,8 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// Sends one block of requests at a steady rate, and measures the time until each answer. Polls for the answer without sleeping, so that
-/// the wake-up of this thread is not measured.
+/// Sends one block of requests at a steady rate, and measures the time until each answer. Polls for the answer without
+/// sleeping, so that the wake-up of this thread is not measured.
 fn measure(socket: &PacketSocket, station: IpAddr, target: IpAddr, pause: Duration, sample: &mut Sample) -> Result<()> {
     let mut request = Packet::probe(STATION, target);
     match (&mut request, station) {

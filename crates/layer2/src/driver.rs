@@ -1,7 +1,8 @@
-//! The thread of one interface: waits for frames, deadlines and changes, gives them to the state machine, and sends its output.
+//! The thread of one interface: waits for frames, deadlines and changes, gives them to the state machine, and sends its
+//! output.
 //!
-//! [`crate::Layer2`] starts the thread for the first vip on an interface and ends it after the last one. The thread waits while the
-//! interface is down or missing. If it panics, the next [`crate::Layer2::set`] reports that.
+//! [`crate::Layer2`] starts the thread for the first vip on an interface and ends it after the last one. The thread
+//! waits while the interface is down or missing. If it panics, the next [`crate::Layer2::set`] reports that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,18 +23,21 @@ use crate::counters::{Counters, OfVip, VipCounters};
 use crate::mailbox::{Fence, Mailbox, Wanted};
 use crate::raw::{Binding, FRAME_BUFFER, PacketSocket, Protocol};
 
-/// Frames of one protocol received before deadlines and changes are checked again. Chosen, because 64 frames take well under a millisecond.
+/// Frames of one protocol received before deadlines and changes are checked again. Chosen, because 64 frames take well
+/// under a millisecond.
 const BATCH: usize = 64;
 
-/// The thread may use a fifth of a core in the long run. Chosen: nearly twice the CPU time that 20,000 answers a second take
-/// (measured: 10.7 %), and little enough that the whole speaker needs less than a quarter of a core during a flood of requests.
+/// The thread may use a fifth of a core in the long run. Chosen: nearly twice the CPU time that 20,000 answers a second
+/// take (measured: 10.7 %), and little enough that the whole speaker needs less than a quarter of a core during a flood
+/// of requests.
 const CPU_DIVISOR: u32 = 5;
 
-/// CPU time that may be used in one burst after a pause. Chosen: enough for some ten thousand frames, as after a power cut of the LAN.
+/// CPU time that may be used in one burst after a pause. Chosen: enough for some ten thousand frames, as after a power
+/// cut of the LAN.
 const CPU_BURST: Duration = Duration::from_millis(50);
 
-/// Waits between attempts to open a socket. Chosen: short, because the vips are unreachable meanwhile. A change of the interfaces ends a
-/// wait.
+/// Waits between attempts to open a socket. Chosen: short, because the vips are unreachable meanwhile. A change of the
+/// interfaces ends a wait.
 const SHORTEST_RETRY: Duration = Duration::from_millis(50);
 const LONGEST_RETRY: Duration = Duration::from_secs(1);
 
@@ -47,7 +51,8 @@ pub enum Observation {
         /// On the clock of [`ironlb_host::clock::now`].
         at: Timestamp,
     },
-    /// A new vip was announced for the first time. If there are many new vips, the pace of announcements delays some of them.
+    /// A new vip was announced for the first time. If there are many new vips, the pace of announcements delays some of
+    /// them.
     Announced { vip: IpAddr, at: Timestamp },
 }
 
@@ -69,7 +74,8 @@ pub(crate) struct Driver {
 /// The sockets, and the time of the next attempt to open a missing one.
 #[derive(Debug)]
 struct Link {
-    /// The protocols of the vips so far. Each gets a socket. Without an IPv6 vip, the kernel filters no IPv6 packets for this thread.
+    /// The protocols of the vips so far. Each gets a socket. Without an IPv6 vip, the kernel filters no IPv6 packets
+    /// for this thread.
     protocols: BTreeSet<Protocol>,
     sockets: BTreeMap<Protocol, PacketSocket>,
     backoff: Backoff,
@@ -171,8 +177,8 @@ impl Driver {
         }
     }
 
-    /// Pauses when this thread has used its CPU share. Frames that do not fit into the socket's buffer are lost, as by the rate limit. A
-    /// change of the vips ends the pause.
+    /// Pauses when this thread has used its CPU share. Frames that do not fit into the socket's buffer are lost, as by
+    /// the rate limit. A change of the vips ends the pause.
     fn limit_cpu_use(&self, share: &mut CpuShare) {
         let pause = share.pause(now(), thread_cpu_time());
         if !pause.is_zero() {
@@ -310,8 +316,8 @@ impl Driver {
         self.counters.socket_open.store(false, Ordering::Relaxed);
     }
 
-    /// Handles at most a batch of frames of this protocol and returns their number. Reads time and fence for each frame, because the
-    /// process may have been frozen between two frames.
+    /// Handles at most a batch of frames of this protocol and returns their number. Reads time and fence for each
+    /// frame, because the process may have been frozen between two frames.
     fn receive(&mut self, protocol: Protocol, link: &mut Link, limit: &mut Option<Timestamp>) -> usize {
         let mut buffer = [0; FRAME_BUFFER];
         for taken in 0..BATCH {

@@ -9,8 +9,8 @@ use socket2::SockFilter;
 
 /// Which frames a socket receives.
 ///
-/// A packet socket is for one Ethernet type or for all. For all, the kernel would run the filter on every frame of the interface. So each
-/// protocol has its own socket.
+/// A packet socket is for one Ethernet type or for all. For all, the kernel would run the filter on every frame of the
+/// interface. So each protocol has its own socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Protocol {
     /// ARP for IPv4 over Ethernet.
@@ -51,12 +51,13 @@ impl Protocol {
 
     /// A part of [`program`]. Only frames of this protocol that are for this host reach the next part.
     ///
-    /// No other frame needs an answer, and none may count as a flood of its sender. The kernel treats the frames of a VLAN that this node
-    /// does not have as frames for another host.
+    /// No other frame needs an answer, and none may count as a flood of its sender. The kernel treats the frames of a
+    /// VLAN that this node does not have as frames for another host.
     fn filter(self) -> Vec<SockFilter> {
         // SKF_AD_OFF (-0x1000) + SKF_AD_PKTTYPE (4): the kernel's classification of the frame, not one of its bytes.
         const PACKET_TYPE: u32 = 0xffff_f004;
-        // The lower types are unicast to this host, broadcast and multicast. The next one is for frames that this host sent.
+        // The lower types are unicast to this host, broadcast and multicast. The next one is for frames that this host
+        // sent.
         let other_host = u32::from(libc::PACKET_OTHERHOST);
         match self {
             Self::Arp => vec![
@@ -122,7 +123,8 @@ pub(crate) fn program(index: u32, protocol: Protocol, flooders: &BTreeSet<MacAdd
     // SKF_AD_OFF (-0x1000) + SKF_AD_RANDOM (56).
     const RANDOM: u32 = 0xffff_f038;
 
-    // A socket on an interface also gets the frames of the interface's VLANs, without their tags. They have the index of the VLAN's interface.
+    // A socket on an interface also gets the frames of the interface's VLANs, without their tags. They have the index
+    // of the VLAN's interface.
     let mut program = vec![
         SockFilter::new(LOAD_WORD, 0, 0, INTERFACE),
         SockFilter::new(JUMP_IF_EQUAL, 1, 0, index),

@@ -1,7 +1,8 @@
 //! Membership in the solicited-node groups of IPv6 vips.
 //!
-//! NICs, and switches with MLD snooping, pass a solicitation only to members of its group. If an ordinary IPv6 socket joins the
-//! group, the kernel sets the filter of the interface and sends MLD reports to the switch. A packet socket cannot do this.
+//! NICs, and switches with MLD snooping, pass a solicitation only to members of its group. If an ordinary IPv6 socket
+//! joins the group, the kernel sets the filter of the interface and sends MLD reports to the switch. A packet socket
+//! cannot do this.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -15,7 +16,8 @@ use socket2::{Domain, Socket, Type};
 use tokio::sync::{mpsc, watch};
 use tracing::warn;
 
-/// Time until the next attempt after a failure. Chosen: a change of the interfaces, the usual reason for success, ends the wait.
+/// Time until the next attempt after a failure. Chosen: a change of the interfaces, the usual reason for success, ends
+/// the wait.
 const RETRY: Duration = Duration::from_secs(10);
 
 /// A group, and the index of the interface on which it is joined.
@@ -23,8 +25,8 @@ type Membership = (u32, Ipv6Addr);
 
 /// The groups that a process has joined. The kernel leaves them when the value is dropped.
 ///
-/// The kernel limits the memory of a socket (sysctl `net.core.optmem_max`). A socket joins 2,340 groups with 128 KiB, and 365 with 20 KiB,
-/// the default of older kernels (measured). 10,000 groups take a second (measured).
+/// The kernel limits the memory of a socket (sysctl `net.core.optmem_max`). A socket joins 2,340 groups with 128 KiB,
+/// and 365 with 20 KiB, the default of older kernels (measured). 10,000 groups take a second (measured).
 #[derive(Debug, Default)]
 pub(crate) struct Groups {
     sockets: Vec<(Socket, BTreeSet<Membership>)>,
@@ -34,7 +36,8 @@ impl Groups {
     /// Leaves all other groups, and joins the missing ones.
     ///
     /// # Errors
-    /// The first failure. `ENODEV` if an interface was removed, `EINVAL` if it has no IPv6. All other groups are joined.
+    /// The first failure. `ENODEV` if an interface was removed, `EINVAL` if it has no IPv6. All other groups are
+    /// joined.
     pub(crate) fn set(&mut self, wanted: &BTreeSet<Membership>) -> io::Result<()> {
         for (socket, joined) in &mut self.sockets {
             for (index, group) in joined.extract_if(.., |membership| !wanted.contains(membership)) {
@@ -97,10 +100,12 @@ fn wanted_groups(interfaces: &Interfaces, vips: &BTreeMap<InterfaceName, BTreeSe
     wanted
 }
 
-/// Joins the groups of all vips, on interfaces that are up. When an interface comes up or is created again, its groups are joined again.
-/// The groups of vips that `again` receives are left and joined again, because a switch may have forgotten them.
+/// Joins the groups of all vips, on interfaces that are up. When an interface comes up or is created again, its groups
+/// are joined again. The groups of vips that `again` receives are left and joined again, because a switch may have
+/// forgotten them.
 ///
-/// This is not done by the threads that answer. The kernel can let a join wait for seconds while many pods start and stop.
+/// This is not done by the threads that answer. The kernel can let a join wait for seconds while many pods start and
+/// stop.
 pub(crate) async fn follow(
     mut interfaces: watch::Receiver<Arc<Interfaces>>,
     mut vips: watch::Receiver<BTreeMap<InterfaceName, BTreeSet<IpAddr>>>,

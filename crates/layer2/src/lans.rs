@@ -21,22 +21,25 @@ use tracing::{debug, warn};
 
 use crate::raw::{FRAME_BUFFER, PacketSocket, Protocol};
 
-/// After the last probe, answers of other hosts are read for this long. Chosen: longer than a speaker needs to find out whether a node is
-/// dead.
+/// After the last probe, answers of other hosts are read for this long. Chosen: longer than a speaker needs to find out
+/// whether a node is dead.
 const ANSWERS: Duration = Duration::from_secs(3);
 
-/// The number of frames that are read within [`BATCH_TIME`] without a pause. Chosen: the replies of 100 speakers to one request.
+/// The number of frames that are read within [`BATCH_TIME`] without a pause. Chosen: the replies of 100 speakers to one
+/// request.
 const BATCH: u32 = 100;
 const BATCH_TIME: Duration = Duration::from_millis(100);
 
-/// The pause after a full batch, in which a flood of frames costs nothing: five times the CPU time of the batch, within these limits. The loop
-/// does its other work meanwhile. Chosen: a flood costs a sixth of a core, and the hellos of other speakers are still read in time.
+/// The pause after a full batch, in which a flood of frames costs nothing: five times the CPU time of the batch, within
+/// these limits. The loop does its other work meanwhile. Chosen: a flood costs a sixth of a core, and the hellos of
+/// other speakers are still read in time.
 const PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(100)];
 
 /// A host floods if it sends more hellos than this in a second. A speaker sends at most 500 replies.
 const FLOOD_OF_HELLOS: u32 = 600;
 
-/// The same for ARP, and for Neighbor Discovery. Chosen: twice the frames of a node that announces 500 vips a second. The batches allow 5,000.
+/// The same for ARP, and for Neighbor Discovery. Chosen: twice the frames of a node that announces 500 vips a second.
+/// The batches allow 5,000.
 const FLOOD_OF_OTHERS: u32 = 3_000;
 
 /// What was heard on a LAN.
@@ -64,7 +67,8 @@ struct Sockets {
 pub struct Lans {
     interfaces: watch::Receiver<Arc<Interfaces>>,
     sockets: BTreeMap<InterfaceName, Sockets>,
-    /// The interface of the last frame. The next frame is read from the interfaces after it first, so that a busy LAN does not hide another.
+    /// The interface of the last frame. The next frame is read from the interfaces after it first, so that a busy LAN
+    /// does not hide another.
     last: Option<InterfaceName>,
     batch: u32,
     batch_ends: Timestamp,
@@ -117,7 +121,8 @@ impl Lans {
         }
     }
 
-    /// Probes the address of another node with an ordinary request, which does not disturb the duplicate address detection of that node.
+    /// Probes the address of another node with an ordinary request, which does not disturb the duplicate address
+    /// detection of that node.
     ///
     /// # Errors
     /// The interface is missing or cannot send now.
@@ -272,7 +277,8 @@ impl Listener {
         self.socket.get_ref().send(frame)
     }
 
-    /// Reads until `parse` accepts a frame. `None` if no frame is waiting, and the socket then wakes the task. Also `None` if the batch is full.
+    /// Reads until `parse` accepts a frame. `None` if no frame is waiting, and the socket then wakes the task. Also
+    /// `None` if the batch is full.
     fn read<T>(&mut self, context: &mut Context<'_>, batch: &mut u32, parse: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
         // The speaker calls this function before each of its hellos, so the end of a flood needs no timer.
         if self.floods.poll_change(now()) {

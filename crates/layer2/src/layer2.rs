@@ -16,7 +16,8 @@ use crate::groups;
 use crate::mailbox::{Fence, Mailbox, applied, lock};
 use crate::raw::PacketSocket;
 
-/// Observations that wait for a reader. Chosen: a speaker announces at most 500 vips a second, and its loop reads within some milliseconds.
+/// Observations that wait for a reader. Chosen: a speaker announces at most 500 vips a second, and its loop reads
+/// within some milliseconds.
 const OBSERVATIONS: usize = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,8 +85,8 @@ impl Fences {
 
 type Workers = Arc<Mutex<BTreeMap<InterfaceName, Worker>>>;
 
-/// Answers ARP and Neighbor Discovery for vips, with one thread for each interface in use. Dropping it ends all threads, and no vip is
-/// answered any more.
+/// Answers ARP and Neighbor Discovery for vips, with one thread for each interface in use. Dropping it ends all
+/// threads, and no vip is answered any more.
 #[derive(Debug)]
 pub struct Layer2 {
     config: Config,
@@ -145,10 +146,10 @@ impl Layer2 {
 
     /// Answers for exactly these vips on these interfaces.
     ///
-    /// When it returns, no removed vip is answered any more. Each new vip is answered, if its interface is up, and the first new vips were
-    /// announced once. [`Observation::Announced`] follows for each new vip.
-    /// Removals come first, so a vip that moves to another interface is never answered on both. An interface that does not exist yet may
-    /// come later. The multicast groups of IPv6 vips are joined at the same time, and `set` does not wait for them.
+    /// When it returns, no removed vip is answered any more. Each new vip is answered, if its interface is up, and the
+    /// first new vips were announced once. [`Observation::Announced`] follows for each new vip. Removals come first, so
+    /// a vip that moves to another interface is never answered on both. An interface that does not exist yet may come
+    /// later. The multicast groups of IPv6 vips are joined at the same time, and `set` does not wait for them.
     ///
     /// If the future is dropped early, only a part is done: call it again with the same vips.
     ///
@@ -168,12 +169,12 @@ impl Layer2 {
         removed.and(added)
     }
 
-    /// From these times on, nothing is answered and announced on the interfaces. An interface that is missing has passed its limit. `None`, as
-    /// at the start, sets no limits.
+    /// From these times on, nothing is answered and announced on the interfaces. An interface that is missing has
+    /// passed its limit. `None`, as at the start, sets no limits.
     ///
-    /// The threads read the limit for each frame, so it also holds in a process that was frozen. Before you extend a limit that has passed,
-    /// remove the lost vips by [`Layer2::set`]. An extension within 2 s answers the requests that have waited. A
-    /// later one announces all remaining vips.
+    /// The threads read the limit for each frame, so it also holds in a process that was frozen. Before you extend a
+    /// limit that has passed, remove the lost vips by [`Layer2::set`]. An extension within 2 s answers the requests
+    /// that have waited. A later one announces all remaining vips.
     pub fn set_valid_until(&self, limits: Option<BTreeMap<InterfaceName, Timestamp>>) {
         let mut fences = lock(&self.fences);
         if fences.limits == limits {
@@ -207,7 +208,8 @@ impl Layer2 {
         }
     }
 
-    /// Sets the gateways of the node and of the Eips. They get an ARP request with each gratuitous ARP, because some routers ignore that.
+    /// Sets the gateways of the node and of the Eips. They get an ARP request with each gratuitous ARP, because some
+    /// routers ignore that.
     pub fn set_gateways(&self, gateways: &BTreeSet<IpAddr>) {
         if *lock(&self.gateways) != *gateways {
             lock(&self.gateways).clone_from(gateways);
@@ -303,8 +305,8 @@ impl Layer2 {
         }
 
         for (mut worker, generation) in stopping {
-            // Does not wait for the end of the thread: the thread needs 12 ms to close a socket (measured), and during an upgrade the next
-            // speaker of this node would answer later.
+            // Does not wait for the end of the thread: the thread needs 12 ms to close a socket (measured), and during
+            // an upgrade the next speaker of this node would answer later.
             applied(&mut worker.progress, generation).await;
         }
     }

@@ -17,11 +17,12 @@ use tokio::io::unix::AsyncFd;
 use crate::filter;
 pub use crate::filter::Protocol;
 
-/// Receive buffer of a socket in bytes. It holds about 500 frames, as the kernel counts their size: half a second at 1,000 frames a second.
+/// Receive buffer of a socket in bytes. It holds about 500 frames, as the kernel counts their size: half a second at
+/// 1,000 frames a second.
 const RECEIVE_BUFFER: usize = 256 * 1024;
 
-/// Bytes that are read of a frame: the longest frame of ordinary Ethernet, because the checksum of a solicitation covers all its options.
-/// Longer frames are cut.
+/// Bytes that are read of a frame: the longest frame of ordinary Ethernet, because the checksum of a solicitation
+/// covers all its options. Longer frames are cut.
 pub const FRAME_BUFFER: usize = 1514;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,7 +96,8 @@ impl PacketSocket {
     /// Sends a complete frame.
     ///
     /// # Errors
-    /// `ENETDOWN` while the interface is down, `ENOBUFS` or `WouldBlock` if its queue is full, `ENXIO` if it was removed.
+    /// `ENETDOWN` while the interface is down, `ENOBUFS` or `WouldBlock` if its queue is full, `ENXIO` if it was
+    /// removed.
     pub fn send(&self, frame: &[u8]) -> io::Result<()> {
         self.socket.send(frame).map(drop)
     }
@@ -105,7 +107,8 @@ impl PacketSocket {
     /// # Errors
     /// `ENETDOWN` once after the interface went down. The socket stays usable.
     pub fn receive<'a>(&self, buffer: &'a mut [u8; FRAME_BUFFER]) -> io::Result<Option<(&'a [u8], PacketType)>> {
-        // SAFETY: bytes that are initialized are also valid as maybe initialized ones, and `recv_from` writes nothing uninitialized.
+        // SAFETY: bytes that are initialized are also valid as maybe initialized ones, and `recv_from` writes nothing
+        // uninitialized.
         let writable =
             unsafe { std::slice::from_raw_parts_mut(buffer.as_mut_ptr().cast::<MaybeUninit<u8>>(), FRAME_BUFFER) };
         let (length, address) = match self.socket.recv_from(writable) {
@@ -151,8 +154,8 @@ impl AsRawFd for PacketSocket {
 }
 
 fn link_address(address: &SockAddr) -> libc::sockaddr_ll {
-    // SAFETY: a SockAddr is a zeroed sockaddr_storage that the kernel has written into; it is larger than a sockaddr_ll, every bit
-    // pattern is a valid one, and `read_unaligned` needs no alignment.
+    // SAFETY: a SockAddr is a zeroed sockaddr_storage that the kernel has written into; it is larger than a
+    // sockaddr_ll, every bit pattern is a valid one, and `read_unaligned` needs no alignment.
     unsafe { address.as_ptr().cast::<libc::sockaddr_ll>().read_unaligned() }
 }
 

@@ -8,8 +8,8 @@ use ironlb_model::{Carrier, Interface, InterfaceName, Interfaces, Timestamp};
 /// A shorter loss of the carrier changes nothing. Chosen: longer than a bond needs to change its port.
 const LOST_AFTER: Duration = Duration::from_secs(1);
 
-/// The node is healthy again after this time with a carrier. Chosen: the forward delay of the spanning tree, in which a port has a carrier
-/// and passes no frame. A cable with a loose contact does not stay up for so long.
+/// The node is healthy again after this time with a carrier. Chosen: the forward delay of the spanning tree, in which a
+/// port has a carrier and passes no frame. A cable with a loose contact does not stay up for so long.
 const HEALTHY_AFTER: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Default)]
@@ -23,7 +23,8 @@ pub(crate) struct ClusterLink {
 }
 
 impl ClusterLink {
-    /// Returns true if the carrier has changed. `has_clients`: another link to clients or routers is up. Otherwise the node is simply away.
+    /// Returns true if the carrier has changed. `has_clients`: another link to clients or routers is up. Otherwise the
+    /// node is simply away.
     pub(crate) fn update(
         &mut self,
         address: Option<IpAddr>,

@@ -1,5 +1,5 @@
-//! The claims of a speaker as text, for the next speaker of its node. One line for each claim: `interface vip epoch`. Another line says since when
-//! and why the node has the vip: `vip since seconds cause`.
+//! The claims of a speaker as text, for the next speaker of its node. One line for each claim: `interface vip epoch`.
+//! Another line says since when and why the node has the vip: `vip since seconds cause`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -49,8 +49,8 @@ pub enum Input<'a> {
     Interfaces(Arc<Interfaces>),
     /// Other facts about this node.
     Facts(LocalFacts),
-    /// The keys of the cluster, the newest first: those that the last speaker of this node used, then those of the Secret. An empty list
-    /// changes nothing.
+    /// The keys of the cluster, the newest first: those that the last speaker of this node used, then those of the
+    /// Secret. An empty list changes nothing.
     Keys(&'a [HelloKey]),
     /// A hello arrived.
     Hello {
@@ -81,7 +81,8 @@ pub enum Input<'a> {
         /// The MAC address of the host.
         source: MacAddr,
     },
-    /// The answer to [`Output::TakeLock`] or [`Output::SkipLock`]: announce, and go on with the claims of the last speaker.
+    /// The answer to [`Output::TakeLock`] or [`Output::SkipLock`]: announce, and go on with the claims of the last
+    /// speaker.
     Adopt {
         /// The claims.
         claims: &'a HandOver,
@@ -159,12 +160,13 @@ pub struct Decision {
     pub heard: BTreeMap<InterfaceName, BTreeSet<NodeName>>,
     /// When each node last got a request for a planned move, such as a cordon.
     pub move_requests: BTreeMap<NodeName, Timestamp>,
-    /// False while a new speaker waits for its rules, and after [`Output::CloseBgp`] in a speaker that ends. Then the plan must not be applied.
+    /// False while a new speaker waits for its rules, and after [`Output::CloseBgp`] in a speaker that ends. Then the
+    /// plan must not be applied.
     pub runs_bgp: bool,
     /// The content of the Speaker object.
     pub report: Report,
-    /// The claims and the keys for the next speaker of this node. `None` if this speaker ends. Then it writes no file and corrects no
-    /// write of another process, because that may be the next speaker.
+    /// The claims and the keys for the next speaker of this node. `None` if this speaker ends. Then it writes no file
+    /// and corrects no write of another process, because that may be the next speaker.
     pub kept: Option<(HandOver, Vec<HelloKey>)>,
 }
 

@@ -1,11 +1,13 @@
-//! Everything that a speaker decides, as one state machine without a clock or a socket. The program and the simulation run the same code.
+//! Everything that a speaker decides, as one state machine without a clock or a socket. The program and the simulation
+//! run the same code.
 //!
-//! [`Speaker`] gets the objects, the interfaces, frames, the lock of the node, signals and the time. It returns answers, hellos, the BGP
-//! plan, the report, readiness and the end of the process. Crate `announce` says what should be announced, and crate `membership` is the
-//! protocol on each LAN. [`Pace`] says when a report or a file is written.
+//! [`Speaker`] gets the objects, the interfaces, frames, the lock of the node, signals and the time. It returns
+//! answers, hellos, the BGP plan, the report, readiness and the end of the process. Crate `announce` says what should
+//! be announced, and crate `membership` is the protocol on each LAN. [`Pace`] says when a report or a file is written.
 //!
 //! Invariants:
-//! - a speaker announces only while it has the lock of its node, or after the speaker with the lock has not answered for 5 s;
+//! - a speaker announces only while it has the lock of its node, or after the speaker with the lock has not answered
+//!   for 5 s;
 //! - each step of the life cycle ends, whatever the routers and other speakers do;
 //! - [`Speaker::poll_timeout`] returns every deadline;
 //! - nothing is decided before there is a snapshot.

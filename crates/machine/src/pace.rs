@@ -1,11 +1,13 @@
-//! When a speaker writes an object or a file: at once after a change, but not too often. Also when it corrects the write of another process.
+//! When a speaker writes an object or a file: at once after a change, but not too often. Also when it corrects the
+//! write of another process.
 
 use std::time::Duration;
 
 use ironlb_model::Timestamp;
 
-/// A correction waits for this time after the speaker's own last write. Chosen: longer than a watch needs to show that write. And two
-/// speakers of one node without the node lock both write for about 10 s, so they do not answer each other's writes.
+/// A correction waits for this time after the speaker's own last write. Chosen: longer than a watch needs to show that
+/// write. And two speakers of one node without the node lock both write for about 10 s, so they do not answer each
+/// other's writes.
 const CORRECT_AFTER: Duration = Duration::from_secs(10);
 
 /// The writes of one object or file.
@@ -103,7 +105,8 @@ mod tests {
     #[test]
     fn changes_failures_and_false_content_are_written_in_their_time() {
         let mut pace = Pace::new(INTERVAL);
-        // The time, the content, whether it is falsified, whether a write begins, the next call, and the end of the write.
+        // The time, the content, whether it is falsified, whether a write begins, the next call, and the end of the
+        // write.
         for (now, content, has_drifted, begins, again, end) in [
             (10, 1, false, true, None, None),
             (10, 2, false, false, None, Some(Ok(()))),

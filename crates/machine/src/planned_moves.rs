@@ -23,7 +23,8 @@ struct Wait {
 }
 
 impl PlannedMoves {
-    /// Finds new requests, and starts or ends the wait of the node `own`. `passed_request` is [`PathChecks::passed_request`].
+    /// Finds new requests, and starts or ends the wait of the node `own`. `passed_request` is
+    /// [`PathChecks::passed_request`].
     pub(crate) fn update(
         &mut self,
         snapshot: &Snapshot,
@@ -48,7 +49,8 @@ impl PlannedMoves {
                 self.requests.remove(&name);
                 continue;
             };
-            // With BGP, a node that returns moves connections too. An old failure would reset them although the filter is gone.
+            // With BGP, a node that returns moves connections too. An old failure would reset them although the filter
+            // is gone.
             let returns = before.is_out_of_rotation() && !node.is_out_of_rotation();
             let needs_check = is_request(&before, node) || (returns && has_blocked_paths);
             if !needs_check {

@@ -20,25 +20,27 @@ use crate::conflicts::HeardConflicts;
 use crate::planned_moves::PlannedMoves;
 use crate::{Decision, Event, Input, LocalFacts, Output, Staleness};
 
-/// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user notices the delay.
+/// Changes within this time are decided together. Chosen: a list of 10,000 objects causes a few decisions, and no user
+/// notices the delay.
 const DEBOUNCE: Duration = Duration::from_millis(5);
 
-/// Each Service and each node adds this time to [`pause_after`]. Chosen: on a busy node, a decision on 4,000 vips takes 40 ms. Its thread
-/// has a high priority, so the pause limits the thread to a tenth of a core.
+/// Each Service and each node adds this time to [`pause_after`]. Chosen: on a busy node, a decision on 4,000 vips takes
+/// 40 ms. Its thread has a high priority, so the pause limits the thread to a tenth of a core.
 const PAUSE_FOR_EACH: Duration = Duration::from_micros(100);
 
-/// The next decision after a node has claimed new vips. It balances the load with these claims. Chosen: long, because a decision on 10,000
-/// vips is slow, and no vip waits for this one.
+/// The next decision after a node has claimed new vips. It balances the load with these claims. Chosen: long, because a
+/// decision on 10,000 vips is slow, and no vip waits for this one.
 const DECISION_AFTER_CLAIMS: Duration = Duration::from_secs(1);
 
-/// A speaker that starts waits for this long for the API server. Then it uses the kept snapshot. Chosen: a working API server has answered
-/// by then, and routers wait for 30 s for a speaker that restarts.
+/// A speaker that starts waits for this long for the API server. Then it uses the kept snapshot. Chosen: a working API
+/// server has answered by then, and routers wait for 30 s for a speaker that restarts.
 const STALE_AFTER: Duration = Duration::from_secs(5);
 
 /// The wait after [`Input::AnswerFailed`]. Chosen: short, because vips are unreachable meanwhile.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The shortest time between two decisions on a cluster of this size. A failover does not wait. More frequent snapshots would be useless.
+/// The shortest time between two decisions on a cluster of this size. A failover does not wait. More frequent snapshots
+/// would be useless.
 #[must_use]
 pub fn pause_after(snapshot: &Snapshot) -> Duration {
     PAUSE_FOR_EACH.saturating_mul(u32::try_from(snapshot.services.len() + snapshot.nodes.len()).unwrap_or(u32::MAX))
@@ -46,8 +48,8 @@ pub fn pause_after(snapshot: &Snapshot) -> Duration {
 
 /// The state machine of a speaker.
 ///
-/// After each call, do what [`Speaker::poll_output`] returns until it returns `None`, and pass [`Speaker::valid_until`] to the part that
-/// answers. Call [`Speaker::handle_timeout`] at the time that [`Speaker::poll_timeout`] returns.
+/// After each call, do what [`Speaker::poll_output`] returns until it returns `None`, and pass [`Speaker::valid_until`]
+/// to the part that answers. Call [`Speaker::handle_timeout`] at the time that [`Speaker::poll_timeout`] returns.
 #[derive(Debug, Clone)]
 pub struct Speaker {
     config: Config,

@@ -175,8 +175,8 @@ impl Claimer {
             Candidacy::LastResort { .. } | Candidacy::HandsOver => return None,
         };
 
-        // Further candidates wait until the first one has probed a new vip. A vip that had an owner needs no such wait: each candidate
-        // sends its last probe after the claim of the candidate before.
+        // Further candidates wait until the first one has probed a new vip. A vip that had an owner needs no such wait:
+        // each candidate sends its last probe after the claim of the candidate before.
         if rank > 0 && is_probed && self.new.contains(&vip) {
             wait += NEW_VIP_PROBED_AFTER;
         }

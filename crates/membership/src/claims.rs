@@ -4,7 +4,8 @@ use std::net::IpAddr;
 
 use ironlb_model::{NodeName, compare_preference};
 
-/// Orders the claims on one vip. Each failover has an epoch that is one higher than all epochs that the new owner has seen.
+/// Orders the claims on one vip. Each failover has an epoch that is one higher than all epochs that the new owner has
+/// seen.
 ///
 /// Epochs are serial numbers (RFC 1982): 0 follows the largest value. So no hello can use up the epochs of a vip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -33,7 +34,8 @@ pub struct Claim {
     pub is_offered: bool,
 }
 
-/// True if the first of two claims on `vip` wins: the claim with the higher epoch, or else that of the node which the vip prefers.
+/// True if the first of two claims on `vip` wins: the claim with the higher epoch, or else that of the node which the
+/// vip prefers.
 ///
 /// Of any number of claims of different nodes, exactly one wins over all others if the epochs are less than 2^31 apart.
 #[must_use]

@@ -12,7 +12,8 @@ use crate::remark::{MAX_REMARKS, MemberId, Remark, RemarkKind};
 /// The first bytes of every hello. The last one is the format. It changes only if older speakers must ignore the hello.
 const MAGIC: [u8; 4] = *b"ilb\x03";
 
-/// The longest hello with its MACs. An IPv6 packet may have 1,280 bytes on every LAN (RFC 8200 section 5). The rest is for headers.
+/// The longest hello with its MACs. An IPv6 packet may have 1,280 bytes on every LAN (RFC 8200 section 5). The rest is
+/// for headers.
 const MAX_LENGTH: usize = 1_200;
 
 const READY: u8 = 1;
@@ -193,7 +194,8 @@ impl Hello {
         bytes
     }
 
-    /// Reads a hello. Ignores bytes after the last field: later versions append fields. `None` if the bytes are not a valid hello.
+    /// Reads a hello. Ignores bytes after the last field: later versions append fields. `None` if the bytes are not a
+    /// valid hello.
     #[must_use]
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let mut bytes = Bytes(bytes.strip_prefix(&MAGIC)?);

@@ -64,7 +64,8 @@ pub struct Expected {
 pub struct Election {
     /// The vips that this node may own. It stops answering for all others.
     pub candidacies: BTreeMap<IpAddr, Candidacy>,
-    /// The vips to probe before the first answer: by the snapshot, no node has announced them yet. The snapshot can be late.
+    /// The vips to probe before the first answer: by the snapshot, no node has announced them yet. The snapshot can be
+    /// late.
     pub new: BTreeSet<IpAddr>,
     /// The vips that this node withholds on this LAN because of [`Lan::used`](crate::Lan::used).
     pub in_conflict: BTreeSet<IpAddr>,
@@ -84,7 +85,8 @@ pub enum Output {
     Hello(Hello, Vec<MacAddr>),
     /// Probe these addresses (ARP, Neighbor Discovery). Pass each answer to [`Lan::hear_host`](crate::Lan::hear_host).
     Probe(Probes),
-    /// Send gratuitous ARP or an unsolicited Neighbor Advertisement for these vips, although this node answered for them before.
+    /// Send gratuitous ARP or an unsolicited Neighbor Advertisement for these vips, although this node answered for
+    /// them before.
     Announce(BTreeSet<IpAddr>),
     /// A host outside the cluster uses this new vip, so this node does not claim it.
     Used(IpAddr, MacAddr),

@@ -54,7 +54,8 @@ impl Keys {
         }
     }
 
-    /// Uses the newest key, and each earlier key for whose ID `is_needed` is true. Returns true if the keys in use have changed.
+    /// Uses the newest key, and each earlier key for whose ID `is_needed` is true. Returns true if the keys in use have
+    /// changed.
     pub fn choose(&mut self, is_needed: impl Fn(&str) -> bool) -> bool {
         let mut chosen: Vec<Key> = Vec::new();
         for key in self.offered.iter().chain(&self.used) {

@@ -24,8 +24,8 @@ use crate::timing::{LEAVE_WITHIN, LONGEST_DELAY, TICK};
 
 /// One interface of a node, and the LAN behind it.
 ///
-/// Call any method when something happens, and [`Lan::handle_timeout`] at the time that [`Lan::poll_timeout`] returns. After each call, do
-/// what [`Lan::poll_output`] returns until it returns `None`. `now` never goes back.
+/// Call any method when something happens, and [`Lan::handle_timeout`] at the time that [`Lan::poll_timeout`] returns.
+/// After each call, do what [`Lan::poll_output`] returns until it returns `None`. `now` never goes back.
 ///
 /// Pass all frames that are waiting before you call [`Lan::handle_timeout`] or apply [`Lan::valid_until`].
 #[derive(Debug, Clone)]
@@ -43,7 +43,8 @@ pub struct Lan {
     sleep: Duration,
     /// This node does not answer and does not claim before this time.
     listens_until: Timestamp,
-    /// When hellos begin to arrive, one speaker is heard before the others. So this node claims nothing before this time.
+    /// When hellos begin to arrive, one speaker is heard before the others. So this node claims nothing before this
+    /// time.
     hears_all_at: Timestamp,
     /// True from a short pause until the next [`Lan::handle_timeout`]. Frames are waiting, so silence proves nothing.
     has_backlog: bool,
@@ -103,8 +104,8 @@ impl Lan {
 
     /// Takes the result of the election.
     ///
-    /// A vip keeps its epoch while `exists` is true, even if no node can announce it. Otherwise a node that comes back with an old claim
-    /// could win over the new owner.
+    /// A vip keeps its epoch while `exists` is true, even if no node can announce it. Otherwise a node that comes back
+    /// with an old claim could win over the new owner.
     pub fn elect(&mut self, now: Timestamp, election: Election, exists: impl Fn(IpAddr) -> bool) {
         let Election { candidacies, new, in_conflict, is_needed, lans } = election;
         self.advance_time(now);
@@ -156,7 +157,8 @@ impl Lan {
         }
     }
 
-    /// Goes on with the claims of a speaker that ran before on this node. If it did not hand over in this moment, this node listens first.
+    /// Goes on with the claims of a speaker that ran before on this node. If it did not hand over in this moment, this
+    /// node listens first.
     pub fn adopt(&mut self, now: Timestamp, claims: &BTreeMap<IpAddr, Epoch>, is_handed_over: bool) {
         self.advance_time(now);
         if !is_handed_over {
@@ -182,8 +184,8 @@ impl Lan {
 
     /// Another node announces a vip of this node.
     ///
-    /// The claims in their hellos decide which node keeps the vip. Without hellos, a hash decides. A node that hears no host cannot yield,
-    /// so this node corrects the hosts that have heard it.
+    /// The claims in their hellos decide which node keeps the vip. Without hellos, a hash decides. A node that hears no
+    /// host cannot yield, so this node corrects the hosts that have heard it.
     pub fn hear_claim(&mut self, now: Timestamp, vip: IpAddr, node: &NodeName) {
         self.advance_time(now);
         if self.owners.is_own(vip) {

@@ -1,7 +1,9 @@
-//! Which speakers are alive, and which of them owns a vip in Layer 2. The speakers agree by hellos on each LAN, without the API server.
+//! Which speakers are alive, and which of them owns a vip in Layer 2. The speakers agree by hellos on each LAN, without
+//! the API server.
 //!
-//! [`Lan`] is the protocol on one LAN. [`Hello`] is its message, and [`Keys`] authenticates it. Crate `announce` decides which node should
-//! own a vip, and this crate decides when the node may answer. Crate `machine` connects the two.
+//! [`Lan`] is the protocol on one LAN. [`Hello`] is its message, and [`Keys`] authenticates it. Crate `announce`
+//! decides which node should own a vip, and this crate decides when the node may answer. Crate `machine` connects the
+//! two.
 //!
 //! [`Lan`] passes each input to its parts. Each part uses only parts that are below it in this table.
 //!
@@ -21,7 +23,8 @@
 //! | `prober.rs` | when an ARP or NDP probe is sent, and which answers count |
 //!
 //! Invariants:
-//! - a node answers only for a short time after its own last hello, which is less than other nodes wait before they take its vips;
+//! - a node answers only for a short time after its own last hello, which is less than other nodes wait before they
+//!   take its vips;
 //! - of several claims on a vip, exactly one wins ([`wins`]), and a speaker that hears a better claim stops at once;
 //! - a hello counts only with a valid HMAC, and no hello has an effect for longer than 30 s;
 //! - a process that did not run finds no other node dead;

@@ -126,8 +126,9 @@ impl Owners {
         }
     }
 
-    /// Gives up a vip if another node keeps a worse claim for too long. That node does not hear this one, and one of the two must yield.
-    /// While parts of the other node's table are missing or its hellos have ended, its old claims count. Then this node does not yield.
+    /// Gives up a vip if another node keeps a worse claim for too long. That node does not hear this one, and one of
+    /// the two must yield. While parts of the other node's table are missing or its hellos have ended, its old claims
+    /// count. Then this node does not yield.
     pub(crate) fn yield_after_wait(&mut self, members: &Members, outputs: &mut VecDeque<Output>) {
         let timing = members.timing();
         let mut lost = Vec::new();
@@ -149,8 +150,8 @@ impl Owners {
         self.change(vec![(vip, None)], outputs);
     }
 
-    /// Ends each offer that another node has taken, whatever its epoch. Of two nodes that both offer a vip, one stops too, because a
-    /// third node may never take it.
+    /// Ends each offer that another node has taken, whatever its epoch. Of two nodes that both offer a vip, one stops
+    /// too, because a third node may never take it.
     pub(crate) fn end_offers(&mut self, members: &Members, outputs: &mut VecDeque<Output>) {
         let mut ended = Vec::new();
         for (vip, claim) in self.own.claims().filter(|(_, claim)| claim.is_offered) {

@@ -8,7 +8,8 @@ use ironlb_model::MacAddr;
 
 use crate::prober::{BETWEEN_ROUNDS, Prober, Purpose};
 
-/// The MAC address of the node that has answered for a vip. `None` if this node has yielded the vip and not probed it yet.
+/// The MAC address of the node that has answered for a vip. `None` if this node has yielded the vip and not probed it
+/// yet.
 type Owner = Option<MacAddr>;
 
 #[derive(Debug, Clone, Default)]
@@ -17,7 +18,8 @@ pub(crate) struct Polled {
     pub(crate) vips: BTreeMap<IpAddr, (Duration, Owner)>,
     /// The vip that is probed now.
     current: Option<IpAddr>,
-    /// Every second probe is for a vip of the next owner after this one, so the time to find a dead node does not grow with the number of vips.
+    /// Every second probe is for a vip of the next owner after this one, so the time to find a dead node does not grow
+    /// with the number of vips.
     last_owner: Owner,
     is_turn_of_owner: bool,
     /// The owner that did not answer for the last vip, and when the first of its vips was found free.
@@ -45,7 +47,8 @@ impl Polled {
             } else if let Some((_, owner)) = self.vips.remove(&vip) {
                 free.push(vip);
                 let (_, since) = *self.silent.get_or_insert((owner, now));
-                // One silent vip may have been withdrawn, and a node that hears no host may be cut off. Otherwise the owner is dead.
+                // One silent vip may have been withdrawn, and a node that hears no host may be cut off. Otherwise the
+                // owner is dead.
                 if now >= since + BETWEEN_ROUNDS && prober.host_heard_at() > since {
                     free.extend(self.vips.extract_if(.., |_, (_, other)| *other == owner).map(|(vip, _)| vip));
                 }

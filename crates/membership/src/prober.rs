@@ -15,7 +15,8 @@ const PROBES: u8 = 3;
 /// The time after each probe of the kernel of a silent node.
 const BETWEEN_KERNEL_PROBES: Duration = Duration::from_millis(20);
 
-/// The same for a new vip. Chosen: a slow host does not matter, and a new Service is reachable after a second. RFC 5227 needs 4 to 7 s.
+/// The same for a new vip. Chosen: a slow host does not matter, and a new Service is reachable after a second. RFC 5227
+/// needs 4 to 7 s.
 const BETWEEN_NEW_VIP_PROBES: Duration = Duration::from_millis(300);
 
 /// The same for a vip that may have an owner. Chosen: clients wait for the new owner, and speakers answer at once.
@@ -42,7 +43,8 @@ pub(crate) const NEW_VIP_PROBED_AFTER: Duration = BETWEEN_NEW_VIP_PROBES.saturat
 /// Further vips wait for the end of another series. Chosen: for new vips, a node sends at most 350 probes in a second.
 const AT_ONCE: usize = 100;
 
-/// No host has these addresses (RFC 7600 section 4.8, RFC 6666). A host that answers for one answers for any address: it does proxy ARP.
+/// No host has these addresses (RFC 7600 section 4.8, RFC 6666). A host that answers for one answers for any address:
+/// it does proxy ARP.
 pub(crate) const NO_HOST: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 0, 0, 8)), IpAddr::V6(Ipv6Addr::new(0x100, 0, 0, 0, 0, 0, 0, 1))];
 
@@ -287,7 +289,8 @@ impl Prober {
         self.outgoing.extend(target.probes());
     }
 
-    /// Begins or continues the series before a claim. Returns the answers at its end. `is_new`: no node has answered for the vip yet.
+    /// Begins or continues the series before a claim. Returns the answers at its end. `is_new`: no node has answered
+    /// for the vip yet.
     pub(crate) fn probe_before_claim(&mut self, vip: IpAddr, is_new: bool) -> Option<Answers> {
         let pause = if is_new { BETWEEN_NEW_VIP_PROBES } else { BETWEEN_OWNER_PROBES };
         self.advance(Purpose::Claim, vip, pause, |_| false)
@@ -305,7 +308,8 @@ impl Prober {
         usize::try_from(BETWEEN_CONFLICT_PROBES.as_millis() / self.between_periodic().as_millis()).unwrap_or(1).max(1)
     }
 
-    /// Begins or continues a periodic series. Returns the answers at its end, which comes early if `is_enough` is true for them.
+    /// Begins or continues a periodic series. Returns the answers at its end, which comes early if `is_enough` is true
+    /// for them.
     pub(crate) fn probe(
         &mut self,
         purpose: Purpose,
@@ -369,7 +373,8 @@ mod tests {
 
     const VIP: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7));
 
-    /// Probes a new vip. Each host answers for its addresses. Returns the time that the series needs, and the hosts that use the vip.
+    /// Probes a new vip. Each host answers for its addresses. Returns the time that the series needs, and the hosts
+    /// that use the vip.
     fn probe(prober: &mut Prober, hosts: &[(MacAddr, &[IpAddr])]) -> (Duration, Vec<MacAddr>) {
         let began = prober.now();
         loop {

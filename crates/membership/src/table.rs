@@ -115,19 +115,22 @@ impl OwnTable {
 
 /// The claims of another node.
 ///
-/// While parts of a new table are missing, the claims of the old and of the new table count. So a vip is never free by mistake.
+/// While parts of a new table are missing, the claims of the old and of the new table count. So a vip is never free by
+/// mistake.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReceivedTable {
     pub(crate) claims: BTreeMap<IpAddr, Claim>,
     was_complete: bool,
     /// The generation and the number of parts in the last hello.
     latest: (u32, u16),
-    /// The parts of that generation. Each repeated part is compared with them, so a false part lasts only until the true one arrives.
+    /// The parts of that generation. Each repeated part is compared with them, so a false part lasts only until the
+    /// true one arrives.
     parts: BTreeMap<u16, Vec<(IpAddr, Claim)>>,
 }
 
 impl ReceivedTable {
-    /// Adds a part. Returns true if claims have changed. A change of a large table has many parts, and most of them are known.
+    /// Adds a part. Returns true if claims have changed. A change of a large table has many parts, and most of them are
+    /// known.
     pub(crate) fn receive(&mut self, part: &Part) -> bool {
         if part.count > MAX_PARTS {
             return false;
@@ -176,7 +179,8 @@ impl ReceivedTable {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Epochs(BTreeMap<IpAddr, Epoch>);
 
-/// The highest number of vips with a remembered epoch. Chosen: twice the number that ironlb is built for. If an epoch is forgotten, a claim can lose to an older one.
+/// The highest number of vips with a remembered epoch. Chosen: twice the number that ironlb is built for. If an epoch
+/// is forgotten, a claim can lose to an older one.
 const MAX_EPOCHS: usize = 20_000;
 
 impl Epochs {

@@ -44,12 +44,14 @@ impl Timing {
         self.interval * u32::from(self.multiplier)
     }
 
-    /// After this time without a hello, other speakers probe the kernel of the speaker's node. One hello is missing less than for silence.
+    /// After this time without a hello, other speakers probe the kernel of the speaker's node. One hello is missing
+    /// less than for silence.
     pub(crate) fn suspicion(self) -> Duration {
         self.silence().saturating_sub(self.interval)
     }
 
-    /// A speaker answers for this time after its own last hello. It stops half an interval before the others can take its vips.
+    /// A speaker answers for this time after its own last hello. It stops half an interval before the others can take
+    /// its vips.
     pub(crate) fn fence(self) -> Duration {
         self.silence().saturating_sub(self.interval / 2)
     }
@@ -84,40 +86,43 @@ pub(crate) const TICK: Duration = Duration::from_millis(20);
 /// If a call is later than this, the process did not run for the rest of the time.
 pub(crate) const LONGEST_DELAY: Duration = Duration::from_millis(30);
 
-/// The vips of a silent speaker stay with its node for this long if the kernel of the node answers. The node still forwards connections
-/// of all clients that know its MAC address. Chosen: a speaker that was killed runs again by then.
+/// The vips of a silent speaker stay with its node for this long if the kernel of the node answers. The node still
+/// forwards connections of all clients that know its MAC address. Chosen: a speaker that was killed runs again by then.
 pub(crate) const SPEAKER_RESTARTS: Duration = Duration::from_secs(2);
 
-/// After this time, the missing parts of a changed table do not prevent failovers. Chosen: twice as long as the parts of 10,000 vips need.
+/// After this time, the missing parts of a changed table do not prevent failovers. Chosen: twice as long as the parts
+/// of 10,000 vips need.
 pub(crate) const PARTS_WITHIN: Duration = Duration::from_secs(1);
 
-/// The same if no table of the speaker was complete yet. Chosen: a speaker can send the most parts to 60 others in this time.
+/// The same if no table of the speaker was complete yet. Chosen: a speaker can send the most parts to 60 others in this
+/// time.
 pub(crate) const FIRST_PARTS_WITHIN: Duration = Duration::from_mins(1);
 
 /// A speaker that has heard no host for this long cannot know which nodes are alive.
 pub(crate) const DEAF: Duration = Duration::from_secs(1);
 
-/// The wait of each further candidate before it claims a free vip. The first candidate claims at once. Chosen: longer than a hello takes
-/// on a busy node.
+/// The wait of each further candidate before it claims a free vip. The first candidate claims at once. Chosen: longer
+/// than a hello takes on a busy node.
 pub(crate) const BETWEEN_CANDIDATES: Duration = Duration::from_millis(150);
 
-/// The same for a vip while its owner offers it and still answers. Chosen: longer, because the nodes may learn of a drain at different times,
-/// and each further owner is another move. An owner that ends waits for `LEAVE_WITHIN`.
+/// The same for a vip while its owner offers it and still answers. Chosen: longer, because the nodes may learn of a
+/// drain at different times, and each further owner is another move. An owner that ends waits for `LEAVE_WITHIN`.
 pub(crate) const BETWEEN_CANDIDATES_OF_OFFERED: Duration = Duration::from_millis(500);
 
-/// The extra wait of a node that should not own a vip. Chosen: a better node that has just started claims within this time.
+/// The extra wait of a node that should not own a vip. Chosen: a better node that has just started claims within this
+/// time.
 pub(crate) const LAST_RESORT_AFTER: Duration = Duration::from_secs(2);
 
-/// The wait before a node claims a vip that its owner has withdrawn without an offer. The owner knows a change, for example a deleted Service,
-/// that this node does not know yet. Chosen: after an outage of the API server, a node lists the objects again within 10 s, or later on a busy
-/// machine.
+/// The wait before a node claims a vip that its owner has withdrawn without an offer. The owner knows a change, for
+/// example a deleted Service, that this node does not know yet. Chosen: after an outage of the API server, a node lists
+/// the objects again within 10 s, or later on a busy machine.
 pub(crate) const CHANGE_ARRIVES: Duration = Duration::from_secs(20);
 
 /// A speaker that starts claims nothing for this long. By then it has heard the claims of all others.
 pub(crate) const START: Duration = Duration::from_secs(1);
 
-/// The longest time for other nodes to claim the vips of a speaker that ends. Chosen: they need some milliseconds, and the last node of a
-/// cluster waits in vain.
+/// The longest time for other nodes to claim the vips of a speaker that ends. Chosen: they need some milliseconds, and
+/// the last node of a cluster waits in vain.
 pub(crate) const LEAVE_WITHIN: Duration = Duration::from_secs(2);
 
 #[cfg(test)]

@@ -14,7 +14,8 @@ use ironlb_model::{
 use crate::convert::Converted;
 use crate::render::HEADER;
 
-/// Name prefixes of interfaces that lead to no client: from MetalLB's ConfigMap `metallb-excludel2`, and those of Cilium and Calico's overlay.
+/// Name prefixes of interfaces that lead to no client: from MetalLB's ConfigMap `metallb-excludel2`, and those of
+/// Cilium and Calico's overlay.
 const INTERNAL: [&str; 13] = [
     "docker",
     "cbr",
@@ -59,7 +60,8 @@ impl Record {
         format!("{HEADER}# The addresses of the Services before the migration, for --check.\n{}", lines.concat())
     }
 
-    /// The record of today's Services of MetalLB. An older entry stays if MetalLB has cleared the status, or if ironlb has written it.
+    /// The record of today's Services of MetalLB. An older entry stays if MetalLB has cleared the status, or if ironlb
+    /// has written it.
     pub fn renewed(&self, snapshot: &Snapshot, class: Option<&str>) -> Self {
         let mut entries = BTreeMap::new();
         for service in snapshot.services.values() {
@@ -180,7 +182,8 @@ fn check_announcement(states: &[&AddressState], snapshot: &Snapshot, explain: &s
         if *status == ConditionStatus::True {
             continue;
         }
-        // Without endpoints, MetalLB has not announced the address either. `StatusTruncated` only says that a report is too short for all addresses.
+        // Without endpoints, MetalLB has not announced the address either. `StatusTruncated` only says that a report is
+        // too short for all addresses.
         if !matches!(Reason::named(reason), Reason::NoEndpoints | Reason::StatusTruncated) {
             return (Severity::Error, format!("NOT ANNOUNCED: {reason}: {explain}"));
         }
@@ -193,7 +196,8 @@ fn check_announcement(states: &[&AddressState], snapshot: &Snapshot, explain: &s
     }
 }
 
-/// A line for each Eip that may get the wrong interface. MetalLB answers on every interface, so its pools never had to name one.
+/// A line for each Eip that may get the wrong interface. MetalLB answers on every interface, so its pools never had to
+/// name one.
 pub fn interfaces(snapshot: &Snapshot, is_installed: bool) -> Vec<(Severity, String)> {
     let has_reports = snapshot.speakers.values().any(|report| !report.interfaces.is_empty());
     let mut lines = Vec::new();

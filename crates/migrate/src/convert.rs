@@ -71,7 +71,8 @@ pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> 
     Converted { namespace, class: installation.class, values, objects: written, passwords, notes: notes.sorted() }
 }
 
-/// What to run next if these directories had no pool. `None` for any other result, because other errors have their own advice.
+/// What to run next if these directories had no pool. `None` for any other result, because other errors have their own
+/// advice.
 #[must_use]
 pub fn how_to_find_pools(converted: &Converted, directories: &[&Path]) -> Option<String> {
     if directories.is_empty() || converted.notes.iter().all(|note| note.text != NO_POOL) {
@@ -353,7 +354,8 @@ fn report_special_addresses(pool: &Pool<'_>, eip: &Eip) {
     }
 }
 
-/// MetalLB also advertises the aggregate for a Service with the policy `Local`. Providers drop the host route that ironlb sends.
+/// MetalLB also advertises the aggregate for a Service with the policy `Local`. Providers drop the host route that
+/// ironlb sends.
 fn report_local_services(pool: &Pool<'_>, eip: &Eip, services: Option<&[Arc<Service>]>) {
     const TEXT: &str =
         "for a Service with externalTrafficPolicy: Local, ironlb advertises a host route instead of the aggregate";

@@ -1,6 +1,7 @@
 //! Finds MetalLB's objects in rendered YAML.
 //!
-//! Only Kustomize, Helm, Flux and Argo CD know what their sources become. So a source gets a note with the command that renders it.
+//! Only Kustomize, Helm, Flux and Argo CD know what their sources become. So a source gets a note with the command that
+//! renders it.
 
 use std::path::PathBuf;
 

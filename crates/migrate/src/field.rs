@@ -100,7 +100,8 @@ impl Notes {
 
 /// A field of an object. A field that is absent has the value null.
 ///
-/// Each read marks the field as known, and reports a value of the wrong type. So a read that is skipped changes the notes.
+/// Each read marks the field as known, and reports a value of the wrong type. So a read that is skipped changes the
+/// notes.
 #[derive(Debug, Clone)]
 pub(crate) struct Field<'a> {
     pub(crate) object: &'a Object,

@@ -1,6 +1,8 @@
-//! Converts MetalLB's configuration into ironlb's, and checks a migration. `ironlb migrate metallb` reads and writes for it.
+//! Converts MetalLB's configuration into ironlb's, and checks a migration. `ironlb migrate metallb` reads and writes
+//! for it.
 //!
-//! [`documents`] finds the objects in YAML, [`convert()`] decides, [`render`] makes the files, and [`check`] compares addresses.
+//! [`documents`] finds the objects in YAML, [`convert()`] decides, [`render`] makes the files, and [`check`] compares
+//! addresses.
 
 pub mod check;
 mod convert;

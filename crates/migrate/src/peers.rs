@@ -10,7 +10,8 @@ use crate::field::{Field, OLD_CONFIG};
 use crate::installation::{Installation, Mode};
 use crate::selectors;
 
-/// FRR's hold time in seconds. MetalLB leaves the default to FRR since 0.14.9. Before, and in native mode, it is 90 as in ironlb.
+/// FRR's hold time in seconds. MetalLB leaves the default to FRR since 0.14.9. Before, and in native mode, it is 90 as
+/// in ironlb.
 const FRR_HOLD_TIME: i64 = 180;
 
 /// FRR's time for a graceful restart, in seconds.

@@ -215,7 +215,8 @@ fn set_priority(eip: &mut Value, pool: &Pool<'_>, pools: &[Pool<'_>]) {
     };
     eip["priority"] = priority.into();
 
-    // If its own pools are full, MetalLB gives a Service an address of a pool for all. ironlb does so only among Eips with selectors.
+    // If its own pools are full, MetalLB gives a Service an address of a pool for all. ironlb does so only among Eips
+    // with selectors.
     if eip["enforceSelectors"].is_null() {
         eip["serviceSelector"] = json!({});
     }
@@ -299,7 +300,8 @@ fn set_layer2(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
 
 /// Call this after [`set_layer2`], whose nodes take precedence.
 fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
-    // The shortest prefix is the one that other networks get. Routes to single addresses beside it often have `no-advertise`.
+    // The shortest prefix is the one that other networks get. Routes to single addresses beside it often have
+    // `no-advertise`.
     let Some(main) = pool.bgp.iter().min_by_key(|one| one.lengths.map(|length| length.unwrap_or(u32::MAX))) else {
         if pool.layer2.is_empty() {
             pool.spec.report_missing(
@@ -342,7 +344,8 @@ fn preferred_nodes(pool: &Pool<'_>) -> Value {
         by_weight.entry(*weight).or_default().push(selector.clone());
     }
 
-    // MetalLB adds the weights of all matching selectors. An order is the same only if each weight has one selector, and no node matches two.
+    // MetalLB adds the weights of all matching selectors. An order is the same only if each weight has one selector,
+    // and no node matches two.
     let mut ordered: Vec<Selector> = Vec::new();
     let mut is_exact = true;
     for equal in by_weight.into_values().rev() {

@@ -54,7 +54,8 @@ fn from_number(family: IpFamily, number: u128) -> IpAddr {
     }
 }
 
-/// True if the prefix is a subnet and not a single address. kube-proxy in IPVS mode binds each vip with the full prefix length.
+/// True if the prefix is a subnet and not a single address. kube-proxy in IPVS mode binds each vip with the full prefix
+/// length.
 #[must_use]
 pub fn is_subnet(prefix: &Prefix) -> bool {
     prefix.prefix_len() < prefix.max_prefix_len()
@@ -162,7 +163,8 @@ impl fmt::Display for AddressRange {
     }
 }
 
-/// The addresses that an Eip can give to Services: sorted, disjoint ranges, IPv4 before IPv6, without the excluded addresses.
+/// The addresses that an Eip can give to Services: sorted, disjoint ranges, IPv4 before IPv6, without the excluded
+/// addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Pool {
     ranges: Vec<AddressRange>,
@@ -225,8 +227,8 @@ impl Pool {
         (range.family == family && number <= range.last).then_some(range)
     }
 
-    /// True if the pool has every address of this prefix. The first and the last address may be missing: no host uses them in an
-    /// IPv4 subnet.
+    /// True if the pool has every address of this prefix. The first and the last address may be missing: no host uses
+    /// them in an IPv4 subnet.
     pub(crate) fn covers(&self, prefix: Prefix) -> bool {
         let wanted = AddressRange::prefix(prefix);
         // A prefix of two addresses is a link without a network and a broadcast address (RFC 3021).
@@ -262,8 +264,8 @@ impl Pool {
 
     /// The lowest address of `family` that is not in `taken`.
     ///
-    /// `taken` must be sorted; duplicates are allowed. The cost grows with the number of taken addresses, not with the size of
-    /// the pool.
+    /// `taken` must be sorted; duplicates are allowed. The cost grows with the number of taken addresses, not with the
+    /// size of the pool.
     pub fn lowest_free<'a>(&self, family: IpFamily, taken: impl IntoIterator<Item = &'a IpAddr>) -> Option<IpAddr> {
         let mut taken = taken.into_iter().filter(|a| IpFamily::of(**a) == family).map(|a| to_number(*a)).peekable();
         for range in self.ranges.iter().filter(|r| r.family == family) {

@@ -26,7 +26,8 @@ pub struct BgpConf {
     pub nodes: ConfNodes,
     /// The current conditions.
     pub conditions: Vec<Condition>,
-    /// When each condition last changed its status, by type. A write replaces the whole list and must repeat these times.
+    /// When each condition last changed its status, by type. A write replaces the whole list and must repeat these
+    /// times.
     pub condition_times: BTreeMap<String, WallTime>,
     /// True if the conditions are those of an earlier generation. `kubectl wait` ignores such conditions.
     pub has_outdated_conditions: bool,
@@ -45,13 +46,15 @@ pub struct BgpPeer {
     pub generation: i64,
     /// True if the object has OpenELB's finalizer.
     pub has_openelb_finalizer: bool,
-    /// The spec. `None` if there can be no session: a required field is not valid, or the object belongs to a CNI plugin.
+    /// The spec. `None` if there can be no session: a required field is not valid, or the object belongs to a CNI
+    /// plugin.
     pub peering: Option<Peering>,
     /// The nodes in the status.
     pub nodes: PeerNodes,
     /// The current conditions.
     pub conditions: Vec<Condition>,
-    /// When each condition last changed its status, by type. A write replaces the whole list and must repeat these times.
+    /// When each condition last changed its status, by type. A write replaces the whole list and must repeat these
+    /// times.
     pub condition_times: BTreeMap<String, WallTime>,
     /// True if the conditions are those of an earlier generation. `kubectl wait` ignores such conditions.
     pub has_outdated_conditions: bool,

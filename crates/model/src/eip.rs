@@ -45,7 +45,8 @@ pub enum InterfaceChoice {
     CanReach(IpAddr),
 }
 
-/// `spec.sharing`: which Services may share an address. All of them must request the address, and no port may be used twice.
+/// `spec.sharing`: which Services may share an address. All of them must request the address, and no port may be used
+/// twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub enum Sharing {
     /// Services of all namespaces. OpenELB always allows this.
@@ -128,15 +129,16 @@ pub struct EipStatus {
     pub v4: bool,
     /// `ready`.
     pub ready: bool,
-    /// `used`: the Services of each address, sorted, without duplicates. In the object they are one text: `a/b;c/d`. A slice,
-    /// because a full Eip has 10,000 addresses with one Service each, and the smallest set needs as much memory as eleven
-    /// Services.
+    /// `used`: the Services of each address, sorted, without duplicates. In the object they are one text: `a/b;c/d`. A
+    /// slice, because a full Eip has 10,000 addresses with one Service each, and the smallest set needs as much memory
+    /// as eleven Services.
     pub used: BTreeMap<IpAddr, Box<[ServiceId]>>,
     /// True if an entry of `used` cannot be read. The next write removes such entries.
     pub has_unreadable_used: bool,
     /// The conditions. OpenELB writes none, so ironlb has never written an Eip without conditions.
     pub conditions: Vec<Condition>,
-    /// When each condition last changed its status, by type. A write replaces the whole list and must repeat these times.
+    /// When each condition last changed its status, by type. A write replaces the whole list and must repeat these
+    /// times.
     pub condition_times: BTreeMap<String, WallTime>,
     /// True if the conditions are those of an earlier generation. `kubectl wait` ignores such conditions.
     pub has_outdated_conditions: bool,
@@ -191,7 +193,8 @@ pub struct Eip {
     pub auto_assign: bool,
     /// `avoidBuggyIPs`.
     pub avoid_buggy_ips: bool,
-    /// With `allowNodeAddresses`: the addresses that `address` lists singly. A Service can have them although they are on a node.
+    /// With `allowNodeAddresses`: the addresses that `address` lists singly. A Service can have them although they are
+    /// on a node.
     pub node_addresses: BTreeSet<IpAddr>,
     /// `serviceSelector`; `None` when the field is absent.
     pub service_selector: Option<Selector>,
@@ -207,7 +210,8 @@ pub struct Eip {
     pub reservations: Vec<Reservation>,
     /// `quota.addressesPerNamespace`. `None` means no limit.
     pub addresses_per_namespace: Option<u64>,
-    /// True if an exclusion or a reservation cannot be read. The Eip then allocates no address until the user corrects the field.
+    /// True if an exclusion or a reservation cannot be read. The Eip then allocates no address until the user corrects
+    /// the field.
     pub withholds: bool,
     /// True if the object has OpenELB's finalizer.
     pub has_openelb_finalizer: bool,
@@ -291,7 +295,8 @@ impl Eip {
 
     /// The aggregate route that covers this vip. `None` if the vip has its own route.
     ///
-    /// An aggregate that also covers addresses outside the Eip is never advertised: it would attract traffic for other hosts.
+    /// An aggregate that also covers addresses outside the Eip is never advertised: it would attract traffic for other
+    /// hosts.
     #[must_use]
     pub fn aggregate(&self, vip: IpAddr) -> Option<Prefix> {
         self.configured_aggregate(vip).filter(|aggregate| self.span.covers(*aggregate))

@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 use crate::hash::fnv;
 use crate::{IpFamily, NodeName, ShortVec};
 
-/// The weight of a route counts at most this many endpoints of a Service on one node. Chosen: a node has 110 pods by default, each with an
-/// endpoint in two families.
+/// The weight of a route counts at most this many endpoints of a Service on one node. Chosen: a node has 110 pods by
+/// default, each with an endpoint in two families.
 const MAX_ON_NODE: usize = 1024;
 
 /// Identifies a pod. Several EndpointSlices may list the same pod.
 ///
-/// A hash, because a speaker keeps tens of thousands of endpoints. Two pods with the same hash would count as one in a route's
-/// weight.
+/// A hash, because a speaker keeps tens of thousands of endpoints. Two pods with the same hash would count as one in a
+/// route's weight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PodKey(u64);
 
@@ -45,8 +45,8 @@ pub struct Endpoint {
 
 /// Every endpoint of one Service, from all its EndpointSlices.
 ///
-/// A tenant decides the number of endpoints, and a speaker decides in the thread that sends hellos. So no query of a decision reads all
-/// endpoints.
+/// A tenant decides the number of endpoints, and a speaker decides in the thread that sends hellos. So no query of a
+/// decision reads all endpoints.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Endpoints {
     /// Sorted, without duplicates.
@@ -90,7 +90,8 @@ impl Endpoints {
         &self.endpoints
     }
 
-    /// True if the endpoint can accept a connection. If no endpoint of its family is ready, terminating endpoints that still serve can.
+    /// True if the endpoint can accept a connection. If no endpoint of its family is ready, terminating endpoints that
+    /// still serve can.
     fn is_usable(&self, endpoint: &Endpoint) -> bool {
         endpoint.ready || (!self.ready.contains(&endpoint.family) && endpoint.serving && endpoint.terminating)
     }
@@ -119,7 +120,8 @@ impl Endpoints {
         self.ready.contains(&family)
     }
 
-    /// The nodes that can accept a connection to a vip of this family if `externalTrafficPolicy` is `Local`. Each appears once.
+    /// The nodes that can accept a connection to a vip of this family if `externalTrafficPolicy` is `Local`. Each
+    /// appears once.
     pub fn usable_nodes(&self, family: IpFamily) -> impl Iterator<Item = &NodeName> {
         self.usable_indexes(family).iter().filter_map(|n| self.endpoints[*n].node.as_ref())
     }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use crate::NodeName;
 
-/// The largest expected clock skew between the leader and the API server. Chosen: a larger skew causes other errors first.
+/// The largest expected clock skew between the leader and the API server. Chosen: a larger skew causes other errors
+/// first.
 const MAX_CLOCK_SKEW: Duration = Duration::from_mins(1);
 
 /// The Deployment of the controller.
@@ -28,7 +29,8 @@ pub struct Leader {
     pub holder: String,
     /// The duration of the Lease after a renewal.
     pub lasts: Duration,
-    /// The time since the last renewal, by the clock of the API server. `None` if the response or the Lease has no time.
+    /// The time since the last renewal, by the clock of the API server. `None` if the response or the Lease has no
+    /// time.
     pub renewed_ago: Option<Duration>,
 }
 

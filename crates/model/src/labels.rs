@@ -7,8 +7,8 @@ use serde::ser::{Serialize, Serializer};
 
 /// The labels of an object, or a Service's `spec.selector`. Each key occurs once.
 ///
-/// A sorted slice and not a map: ironlb holds the labels of ten thousand Services, and the smallest map needs more than half a
-/// KiB (measured). A kept snapshot stores the labels as a map.
+/// A sorted slice and not a map: ironlb holds the labels of ten thousand Services, and the smallest map needs more than
+/// half a KiB (measured). A kept snapshot stores the labels as a map.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Labels(Box<[(Box<str>, Box<str>)]>);
 

@@ -1,15 +1,15 @@
 //! Values that all crates share: addresses, names, times, and the immutable [`Snapshot`] of a cluster.
 //!
-//! Every decision is a function of these values alone, for example which Service gets which vip and which node answers for it. So
-//! tests, simulations and `explain` get the same result as the running cluster.
+//! Every decision is a function of these values alone, for example which Service gets which vip and which node answers
+//! for it. So tests, simulations and `explain` get the same result as the running cluster.
 //!
-//! This crate uses no Kubernetes type: crate `translate` makes these values from API objects. It reads no clock: callers pass a
-//! [`Timestamp`]. It has only the rules that controller and speaker share, such as [`Pools`].
+//! This crate uses no Kubernetes type: crate `translate` makes these values from API objects. It reads no clock:
+//! callers pass a [`Timestamp`]. It has only the rules that controller and speaker share, such as [`Pools`].
 //!
 //! Invariants:
 //! - every collection is ordered, so two equal snapshots are processed in the same order;
-//! - a value is always valid: an [`AddressRange`] has one family and `first <= last`; the ranges of a [`Pool`] are sorted and
-//!   disjoint.
+//! - a value is always valid: an [`AddressRange`] has one family and `first <= last`; the ranges of a [`Pool`] are
+//!   sorted and disjoint.
 //!
 //! Start reading at [`Snapshot`].
 

@@ -1,6 +1,7 @@
 //! Names of objects, with a type for each kind.
 //!
-//! A name of up to 23 bytes needs no heap allocation. So a decision on 10,000 Services has fewer cache misses. Clones share a longer name.
+//! A name of up to 23 bytes needs no heap allocation. So a decision on 10,000 Services has fewer cache misses. Clones
+//! share a longer name.
 
 use std::fmt;
 

@@ -56,7 +56,8 @@ pub struct Node {
     pub drain: Option<DrainCause>,
     /// True if the node is a k3s server that runs ServiceLB.
     pub runs_service_lb: bool,
-    /// The address or the subnet of the interface on which the node answers in Layer 2. `None`: the Eip and the subnets decide.
+    /// The address or the subnet of the interface on which the node answers in Layer 2. `None`: the Eip and the subnets
+    /// decide.
     pub layer2_interface: Option<Prefix>,
     /// Annotation `ironlb.io/takes`: the vips that the node takes from their owners.
     pub takes: BTreeSet<IpAddr>,

@@ -55,7 +55,8 @@ impl Product {
         let name = self.name();
         let limit = self.limit();
         if self == Self::ServiceLb {
-            // ServiceLB ignores the class when it updates a status (`updateStatus` in k3s, pkg/cloudprovider/servicelb.go).
+            // ServiceLB ignores the class when it updates a status (`updateStatus` in k3s,
+            // pkg/cloudprovider/servicelb.go).
             return format!("{limit}, because ServiceLB overwrites the address of every Service");
         }
         format!(
@@ -89,8 +90,8 @@ impl OtherLoadBalancer {
         }
     }
 
-    /// k3s ServiceLB, if a k3s server runs it. ServiceLB creates no workload before the first Service, so only the Node objects
-    /// show it.
+    /// k3s ServiceLB, if a k3s server runs it. ServiceLB creates no workload before the first Service, so only the Node
+    /// objects show it.
     #[must_use]
     pub fn service_lb(nodes: &BTreeMap<NodeName, Arc<Node>>) -> Option<Self> {
         let node = nodes.values().find(|node| node.runs_service_lb)?;

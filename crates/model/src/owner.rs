@@ -10,12 +10,14 @@ pub enum Candidacy {
         /// The number of candidates that claim the vip before this node. It is 0 for the elected node.
         rank: u32,
     },
-    /// This node claims the vip although another node owns it. That node should hand over, but its objects are too old to show this.
+    /// This node claims the vip although another node owns it. That node should hand over, but its objects are too old
+    /// to show this.
     Replaces {
         /// As for [`Candidacy::Candidate`].
         rank: u32,
     },
-    /// Other nodes are better candidates. This node claims it only if no node answers for it, because those may be unable to.
+    /// Other nodes are better candidates. This node claims it only if no node answers for it, because those may be
+    /// unable to.
     LastResort {
         /// As for [`Candidacy::Candidate`].
         rank: u32,
@@ -46,8 +48,8 @@ pub struct Health {
 }
 
 impl Health {
-    /// After this time without the API server, a node counts as cut off from the cluster. Chosen: longer than the restart of an API server,
-    /// and about the time after which Kubernetes marks the node NotReady.
+    /// After this time without the API server, a node counts as cut off from the cluster. Chosen: longer than the
+    /// restart of an API server, and about the time after which Kubernetes marks the node NotReady.
     pub const CUT_OFF_AFTER: Duration = Duration::from_secs(45);
 
     /// True if the speaker may not see the last changes of the objects.

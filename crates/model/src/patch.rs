@@ -22,8 +22,8 @@ pub struct ServicePatch {
     pub id: ServiceId,
     /// The version that the decision saw. The write fails if the object has another version.
     pub version: ResourceVersion,
-    /// `status.loadBalancer.ingress`, the whole list. An address gets `ipMode: VIP`. Other text is a host name, unless it is an address
-    /// in an unusual form.
+    /// `status.loadBalancer.ingress`, the whole list. An address gets `ipMode: VIP`. Other text is a host name, unless
+    /// it is an address in an unusual form.
     pub ingress: Option<Vec<IngressAddress>>,
     /// Label `eip.openelb.kubesphere.io/v1alpha2`.
     pub label: Option<Change<EipName>>,
@@ -95,7 +95,8 @@ pub enum ShownNodes {
     Peer(PeerNodes),
 }
 
-/// A change of one condition of a Service. The API server merges these conditions by type, and keeps a time that is not written.
+/// A change of one condition of a Service. The API server merges these conditions by type, and keeps a time that is not
+/// written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConditionWrite {
     /// Adds or changes the condition.
@@ -138,7 +139,8 @@ pub enum WriteOutcome {
     Conflict,
     /// The object does not exist. Nothing was written.
     Gone,
-    /// The API server refused the write: a policy, a validation, a missing permission, or too many requests. Nothing was written.
+    /// The API server refused the write: a policy, a validation, a missing permission, or too many requests. Nothing
+    /// was written.
     Refused {
         /// The HTTP status: 4xx.
         code: u16,

@@ -30,7 +30,8 @@ impl Asn {
         self.0.get()
     }
 
-    /// True if the number is private (RFC 6996 section 5): every network may use it, and it must not appear in the Internet.
+    /// True if the number is private (RFC 6996 section 5): every network may use it, and it must not appear in the
+    /// Internet.
     #[must_use]
     pub fn is_private(self) -> bool {
         matches!(self.get(), 64_512..=65_534 | 4_200_000_000..=4_294_967_294)
@@ -100,8 +101,8 @@ pub struct DefaultGateway {
 pub struct LocalBgpConfig {
     /// `as`. Without it ironlb does not run BGP.
     pub asn: Option<Asn>,
-    /// `asPerRack`, by the value of the node's rack label. `None` if the field is absent. Then a node may also advertise vips for
-    /// nodes of other racks.
+    /// `asPerRack`, by the value of the node's rack label. `None` if the field is absent. Then a node may also
+    /// advertise vips for nodes of other racks.
     pub as_per_rack: Option<BTreeMap<String, Asn>>,
     /// `routerId`. `None` means the node's first IPv4 InternalIP.
     pub router_id: Option<Ipv4Addr>,
@@ -185,7 +186,8 @@ impl Peering {
         self.node_selector.as_ref().is_none_or(|selector| selector.matches(&node.labels))
     }
 
-    /// True if the router is a process on this node. Then the address of the connection may be one that only this node can use.
+    /// True if the router is a process on this node. Then the address of the connection may be one that only this node
+    /// can use.
     #[must_use]
     pub fn is_on(&self, node: Option<&Node>) -> bool {
         let Neighbor::Address(router) = self.neighbor else { return false };
@@ -213,7 +215,8 @@ pub enum Neighbor {
     },
     /// By an interface alone: an unnumbered peer. Its router advertisements give its address.
     Interface(InterfaceName),
-    /// By its default route: `conf.neighborDiscovery`. Each node replaces this with an address before it starts a session.
+    /// By its default route: `conf.neighborDiscovery`. Each node replaces this with an address before it starts a
+    /// session.
     DefaultGateway {
         /// The family of the route.
         family: IpFamily,
@@ -286,8 +289,8 @@ pub enum Distance {
     Default,
     /// `ebgpMultihop`: ironlb sends packets with this TTL.
     Ttl(u8),
-    /// `ttlSecurity` (GTSM, RFC 5082): ironlb sends packets with TTL 255 and accepts packets over at most this many hops. 1 means
-    /// a peer on the same link.
+    /// `ttlSecurity` (GTSM, RFC 5082): ironlb sends packets with TTL 255 and accepts packets over at most this many
+    /// hops. 1 means a peer on the same link.
     Security(u8),
 }
 
@@ -306,8 +309,8 @@ impl Default for SessionTimers {
     /// The defaults of OpenELB and GoBGP, except `connect_retry`.
     fn default() -> Self {
         Self {
-            // GoBGP waits 120 s. Chosen shorter, because a node has two routers, not thousands, and a returning router needs its
-            // routes soon.
+            // GoBGP waits 120 s. Chosen shorter, because a node has two routers, not thousands, and a returning router
+            // needs its routes soon.
             connect_retry: Duration::from_secs(5),
             hold_time: Duration::from_secs(90),
             keepalive: None,
@@ -336,7 +339,8 @@ pub struct FamilySettings {
 }
 
 impl FamilySettings {
-    /// For a peer that lists no families. OpenELB sends 10 paths, which gives traffic to the nodes that `nodeSelector` excludes.
+    /// For a peer that lists no families. OpenELB sends 10 paths, which gives traffic to the nodes that `nodeSelector`
+    /// excludes.
     pub const UNLISTED: Self = Self { add_path_send: 1, without_restart: false };
 }
 

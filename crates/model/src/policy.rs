@@ -42,7 +42,8 @@ pub enum Disposition {
     Reject,
 }
 
-/// If a route meets all conditions, the actions change the route. Then the disposition decides, or the next statement follows.
+/// If a route meets all conditions, the actions change the route. Then the disposition decides, or the next statement
+/// follows.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Statement {
     /// The name, for messages.

@@ -1,7 +1,7 @@
 //! Which Eip an address belongs to.
 //!
-//! Several Eips may list the same address. The address then belongs to the first Eip in this order: Eips that are Accepted, Eips
-//! without condition `EipOverlap` (so the owner does not change), older Eips, names.
+//! Several Eips may list the same address. The address then belongs to the first Eip in this order: Eips that are
+//! Accepted, Eips without condition `EipOverlap` (so the owner does not change), older Eips, names.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
@@ -97,8 +97,9 @@ impl<'a> Pools<'a> {
     ///
     /// The Service's label is ignored, because users edit it.
     ///
-    /// If several Eips list the address in `spec.address`, the Eip that lists it in `status.used` for this Service comes first. So the
-    /// announcement of an address in use does not change when a user adds the address to another Eip.
+    /// If several Eips list the address in `spec.address`, the Eip that lists it in `status.used` for this Service
+    /// comes first. So the announcement of an address in use does not change when a user adds the address to another
+    /// Eip.
     #[must_use]
     pub fn eip_of(&self, address: IpAddr, holder: &ServiceId) -> Option<EipIndex> {
         let Some(first) = self.spanning(address) else {
@@ -161,8 +162,8 @@ fn find_boundaries(eips: &[&Arc<Eip>]) -> BTreeMap<IpAddr, Boundary> {
 /// The fields `segments` and `overlaps` of [`Pools`].
 type Division = (Vec<(AddressRange, EipIndex)>, BTreeMap<EipIndex, Vec<Overlap>>);
 
-/// Splits the addresses at the boundaries of all ranges. Between two boundaries, the same Eips list every address, and the first of these Eips gets the
-/// addresses.
+/// Splits the addresses at the boundaries of all ranges. Between two boundaries, the same Eips list every address, and
+/// the first of these Eips gets the addresses.
 fn divide_addresses(eips: &[&Arc<Eip>]) -> Division {
     let highest = IpAddr::V6(Ipv6Addr::from(u128::MAX));
     let mut segments = Vec::new();

@@ -1,7 +1,8 @@
 //! Every reason that ironlb reports, with its severity, summary and fix.
 //!
-//! Conditions, Events, metrics and the commands all use these names, and users' alerts depend on them. Cases with the same fix have one
-//! reason, and the message says which case it is. `make reasons-page` writes `docs/reasons.md` from the table.
+//! Conditions, Events, metrics and the commands all use these names, and users' alerts depend on them. Cases with the
+//! same fix have one reason, and the message says which case it is. `make reasons-page` writes `docs/reasons.md` from
+//! the table.
 
 mod table;
 
@@ -77,7 +78,8 @@ impl Severity {
 mod tests {
     use super::*;
 
-    /// A later version reads these names from objects that this version wrote. A rename would move or withdraw addresses in an upgrade.
+    /// A later version reads these names from objects that this version wrote. A rename would move or withdraw
+    /// addresses in an upgrade.
     #[test]
     fn names_that_ironlb_reads_back_never_change() {
         let of_eips = "EipOverlap AddressConflict";

@@ -16,13 +16,14 @@ pub struct Record {
     /// Requests in an annotation that must not replace `addresses`. The Service had the annotation and another
     /// address before ironlb served it.
     pub ignored_requests: Vec<IpAddr>,
-    /// The values of annotations that an annotation of another project overrides. Such a value stays overridden if the user copies it to
-    /// ironlb's annotation, because a new name for an old request must move no address.
+    /// The values of annotations that an annotation of another project overrides. Such a value stays overridden if the
+    /// user copies it to ironlb's annotation, because a new name for an old request must move no address.
     pub overridden: Vec<String>,
-    /// The addresses that the Service got and that no node has announced yet, the oldest first. Also those that the Service has lost,
-    /// because another host uses them.
+    /// The addresses that the Service got and that no node has announced yet, the oldest first. Also those that the
+    /// Service has lost, because another host uses them.
     pub unannounced: Vec<IpAddr>,
-    /// The addresses that another load balancer gave the Service. Its controller may clear the status while it is removed.
+    /// The addresses that another load balancer gave the Service. Its controller may clear the status while it is
+    /// removed.
     pub inherited: Vec<IpAddr>,
 }
 
@@ -31,7 +32,8 @@ pub struct Record {
 pub struct Allocated {
     /// The address.
     pub ip: IpAddr,
-    /// The Eips that the Service named when it got the address, with commas. If it names others now, the user has changed the request.
+    /// The Eips that the Service named when it got the address, with commas. If it names others now, the user has
+    /// changed the request.
     pub requested_eip: Option<EipName>,
 }
 

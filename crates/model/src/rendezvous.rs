@@ -10,11 +10,11 @@
 //! score         = mix(node key XOR vip key)
 //! ```
 //!
-//! The vip prefers the node with the highest score. If two scores are equal, the name that sorts first wins. FNV-1a: RFC 9923.
-//! `mix` is the output function of `SplitMix64`.
+//! The vip prefers the node with the highest score. If two scores are equal, the name that sorts first wins. FNV-1a:
+//! RFC 9923. `mix` is the output function of `SplitMix64`.
 //!
-//! Chosen for speed: an election compares a million pairs, and a pair needs six operations if both keys are known. The hash needs
-//! no security.
+//! Chosen for speed: an election compares a million pairs, and a pair needs six operations if both keys are known. The
+//! hash needs no security.
 
 use std::cmp::Ordering;
 use std::net::IpAddr;
@@ -72,8 +72,8 @@ mod tests {
 
     #[test]
     fn the_hash_is_what_its_description_says() {
-        // A separate program computed these numbers from the definition. If they change, nodes with different versions elect
-        // different owners.
+        // A separate program computed these numbers from the definition. If they change, nodes with different versions
+        // elect different owners.
         for (node, address, node_key, vip_key, score) in VECTORS {
             let (n, v) = (NodeKey::of(&(*node).into()), VipKey::of(vip(address)));
             assert_eq!((n.0, v.0, n.score(v)), (*node_key, *vip_key, *score), "{node} {address}");

@@ -1,4 +1,5 @@
-//! The annotations by which a Service asks for addresses, an Eip, or to share: ironlb's, OpenELB's, and those of other load balancers.
+//! The annotations by which a Service asks for addresses, an Eip, or to share: ironlb's, OpenELB's, and those of other
+//! load balancers.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -107,6 +108,7 @@ pub struct RequestDetails {
     pub disagreement: Option<(RequestSource, RequestSource)>,
     /// The next value of [`Record::overridden`](crate::Record::overridden).
     pub overridden: Vec<String>,
-    /// Requested addresses that ironlb ignores, because the Service had the annotation and another address before ironlb read both.
+    /// Requested addresses that ironlb ignores, because the Service had the annotation and another address before
+    /// ironlb read both.
     pub ignored: Option<(RequestSource, ShortVec<IpAddr>)>,
 }

@@ -8,7 +8,8 @@ use crate::{Pool, Port, Prefix};
 /// The rules of one node for one address family.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rules {
-    /// The indexes of the interfaces on which packets of clients arrive. Packets from other interfaces are not affected.
+    /// The indexes of the interfaces on which packets of clients arrive. Packets from other interfaces are not
+    /// affected.
     pub interfaces: BTreeSet<u32>,
     /// The vips, sorted.
     pub vips: Vec<IpAddr>,
@@ -16,7 +17,8 @@ pub struct Rules {
     pub sources: BTreeMap<IpAddr, Vec<Prefix>>,
     /// For each vip and interface: where packets of unknown connections go. `None` if this node cannot forward.
     pub hops: Option<Vec<(IpAddr, Hop)>>,
-    /// The vips for which a repeated SYN can get another pod. `None` if the proxy does not choose the pod through conntrack.
+    /// The vips for which a repeated SYN can get another pod. `None` if the proxy does not choose the pod through
+    /// conntrack.
     pub retried: Option<Vec<IpAddr>>,
     /// The address of this node that answers `ping` for the vips.
     pub echo_address: Option<IpAddr>,
@@ -107,7 +109,8 @@ pub struct Hop {
     pub next: Option<IpAddr>,
     /// A former owner without rules. It cannot forward, so it gets a packet after all other nodes.
     pub last: Option<IpAddr>,
-    /// The number of nodes in the ring, with this one: 1 to [`Hop::MAX_NODES`]. A packet is forwarded at most this often.
+    /// The number of nodes in the ring, with this one: 1 to [`Hop::MAX_NODES`]. A packet is forwarded at most this
+    /// often.
     pub nodes: u8,
     /// True if this node resets a connection that no node knows. Otherwise its pod decides.
     pub resets: bool,
@@ -118,8 +121,8 @@ impl Hop {
     pub const MAX_NODES: u8 = 16;
 }
 
-/// Packets that show whether a forwarded packet reaches another node. One imitates a forwarded packet. The others are controls, with the
-/// node's own source address.
+/// Packets that show whether a forwarded packet reaches another node. One imitates a forwarded packet. The others are
+/// controls, with the node's own source address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PathProbe {
     /// The index of the interface on which the packets leave.

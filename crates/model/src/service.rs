@@ -19,9 +19,9 @@ use crate::{
 /// A decision on 10,000 Services spends most of its time waiting for memory.
 pub type ShortVec<T> = smallvec::SmallVec<[T; 1]>;
 
-/// Speakers read this many ports of a Service. They compare ports in the thread that sends hellos, and a Service may have 20,000. If two
-/// Services have only a later port in common, their vip is announced for both, and the controller reports the port. Chosen: 10,000 such
-/// Services cost a decision less time than a hello interval.
+/// Speakers read this many ports of a Service. They compare ports in the thread that sends hellos, and a Service may
+/// have 20,000. If two Services have only a later port in common, their vip is announced for both, and the controller
+/// reports the port. Chosen: 10,000 such Services cost a decision less time than a hello interval.
 const SPEAKER_PORTS: usize = 64;
 
 /// The annotation `lb.kubesphere.io/v1alpha1`, which selects the load balancer of a Service.
@@ -166,11 +166,13 @@ pub struct Service {
     pub eip_source: Option<RequestSource>,
     /// Annotation `protocol.openelb.kubesphere.io/v1alpha1`: the requested protocol, as in OpenELB 0.5 and before.
     pub wanted_protocol: Option<crate::Announcement>,
-    /// The requested addresses, at most one of each family. [An annotation](crate::Request) takes precedence over `spec.loadBalancerIP`.
+    /// The requested addresses, at most one of each family. [An annotation](crate::Request) takes precedence over
+    /// `spec.loadBalancerIP`.
     pub requested: Vec<IpAddr>,
     /// The field with the request, even if the text cannot be read. `None` if the Service requests no address.
     pub request_source: Option<RequestSource>,
-    /// The address in `spec.loadBalancerIP` if an annotation requests another address. OpenELB 0.5 and before used this one.
+    /// The address in `spec.loadBalancerIP` if an annotation requests another address. OpenELB 0.5 and before used this
+    /// one.
     pub overruled_request: Option<IpAddr>,
     /// The text of a request that cannot be read. Such a Service gets no address, instead of any address.
     pub requested_unreadable: Option<String>,
@@ -180,7 +182,8 @@ pub struct Service {
     pub record: Record,
     /// `spec.clusterIPs`. kube-proxy handles them on every node.
     pub cluster_addresses: Vec<IpAddr>,
-    /// `spec.externalIPs`. kube-proxy handles them on every node, and the owner of the Service can write any address here.
+    /// `spec.externalIPs`. kube-proxy handles them on every node, and the owner of the Service can write any address
+    /// here.
     pub external_ips: Vec<IpAddr>,
     /// `spec.ipFamilies`, in order.
     pub families: ShortVec<IpFamily>,
@@ -192,7 +195,8 @@ pub struct Service {
     pub health_check_node_port: Option<u16>,
     /// True if annotation `ironlb.io/announce` is `Always`.
     pub is_always_announced: bool,
-    /// The first valid entries of `loadBalancerSourceRanges`, without host bits. `None` if the Service allows all sources.
+    /// The first valid entries of `loadBalancerSourceRanges`, without host bits. `None` if the Service allows all
+    /// sources.
     pub source_ranges: Option<Box<[Prefix]>>,
     /// The ports.
     pub ports: BTreeSet<Port>,
@@ -206,13 +210,13 @@ pub struct Service {
     pub has_openelb_finalizer: bool,
     /// `status.loadBalancer.ingress`. It alone decides which addresses the Service holds.
     pub ingress: ShortVec<IngressAddress>,
-    /// The last other controller that wrote the status, from `managedFields`. A controller that wrote the addresses comes first. The
-    /// API server does not record a controller that only removes fields.
+    /// The last other controller that wrote the status, from `managedFields`. A controller that wrote the addresses
+    /// comes first. The API server does not record a controller that only removes fields.
     pub status_writer: Option<String>,
     /// The conditions that ironlb writes.
     pub conditions: Vec<Condition>,
-    /// When the Service got its addresses: the time of condition `ironlb.io/AddressAssigned`. If two leaders allocated one address to two
-    /// Services, the Service with the later time loses the address.
+    /// When the Service got its addresses: the time of condition `ironlb.io/AddressAssigned`. If two leaders allocated
+    /// one address to two Services, the Service with the later time loses the address.
     pub assigned_at: Option<WallTime>,
 }
 
@@ -253,7 +257,8 @@ impl Service {
         }
     }
 
-    /// True if the status shows an address, and that ironlb served it. A tenant can write annotations, but not the status.
+    /// True if the status shows an address, and that ironlb served it. A tenant can write annotations, but not the
+    /// status.
     #[must_use]
     pub fn has_address_from_ironlb(&self) -> bool {
         // A Service that requires two families and has one is not "assigned".
@@ -281,14 +286,15 @@ impl Service {
             && self.condition(OPTED_IN).map(|shown| shown.status) != self.opt_in.status()
     }
 
-    /// The order of the Services that hold one address: the Service that got the address first, then the older Service, then the name.
+    /// The order of the Services that hold one address: the Service that got the address first, then the older Service,
+    /// then the name.
     #[must_use]
     pub fn compare_allocation_time(&self, other: &Self) -> Ordering {
         (self.assigned_at, self.created, &self.id).cmp(&(other.assigned_at, other.created, &other.id))
     }
 
-    /// Keeps only the fields that speakers read, so that changes of the others cause no decision on the nodes. `None` if the Service has no
-    /// address and no external IP.
+    /// Keeps only the fields that speakers read, so that changes of the others cause no decision on the nodes. `None`
+    /// if the Service has no address and no external IP.
     #[must_use]
     pub fn trimmed(mut self) -> Option<Self> {
         if self.addresses().next().is_none() && self.external_ips.is_empty() {
@@ -324,8 +330,8 @@ impl Service {
     }
 
     fn trim_conditions(&mut self) {
-        // `Announced` changes often. It stays only if it is the proof that ironlb serves the Service, or that an address without an Eip has
-        // both protocols, is on a node, or is external.
+        // `Announced` changes often. It stays only if it is the proof that ironlb serves the Service, or that an
+        // address without an Eip has both protocols, is on a node, or is external.
         let is_needed = !self.is_assigned() || self.shows_on_node() || self.shows_external();
         self.conditions.retain(|shown| shown.kind != ANNOUNCED || is_needed || shown.reason == Reason::Layer2AndBgp);
         self.conditions.shrink_to_fit();

@@ -47,7 +47,8 @@ impl Settings {
         self.classes().next().unwrap_or_default()
     }
 
-    /// True if ironlb serves this Service: the settings select it, or it has an address from ironlb and its owner has not opted out since.
+    /// True if ironlb serves this Service: the settings select it, or it has an address from ironlb and its owner has
+    /// not opted out since.
     #[must_use]
     pub fn serves(&self, service: &Service) -> bool {
         let (_, is_selected) = self.judge(service);

@@ -11,8 +11,8 @@ use crate::{
 
 /// The cluster at one moment, as the watches show it.
 ///
-/// A snapshot exists only after every watch has finished its first list. So an object that is missing in the snapshot does not
-/// exist. A copy is cheap, because entries are shared.
+/// A snapshot exists only after every watch has finished its first list. So an object that is missing in the snapshot
+/// does not exist. A copy is cheap, because entries are shared.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Snapshot {
     /// The settings of the command line.
@@ -37,8 +37,8 @@ pub struct Snapshot {
     pub policies: BTreeMap<String, Arc<Policy>>,
     /// Mistakes in the objects, sorted.
     pub issues: Vec<Issue>,
-    /// Parts of OpenELB that ironlb waits for, such as "Deployment openelb-system/openelb-controller". While there are any, ironlb
-    /// allocates and announces nothing. Always empty after ironlb has taken over.
+    /// Parts of OpenELB that ironlb waits for, such as "Deployment openelb-system/openelb-controller". While there are
+    /// any, ironlb allocates and announces nothing. Always empty after ironlb has taken over.
     pub openelb: Vec<String>,
     /// Parts of OpenELB that were found after ironlb had taken over (controller only). They withdraw no address.
     pub late_openelb: Vec<String>,
@@ -47,9 +47,11 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
-    /// The node that has this address, if the Eip allows that. ironlb then does not announce the address. A node that is alive comes first.
+    /// The node that has this address, if the Eip allows that. ironlb then does not announce the address. A node that
+    /// is alive comes first.
     ///
-    /// `was_on_node` is [`Service::shows_on_node`]. So ironlb does not take the address from the node when the Eip changes or is deleted.
+    /// `was_on_node` is [`Service::shows_on_node`]. So ironlb does not take the address from the node when the Eip
+    /// changes or is deleted.
     #[must_use]
     pub fn node_with(&self, address: IpAddr, eip: Option<&Eip>, was_on_node: bool) -> Option<&Node> {
         let is_allowed = was_on_node || eip.is_some_and(|eip| eip.node_addresses.contains(&address));
@@ -77,7 +79,8 @@ impl Snapshot {
         self.eips.values().filter(|eip| eip.in_layer2()).flat_map(|eip| eip.gateways.iter().copied())
     }
 
-    /// The other load balancer that also serves this Service: it has no `spec.loadBalancerClass`, or a class that ironlb takes over.
+    /// The other load balancer that also serves this Service: it has no `spec.loadBalancerClass`, or a class that
+    /// ironlb takes over.
     #[must_use]
     pub fn also_served_by(&self, service: &Service) -> Option<&OtherLoadBalancer> {
         if !service.is_load_balancer {

@@ -10,8 +10,9 @@ use crate::{
     EipName, InterfaceName, IpFamily, MacAddr, NodeName, NodeSession, Prefix, Reason, RouterIdentity, WallTime,
 };
 
-/// A conflict lasts for this long after the other host was last heard. Chosen: common hosts send an ARP request, which names their own
-/// address, about once a minute. So the conflict stays while the host uses the address, and ends soon after the host has stopped.
+/// A conflict lasts for this long after the other host was last heard. Chosen: common hosts send an ARP request, which
+/// names their own address, about once a minute. So the conflict stays while the host uses the address, and ends soon
+/// after the host has stopped.
 pub const CONFLICT_COUNTS: Duration = Duration::from_mins(5);
 
 /// A report lists at most this many conflicts. Chosen: users do not read longer lists.
@@ -38,8 +39,8 @@ pub struct Interface {
     pub controller: Option<InterfaceName>,
     /// True if this is the loopback interface.
     pub loopback: bool,
-    /// True if the interface does not use ARP (`IFF_NOARP`): a tunnel, or `kube-ipvs0`, to which kube-proxy in IPVS mode binds
-    /// every vip.
+    /// True if the interface does not use ARP (`IFF_NOARP`): a tunnel, or `kube-ipvs0`, to which kube-proxy in IPVS
+    /// mode binds every vip.
     pub no_arp: bool,
     /// True for a bridge. A bridge of containers or virtual machines has no carrier while none of them runs.
     pub bridge: bool,
@@ -87,7 +88,8 @@ pub struct WithheldVip {
 }
 
 impl WithheldVip {
-    /// True for the reasons that only BGP has. A node reports each other reason of a vip with both protocols for Layer 2.
+    /// True for the reasons that only BGP has. A node reports each other reason of a vip with both protocols for
+    /// Layer 2.
     #[must_use]
     pub fn is_of_bgp(reason: &str) -> bool {
         use Reason::*;
@@ -110,7 +112,8 @@ pub struct ReportedConflict {
     pub vip: IpAddr,
     /// The other host's MAC address.
     pub mac: MacAddr,
-    /// When the host was last heard, by the node's clock. Only a change of the value matters, because the clocks of nodes differ.
+    /// When the host was last heard, by the node's clock. Only a change of the value matters, because the clocks of
+    /// nodes differ.
     pub last_heard: WallTime,
 }
 
@@ -185,10 +188,11 @@ pub struct BgpReport {
     pub established: BTreeMap<String, BTreeSet<IpFamily>>,
     /// The router of each BgpPeer, by name. If the session is down, the last router.
     pub routers: BTreeMap<String, RouterIdentity>,
-    /// True if the node has just booted. It then advertises only the vips that its routers do not have from other nodes.
+    /// True if the node has just booted. It then advertises only the vips that its routers do not have from other
+    /// nodes.
     pub booting: bool,
-    /// The BgpPeers whose session is not established, by name, and the cause if it is known. Only set in reports that were read
-    /// from a Speaker object.
+    /// The BgpPeers whose session is not established, by name, and the cause if it is known. Only set in reports that
+    /// were read from a Speaker object.
     pub down: BTreeMap<String, Option<String>>,
     /// The BgpPeers in `down` that select the node but cannot have a session, by name, and the name of the [`Reason`].
     pub refused: BTreeMap<String, String>,
@@ -196,8 +200,8 @@ pub struct BgpReport {
     pub advertised: BTreeSet<IpAddr>,
     /// Number of vips that the node advertises in an established session.
     pub advertised_count: u64,
-    /// The advertised aggregates that cause a routing loop: the node sends packets for unused addresses back to a router. The
-    /// list has a limit.
+    /// The advertised aggregates that cause a routing loop: the node sends packets for unused addresses back to a
+    /// router. The list has a limit.
     pub looping: BTreeSet<Prefix>,
 }
 
@@ -226,8 +230,8 @@ pub struct BlockedPath {
 pub struct SpeakerReport {
     /// The node.
     pub node: NodeName,
-    /// True if this report is valid: the speaker has started, and the report has not expired. The speaker of an expired report has exited, or
-    /// has only lost the API server and still serves.
+    /// True if this report is valid: the speaker has started, and the report has not expired. The speaker of an expired
+    /// report has exited, or has only lost the API server and still serves.
     pub ready: bool,
     /// The MAC addresses of the node's interfaces. They show that a frame comes from a node of the cluster.
     pub macs: Vec<MacAddr>,
@@ -247,7 +251,8 @@ pub struct SpeakerReport {
     pub owned: BTreeMap<IpAddr, InterfaceName>,
     /// Number of vips that the node owns.
     pub owned_count: u64,
-    /// The vips in `owned`, and those that the node owned within the draining time. It may have connections to them. The list has a limit.
+    /// The vips in `owned`, and those that the node owned within the draining time. It may have connections to them.
+    /// The list has a limit.
     pub recently_owned: BTreeSet<IpAddr>,
     /// The families in which the node forwards packets of connections that it does not know.
     pub forwards: BTreeSet<IpFamily>,
@@ -272,7 +277,8 @@ pub struct SpeakerReport {
 }
 
 impl SpeakerReport {
-    /// The limit of `owned`, as in the schema of the Speaker. A list of this length prefers the vips that are recorded as unannounced.
+    /// The limit of `owned`, as in the schema of the Speaker. A list of this length prefers the vips that are recorded
+    /// as unannounced.
     pub const MAX_OWNED: usize = 1000;
 
     /// The limit of `interfaces`, as in the schema of the Speaker.
@@ -287,7 +293,8 @@ impl SpeakerReport {
     /// The limit of `other_addresses`. Chosen: providers route a few floating addresses to a server.
     pub const MAX_OTHER_ADDRESSES: usize = 100;
 
-    /// The limit of `blocked_paths`, and of the paths that a node checks at once. Chosen: 50 nodes with 10 dual-stack Eips.
+    /// The limit of `blocked_paths`, and of the paths that a node checks at once. Chosen: 50 nodes with 10 dual-stack
+    /// Eips.
     pub const MAX_PATHS: usize = 1000;
 
     /// What other speakers read of a report, from its SpeakerSummary.
@@ -324,7 +331,8 @@ impl SpeakerReport {
         }
     }
 
-    /// True if this interface of the node is on a LAN: it is up, or the speaker keeps it for hellos until its carrier is back.
+    /// True if this interface of the node is on a LAN: it is up, or the speaker keeps it for hellos until its carrier
+    /// is back.
     #[must_use]
     pub fn is_wired(&self, interface: &InterfaceName, is_up: bool) -> bool {
         is_up || self.lans.contains_key(interface)

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A time on this machine's monotonic clock: nanoseconds since an arbitrary origin. The clock also runs while the machine is
-/// suspended (`CLOCK_BOOTTIME`).
+/// A time on this machine's monotonic clock: nanoseconds since an arbitrary origin. The clock also runs while the
+/// machine is suspended (`CLOCK_BOOTTIME`).
 ///
-/// Times of different machines cannot be compared. Ownership of vips depends on deadlines: a node that was suspended must find
-/// its own deadline expired.
+/// Times of different machines cannot be compared. Ownership of vips depends on deadlines: a node that was suspended
+/// must find its own deadline expired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Timestamp(u64);
 

@@ -17,8 +17,8 @@ impl Snapshot {
         self.speakers.get(node).is_some_and(|report| report.ready)
     }
 
-    /// True if the node can be elected for an address without its hellos. Kubelet and speaker must both work, because a report expires
-    /// only while a controller runs.
+    /// True if the node can be elected for an address without its hellos. Kubelet and speaker must both work, because a
+    /// report expires only while a controller runs.
     #[must_use]
     pub fn is_electable(&self, node: &NodeName) -> bool {
         self.has_speaker(node) && self.nodes.get(node).is_some_and(|node| node.ready)
@@ -44,7 +44,8 @@ impl SpeakerReport {
         self.interfaces.len() >= Self::MAX_INTERFACES || counts.any(|count| count >= Self::KEPT_PREFIXES)
     }
 
-    /// The interfaces on which the speaker sends hellos, and that are on one LAN with an interface with these addresses.
+    /// The interfaces on which the speaker sends hellos, and that are on one LAN with an interface with these
+    /// addresses.
     pub fn lans_with<'a>(&'a self, prefixes: &'a [Prefix]) -> impl Iterator<Item = &'a ReportedInterface> {
         self.interfaces.iter().filter(|own| self.lans.contains_key(&own.name) && is_same_lan(&own.prefixes, prefixes))
     }

@@ -8,7 +8,8 @@ pub const LOAD_BALANCER_CLASS: &str = "ironlb.io/ironlb";
 /// ironlb uses only the BgpConf with this name.
 pub const BGP_CONF_NAME: &str = "default";
 
-/// The namespaces in the manifests and guides of OpenELB, MetalLB, PureLB, Cilium and kube-vip. The chart has the same list.
+/// The namespaces in the manifests and guides of OpenELB, MetalLB, PureLB, Cilium and kube-vip. The chart has the same
+/// list.
 pub const USUAL_NAMESPACES: [&str; 6] =
     ["openelb-system", "metallb-system", "purelb", "purelb-system", "cilium", "kube-system"];
 
@@ -42,9 +43,11 @@ pub mod annotation {
     pub const ALLOCATION: &str = "ironlb.io/allocation";
     /// On a Node: drains the node. Its speaker hands over its vips and takes no new ones.
     pub const DRAIN: &str = "ironlb.io/drain";
-    /// On a Node: it takes these vips from their owners, with commas. `ironlb rebalance` sets and removes the annotation.
+    /// On a Node: it takes these vips from their owners, with commas. `ironlb rebalance` sets and removes the
+    /// annotation.
     pub const TAKES: &str = "ironlb.io/takes";
-    /// On a Node: the address or the subnet of the interface on which the node answers in Layer 2, as in OpenELB 0.5 and before.
+    /// On a Node: the address or the subnet of the interface on which the node answers in Layer 2, as in OpenELB 0.5
+    /// and before.
     pub const LAYER2_INTERFACE: &str = "layer2.openelb.kubesphere.io/v1alpha1";
     /// On a k3s Node: the arguments of k3s, as a list in JSON. k3s writes it.
     pub const K3S_ARGUMENTS: &str = "k3s.io/node-args";
@@ -60,7 +63,8 @@ pub mod label {
     pub const RACK: &str = "openelb.kubesphere.io/rack";
     /// On a BgpConf or BgpPeer, with any value: the object belongs to the CNI plugin, and ironlb ignores it.
     pub const CNI: &str = "openelb.kubesphere.io/cni";
-    /// On a Node, from Kubernetes: load balancers do not use the node. `--exclude-label` says how strictly ironlb follows.
+    /// On a Node, from Kubernetes: load balancers do not use the node. `--exclude-label` says how strictly ironlb
+    /// follows.
     pub const EXCLUDE_FROM_LOAD_BALANCERS: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
     /// On an EndpointSlice, from Kubernetes: its Service.
     pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
@@ -97,17 +101,21 @@ pub mod manager {
     pub const CONTROLLER: &str = "ironlb-controller";
 }
 
-/// Condition types. A condition that exists only during a problem has the name of its [`Reason`](crate::Reason) as its type.
+/// Condition types. A condition that exists only during a problem has the name of its [`Reason`](crate::Reason) as its
+/// type.
 pub mod condition {
     /// Of a Service: it has an address.
     pub const ADDRESS_ASSIGNED: &str = "ironlb.io/AddressAssigned";
     /// Of a Service: its addresses are announced.
     pub const ANNOUNCED: &str = "ironlb.io/Announced";
-    /// Of a Service with [the opt-in annotation](super::annotation::OPT_IN): whether its value selected ironlb at the last write.
+    /// Of a Service with [the opt-in annotation](super::annotation::OPT_IN): whether its value selected ironlb at the
+    /// last write.
     pub const OPTED_IN: &str = "ironlb.io/OptedIn";
-    /// On a Service whose record lists an ignored or overridden request. Unlike the record, it outlasts `kubectl replace`.
+    /// On a Service whose record lists an ignored or overridden request. Unlike the record, it outlasts
+    /// `kubectl replace`.
     pub const REQUEST_IGNORED: &str = "ironlb.io/RequestIgnored";
-    /// Of an Eip, BgpConf, BgpPeer or Speaker: it works. Only users read this condition, because it changes with other objects.
+    /// Of an Eip, BgpConf, BgpPeer or Speaker: it works. Only users read this condition, because it changes with other
+    /// objects.
     pub const READY: &str = "Ready";
     /// Of an Eip, BgpConf or BgpPeer: ironlb uses the object, perhaps without some invalid fields.
     pub const ACCEPTED: &str = "Accepted";
@@ -115,8 +123,8 @@ pub mod condition {
     pub const ESTABLISHED: &str = "Established";
 }
 
-/// Names of OpenELB's objects. ironlb does not take over while one of them exists. OpenELB's chart adds the release name to
-/// the workloads, but not to the webhook configurations.
+/// Names of OpenELB's objects. ironlb does not take over while one of them exists. OpenELB's chart adds the release
+/// name to the workloads, but not to the webhook configurations.
 pub mod openelb {
     /// The Deployment of the controller.
     pub const CONTROLLER: &str = "openelb-controller";

@@ -17,7 +17,8 @@ use self::site::Site;
 const ROUNDS: usize = 201;
 const IN_ROUND: u32 = 100;
 
-/// The median time of each site for one connection or packet, in microseconds. The sites take turns, so other load slows both.
+/// The median time of each site for one connection or packet, in microseconds. The sites take turns, so other load
+/// slows both.
 fn compare(mut round: impl FnMut(usize)) -> [f64; 2] {
     let mut times = [Vec::new(), Vec::new()];
     for site in (0..2 * ROUNDS).map(|n| n % 2) {

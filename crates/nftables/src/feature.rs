@@ -22,22 +22,24 @@ pub const SENT: &str = "sent";
 /// The counter of the forwarded packets whose connection this node has.
 pub const RECEIVED: &str = "received";
 
-/// A packet with this TTL has visited its whole ring. All nodes must use the same value. Chosen: enough to reach a pod in another rack,
-/// and clients start with 64 or more.
+/// A packet with this TTL has visited its whole ring. All nodes must use the same value. Chosen: enough to reach a pod
+/// in another rack, and clients start with 64 or more.
 const LAST_TTL: u8 = 8;
 
 /// Clients repeat a SYN after one second (RFC 6298 section 2.1).
 const SHORT_SYN: Object = Object::SynTimeout(1);
 
-/// A pod that has answered late gets the node's own timeout for this long. Chosen: a slow pod seldom loses a SYN, and a pod that was late
-/// once is soon covered again.
+/// A pod that has answered late gets the node's own timeout for this long. Chosen: a slow pod seldom loses a SYN, and a
+/// pod that was late once is soon covered again.
 const SLOW_FOR: Duration = Duration::from_mins(1);
 
-/// So do all pods with its port, because the next SYN of that client may get another slow pod. Chosen: longer than the pauses between the
-/// first SYNs of a client. A map from the pod to its vip would be more exact, but `nft` 1.0.6 crashes when it reads such a rule.
+/// So do all pods with its port, because the next SYN of that client may get another slow pod. Chosen: longer than the
+/// pauses between the first SYNs of a client. A map from the pod to its vip would be more exact, but `nft` 1.0.6
+/// crashes when it reads such a rule.
 const SLOW_PORT_FOR: Duration = Duration::from_secs(10);
 
-/// The counter of the probes that have passed the firewall of this node, and their UDP port ("discard", RFC 863). They have TTL 1.
+/// The counter of the probes that have passed the firewall of this node, and their UDP port ("discard", RFC 863). They
+/// have TTL 1.
 pub(crate) const PROBES: &str = "probes";
 pub(crate) const PROBE_PORT: u16 = 9;
 
@@ -47,8 +49,8 @@ const SCTP: u8 = 132;
 /// The key of the map `hops`, which leads to the chain of a vip's ring.
 const HOP_KEY: [Field; 2] = [InInterface, Destination];
 
-// Conntrack has the priority -200, and the DNAT of kube-proxy has -100. Firewalls use -150 (mangle) to 50 (security). No chain has a
-// priority in that range, because of two chains with one priority, the younger one runs first.
+// Conntrack has the priority -200, and the DNAT of kube-proxy has -100. Firewalls use -150 (mangle) to 50 (security).
+// No chain has a priority in that range, because of two chains with one priority, the younger one runs first.
 /// Before all chains that answer a packet, because that answer needs the mark of the connection.
 const AFTER_CONNTRACK: Base = ("filter", PreRouting, -195);
 const BEFORE_NAT: Base = ("filter", PreRouting, -190);
@@ -171,7 +173,8 @@ fn add_forward_rules(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     let first_syn = tcp(family).flags(SYN, SYN).accept();
     table.chain("prerouting", Some(BEFORE_NAT), [not_forwarded, first_syn, for_vip(Rule::new(family)).goto("vip")]);
 
-    // A probe between nodes leaves like a forwarded packet. The other speaker reads it from a packet socket, and nothing may answer it.
+    // A probe between nodes leaves like a forwarded packet. The other speaker reads it from a packet socket, and
+    // nothing may answer it.
     let path_probe = Rule::new(family).is(Ttl, 1).is(Protocol, TCP).source_port_is(PROBE_PORT);
     let count_received = in_state(family, ESTABLISHED).is(Protocol, TCP).apply(Object::Counter(RECEIVED));
     let mut vip_rules = vec![path_probe.clone().drop(), count_received];
@@ -193,9 +196,11 @@ fn add_forward_rules(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
 
 /// The conditions for the packets of connections that this node does not have.
 fn of_unknown_connections(family: IpFamily) -> Vec<Rule> {
-    // Other invalid packets may be outside the window of a connection of this node. Another node would reset that connection.
+    // Other invalid packets may be outside the window of a connection of this node. Another node would reset that
+    // connection.
     let mut conditions = vec![
-        // This includes an entry from a time without kube-proxy's rules. It never gets NAT, and retransmissions keep it alive.
+        // This includes an entry from a time without kube-proxy's rules. It never gets NAT, and retransmissions keep it
+        // alive.
         tcp(family).has(CtState, NEW).lacks(CtStatus, DNAT),
         tcp(family).flags(FIN, FIN).has(CtState, INVALID),
         tcp(family).flags(RST, RST).has(CtState, INVALID),
@@ -208,7 +213,8 @@ fn of_unknown_connections(family: IpFamily) -> Vec<Rule> {
     conditions
 }
 
-/// A confirmed entry without NAT can never work, because kube-proxy's NAT applies only to an entry that is not confirmed yet.
+/// A confirmed entry without NAT can never work, because kube-proxy's NAT applies only to an entry that is not
+/// confirmed yet.
 fn reset_stale_connection(family: IpFamily) -> Rule {
     tcp(family).has(CtState, NEW).has(CtStatus, CONFIRMED).lacks(CtStatus, DNAT).goto("sources")
 }
@@ -264,7 +270,8 @@ fn chain_name(Hop { interface, next, last, nodes, resets }: &Hop) -> String {
     format!("ring-of-{nodes}-on-{interface}{next}{last}{reset}").replace(':', "_")
 }
 
-/// The conntrack entry of an unanswered SYN expires before the client repeats the SYN, so kube-proxy chooses a pod again.
+/// The conntrack entry of an unanswered SYN expires before the client repeats the SYN, so kube-proxy chooses a pod
+/// again.
 fn add_retry_rules(table: &mut Table, vips: &[IpAddr]) {
     let family = table.family;
     table.objects = vec![SHORT_SYN];
@@ -361,8 +368,8 @@ fn port_element((address, port): &(IpAddr, Port)) -> Element {
     Element::of(&[&octets(*address), &[protocol], &port.number.to_be_bytes()])
 }
 
-/// Adds the chain `sources`, which applies `answer` or drops the packet, as `loadBalancerSourceRanges` says. It has a set for each prefix
-/// length, so a tenant's ranges do not add to the number of rules.
+/// Adds the chain `sources`, which applies `answer` or drops the packet, as `loadBalancerSourceRanges` says. It has a
+/// set for each prefix length, so a tenant's ranges do not add to the number of rules.
 fn answer_allowed_sources(table: &mut Table, rules: &Rules, answer: impl IntoIterator<Item = Rule>) {
     let family = table.family;
     let mut by_length: BTreeMap<(u8, IpAddr), Vec<Element>> = BTreeMap::new();

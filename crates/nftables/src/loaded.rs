@@ -39,7 +39,8 @@ impl LoadedTable {
     /// Creates the table in the network namespace of this thread. No other table of its family may have this name.
     ///
     /// # Errors
-    /// The administrator must act: the process lacks `NET_ADMIN`, or the kernel lacks a module or the table flag `owner` (Linux 5.13).
+    /// The administrator must act: the process lacks `NET_ADMIN`, or the kernel lacks a module or the table flag
+    /// `owner` (Linux 5.13).
     pub fn create(name: String, content: Table) -> io::Result<Self> {
         let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
         let socket = socket(AddressFamily::Netlink, SockType::Raw, flags, SockProtocol::NetlinkNetFilter)?;
@@ -74,13 +75,14 @@ impl LoadedTable {
         Some(u64::from_be_bytes(packets.value().try_into().ok()?))
     }
 
-    /// True if a firewall of this node would drop the packets that this table forwards to `vip`. They pass the output hook without a
-    /// conntrack entry, which a firewall with a drop policy seldom allows.
+    /// True if a firewall of this node would drop the packets that this table forwards to `vip`. They pass the output
+    /// hook without a conntrack entry, which a firewall with a drop policy seldom allows.
     #[must_use]
     pub fn is_blocked(&self, vip: IpAddr) -> bool {
         let Some(before) = self.packets(PROBES) else { return false };
         let Err(error) = send_firewall_probe(vip) else { return false };
-        // Each rule that drops causes EPERM, also the last rule of this table. Other errors, such as a missing route, show nothing.
+        // Each rule that drops causes EPERM, also the last rule of this table. Other errors, such as a missing route,
+        // show nothing.
         error.raw_os_error() == Some(nix::libc::EPERM) && self.packets(PROBES) == Some(before)
     }
 
@@ -113,7 +115,8 @@ impl LoadedTable {
         message.serialize(&mut bytes[start..]);
     }
 
-    /// Returns the first reply. The kernel handles the request during `send`, and does not reply to a successful transaction.
+    /// Returns the first reply. The kernel handles the request during `send`, and does not reply to a successful
+    /// transaction.
     fn exchange(&self, request: &[u8]) -> io::Result<Option<NetfilterMessage>> {
         send(self.socket.as_raw_fd(), request, MsgFlags::empty())?;
 

@@ -1,8 +1,9 @@
 //! Sends and receives the packets of a [`PathProbe`].
 //!
-//! The imitated packet is a TCP segment without SYN from a foreign address to a port of the vip, so filters treat it like a forwarded one.
-//! There are two controls, because a firewall may pass only one: the same segment from the node's own address, and a UDP datagram between
-//! the nodes. All packets have TTL 1, the source port 9, and a [`ProbeTag`] as their payload.
+//! The imitated packet is a TCP segment without SYN from a foreign address to a port of the vip, so filters treat it
+//! like a forwarded one. There are two controls, because a firewall may pass only one: the same segment from the node's
+//! own address, and a UDP datagram between the nodes. All packets have TTL 1, the source port 9, and a [`ProbeTag`] as
+//! their payload.
 
 use std::io::{self, Read as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -40,7 +41,8 @@ fn foreign_source(family: IpFamily) -> IpAddr {
     by_family(family, Ipv4Addr::new(192, 0, 0, 8).into(), Ipv6Addr::new(0x100, 0, 0, 0, 0, 0, 0, 1).into())
 }
 
-/// Sends the packets through the firewall of this node. The kernel resolves the neighbor, with its own address as the ARP sender.
+/// Sends the packets through the firewall of this node. The kernel resolves the neighbor, with its own address as the
+/// ARP sender.
 ///
 /// # Errors
 /// The process lacks `NET_RAW`, or the interface is down. The check then has no result.
@@ -134,9 +136,11 @@ fn ip_packet(from: IpAddr, to: IpAddr, protocol: IpNextHeaderProtocol, segment: 
     }
 }
 
-/// A packet socket for the probes of other nodes. Its filter runs for each packet of the node, so keep it only during a check.
+/// A packet socket for the probes of other nodes. Its filter runs for each packet of the node, so keep it only during a
+/// check.
 ///
-/// It sees packets before the firewall and `rp_filter`, which may refuse the foreign address although they accept the real clients.
+/// It sees packets before the firewall and `rp_filter`, which may refuse the foreign address although they accept the
+/// real clients.
 #[derive(Debug)]
 pub struct ProbeListener(Socket);
 

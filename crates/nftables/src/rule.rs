@@ -358,7 +358,8 @@ impl Rule {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Object {
     Counter(&'static str),
-    /// The conntrack timeout for an unanswered SYN, in seconds. The kernel copies the other timeouts from the sysctls, once.
+    /// The conntrack timeout for an unanswered SYN, in seconds. The kernel copies the other timeouts from the sysctls,
+    /// once.
     SynTimeout(u32),
 }
 

@@ -113,8 +113,8 @@ impl Table {
         self.chains.insert(name.into(), Chain { base, rules: rules.into_iter().collect() });
     }
 
-    /// Passes the messages that change `old` into this content to `send`. Whatever a rule or an element refers to is added before it, and
-    /// deleted after it.
+    /// Passes the messages that change `old` into this content to `send`. Whatever a rule or an element refers to is
+    /// added before it, and deleted after it.
     pub(crate) fn changes(&self, old: &Self, table: &str, send: &mut impl FnMut(Message)) {
         let has_new_rules = self.chains != old.chains;
         if has_new_rules {
@@ -217,7 +217,8 @@ impl Set {
         }
     }
 
-    /// The elements that `others` lacks, each with its index. For ranges these are all elements, because each depends on its neighbors.
+    /// The elements that `others` lacks, each with its index. For ranges these are all elements, because each depends
+    /// on its neighbors.
     fn difference(&self, others: &[Element]) -> Vec<(usize, &Element)> {
         // Both lists are sorted, so one pass over both replaces a search for each element.
         let mut others = others.iter().peekable();

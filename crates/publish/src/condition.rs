@@ -1,13 +1,15 @@
 //! The changes after which an object shows its conditions.
 //!
-//! Conditions are compared without their times. A condition is written only if it changes, and an Event follows only such a change.
+//! Conditions are compared without their times. A condition is written only if it changes, and an Event follows only
+//! such a change.
 
 use std::collections::BTreeMap;
 
 use ironlb_diagnose::is_own_condition;
 use ironlb_model::{Condition, ConditionWrite, TimedCondition, WallTime};
 
-/// The changes after which a Service shows `wanted`. The conditions in `with_new_time` get a new time even if their status stays the same.
+/// The changes after which a Service shows `wanted`. The conditions in `with_new_time` get a new time even if their
+/// status stays the same.
 pub(crate) fn changes(shown: &[Condition], wanted: &[Condition], with_new_time: &[&str]) -> Vec<ConditionWrite> {
     let mut writes = Vec::new();
     for condition in wanted {

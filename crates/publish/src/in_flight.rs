@@ -1,7 +1,7 @@
 //! Writes that the snapshot does not show yet.
 //!
-//! The version in a patch protects one object. It does not stop the controller from giving one address to two Services while the watch
-//! lags behind.
+//! The version in a patch protects one object. It does not stop the controller from giving one address to two Services
+//! while the watch lags behind.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -102,8 +102,8 @@ impl InFlight {
         self.writes.insert(object, write);
     }
 
-    /// The time from which a fresh list of the Services may begin, if a write without an answer needs one. `timeout` is the longest time
-    /// after which the API server may still carry out a request.
+    /// The time from which a fresh list of the Services may begin, if a write without an answer needs one. `timeout` is
+    /// the longest time after which the API server may still carry out a request.
     pub(crate) fn relist_after(&self, timeout: Duration) -> Option<Timestamp> {
         let unknown = self.writes.values().filter_map(|write| match write.state {
             WriteState::Unknown { at } => Some(at + timeout),
@@ -120,7 +120,8 @@ impl InFlight {
         });
     }
 
-    /// Forgets the writes whose result the snapshot shows. Returns the Events of those that had no answer and were carried out.
+    /// Forgets the writes whose result the snapshot shows. Returns the Events of those that had no answer and were
+    /// carried out.
     pub(crate) fn observe(&mut self, snapshot: &Snapshot) -> Vec<Event> {
         self.writes.retain(|object, write| match version_of(object, snapshot) {
             Some(version) => !write.is_settled_by(version),

@@ -1,10 +1,12 @@
 //! What users see on Kubernetes objects, and when ironlb writes it.
 //!
-//! [`step()`] plans the addresses with [`ironlb_ipam::plan`]. It compares each object with what the object should show, and returns the
-//! writes that are due. The conditions come from the crate `diagnose`. This crate allocates no address and sends no request.
+//! [`step()`] plans the addresses with [`ironlb_ipam::plan`]. It compares each object with what the object should show,
+//! and returns the writes that are due. The conditions come from the crate `diagnose`. This crate allocates no address
+//! and sends no request.
 //!
 //! Invariants:
-//! - An Event follows a write that succeeded, or the change of a condition. So ironlb does not repeat Events, except on Services that it does not write.
+//! - An Event follows a write that succeeded, or the change of a condition. So ironlb does not repeat Events, except on
+//!   Services that it does not write.
 //! - An object has at most one write in flight.
 //! - If another controller keeps undoing a write, the write is repeated less and less often.
 //! - A failed write delays no other object.

@@ -1,7 +1,8 @@
 //! What the controller remembers between rounds.
 //!
-//! The statuses of Services show which Service holds which address. This memory does not decide that. So a new leader starts with an empty
-//! memory and loses only waits: after failed writes, for a contended status, for the Eip of a restored Service.
+//! The statuses of Services show which Service holds which address. This memory does not decide that. So a new leader
+//! starts with an empty memory and loses only waits: after failed writes, for a contended status, for the Eip of a
+//! restored Service.
 
 mod retries;
 mod rewrites;
@@ -28,7 +29,8 @@ use crate::sessions::KnownSessions;
 /// Time limits that the controller uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// The controller gives up a request after this time. The API server may carry out the request up to this time later.
+    /// The controller gives up a request after this time. The API server may carry out the request up to this time
+    /// later.
     pub request_timeout: Duration,
     /// An address conflict lasts for this time after a node last heard the other host.
     pub conflict_counts: Duration,
@@ -88,7 +90,8 @@ impl Memory {
         self.retries.iter()
     }
 
-    /// Takes the outcome of an action. Each action except [`Emit`](crate::Action::Emit) has one outcome; later ones are ignored.
+    /// Takes the outcome of an action. Each action except [`Emit`](crate::Action::Emit) has one outcome; later ones are
+    /// ignored.
     pub fn on_written(&mut self, id: ActionId, outcome: WriteOutcome, now: Timestamp) {
         let Some((object, mut write)) = self.in_flight.end(id) else { return };
         match outcome {
@@ -129,7 +132,8 @@ impl Memory {
         }
     }
 
-    /// Call this after a fresh list of the Services has replaced the store. The request for the list was sent at `begun_at`.
+    /// Call this after a fresh list of the Services has replaced the store. The request for the list was sent at
+    /// `begun_at`.
     pub fn on_relisted(&mut self, begun_at: Timestamp) {
         self.in_flight.on_relisted(begun_at, self.limits.request_timeout);
     }
@@ -170,7 +174,8 @@ impl Memory {
         self.restores.start_waits(plan, now)
     }
 
-    /// Error if this object must not be written now. The time is the end of the wait; none if a write of the object is in flight.
+    /// Error if this object must not be written now. The time is the end of the wait; none if a write of the object is
+    /// in flight.
     pub(crate) fn may_write(&self, object: &ObjectRef, now: Timestamp) -> Result<(), Option<Timestamp>> {
         if self.in_flight.contains(object) {
             return Err(None);
@@ -216,7 +221,8 @@ impl Memory {
         ActionId(self.last_id)
     }
 
-    /// Sends an Event for each mistake in a Service that no condition shows. Returns the time at which the next one is due.
+    /// Sends an Event for each mistake in a Service that no condition shows. Returns the time at which the next one is
+    /// due.
     pub(crate) fn report_warnings(&mut self, snapshot: &Snapshot, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
         let (events, due) = self.warnings.observe(snapshot, plan, now);
         self.events.extend(events);
@@ -225,7 +231,8 @@ impl Memory {
 
     /// Sends an Event on each Eip that names the workloads of OpenELB to remove, once for each list of workloads.
     ///
-    /// A condition would be a write on an object that OpenELB still manages. Services get no Event, because there may be 10,000 of them.
+    /// A condition would be a write on an object that OpenELB still manages. Services get no Event, because there may
+    /// be 10,000 of them.
     pub(crate) fn report_openelb(&mut self, snapshot: &Snapshot) {
         let cause = match (&snapshot.openelb[..], &snapshot.late_openelb[..]) {
             ([], []) => None,
@@ -244,7 +251,8 @@ impl Memory {
         self.warned_eips.extend(snapshot.eips.keys().cloned());
     }
 
-    /// Notes Events about BGP sessions. Returns the removed nodes that objects still mention, and the time of the next check.
+    /// Notes Events about BGP sessions. Returns the removed nodes that objects still mention, and the time of the next
+    /// check.
     pub(crate) fn observe_nodes(
         &mut self,
         snapshot: &Snapshot,
@@ -297,8 +305,8 @@ impl Memory {
         self.warn_owner(object, write, Reason::WritesReverted, message.to_owned());
     }
 
-    /// Sends an Event for the first refusal with this message. A condition cannot report it, because the API server would refuse that write
-    /// too.
+    /// Sends an Event for the first refusal with this message. A condition cannot report it, because the API server
+    /// would refuse that write too.
     fn report_refusal(&mut self, object: &ObjectRef, write: &Write, message: &str) {
         let is_known = self.retries.get(object).is_some_and(|retry| retry.message == message);
         if !is_known {

@@ -50,7 +50,8 @@ fn project_unserved(service: &Service, verdict: &Verdict) -> Option<ServiceProje
     Some(ServiceProjection { ingress: ingress(service, verdict), label, record, conditions: Vec::new() })
 }
 
-/// This condition tells a later change of the annotation from a change of ironlb's settings. Only the first releases the addresses.
+/// This condition tells a later change of the annotation from a change of ironlb's settings. Only the first releases
+/// the addresses.
 fn opted_in(service: &Service) -> Option<Condition> {
     Some(condition(OPTED_IN, service.opt_in.status()?, Reason::OptInAnnotation.name(), String::new()))
 }
@@ -181,8 +182,8 @@ pub(crate) fn only_loses_its_cause(service: &Service, patch: &ServicePatch) -> b
     shows_cause && condition.reason == Reason::NotYetAnnounced && !changes_more
 }
 
-/// True if the change of this condition needs an Event. A new vip that is not announced yet needs none, nor does a change of only the
-/// message.
+/// True if the change of this condition needs an Event. A new vip that is not announced yet needs none, nor does a
+/// change of only the message.
 fn needs_event(before: Option<&Condition>, now: &Condition) -> bool {
     now.reason != Reason::NotYetAnnounced && before.is_none_or(|b| b.status != now.status || b.reason != now.reason)
 }

@@ -7,8 +7,8 @@ use ironlb_model::{BgpPeer, Event, EventType, NodeName, ObjectRef, Reason, Snaps
 
 use ironlb_diagnose::{MAX_NAMED, sessions};
 
-/// After an Event about a BgpPeer, the next one waits for this time and covers all changes since. Chosen: a rolling restart of 100 nodes
-/// makes about twelve Events, and the first change is reported at once.
+/// After an Event about a BgpPeer, the next one waits for this time and covers all changes since. Chosen: a rolling
+/// restart of 100 nodes makes about twelve Events, and the first change is reported at once.
 const EVENT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// ironlb deletes the Speaker of a removed node after this time. Chosen: much longer than one watch lags behind

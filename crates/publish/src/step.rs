@@ -19,8 +19,8 @@ use crate::in_flight::Write;
 use crate::memory::{Aim, Memory};
 use crate::service::{ServiceProjection, only_loses_its_cause, patch_service, project};
 
-/// After a write of this size, the status of the Eip is not written for a second. Chosen: a full pool of 10,000 long names then costs the
-/// API server about as much as a pool of ten.
+/// After a write of this size, the status of the Eip is not written for a second. Chosen: a full pool of 10,000 long
+/// names then costs the API server about as much as a pool of ten.
 const EIP_BYTES_PER_SECOND: usize = 64 * 1024;
 
 /// The shortest time between two writes of a BgpConf or BgpPeer. Chosen: each write goes to all speakers, and the
@@ -31,13 +31,15 @@ const BGP_STATUS_INTERVAL: Duration = Duration::from_secs(3);
 /// the next one needs about 2 s when a node joins or leaves.
 const NEXT_REPORT_WITHIN: Duration = Duration::from_secs(5);
 
-/// One round patches at most this many Services. Chosen: an API server with two cores carries out about 1,000 patches in a second, so a new
-/// Service waits for at most a second. A patch with its conditions and Events takes 2 KiB of memory.
+/// One round patches at most this many Services. Chosen: an API server with two cores carries out about 1,000 patches
+/// in a second, so a new Service waits for at most a second. A patch with its conditions and Events takes 2 KiB of
+/// memory.
 const SERVICES_AT_ONCE: usize = 1024;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
-    /// The writes to make, the most urgent first: Services that get or return addresses, other Services, other objects, Events.
+    /// The writes to make, the most urgent first: Services that get or return addresses, other Services, other objects,
+    /// Events.
     pub actions: Vec<Planned>,
     /// The next round is due at this time, even if nothing changes.
     pub next_wake: Option<Timestamp>,
@@ -80,7 +82,8 @@ pub fn step(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) -> Step {
     Step { actions, next_wake: wake, relist_after: memory.relist_after(), plan, overlay, only_observes }
 }
 
-/// The order of the patches of Services: those that change addresses come first, then the oldest Service, then the name decides.
+/// The order of the patches of Services: those that change addresses come first, then the oldest Service, then the name
+/// decides.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Urgency<'a> {
     keeps_addresses: bool,
@@ -355,8 +358,8 @@ fn interval(bytes: usize) -> Duration {
     Duration::from_secs(u64::try_from(bytes.div_ceil(EIP_BYTES_PER_SECOND).max(1)).unwrap_or(u64::MAX))
 }
 
-/// True if a Service still needs OpenELB's record in the status of this Eip to get its address back. The first write of ironlb replaces
-/// the record.
+/// True if a Service still needs OpenELB's record in the status of this Eip to get its address back. The first write of
+/// ironlb replaces the record.
 fn is_record_needed(projection: &EipProjection<'_>, plan: &Plan) -> bool {
     let status = &projection.eip.status;
     if !status.conditions.is_empty() {

@@ -70,17 +70,19 @@ pub struct Args {
     #[arg(long, env = "POD_UID", value_name = "UID")]
     pub pod_uid: Option<String>,
 
-    /// The time between two hellos to the other speakers on a LAN, from 50ms to 500ms. All speakers need the same value.
+    /// The time between two hellos to the other speakers on a LAN, from 50ms to 500ms. All speakers need the same
+    /// value.
     #[arg(long, default_value = "100ms", value_name = "TIME", value_parser = hello_interval)]
     pub hello_interval: Duration,
 
-    /// The number of missing hellos after which other nodes can take the addresses of a node. All speakers need the same value.
+    /// The number of missing hellos after which other nodes can take the addresses of a node. All speakers need the
+    /// same value.
     #[arg(long, default_value_t = 3, value_name = "COUNT")]
     #[arg(value_parser = clap::value_parser!(u8).range(widened(Timing::MULTIPLIERS)))]
     pub hello_multiplier: u8,
 
-    /// The maximum number of addresses that this speaker announces per second on each interface, in Layer 2. A switch that limits ARP may need a
-    /// lower number.
+    /// The maximum number of addresses that this speaker announces per second on each interface, in Layer 2. A switch
+    /// that limits ARP may need a lower number.
     #[arg(long, default_value_t = 500, value_name = "ADDRESSES")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub announce_rate: u32,
@@ -89,16 +91,18 @@ pub struct Args {
     #[arg(long, default_value = "0s", value_name = "TIME", value_parser = announce_refresh)]
     pub announce_refresh: Duration,
 
-    /// What the node label `node.kubernetes.io/exclude-from-external-load-balancers` does. All speakers need the same value.
+    /// What the node label `node.kubernetes.io/exclude-from-external-load-balancers` does. All speakers need the same
+    /// value.
     #[arg(long, value_enum, default_value = "lastResort")]
     pub exclude_label: ExcludeLabelArg,
 
-    /// After a boot, the time between the first passed health check of kube-proxy and the first BGP routes. A node waits only with addresses
-    /// that other nodes advertise.
+    /// After a boot, the time between the first passed health check of kube-proxy and the first BGP routes. A node
+    /// waits only with addresses that other nodes advertise.
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = boot_delay)]
     pub boot_delay: Duration,
 
-    /// Loads nftables rules for connection draining, SYN retry, ping, closed ports and gateways. Needs the capability NET_ADMIN.
+    /// Loads nftables rules for connection draining, SYN retry, ping, closed ports and gateways. Needs the capability
+    /// NET_ADMIN.
     #[arg(long, default_value_t = true, action = clap::ArgAction::Set, value_name = "BOOL")]
     pub nftables: bool,
 
@@ -106,7 +110,8 @@ pub struct Args {
     #[arg(long, value_enum, default_value = "auto")]
     pub connection_draining: ConnectionDrainingArg,
 
-    /// The bits of packet marks and connection marks for the gateways of Eips, in hexadecimal: five or more adjacent bits.
+    /// The bits of packet marks and connection marks for the gateways of Eips, in hexadecimal: five or more adjacent
+    /// bits.
     #[arg(long, default_value = "0xff", value_name = "MASK", value_parser = mark_mask)]
     pub gateway_mark_mask: u32,
 
@@ -120,8 +125,8 @@ pub struct Args {
     #[arg(value_parser = clap::value_parser!(u32).range(1..=32_765))]
     pub gateway_rule_priority: u32,
 
-    /// The directory for state that a restarted speaker uses. The chart mounts a directory of the node, so it outlives the pod. Use a directory
-    /// that is emptied at each boot.
+    /// The directory for state that a restarted speaker uses. The chart mounts a directory of the node, so it outlives
+    /// the pod. Use a directory that is emptied at each boot.
     #[arg(long, default_value = "/run/ironlb/state", value_name = "PATH")]
     pub state_directory: PathBuf,
 

@@ -1,6 +1,7 @@
 //! BGP between the decision and the sessions.
 //!
-//! `announce` decides which sessions and routes this node has, and crate `bgp` runs the sessions. [`sessions`] connects the two.
+//! `announce` decides which sessions and routes this node has, and crate `bgp` runs the sessions. [`sessions`] connects
+//! the two.
 
 mod config;
 mod facts;

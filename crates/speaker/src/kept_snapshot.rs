@@ -4,8 +4,8 @@
 //! "ironlb snapshot\n" | format, version of ironlb | contents | checksum of all before, 8 bytes, little endian
 //! ```
 //!
-//! The content is `postcard`, which has no names of fields. So only the version that wrote a file can read it. That is enough: the file is
-//! for a restart without the API server, and no upgrade happens without one.
+//! The content is `postcard`, which has no names of fields. So only the version that wrote a file can read it. That is
+//! enough: the file is for a restart without the API server, and no upgrade happens without one.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};

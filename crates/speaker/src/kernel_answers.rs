@@ -1,7 +1,8 @@
 //! Whether the kernel of this node answers ARP for vips itself.
 //!
-//! kube-proxy in IPVS mode binds each vip to the interface `kube-ipvs0`. The kernel answers ARP for any address of the node on each interface,
-//! unless `arp_ignore` is set. kube-proxy sets it with `strictARP`. Otherwise every node answers for every vip.
+//! kube-proxy in IPVS mode binds each vip to the interface `kube-ipvs0`. The kernel answers ARP for any address of the
+//! node on each interface, unless `arp_ignore` is set. kube-proxy sets it with `strictARP`. Otherwise every node
+//! answers for every vip.
 
 use std::net::IpAddr;
 

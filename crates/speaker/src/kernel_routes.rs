@@ -10,11 +10,12 @@ use ironlb_model::{DefaultGateway, InterfaceChoice, InterfaceName, IpFamily, Pre
 use ironlb_telemetry::fields;
 use tracing::{debug, info};
 
-/// How long answers for `can_reach:` and the gateways are valid while no interface changes. Chosen: a look-up costs 8 us (measured).
+/// How long answers for `can_reach:` and the gateways are valid while no interface changes. Chosen: a look-up costs 8
+/// us (measured).
 const INTERFACES_VALID: Duration = Duration::from_secs(5);
 
-/// How long answers for aggregates are valid. Chosen: an aggregate costs six look-ups, and an administrator who adds a discard route
-/// waits this long for the report.
+/// How long answers for aggregates are valid. Chosen: an aggregate costs six look-ups, and an administrator who adds a
+/// discard route waits this long for the report.
 const AGGREGATES_VALID: Duration = Duration::from_secs(10);
 
 /// At most this many aggregates are checked. Chosen: ten times what a report lists, and a few milliseconds of work.
@@ -121,7 +122,8 @@ impl Aggregates {
         &self.looping
     }
 
-    /// Sets the aggregates to check. A family in which the rules of this node reject unused addresses needs no discard route.
+    /// Sets the aggregates to check. A family in which the rules of this node reject unused addresses needs no discard
+    /// route.
     pub(crate) fn want(&mut self, plan: &BgpPlan, rejects: &BTreeSet<IpFamily>) {
         let mut aggregates = plan.aggregates();
         aggregates.retain(|aggregate, _| !rejects.contains(&IpFamily::of(aggregate.addr())));

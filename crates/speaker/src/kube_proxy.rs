@@ -1,4 +1,5 @@
-//! Asks kube-proxy on this node whether it serves Services, until the answer is yes. `announce/src/kube_proxy.rs` says why.
+//! Asks kube-proxy on this node whether it serves Services, until the answer is yes. `announce/src/kube_proxy.rs` says
+//! why.
 //!
 //! Also asks now and then whether kube-proxy works at all, and in which mode.
 
@@ -32,8 +33,8 @@ const METRICS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 102
 /// In bytes. Chosen: ten times the responses of kube-proxy.
 const LONGEST_RESPONSE: u64 = 4096;
 
-/// The time between two probes whether kube-proxy works, and the number of missing answers after which it does not. Chosen: an upgrade of
-/// kube-proxy changes nothing.
+/// The time between two probes whether kube-proxy works, and the number of missing answers after which it does not.
+/// Chosen: an upgrade of kube-proxy changes nothing.
 const BETWEEN_CHECKS: Duration = Duration::from_secs(10);
 const MISSING_ANSWERS: u32 = 3;
 
@@ -137,8 +138,8 @@ async fn check(address: SocketAddr, pause: Duration, works: watch::Sender<Option
     }
 }
 
-/// True if the proxy passes its health check. `/livez` comes first, because kube-proxy fails `/healthz` while its node is being deleted.
-/// Cilium serves only `/healthz`.
+/// True if the proxy passes its health check. `/livez` comes first, because kube-proxy fails `/healthz` while its node
+/// is being deleted. Cilium serves only `/healthz`.
 async fn is_healthy(address: SocketAddr) -> bool {
     match get(address, "/livez", REQUEST_TIMEOUT).await {
         Some((404, _)) => is_ok(address, "/healthz").await,
@@ -169,7 +170,8 @@ async fn is_ok(address: SocketAddr, path: &str) -> bool {
     matches!(get(address, path, REQUEST_TIMEOUT).await, Some((200, _)))
 }
 
-/// Reads the mode of kube-proxy now, and again after each `pause`. A known mode stays while kube-proxy is down, because its rules stay.
+/// Reads the mode of kube-proxy now, and again after each `pause`. A known mode stays while kube-proxy is down, because
+/// its rules stay.
 pub(crate) async fn follow_mode(pause: Duration) -> watch::Receiver<ProxyMode> {
     let (found, modes) = watch::channel(read_mode(pause).await.unwrap_or(ProxyMode::Unknown));
     tokio::spawn(async move {

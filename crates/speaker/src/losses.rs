@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use ironlb_model::{NodeName, Timestamp};
 
-/// A node counts as unstable after this many losses within [`WINDOW`]. Chosen: no machine fails and starts again so often.
+/// A node counts as unstable after this many losses within [`WINDOW`]. Chosen: no machine fails and starts again so
+/// often.
 const LOSSES: usize = 3;
 const WINDOW: Duration = Duration::from_mins(5);
 

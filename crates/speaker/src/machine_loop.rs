@@ -1,5 +1,5 @@
-//! The loop around the state machine: passes its inputs, and applies its outputs. It runs in the thread of the hellos, and gives all slow
-//! work to `worker.rs`.
+//! The loop around the state machine: passes its inputs, and applies its outputs. It runs in the thread of the hellos,
+//! and gives all slow work to `worker.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -200,7 +200,8 @@ fn of_vips(all: &[VipMetrics], series: &mut Series<'_>, value: fn(&VipMetrics) -
     }
 }
 
-/// OpenELB's metrics with a series for each address. They are gauges, because OpenMetrics has no counter without `_total` in its name.
+/// OpenELB's metrics with a series for each address. They are gauges, because OpenMetrics has no counter without
+/// `_total` in its name.
 static VIPS: &[Metric<Vec<VipMetrics>>] = &[
     Metric::gauge(
         "requests_received",

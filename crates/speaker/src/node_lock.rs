@@ -1,9 +1,9 @@
 //! The lock of a node: only one of two speakers of a node announces, as during every upgrade.
 //!
-//! The speaker that has the lock announces. The lock is on a file in the state directory. The kernel releases the lock of a dead process. The
-//! speaker with the lock listens on a socket beside the file. A new speaker that is ready connects to the
-//! socket. The old speaker ends its BGP sessions so that routers keep the routes. Then it stops answering in Layer 2, releases the lock, and
-//! sends its claims. Crate `machine` decides when.
+//! The speaker that has the lock announces. The lock is on a file in the state directory. The kernel releases the lock
+//! of a dead process. The speaker with the lock listens on a socket beside the file. A new speaker that is ready
+//! connects to the socket. The old speaker ends its BGP sessions so that routers keep the routes. Then it stops
+//! answering in Layer 2, releases the lock, and sends its claims. Crate `machine` decides when.
 //!
 //! `docs/design/upgrade.md` describes all steps.
 
@@ -45,7 +45,8 @@ pub(crate) type Taken = Option<(NodeLock, Option<HandOver>)>;
 pub(crate) struct Request(UnixStream);
 
 impl NodeLock {
-    /// Waits until the lock is free, and takes it. `asks`: asks the speaker that has the lock, which then also gives its claims.
+    /// Waits until the lock is free, and takes it. `asks`: asks the speaker that has the lock, which then also gives
+    /// its claims.
     pub(crate) async fn take(directory: Option<StateDirectory>, asks: bool) -> Taken {
         let taken = Self::take_in(&directory?, asks).await;
         taken

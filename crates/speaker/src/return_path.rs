@@ -12,7 +12,8 @@ use ironlb_host::route::Netlink;
 use ironlb_model::{EipName, InterfaceName, WallTime};
 use tracing::warn;
 
-/// Chosen: an administrator who corrects a setting waits this long for the report, and a check takes less than a millisecond.
+/// Chosen: an administrator who corrects a setting waits this long for the report, and a check takes less than a
+/// millisecond.
 const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Further routes are not read. Chosen: a node with a full Internet table has a million.

@@ -1,5 +1,5 @@
-//! The loop that keeps the nftables and routing rules of this node current. It has a thread of its own, because a transaction waits while
-//! kube-proxy loads its rules.
+//! The loop that keeps the nftables and routing rules of this node current. It has a thread of its own, because a
+//! transaction waits while kube-proxy loads its rules.
 
 mod missing;
 mod paths;
@@ -31,17 +31,20 @@ use self::tables::Tables;
 use crate::kube_proxy;
 use crate::state_directory::StateDirectory;
 
-/// How often counters, sysctls and the mode of kube-proxy are read. Chosen: after a boot, kube-proxy may start later than the speaker, and
-/// a check takes less than a millisecond.
+/// How often counters, sysctls and the mode of kube-proxy are read. Chosen: after a boot, kube-proxy may start later
+/// than the speaker, and a check takes less than a millisecond.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A node counts as receiving for this long after a forwarded packet. Chosen: twice the TCP keepalive interval of Go programs.
+/// A node counts as receiving for this long after a forwarded packet. Chosen: twice the TCP keepalive interval of Go
+/// programs.
 const RECEIVING_FOR: Duration = Duration::from_secs(30);
 
-/// A speaker keeps its rules for this long after a hand-over. Chosen: the new speaker is ready after 10 s at the latest.
+/// A speaker keeps its rules for this long after a hand-over. Chosen: the new speaker is ready after 10 s at the
+/// latest.
 const KEPT_FOR: Duration = Duration::from_secs(15);
 
-/// The longest wait at the exit. Chosen: the loop needs milliseconds unless a transaction blocks it, and routes without marks are harmless.
+/// The longest wait at the exit. Chosen: the loop needs milliseconds unless a transaction blocks it, and routes without
+/// marks are harmless.
 const REMOVED_WITHIN: Duration = Duration::from_secs(2);
 
 /// The speaker's flags for the rules.

@@ -30,8 +30,8 @@ use crate::{machine_loop, worker};
 /// Runs the speaker until `shutdown`, and then until its shutdown is complete. `commit` is the commit of this build.
 ///
 /// # Errors
-/// Faults that the administrator must correct: no credentials, a socket that cannot be opened, a missing capability. The speaker retries
-/// after all other errors.
+/// Faults that the administrator must correct: no credentials, a socket that cannot be opened, a missing capability.
+/// The speaker retries after all other errors.
 pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) -> anyhow::Result<()> {
     let Args {
         cluster,
@@ -176,8 +176,8 @@ pub async fn run(args: Args, commit: &'static str, shutdown: CancellationToken) 
     Ok(())
 }
 
-/// Runs the loop in its own thread, which runs before the threads of other programs. Hellos must be on time on a busy node, or other nodes
-/// take the vips.
+/// Runs the loop in its own thread, which runs before the threads of other programs. Hellos must be on time on a busy
+/// node, or other nodes take the vips.
 fn spawn_machine_thread(
     context: machine_loop::Context,
     shutdown: CancellationToken,
@@ -199,8 +199,8 @@ fn spawn_machine_thread(
     Ok(end)
 }
 
-/// Returns the name of the first task that ended too early. Servers end after `shutdown`, while this function waits. That is not too
-/// early.
+/// Returns the name of the first task that ended too early. Servers end after `shutdown`, while this function waits.
+/// That is not too early.
 async fn ended_early(tasks: &mut JoinSet<&'static str>, shutdown: &CancellationToken) -> &'static str {
     while let Some(ended) = tasks.join_next().await {
         if !shutdown.is_cancelled() {
@@ -210,7 +210,8 @@ async fn ended_early(tasks: &mut JoinSet<&'static str>, shutdown: &CancellationT
     std::future::pending().await
 }
 
-/// The settings for Layer 2. A tenth of the vips of a second may follow each other without a pause, because small limiters hold few frames.
+/// The settings for Layer 2. A tenth of the vips of a second may follow each other without a pause, because small
+/// limiters hold few frames.
 fn layer2_config(announce_rate: u32, announce_refresh: Duration) -> Config {
     let mut config = Config::default();
     config.limits.announcements = Rate::new(announce_rate, announce_rate / 10);

@@ -1,7 +1,7 @@
 //! The speaker's state directory on the node, which outlives a container and a pod, but not a boot.
 //!
-//! With its files, a new speaker continues where the last one on this boot ended. A file may be missing, old or damaged: then the speaker
-//! starts as on a new node.
+//! With its files, a new speaker continues where the last one on this boot ended. A file may be missing, old or
+//! damaged: then the speaker starts as on a new node.
 //!
 //! | file | content |
 //! |---|---|
@@ -13,9 +13,9 @@
 //! | `routing` | locked by each speaker that may use routing rules (`rules/routing.rs`) |
 //! | `hand-over.sock` | the active speaker's socket for requests to hand over |
 //!
-//! A new file is written under another name and then renamed, so a reader sees the old or the new file, never a part. Files are not
-//! synced to disk, because they are only valid until the next boot. Only their owner can read them, because they hold keys and
-//! passwords.
+//! A new file is written under another name and then renamed, so a reader sees the old or the new file, never a part.
+//! Files are not synced to disk, because they are only valid until the next boot. Only their owner can read them,
+//! because they hold keys and passwords.
 
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -45,8 +45,8 @@ pub(crate) struct StateDirectory {
 }
 
 impl StateDirectory {
-    /// Opens or creates the directory, and records that a speaker ran on this boot. Returns `None` and logs why if that fails: then the
-    /// speaker keeps no state.
+    /// Opens or creates the directory, and records that a speaker ran on this boot. Returns `None` and logs why if that
+    /// fails: then the speaker keeps no state.
     pub(crate) fn open(path: &Path) -> Option<Self> {
         let opened = fs::read_to_string(BOOT_ID).and_then(|boot_id| Self::open_on(path, boot_id.trim()));
         if let Err(error) = &opened {

@@ -1,5 +1,5 @@
-//! The slow work of the speaker, outside the thread of the hellos: it makes snapshots, looks up routes, exports the routes of each BGP
-//! session, and builds and writes statuses and files.
+//! The slow work of the speaker, outside the thread of the hellos: it makes snapshots, looks up routes, exports the
+//! routes of each BGP session, and builds and writes statuses and files.
 
 use std::collections::BTreeSet;
 use std::pin::pin;

@@ -18,8 +18,8 @@ use crate::kept_snapshot::KeptSnapshot;
 use crate::state_directory::{CLAIMS, KEYS, SNAPSHOT, StateDirectory};
 use crate::status::SpeakerFacts;
 
-/// The first and the longest pause after a failed write. Jitter adds up to as much again. Chosen: after an outage of the
-/// API server, other nodes rely on an old report for that long.
+/// The first and the longest pause after a failed write. Jitter adds up to as much again. Chosen: after an outage of
+/// the API server, other nodes rely on an old report for that long.
 const RETRIES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(8)];
 
 /// The extra wait after a failure that only an administrator can correct.
@@ -109,8 +109,9 @@ impl Writes {
         Self { places: Arc::new(places), targets: BTreeMap::new(), tasks: JoinSet::new() }
     }
 
-    /// Begins the writes that are due, and forgets all other targets. `corrects_drift`: also write if the API server has another status than
-    /// the last one. Only the content counts, because whoever has the node's token can forge the field manager.
+    /// Begins the writes that are due, and forgets all other targets. `corrects_drift`: also write if the API server
+    /// has another status than the last one. Only the content counts, because whoever has the node's token can forge
+    /// the field manager.
     pub(crate) fn want(&mut self, wanted: Vec<(Target, Content)>, corrects_drift: bool) {
         let mut before = std::mem::take(&mut self.targets);
         for (target, content) in wanted {

@@ -26,8 +26,8 @@ use crate::{Liveness, Metrics, Readiness, fields};
 /// Time limit for open answers after shutdown has begun. Chosen: a scrape of 10,000 series takes about 10 ms.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The TCP port holds at most this many connections. Chosen: more than a site has scrapers, and few of the 1,024 files that a process may
-/// open by default.
+/// The TCP port holds at most this many connections. Chosen: more than a site has scrapers, and few of the 1,024 files
+/// that a process may open by default.
 pub const MAX_CONNECTIONS: usize = 32;
 
 /// Connections that the kernel queues before they are accepted. The value is that of `TcpListener::bind`.
@@ -39,8 +39,8 @@ const CONNECTION_TIME: Duration = Duration::from_secs(10);
 /// The longest head of a request on the TCP port, in bytes. Chosen: a scrape with a bearer token has 2 KiB.
 const MAX_HEAD: usize = 16 * 1024;
 
-/// Time between two attempts to bind a port that is in use. Chosen, because during an upgrade two speakers share a node for
-/// seconds.
+/// Time between two attempts to bind a port that is in use. Chosen, because during an upgrade two speakers share a node
+/// for seconds.
 pub const RETRY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
@@ -142,7 +142,8 @@ fn is_socket(path: &Path) -> bool {
 
 /// Serves a port to which every host may connect. Each connection gets one answer.
 ///
-/// All connections run in the caller's task. So they use at most one thread of the runtime, and the probes have another.
+/// All connections run in the caller's task. So they use at most one thread of the runtime, and the probes have
+/// another.
 async fn serve_tcp(mut listener: TcpListener, router: Router, shutdown: CancellationToken) {
     let mut http = http1::Builder::new();
     http.keep_alive(false).max_buf_size(MAX_HEAD);
@@ -170,7 +171,8 @@ async fn serve_tcp(mut listener: TcpListener, router: Router, shutdown: Cancella
     let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, drive_connections(&mut open)).await;
 }
 
-/// Runs the connections until none is left, and removes each one that ends. Its error concerns only the client. Cancel-safe.
+/// Runs the connections until none is left, and removes each one that ends. Its error concerns only the client.
+/// Cancel-safe.
 async fn drive_connections<F: Future + Unpin>(open: &mut VecDeque<F>) {
     poll_fn(|context| {
         open.retain_mut(|connection| std::pin::Pin::new(connection).poll(context).is_pending());
@@ -201,8 +203,8 @@ impl Drop for SocketFile {
 
 /// Serves on a TCP address as soon as the address is free. Returns only when `shutdown` is cancelled.
 ///
-/// During an upgrade, two speakers run on one node, so a port in use is no error. `retry` is [`RETRY`] in production. The same
-/// cause is logged only once.
+/// During an upgrade, two speakers run on one node, so a port in use is no error. `retry` is [`RETRY`] in production.
+/// The same cause is logged only once.
 pub async fn serve_when_free(address: SocketAddr, retry: Duration, router: Router, shutdown: CancellationToken) {
     let mut logged = None;
     let server = loop {

@@ -15,7 +15,8 @@ use crate::{
 #[derive(Debug, Clone, clap::Args)]
 pub struct TelemetryArgs {
     /// TCP address of /metrics, /healthz and /readyz: ADDRESS:PORT or :PORT. Empty: no TCP port.
-    // The speaker uses the node's ports. `docs/design/chart.md` lists the ports of other programs that this default avoids.
+    // The speaker uses the node's ports. `docs/design/chart.md` lists the ports of other programs that this default
+    // avoids.
     #[arg(long, default_value = ":7487", value_name = "ADDRESS")]
     pub metrics_address: OptionalAddress,
 
@@ -46,12 +47,12 @@ impl TelemetryArgs {
         start_logging(self.log_format, &self.log_level)
     }
 
-    /// Starts the admin server on the unix socket and on the TCP address. Its tasks end with `shutdown`. One more task pings the loops,
-    /// and ends if a loop stays stuck.
+    /// Starts the admin server on the unix socket and on the TCP address. Its tasks end with `shutdown`. One more task
+    /// pings the loops, and ends if a loop stays stuck.
     ///
     /// # Errors
-    /// [`BindError`] if the unix socket cannot be bound. A TCP port in use is no error: the server waits for the port, because
-    /// two speakers share a node during an upgrade.
+    /// [`BindError`] if the unix socket cannot be bound. A TCP port in use is no error: the server waits for the port,
+    /// because two speakers share a node during an upgrade.
     pub fn serve(
         &self,
         readiness: &Readiness,

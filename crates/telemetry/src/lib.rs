@@ -1,16 +1,17 @@
 //! Logs, metrics and health of a running ironlb.
 //!
-//! - [`start_logging`] starts the log; [`fields`] has the names of its fields; [`LogLimit`] keeps routers from flooding it;
-//! - [`Metrics`] is the registry. Each crate has tables of [`Metric`]s, and adds each with its source. Nothing is global, so tests do
-//!   not share counters;
+//! - [`start_logging`] starts the log; [`fields`] has the names of its fields; [`LogLimit`] keeps routers from flooding
+//!   it;
+//! - [`Metrics`] is the registry. Each crate has tables of [`Metric`]s, and adds each with its source. Nothing is
+//!   global, so tests do not share counters;
 //! - [`Readiness`] is a set of named [`Gate`]s. The process is ready when all gates are open;
 //! - [`Liveness`] pings the loops of the process. The process is live while each loop answers its [`Pings`];
 //! - [`AdminServer`] serves `/healthz`, `/readyz` and `/metrics` over HTTP on a unix socket or a TCP port;
 //! - [`probe()`] sends a request to that socket, for `ironlb probe live` and `ironlb probe ready`.
 //!
-//! The probes use a unix socket, because two speakers share a node's ports during an upgrade. An HTTP probe of the kubelet would
-//! reach either of them. An exec probe uses the socket in the pod's own file system, so the right process answers. Prometheus
-//! uses the TCP port, and [`serve_when_free`] waits until the port is free.
+//! The probes use a unix socket, because two speakers share a node's ports during an upgrade. An HTTP probe of the
+//! kubelet would reach either of them. An exec probe uses the socket in the pod's own file system, so the right process
+//! answers. Prometheus uses the TCP port, and [`serve_when_free`] waits until the port is free.
 //!
 //! This crate does not decide when the process is ready or when it ends, and it exports no traces.
 //!

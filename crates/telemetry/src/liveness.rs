@@ -7,16 +7,16 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tracing::error;
 
-/// The time between two pings. Chosen: rare, because a ping wakes a thread with real-time priority. A request for `/healthz` sends no
-/// ping, because any host may send such requests.
+/// The time between two pings. Chosen: rare, because a ping wakes a thread with real-time priority. A request for
+/// `/healthz` sends no ping, because any host may send such requests.
 const PING_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A loop is stuck after this many pings without an answer. Chosen: 10 s are a hundred times the longest decision. Pings are counted
-/// instead of time, because a pause of the whole process is not the fault of a loop.
+/// A loop is stuck after this many pings without an answer. Chosen: 10 s are a hundred times the longest decision.
+/// Pings are counted instead of time, because a pause of the whole process is not the fault of a loop.
 const STUCK_AFTER: u32 = 5;
 
-/// [`Liveness::watch`] ends after this many pings without an answer. Chosen: 160 s, like the liveness probe in the chart,
-/// because a loop on an overloaded node can look stuck.
+/// [`Liveness::watch`] ends after this many pings without an answer. Chosen: 160 s, like the liveness probe in the
+/// chart, because a loop on an overloaded node can look stuck.
 const GIVE_UP_AFTER: u32 = 80;
 
 /// A process is live while none of its loops is stuck. Clones share one state.

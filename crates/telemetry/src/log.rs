@@ -29,8 +29,8 @@ pub enum LogError {
     Twice,
 }
 
-/// The crate `kube` logs a warning with the whole response at each retry. `ironlb_k8s` already logs the first failure and its end. A user's
-/// filter for these crates overrides this one.
+/// The crate `kube` logs a warning with the whole response at each retry. `ironlb_k8s` already logs the first failure
+/// and its end. A user's filter for these crates overrides this one.
 const QUIET: &str = "kube_client=error,kube_runtime=error";
 
 /// Starts the log of the process. `filter` is a level (`info`) or a list of levels by module (`info,ironlb_k8s=debug`).

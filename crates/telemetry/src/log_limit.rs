@@ -1,7 +1,7 @@
 //! Limits the log lines about BGP and BFD, because a router can cause most of them as often as it likes.
 //!
-//! The limit is part of the subscriber, so it also holds for lines that are added later. Each line of the source code has its own budget
-//! for each peer. So a flood hides no other message and no other router.
+//! The limit is part of the subscriber, so it also holds for lines that are added later. Each line of the source code
+//! has its own budget for each peer. So a flood hides no other message and no other router.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -17,7 +17,8 @@ use tracing_subscriber::layer::{Context, Layer};
 /// The modules whose lines are limited. Other modules log one line for each vip, and none of these may be lost.
 const TARGETS: [&str; 2] = ["ironlb_bgp", "ironlb_speaker::bgp"];
 
-/// How often a line is logged for one peer in each [`PERIOD`]. Chosen: a session can go down and come up five times without a gap in the log.
+/// How often a line is logged for one peer in each [`PERIOD`]. Chosen: a session can go down and come up five times
+/// without a gap in the log.
 const LINES: u64 = 20;
 const PERIOD: Duration = Duration::from_mins(1);
 

@@ -17,8 +17,8 @@ use prometheus_client::registry::Registry;
 
 use crate::process::{PROCESS_METRICS, Process};
 
-/// Scrapes share a page for this time for each of its bytes: 1 s for 1 MB. Every host can scrape, and so all of them together make the
-/// process encode and keep at most 1 MB a second.
+/// Scrapes share a page for this time for each of its bytes: 1 s for 1 MB. Every host can scrape, and so all of them
+/// together make the process encode and keep at most 1 MB a second.
 const SHARED_PER_BYTE: Duration = Duration::from_micros(1);
 
 /// What a metric means.
@@ -70,7 +70,8 @@ pub struct Series<'a> {
 }
 
 impl Series<'_> {
-    /// Adds a series with an integer value. `labels` has a value for each label of the metric. A number above `i64::MAX` is clamped.
+    /// Adds a series with an integer value. `labels` has a value for each label of the metric. A number above
+    /// `i64::MAX` is clamped.
     pub fn add(&mut self, labels: &[&dyn Display], value: impl TryInto<i64>) {
         let value = value.try_into().unwrap_or(i64::MAX);
         match self.description.kind {

@@ -10,7 +10,8 @@ use std::time::Duration;
 /// The default path of the admin socket. Each pod has its own writable `/dev/shm`, so the socket needs no volume.
 pub const ADMIN_SOCKET: &str = "/dev/shm/admin.sock";
 
-/// Time limit for an answer. Chosen: just below the kubelet's limit in the chart, so that the error message is not lost.
+/// Time limit for an answer. Chosen: just below the kubelet's limit in the chart, so that the error message is not
+/// lost.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(14_500);
 
 /// The state to check.

@@ -1,10 +1,12 @@
-//! Metrics of the process itself, read from `/proc` for each scrape. Their names are the usual ones of Prometheus clients.
+//! Metrics of the process itself, read from `/proc` for each scrape. Their names are the usual ones of Prometheus
+//! clients.
 
 use std::time::SystemTime;
 
 use crate::Metric;
 
-/// CPU time in `/proc` has the unit 1/100 s: `USER_HZ` is 100 on all architectures that run containers (proc_pid_stat(5)).
+/// CPU time in `/proc` has the unit 1/100 s: `USER_HZ` is 100 on all architectures that run containers
+/// (proc_pid_stat(5)).
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// The build and the start of this process.
@@ -16,7 +18,8 @@ pub struct Process {
 }
 
 impl Process {
-    /// Uses the current time as the start time. Call this function first in the process, so that the error is only a few milliseconds.
+    /// Uses the current time as the start time. Call this function first in the process, so that the error is only a
+    /// few milliseconds.
     pub(crate) fn starting_now(version: &'static str, commit: &'static str) -> Self {
         let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         Self { version, commit, started: since.as_secs_f64() }

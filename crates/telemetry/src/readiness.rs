@@ -23,8 +23,8 @@ impl Readiness {
         Self { gates: Arc::new(watch::Sender::new(BTreeMap::new())) }
     }
 
-    /// Adds a closed gate. Make all gates before the first probe. Use each name once: a second gate with the same name closes the
-    /// first.
+    /// Adds a closed gate. Make all gates before the first probe. Use each name once: a second gate with the same name
+    /// closes the first.
     #[must_use]
     pub fn gate(&self, name: &'static str) -> Gate {
         let gate = Gate { name, gates: Arc::clone(&self.gates) };

@@ -210,7 +210,8 @@ fn read_exclude(exclude: &[String], problems: &mut Problems) -> (Vec<AddressRang
     (excluded, unreadable)
 }
 
-/// The number of addresses that a namespace may have. A negative number is treated as 0, because an allocated address cannot be taken back.
+/// The number of addresses that a namespace may have. A negative number is treated as 0, because an allocated address
+/// cannot be taken back.
 fn read_quota(given: Option<&api::Quota>, problems: &mut Problems) -> Option<u64> {
     let api::Quota { addresses_per_namespace } = *given?;
     let limit = addresses_per_namespace?;
@@ -225,7 +226,8 @@ fn read_quota(given: Option<&api::Quota>, problems: &mut Problems) -> Option<u64
     }))
 }
 
-/// Text that cannot be read stays as a name that no node has. So no node announces on an interface that the user did not mean.
+/// Text that cannot be read stays as a name that no node has. So no node announces on an interface that the user did
+/// not mean.
 fn interface_choice(text: &str, problems: &mut Problems) -> InterfaceChoice {
     interface::parse_choice(text).unwrap_or_else(|problem| {
         problems.invalid("spec.interface", problem.to_string());
@@ -244,7 +246,8 @@ fn interface_names(texts: &[String], problems: &mut Problems) -> Vec<ironlb_mode
     names
 }
 
-/// Only `true` is accepted, as in OpenELB's allocator. OpenELB's admission accepted `True` as well, so an issue reports other values.
+/// Only `true` is accepted, as in OpenELB's allocator. OpenELB's admission accepted `True` as well, so an issue reports
+/// other values.
 fn is_default(text: Option<&str>, problems: &mut Problems) -> bool {
     match text {
         Some("true") => true,
@@ -260,7 +263,8 @@ fn is_default(text: Option<&str>, problems: &mut Problems) -> bool {
     }
 }
 
-/// An unknown word is treated as `Never`, because a shared address cannot be taken back. Only `Cluster` lets namespaces share.
+/// An unknown word is treated as `Never`, because a shared address cannot be taken back. Only `Cluster` lets namespaces
+/// share.
 fn read_sharing(text: Option<&str>, problems: &mut Problems) -> Sharing {
     match text {
         None | Some("" | "Namespace") => Sharing::Namespace,

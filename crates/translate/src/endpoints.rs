@@ -30,8 +30,8 @@ pub fn endpoint_slice(object: &discovery::EndpointSlice) -> Option<Slice> {
 
 /// If `ready` is absent, the endpoint is ready. If `serving` is absent, `ready` applies. These are the API's defaults.
 ///
-/// The pod's uid identifies the endpoint. An endpoint without a pod is identified by its first address, the only one that
-/// kube-proxy reads.
+/// The pod's uid identifies the endpoint. An endpoint without a pod is identified by its first address, the only one
+/// that kube-proxy reads.
 fn endpoint(given: &discovery::Endpoint, family: IpFamily) -> Endpoint {
     let uid = given.target_ref.as_ref().and_then(|target| target.uid.as_deref());
     let conditions = given.conditions.as_ref();

@@ -1,15 +1,15 @@
 //! Turns Kubernetes objects into model values and reports mistakes in the objects.
 //!
-//! Every function takes one object. It returns the best possible value, and an [`Issue`](ironlb_model::Issue) for each mistake.
-//! No function fails or panics, whatever the object contains. So one invalid object never stops another.
+//! Every function takes one object. It returns the best possible value, and an [`Issue`](ironlb_model::Issue) for each
+//! mistake. No function fails or panics, whatever the object contains. So one invalid object never stops another.
 //!
-//! This crate reads one object at a time. `ipam` decides whether two Eips overlap and whether a Service can get a requested
-//! address.
+//! This crate reads one object at a time. `ipam` decides whether two Eips overlap and whether a Service can get a
+//! requested address.
 //!
 //! Invariants:
-//! - a value that cannot be read is never treated as absent if ironlb could then allocate a wrong address. A Service with an invalid
-//!   request gets no address. An Eip with an invalid exclusion or reservation allocates no address. An invalid selector selects nothing,
-//!   and an invalid interface is a name that no node has;
+//! - a value that cannot be read is never treated as absent if ironlb could then allocate a wrong address. A Service
+//!   with an invalid request gets no address. An Eip with an invalid exclusion or reservation allocates no address. An
+//!   invalid selector selects nothing, and an invalid interface is a name that no node has;
 //! - addresses are in canonical form.
 //!
 //! Start reading at [`service()`] and [`eip()`]. The formats of their texts are in `address.rs` and `interface.rs`.

@@ -106,9 +106,9 @@ fn condition<'a>(object: &'a core::Node, kind: &str) -> Option<&'a core::NodeCon
     conditions.iter().find(|condition| condition.type_ == kind)
 }
 
-/// True if the kubelet reports that the machine shuts down. The kubelet then delays the shutdown until the pods have ended. No field shows
-/// this: the reason is `KubeletNotReady` as for other causes, and only the message differs (`ShutdownStatus` in package `nodeshutdown`,
-/// unchanged since Kubernetes 1.20).
+/// True if the kubelet reports that the machine shuts down. The kubelet then delays the shutdown until the pods have
+/// ended. No field shows this: the reason is `KubeletNotReady` as for other causes, and only the message differs
+/// (`ShutdownStatus` in package `nodeshutdown`, unchanged since Kubernetes 1.20).
 fn says_shutting_down(ready: &core::NodeCondition) -> bool {
     ready.status == "False" && ready.message.as_deref().is_some_and(|message| message.contains("node is shutting down"))
 }

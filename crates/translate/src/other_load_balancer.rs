@@ -1,7 +1,7 @@
 //! Recognizes other load balancers by the objects of their official manifests and Helm charts.
 //!
-//! Objects with another purpose, or of a removed installation, must not stop ironlb. So each function returns `None` unless the
-//! object shows that the product serves Services.
+//! Objects with another purpose, or of a removed installation, must not stop ironlb. So each function returns `None`
+//! unless the object shows that the product serves Services.
 
 use std::collections::BTreeMap;
 
@@ -22,12 +22,12 @@ pub const CILIUM: &str = "cilium";
 /// The ConfigMap of Cilium's agents.
 pub const CILIUM_CONFIG: &str = "cilium-config";
 
-/// The Lease that kube-vip uses to elect the node for all Services. It exists only if kube-vip serves Services, also as a static
-/// pod.
+/// The Lease that kube-vip uses to elect the node for all Services. It exists only if kube-vip serves Services, also as
+/// a static pod.
 pub const KUBE_VIP_LEASE: &str = "plndr-svcs-lock";
 
-/// Age in seconds from which the Lease belongs to a removed kube-vip. Chosen: kube-vip renews it every few seconds, and clocks
-/// differ by less.
+/// Age in seconds from which the Lease belongs to a removed kube-vip. Chosen: kube-vip renews it every few seconds, and
+/// clocks differ by less.
 const MAX_LEASE_AGE: i64 = 600;
 
 /// Recognizes MetalLB, kube-vip and PureLB, if this DaemonSet serves Services.
@@ -99,7 +99,8 @@ pub fn cilium(
 
     let needs_class =
         matches!(default_ipam, Some("none" | "nodeipam")) || option("lbipam-require-lb-class") == Some("true");
-    // A pool with a selector serves only some Services. They get their address from Cilium, and ironlb does not change it.
+    // A pool with a selector serves only some Services. They get their address from Cilium, and ironlb does not change
+    // it.
     let has_pool_for_all = pools.iter().any(CiliumPool::serves_all_services);
     Some(OtherLoadBalancer {
         product: Product::Cilium,
@@ -108,7 +109,8 @@ pub fn cilium(
     })
 }
 
-/// True if these arguments are of a k3s server that runs ServiceLB. They come from annotation `k3s.io/node-args`, a list in JSON.
+/// True if these arguments are of a k3s server that runs ServiceLB. They come from annotation `k3s.io/node-args`, a
+/// list in JSON.
 pub(crate) fn runs_service_lb(arguments: &str) -> bool {
     let arguments: Vec<String> = serde_json::from_str(arguments).unwrap_or_default();
     // k3s writes `--disable=a,b` as two arguments.

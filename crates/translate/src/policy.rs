@@ -1,10 +1,10 @@
 //! The policy file of a BgpConf: key `gobgp.conf` of a ConfigMap, in GoBGP's format (TOML).
 //!
-//! ironlb reads the tables that OpenELB used: `global.apply-policy.config`, `defined-sets` and `policy-definitions`. GoBGP's
-//! other tables do not affect advertised routes. An issue names each of them.
+//! ironlb reads the tables that OpenELB used: `global.apply-policy.config`, `defined-sets` and `policy-definitions`.
+//! GoBGP's other tables do not affect advertised routes. An issue names each of them.
 //!
-//! An error makes the whole file invalid. Without a broken statement or a misspelled condition, speakers might advertise routes
-//! that the file should stop. GoBGP does not start with such a file either.
+//! An error makes the whole file invalid. Without a broken statement or a misspelled condition, speakers might
+//! advertise routes that the file should stop. GoBGP does not start with such a file either.
 
 mod definitions;
 mod file;
@@ -43,14 +43,15 @@ const NOT_OF_POLICIES: [&str; 19] = [
     "zebra",
 ];
 
-/// The place and the cause of a syntax error. The parser's own text quotes the line, which may have a password of GoBGP.
+/// The place and the cause of a syntax error. The parser's own text quotes the line, which may have a password of
+/// GoBGP.
 fn syntax_error(text: &str, error: &toml::de::Error) -> String {
     let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
     format!("TOML parse error at line {}: {}", before.matches('\n').count() + 1, error.message())
 }
 
-/// Reads a policy file. `None` if any part is invalid. `config_map` is the name of the ConfigMap, for messages. The issues belong
-/// to the BgpConf.
+/// Reads a policy file. `None` if any part is invalid. `config_map` is the name of the ConfigMap, for messages. The
+/// issues belong to the BgpConf.
 #[must_use]
 pub fn policy(config_map: &str, text: &str) -> (Option<Policy>, Vec<Issue>) {
     let mut problems = Problems { config_map: config_map.to_owned(), is_unreadable: false, issues: Vec::new() };

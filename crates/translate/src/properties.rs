@@ -1,4 +1,5 @@
-//! Properties for any text in the fields: no panic, no issue without a message, and every accepted text has one meaning.
+//! Properties for any text in the fields: no panic, no issue without a message, and every accepted text has one
+//! meaning.
 
 use std::net::IpAddr;
 

@@ -1,6 +1,7 @@
 //! Text from users in messages.
 
-/// Puts the text in double quotes. Cuts long text and escapes control characters, so that they cannot affect a terminal.
+/// Puts the text in double quotes. Cuts long text and escapes control characters, so that they cannot affect a
+/// terminal.
 pub(crate) fn quoted(text: &str) -> String {
     // 64 characters, chosen: the longest IPv6 range has 79, and its first half is enough to recognize it.
     const SHOWN: usize = 64;

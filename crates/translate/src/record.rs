@@ -9,16 +9,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::service::MAX_REQUEST;
 
-/// A longer text is treated as no record, because each decision reads the record. Two requests fit, even if JSON escapes each byte with six.
+/// A longer text is treated as no record, because each decision reads the record. Two requests fit, even if JSON
+/// escapes each byte with six.
 const MAX_TEXT: usize = 16 * MAX_REQUEST;
 
 /// ironlb reads this many unannounced addresses: the newest. Chosen: twice as many as conflicts can cause.
 const MAX_UNANNOUNCED: usize = 16;
 
-/// ironlb reads this many overridden values: all annotations for addresses and Eips, except the two that take precedence.
+/// ironlb reads this many overridden values: all annotations for addresses and Eips, except the two that take
+/// precedence.
 const MAX_OVERRIDDEN: usize = 9;
 
-/// True if the record has room for this overridden value. Each address and each name of an Eip fits, and JSON escapes none of its bytes.
+/// True if the record has room for this overridden value. Each address and each name of an Eip fits, and JSON escapes
+/// none of its bytes.
 pub(crate) fn has_room_for(value: &str) -> bool {
     // The limit of Kubernetes for a name.
     value.len() <= 253 && value.chars().all(|c| c.is_ascii_alphanumeric() || ".:-, ".contains(c))

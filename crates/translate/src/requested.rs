@@ -18,8 +18,8 @@ pub(crate) enum RequestError {
 /// Reads a request: empty, one address, or one of each family with a comma between them. Keeps the order.
 ///
 /// # Errors
-/// [`RequestError`] if the text is invalid. It must not be treated as empty: then the Service would get an address that the user did
-/// not request.
+/// [`RequestError`] if the text is invalid. It must not be treated as empty: then the Service would get an address that
+/// the user did not request.
 pub(crate) fn parse(text: &str) -> Result<Vec<IpAddr>, RequestError> {
     if text.trim().is_empty() {
         return Ok(Vec::new());

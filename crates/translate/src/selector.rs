@@ -5,7 +5,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelecto
 
 use crate::quote::quoted;
 
-/// Reads a selector. An invalid selector is an error, because a guess could select Services or nodes that the user wanted to exclude.
+/// Reads a selector. An invalid selector is an error, because a guess could select Services or nodes that the user
+/// wanted to exclude.
 pub(crate) fn read(given: &LabelSelector) -> Result<Selector, String> {
     let expressions = given.match_expressions.iter().flatten().map(requirement).collect::<Result<_, _>>()?;
     Ok(Selector { labels: given.match_labels.clone().unwrap_or_default(), expressions })

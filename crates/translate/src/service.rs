@@ -17,11 +17,12 @@ use crate::problems::Problems;
 use crate::quote::quoted;
 use crate::{metadata, record};
 
-/// ironlb reads this many bytes of a request. Each decision reads the request again, and an annotation may have 256 KiB. Chosen: the
-/// names of four Eips fit.
+/// ironlb reads this many bytes of a request. Each decision reads the request again, and an annotation may have 256
+/// KiB. Chosen: the names of four Eips fit.
 pub(crate) const MAX_REQUEST: usize = 1024;
 
-/// ironlb reads this many source ranges. Later ones get no answer to `ping`. Chosen: several times the ranges of a large CDN.
+/// ironlb reads this many source ranges. Later ones get no answer to `ping`. Chosen: several times the ranges of a
+/// large CDN.
 const MAX_SOURCE_RANGES: usize = 128;
 
 /// The names of ironlb and OpenELB. OpenELB was called Porter, and then PorterLB.
@@ -196,8 +197,8 @@ fn ingress(given: &core::LoadBalancerIngress) -> IngressAddress {
     }
 }
 
-/// Reads an address from a status. Accepts every form that API servers have ever accepted: leading zeros in IPv4, IPv4 in IPv6
-/// form. Such an address is in use, too.
+/// Reads an address from a status. Accepts every form that API servers have ever accepted: leading zeros in IPv4, IPv4
+/// in IPv6 form. Such an address is in use, too.
 pub(crate) fn parse_stored(text: &str) -> Option<IpAddr> {
     if let Ok(address) = text.parse::<IpAddr>() {
         return Some(address.to_canonical());

@@ -17,8 +17,8 @@ use crate::service::{family_of, parse_stored};
 /// text into a BgpPeer, which one node must not be able to fill.
 const MAX_NEIGHBOR: usize = 176;
 
-/// Reads a Speaker. A value that cannot be read comes from another version or from a person. It is left out, and an issue reports
-/// it.
+/// Reads a Speaker. A value that cannot be read comes from another version or from a person. It is left out, and an
+/// issue reports it.
 #[must_use]
 pub fn speaker(object: &api::Speaker) -> (SpeakerReport, Vec<Issue>) {
     let node = NodeName::from(object.metadata.name.clone().unwrap_or_default());
@@ -200,7 +200,8 @@ fn blocked_path(path: &api::BlockedPath) -> Option<BlockedPath> {
     })
 }
 
-/// Reads the part about BGP. Addresses that cannot be read are left out without an issue, because only people use the list.
+/// Reads the part about BGP. Addresses that cannot be read are left out without an issue, because only people use the
+/// list.
 fn bgp(status: &api::SpeakerStatus) -> BgpReport {
     let Some(given) = &status.bgp else { return BgpReport::default() };
     let advertised: BTreeSet<IpAddr> = given.advertised.iter().flatten().filter_map(|vip| parse_stored(vip)).collect();

@@ -1,7 +1,7 @@
 //! A real etcd and kube-apiserver on the loopback interface, for tests and benchmarks that need no node. Needs no root.
 //!
-//! It starts both with their own certificates and makes kubeconfigs. Tests can stop or kill the API server, and compact or restore etcd.
-//! Nodes, controllers and networks belong to the lab.
+//! It starts both with their own certificates and makes kubeconfigs. Tests can stop or kill the API server, and compact
+//! or restore etcd. Nodes, controllers and networks belong to the lab.
 //!
 //! Invariant: all processes end with the process that started them. Start reading at [`ApiServer::start`].
 
@@ -28,8 +28,8 @@ use serde_json::json;
 /// How long a test waits for anything. It only ends a test that hangs. Chosen: the same as in the lab.
 pub const PATIENCE: Duration = Duration::from_mins(10);
 
-/// A running etcd and API server. When this process ends, for any reason, a shell notices the end of its standard input. Then it
-/// kills both and deletes their directory.
+/// A running etcd and API server. When this process ends, for any reason, a shell notices the end of its standard
+/// input. Then it kills both and deletes their directory.
 #[derive(Debug)]
 pub struct ApiServer {
     directory: PathBuf,
@@ -293,8 +293,8 @@ fn program(name: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// A free TCP port, below the ports that the kernel gives to clients. This process also binds the UDP port of the same number
-/// until it ends, so that no other caller gets the port.
+/// A free TCP port, below the ports that the kernel gives to clients. This process also binds the UDP port of the same
+/// number until it ends, so that no other caller gets the port.
 ///
 /// # Errors
 /// There is no free port.

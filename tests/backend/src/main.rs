@@ -1,7 +1,7 @@
 //! The web server behind the lab's Services, and the pause container of its pods: one small static program.
 //!
-//! `ironlb-backend serve` answers HTTP with the names of its pod and node. `ironlb-backend pause` keeps a pod's namespaces. Only
-//! the lab's images contain this program. Start reading at [`serve`].
+//! `ironlb-backend serve` answers HTTP with the names of its pod and node. `ironlb-backend pause` keeps a pod's
+//! namespaces. Only the lab's images contain this program. Start reading at [`serve`].
 
 mod pause;
 mod serve;
@@ -15,7 +15,8 @@ enum Command {
         /// 0 means any free port.
         #[arg(long, default_value_t = 8080)]
         port: u16,
-        /// Seconds to serve after SIGTERM. Chosen: every kube-proxy removes the endpoint in this time, and a pod has 30 s to end.
+        /// Seconds to serve after SIGTERM. Chosen: every kube-proxy removes the endpoint in this time, and a pod has
+        /// 30 s to end.
         #[arg(long, default_value_t = 3)]
         grace: u64,
     },

@@ -1,4 +1,5 @@
-//! The HTTP server. After SIGTERM it serves for the grace time, until no node sends new connections. Then it ends its streams.
+//! The HTTP server. After SIGTERM it serves for the grace time, until no node sends new connections. Then it ends its
+//! streams.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -78,8 +79,8 @@ pub(crate) async fn run(port: u16, grace: Duration) -> io::Result<()> {
     Ok(())
 }
 
-/// Like `TcpListener::bind`, but with space for [`WAITING`] connections instead of 128. Without space the kernel drops SYNs, and a test would
-/// report an outage.
+/// Like `TcpListener::bind`, but with space for [`WAITING`] connections instead of 128. Without space the kernel drops
+/// SYNs, and a test would report an outage.
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
     socket.set_reuseaddr(true)?;
@@ -92,8 +93,8 @@ async fn reached(mut phase: watch::Receiver<Phase>, wanted: Phase) {
     let _ = phase.wait_for(|now| *now >= wanted).await;
 }
 
-/// The names of pod and node, and the client's address. An IPv4 client of the dual-stack socket appears as `a.b.c.d`, not as
-/// `::ffff:a.b.c.d`.
+/// The names of pod and node, and the client's address. An IPv4 client of the dual-stack socket appears as `a.b.c.d`,
+/// not as `::ffff:a.b.c.d`.
 async fn answer(State(server): State<Server>, ConnectInfo(client): ConnectInfo<SocketAddr>) -> String {
     let client = client.ip().to_canonical();
     format!("{}\n", json!({"pod": server.pod, "node": server.node, "client": client}))
@@ -111,8 +112,8 @@ async fn health(State(server): State<Server>) -> (StatusCode, &'static str) {
     }
 }
 
-/// A line every [`STREAM_PERIOD`]. The last chunk shows the client that the server ended the stream. A reset would mean that the network
-/// broke the connection.
+/// A line every [`STREAM_PERIOD`]. The last chunk shows the client that the server ended the stream. A reset would mean
+/// that the network broke the connection.
 async fn lines(State(server): State<Server>) -> Body {
     Body::from_stream(stream::unfold((server, 0_u64), |(server, number)| async move {
         if number > 0 {

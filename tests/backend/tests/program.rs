@@ -175,7 +175,8 @@ fn a_port_in_use_gives_an_error_with_the_port() {
 
 #[test]
 fn pause_reaps_children_and_ends_on_sigterm() {
-    // The shell starts a child and then executes `pause`. So `pause` has a child that it did not start, like an orphan in a container.
+    // The shell starts a child and then executes `pause`. So `pause` has a child that it did not start, like an orphan
+    // in a container.
     let script = format!("sleep 0.1 & echo $!; exec {PROGRAM} pause");
     let mut child = Command::new("sh").args(["-c", &script]).stdout(Stdio::piped()).spawn().unwrap();
     let mut orphan = String::new();

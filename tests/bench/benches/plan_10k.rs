@@ -9,7 +9,8 @@ use ironlb_model::{Prefix, Snapshot, Timestamp};
 use ironlb_publish::{Limits, Memory, step};
 
 const LIMIT: Duration = Duration::from_millis(45);
-/// The whole step also writes and compares the texts of all conditions. Chosen: still much less than the writes themselves.
+/// The whole step also writes and compares the texts of all conditions. Chosen: still much less than the writes
+/// themselves.
 const STEP_LIMIT: Duration = Duration::from_millis(83);
 /// The same time, plus the usual difference between two measurements on a busy machine.
 const ROOM_LIMIT: f64 = 1.1;

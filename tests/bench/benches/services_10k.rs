@@ -1,8 +1,9 @@
-//! 10,000 Services with a real etcd and API server. Measures the time until each Service has its address, compared with a simple
-//! loop that writes as many statuses. Also measures the cost of an idle controller, and whether new and deleted Services change
-//! others.
+//! 10,000 Services with a real etcd and API server. Measures the time until each Service has its address, compared with
+//! a simple loop that writes as many statuses. Also measures the cost of an idle controller, and whether new and
+//! deleted Services change others.
 //!
-//! Before that, it measures the CPU time for a steady stream of new Services. With the argument `stream`, it measures only this.
+//! Before that, it measures the CPU time for a steady stream of new Services. With the argument `stream`, it measures
+//! only this.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -136,8 +137,8 @@ fn start(binary: &Path, server: &ApiServer, name: &str) -> Result<Process> {
     Process::controller(binary, &server.admin(), server.directory(), name)
 }
 
-/// The time of a simple loop for the same number of status writes, with the best number of parallel requests. It writes several
-/// times to fewer Services, because the API server needs seven times as long to create one.
+/// The time of a simple loop for the same number of status writes, with the best number of parallel requests. It writes
+/// several times to fewer Services, because the API server needs seven times as long to create one.
 async fn reference(client: &Client) -> Result<Duration> {
     let group = ServiceGroup::settle(client.clone(), "reference", EIP).await?;
     let mut services = group.create(0..REFERENCE).await?;
@@ -334,8 +335,8 @@ impl EipWrites {
         self.writes().len()
     }
 
-    /// True if all writes together took as long as their sizes require. Single ones do not count, because a busy watch may
-    /// deliver them late.
+    /// True if all writes together took as long as their sizes require. Single ones do not count, because a busy watch
+    /// may deliver them late.
     fn row(&self) -> bool {
         let writes = self.writes().clone();
         let (Some(first), Some(last)) = (writes.first(), writes.last()) else { return false };

@@ -79,8 +79,8 @@ impl Cluster {
     }
 }
 
-/// 10,000 Services with an address, and one new Service that requests an address of Eip `room`. If `is_full`, the 10,000 have
-/// addresses of this Eip, and only its last address is free. Otherwise they have addresses of another Eip.
+/// 10,000 Services with an address, and one new Service that requests an address of Eip `room`. If `is_full`, the
+/// 10,000 have addresses of this Eip, and only its last address is free. Otherwise they have addresses of another Eip.
 ///
 /// # Panics
 /// Never: the prefix is valid.

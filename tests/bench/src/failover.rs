@@ -10,8 +10,8 @@ use ironlb_lab::{PATIENCE, wait_for};
 
 use crate::Site;
 
-/// The time between two faults. A speaker takes no vips in its first second, and the kernel of a client keeps a new MAC address of a vip
-/// for a second (`locktime` in arp(7)).
+/// The time between two faults. A speaker takes no vips in its first second, and the kernel of a client keeps a new MAC
+/// address of a vip for a second (`locktime` in arp(7)).
 pub const SETTLED: Duration = Duration::from_secs(1);
 
 /// The addresses of the ten Services, when nodes answer for all of them.

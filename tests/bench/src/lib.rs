@@ -1,8 +1,8 @@
-//! Benchmarks (`make bench`): the time of decisions, and the cost of the controller with a real API server. Each result has a
-//! limit.
+//! Benchmarks (`make bench`): the time of decisions, and the cost of the controller with a real API server. Each result
+//! has a limit.
 //!
-//! This library makes the clusters and Services, starts the programs, measures the time and prints the table. Start reading at
-//! the benchmarks, one file for each.
+//! This library makes the clusters and Services, starts the programs, measures the time and prints the table. Start
+//! reading at the benchmarks, one file for each.
 
 #![forbid(unsafe_code)]
 

@@ -41,8 +41,8 @@ impl Process {
         Self::start(binary, &arguments, kubeconfig, directory, name, metrics, Command::spawn)
     }
 
-    /// Starts `ironlb` with these arguments and its socket and log in `directory`. `spawn` can start the command elsewhere. `metrics` is the
-    /// address of the metrics.
+    /// Starts `ironlb` with these arguments and its socket and log in `directory`. `spawn` can start the command
+    /// elsewhere. `metrics` is the address of the metrics.
     ///
     /// # Errors
     /// The process cannot be started.

@@ -132,8 +132,8 @@ impl ServiceGroup {
         Ok(serde_json::to_string(&service)?.len())
     }
 
-    /// Writes the status of each Service once and returns the time. `at_once` is the number of parallel requests. The status has
-    /// the same fields and the same size as the controller's. `round` makes it differ from the previous one.
+    /// Writes the status of each Service once and returns the time. `at_once` is the number of parallel requests. The
+    /// status has the same fields and the same size as the controller's. `round` makes it differ from the previous one.
     ///
     /// # Errors
     /// The API server refuses.

@@ -15,8 +15,8 @@ pub fn report<T>(what: &str, runs: usize, limit: Duration, decide: impl FnMut() 
     row(what, &measured, &format!("{limit:.0?}"), median <= limit)
 }
 
-/// Runs both functions several times and compares their best times. True if the ratio is within the limit. The best times count,
-/// because other programs on the machine can only add time.
+/// Runs both functions several times and compares their best times. True if the ratio is within the limit. The best
+/// times count, because other programs on the machine can only add time.
 pub fn compare<T>(
     what: &str,
     runs: usize,

@@ -1,10 +1,11 @@
 //! Checks which objects a real API server accepts and refuses.
 //!
-//! - `rows`: the rejection table. Each spec is created, and replaces another one, in both served versions. The API server must refuse
-//!   it with exactly the message in the row.
+//! - `rows`: the rejection table. Each spec is created, and replaces another one, in both served versions. The API
+//!   server must refuse it with exactly the message in the row.
 //! - `own_fields`: the API server refuses an invalid value in each of ironlb's own fields, and names the field.
 //! - `lossless`: no request through `v1alpha1` loses a field.
-//! - `stored_before`: the status of objects that are older than a rule can still be patched, and such objects can be deleted.
+//! - `stored_before`: the status of objects that are older than a rule can still be patched, and such objects can be
+//!   deleted.
 //! - `shown`: the columns of `kubectl get`, and a `Speaker` through server-side apply.
 //!
 //! [`run`] can use a cluster with a running ironlb. It stores objects only in copies of the CRDs in another API group,

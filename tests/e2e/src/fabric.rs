@@ -18,8 +18,8 @@ use crate::web;
 pub const CLUSTER_AS: u32 = 64512;
 pub const ROUTERS_AS: u32 = 64513;
 
-/// The number of missing BFD packets that ends a session. With the interval of tests, a busy router needs more time than three packets. The
-/// session still ends before the hold time.
+/// The number of missing BFD packets that ends a session. With the interval of tests, a busy router needs more time
+/// than three packets. The session still ends before the hold time.
 fn bfd_multiplier(interval_ms: u32) -> u8 {
     if interval_ms >= 1000 { 7 } else { 3 }
 }
@@ -201,7 +201,8 @@ pub fn session_mark(router: &Router, session: &PeerSession) -> Result<String> {
             let details: Value = serde_json::from_str(&session.details)?;
             details.get("connectionsEstablished").map(Value::to_string)
         }
-        // BIRD shows no counter. It computes the start time of a session from two clocks, so that time differs between two queries.
+        // BIRD shows no counter. It computes the start time of a session from two clocks, so that time differs between
+        // two queries.
         _ => {
             let protocol = session.details.split_whitespace().next().unwrap_or_default();
             let starts = router.log("bird")?.matches(&format!(" {protocol}: BGP session established")).count();

@@ -52,8 +52,8 @@ pub fn check_owners(recording: &Recording, vip: Ipv4Addr, expected: &[MacAddr]) 
     Ok(())
 }
 
-/// Checks a planned move: the old owner answers until it hears the new one, and not after the third announcement of the new owner. The first
-/// announcements can get lost, or a busy node reads them late.
+/// Checks a planned move: the old owner answers until it hears the new one, and not after the third announcement of the
+/// new owner. The first announcements can get lost, or a busy node reads them late.
 pub fn check_planned(recording: &Recording, vip: Ipv4Addr, old: MacAddr, new: MacAddr) -> Result<()> {
     check_complete(recording)?;
     let is_announcement = |packet: &&CapturedArp| {

@@ -1,8 +1,8 @@
 //! The end-to-end scenarios. They run on real clusters that the lab creates.
 //!
 //! This crate starts sites, installs ironlb with Helm from its own chart and image, and runs the [`scenarios`]: one
-//! file for each. `make test-all` runs them. `make demo` shows the main steps to a reader. `make chaos` injects random faults.
-//! `make test-kernel` tests a node with Debian's kernel.
+//! file for each. `make test-all` runs them. `make demo` shows the main steps to a reader. `make chaos` injects random
+//! faults. `make test-kernel` tests a node with Debian's kernel.
 //!
 //! Kubernetes, the network, kube-proxy, the kubelet and the clients' connections are real. Nothing is replaced by a
 //! mock.

@@ -27,7 +27,8 @@ use crate::namespace::{TestNamespace, addresses};
 const ADDRESSES: usize = 6;
 /// The number of Services that exist all the time.
 const STABLE: usize = 2;
-/// The number of Services that are replaced continuously. Chosen: all Services together need two addresses more than the Eip has.
+/// The number of Services that are replaced continuously. Chosen: all Services together need two addresses more than
+/// the Eip has.
 const TEMPORARY: usize = 6;
 /// The time between two new Services. Chosen: at 20 per second, a write is always in progress and a busy machine can
 /// follow.
@@ -195,7 +196,8 @@ async fn follow(services: Api<Service>, history: Arc<Mutex<History>>) {
 
 /// Replaces the oldest Service, without end.
 ///
-/// It deletes by label, so that a later round deletes a Service whose request has failed. Otherwise such Services would fill the Eip.
+/// It deletes by label, so that a later round deletes a Service whose request has failed. Otherwise such Services would
+/// fill the Eip.
 async fn create_and_delete(services: Api<Service>, eip: String) {
     for number in 0_usize.. {
         let slot = (number % TEMPORARY).to_string();

@@ -12,7 +12,8 @@ use ironlb_lab::wait_for;
 
 use crate::cluster::{CLIENT, PATIENCE, TestCluster};
 
-/// Time between two requests of a busy connection. Chosen: 40 connections together send every 5 ms, so some send during each move.
+/// Time between two requests of a busy connection. Chosen: 40 connections together send every 5 ms, so some send during
+/// each move.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// A connection to the back end.
@@ -60,7 +61,8 @@ impl LongConnection {
     }
 }
 
-/// Long connections that send requests until the value is dropped. Each has a thread, so a connection that hangs delays no other.
+/// Long connections that send requests until the value is dropped. Each has a thread, so a connection that hangs delays
+/// no other.
 #[derive(Debug, Default)]
 pub struct BusyConnections(Vec<Arc<Busy>>);
 

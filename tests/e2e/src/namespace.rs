@@ -103,8 +103,8 @@ impl<'a> TestNamespace<'a> {
         format!("{}-{what}", self.namespace)
     }
 
-    /// Creates a directory for the scenario's files. The directory ends with the site. The machine's `/tmp` does not fit, because all sites
-    /// share it.
+    /// Creates a directory for the scenario's files. The directory ends with the site. The machine's `/tmp` does not
+    /// fit, because all sites share it.
     pub fn directory(&self) -> Result<PathBuf> {
         let directory = Path::new(SITE_DIRECTORY).join("scenarios").join(&self.namespace);
         std::fs::create_dir_all(&directory).with_context(|| directory.display().to_string())?;

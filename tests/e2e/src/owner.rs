@@ -23,8 +23,9 @@ pub async fn ask(cluster: &TestCluster, vip: Ipv4Addr, query: ArpQuery) -> Resul
     tokio::task::spawn_blocking(move || arp::ask(&netns, NIC, vip, query)).await?.context("asking by ARP")
 }
 
-/// The node that answers for a vip. Waits until one node answers each of 20 requests once, with its own MAC address. On a busy machine, the
-/// speakers may need a moment to agree, and a speaker that was late for its hellos is silent for a moment.
+/// The node that answers for a vip. Waits until one node answers each of 20 requests once, with its own MAC address. On
+/// a busy machine, the speakers may need a moment to agree, and a speaker that was late for its hellos is silent for a
+/// moment.
 pub async fn of(cluster: &TestCluster, vip: Ipv4Addr) -> Result<&Node> {
     // If only some of the 20 requests get a reply, `ask` waits for late replies.
     first_answer(cluster, vip).await?;
@@ -39,8 +40,8 @@ pub async fn of(cluster: &TestCluster, vip: Ipv4Addr) -> Result<&Node> {
     node_of_mac(cluster, mac).with_context(|| format!("{mac} answers for {vip} and is no node"))
 }
 
-/// The only MAC address in all replies. Fails if another one answered, or if there are more replies than requests. A busy machine can answer
-/// after the next request, so the order does not matter.
+/// The only MAC address in all replies. Fails if another one answered, or if there are more replies than requests. A
+/// busy machine can answer after the next request, so the order does not matter.
 pub fn single_mac(answers: &ArpAnswers) -> Result<MacAddr> {
     let by_mac = answers.by_mac();
     match by_mac.iter().next() {

@@ -1,7 +1,7 @@
 //! A Prometheus on the control plane's host.
 //!
-//! Debian builds Prometheus without the discovery for Kubernetes, and the lab has no operator. So the test finds the targets as they would,
-//! and writes them into a file.
+//! Debian builds Prometheus without the discovery for Kubernetes, and the lab has no operator. So the test finds the
+//! targets as they would, and writes them into a file.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

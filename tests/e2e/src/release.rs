@@ -59,8 +59,8 @@ pub async fn uninstall(cluster: &TestCluster) -> Result<()> {
     .await
 }
 
-/// Waits until every node has a ready speaker that hears all others, and a controller leads. Without an Eip for Layer 2, no speaker hears
-/// another.
+/// Waits until every node has a ready speaker that hears all others, and a controller leads. Without an Eip for Layer
+/// 2, no speaker hears another.
 pub async fn wait_until_ready(cluster: &TestCluster) -> Result<()> {
     let nodes = cluster.site.nodes().len();
     wait_for(PATIENCE, "a ready speaker with all members on every node", || async {
@@ -156,7 +156,8 @@ pub async fn kill_speaker(node: &Node) -> Result<SystemTime> {
     .await
 }
 
-/// Stops the kubelet of a node, and reports on the Node that it shuts down. The lab has no systemd that announces a shutdown to the kubelet.
+/// Stops the kubelet of a node, and reports on the Node that it shuts down. The lab has no systemd that announces a
+/// shutdown to the kubelet.
 pub async fn report_shutdown(cluster: &TestCluster, node: &Node) -> Result<()> {
     node.kubelet().stop().await?;
     let ready = json!({
@@ -184,7 +185,8 @@ pub async fn patch_speakers(cluster: &TestCluster, template: Value) -> Result<()
     cluster.site.kubectl(&arguments).await.map(drop)
 }
 
-/// Begins an upgrade that stops at the first node, or rolls it back. The new speaker takes over, but its pod never becomes Ready.
+/// Begins an upgrade that stops at the first node, or rolls it back. The new speaker takes over, but its pod never
+/// becomes Ready.
 pub async fn set_stuck_upgrade(cluster: &TestCluster, is_on: bool) -> Result<()> {
     let gates = is_on.then(|| json!([{"conditionType": "e2e.ironlb.io/never"}]));
     patch_speakers(cluster, json!({"spec": {"readinessGates": gates}})).await

@@ -90,8 +90,8 @@ pub enum Expected {
     Moves {
         /// The maximum number of changes.
         changes: usize,
-        /// True if connections may fail during a change. The router's kernel then distributes the connections again, and the
-        /// new node does not know them.
+        /// True if connections may fail during a change. The router's kernel then distributes the connections again,
+        /// and the new node does not know them.
         breaks: bool,
     },
     /// Connections to the node fail until the route no longer contains it.

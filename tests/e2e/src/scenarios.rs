@@ -72,8 +72,8 @@ use ironlb_lab::{ProxyMode, SiteSpec, Software};
 
 use crate::runner::{Scenario, SitePlan};
 
-/// The site of `make test`: allocation, BGP with ECMP, a drain and a Layer 2 failover. Add a new scenario to another site, so that
-/// `make test` stays short.
+/// The site of `make test`: allocation, BGP with ECMP, a drain and a Layer 2 failover. Add a new scenario to another
+/// site, so that `make test` stays short.
 #[must_use]
 pub fn main_paths() -> SitePlan {
     SitePlan {
@@ -141,7 +141,8 @@ pub fn nodes() -> SitePlan {
 /// Three nodes, for faults of controllers, of the API server and of the release.
 #[must_use]
 pub fn leaders() -> SitePlan {
-    // Kubernetes' programs double their retry delay with each outage of the API server within 2 min. So one outage comes first.
+    // Kubernetes' programs double their retry delay with each outage of the API server within 2 min. So one outage
+    // comes first.
     let mut scenarios = vec![api_server_stopped::SCENARIO, double_address::SCENARIO, slow_api_server::SCENARIO];
     scenarios.extend(leader_faults::SCENARIOS);
     scenarios.extend([

@@ -1,7 +1,7 @@
 //! ironlb's BGP and BFD with routers from other projects.
 //!
-//! This library runs the drivers of crate `bgp` in the network of a lab host ([`Speaker`], [`Watcher`]). Tests compare the drivers'
-//! status with the output of a router's command line. Benchmarks compare their cost with a router's cost.
+//! This library runs the drivers of crate `bgp` in the network of a lab host ([`Speaker`], [`Watcher`]). Tests compare
+//! the drivers' status with the output of a router's command line. Benchmarks compare their cost with a router's cost.
 //!
 //! There is no Kubernetes and no speaker around the drivers. `tests/e2e` has both.
 //!

@@ -8,7 +8,8 @@ use ironlb_lab::Network;
 
 use crate::Watcher;
 
-/// Starts a driver in each of two hosts of the LAN, with this number of sessions between them. The sessions are called `1`, `2`, ...
+/// Starts a driver in each of two hosts of the LAN, with this number of sessions between them. The sessions are called
+/// `1`, `2`, ...
 ///
 /// Each session has its own address at both ends, as if it were with another router.
 ///
@@ -49,7 +50,8 @@ pub fn processor_time() -> Result<Duration> {
         let read = |name: &str| std::fs::read_to_string(task.path().join(name)).unwrap_or_default();
         if read("comm").trim() == "bfd" {
             let stat = read("stat");
-            // utime and stime are the 12th and 13th field after the name in brackets. A tick is 10 ms on every architecture (USER_HZ).
+            // utime and stime are the 12th and 13th field after the name in brackets. A tick is 10 ms on every
+            // architecture (USER_HZ).
             let numbers = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
             ticks += numbers.filter_map(|number| number.parse::<u64>().ok()).sum::<u64>();
         }

@@ -34,7 +34,8 @@ impl Binaries {
         found.map_or_else(|| name.to_owned(), |path| path.display().to_string())
     }
 
-    /// PATH for the site's processes: this directory, then the distribution's directories (containerd, runc, nft, iptables).
+    /// PATH for the site's processes: this directory, then the distribution's directories (containerd, runc, nft,
+    /// iptables).
     pub(crate) fn search_path(&self) -> String {
         format!("{}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", self.directory.display())
     }

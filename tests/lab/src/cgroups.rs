@@ -1,7 +1,7 @@
 //! Control groups of a site: created with one name in every hierarchy, mounted inside, and removed at the end.
 //!
-//! Control groups outlive their processes and namespaces. So their name contains their owner. Version 1 has one mount for
-//! each controller, version 2 has one mount. `make test-kernel SITE=1` tests version 2 on any machine.
+//! Control groups outlive their processes and namespaces. So their name contains their owner. Version 1 has one mount
+//! for each controller, version 2 has one mount. `make test-kernel SITE=1` tests version 2 on any machine.
 
 use std::fs;
 use std::io;
@@ -60,7 +60,8 @@ impl Cgroups {
         Ok(Self { hierarchies })
     }
 
-    /// The CPU group of the calling process, if the kernel refuses real-time priority in new groups (`CONFIG_RT_GROUP_SCHED`).
+    /// The CPU group of the calling process, if the kernel refuses real-time priority in new groups
+    /// (`CONFIG_RT_GROUP_SCHED`).
     pub(crate) fn realtime_group(&self) -> Option<&Path> {
         let mut groups = self.hierarchies.iter().map(|hierarchy| hierarchy.base.as_path());
         groups.find(|group| group.join("cpu.rt_runtime_us").exists())
@@ -109,7 +110,8 @@ impl Cgroups {
 
     /// Moves the calling process into the group of a site, before it enters the site's cgroup namespace from outside.
     ///
-    /// systemd mounts version 2 with `nsdelegate`. Then a process in the namespace cannot move from a group outside to that of a node.
+    /// systemd mounts version 2 with `nsdelegate`. Then a process in the namespace cannot move from a group outside to
+    /// that of a node.
     pub(crate) fn visit(&self, site: &str) -> Result<()> {
         if self.hierarchies.iter().all(Hierarchy::is_unified) { self.join(site) } else { Ok(()) }
     }
@@ -135,7 +137,8 @@ impl Cgroups {
             let named = hierarchy.controllers.starts_with("name=");
             let options = if named { format!("none,{}", hierarchy.controllers) } else { hierarchy.controllers.clone() };
             mount_at(&directory, "cgroup", Some(&options))?;
-            // Several controllers can share a hierarchy, but programs look for a directory with the name of each controller.
+            // Several controllers can share a hierarchy, but programs look for a directory with the name of each
+            // controller.
             for alias in name.split(',').filter(|alias| *alias != name) {
                 std::os::unix::fs::symlink(name, format!("{ROOT}/{alias}"))?;
             }

@@ -79,8 +79,9 @@ impl ControlPlane {
                 ),
             ),
             // With the default of 20 requests per second, the controllers need 4 s to get their tokens.
-            // A restart of the API server on a busy machine can exceed the default grace period of 50 s. Then all nodes become NotReady,
-            // and kube-proxy forwards no connection. Chosen: 5 min is longer than such a restart, and shorter than `PATIENCE`.
+            // A restart of the API server on a busy machine can exceed the default grace period of 50 s. Then all nodes
+            // become NotReady, and kube-proxy forwards no connection. Chosen: 5 min is longer than such a restart, and
+            // shorter than `PATIENCE`.
             controller_manager: program(
                 "kube-controller-manager",
                 format!(

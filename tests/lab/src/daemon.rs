@@ -13,8 +13,8 @@ use nix::unistd::Pid;
 
 use crate::place::Place;
 
-/// How long a program may take to end after SIGTERM. Then it is killed. Chosen: all programs end within 1 s except the API server. The API
-/// server closes its port at once, but waits up to 1 min for its clients.
+/// How long a program may take to end after SIGTERM. Then it is killed. Chosen: all programs end within 1 s except the
+/// API server. The API server closes its port at once, but waits up to 1 min for its clients.
 const GRACE: Duration = Duration::from_secs(2);
 
 /// A program of the site.

@@ -1,13 +1,15 @@
 //! The lab creates a site with a real Kubernetes cluster, real nodes and real clients on one Linux machine.
 //!
-//! It creates namespaces that end with the process ([`sandbox`]), and in them a LAN, a control plane and nodes ([`Site::up`]), and
-//! routers ([`Router`]). It causes faults. Its instruments measure inside a host's network namespace ([`probe`], [`arp`], [`capture`]).
+//! It creates namespaces that end with the process ([`sandbox`]), and in them a LAN, a control plane and nodes
+//! ([`Site::up`]), and routers ([`Router`]). It causes faults. Its instruments measure inside a host's network
+//! namespace ([`probe`], [`arp`], [`capture`]).
 //!
-//! Kubernetes, the network and the kubelets are real, not mocks. The lab does not know ironlb: tests install it with Helm. Images are
-//! imported, never pulled.
+//! Kubernetes, the network and the kubelets are real, not mocks. The lab does not know ironlb: tests install it with
+//! Helm. Images are imported, never pulled.
 //!
-//! A kill of the site's process leaves no process, namespace or mount. The next start removes its control groups. The lab changes nothing
-//! outside the sandbox. A sandbox holds one site at a time, and several sandboxes can run at the same time.
+//! A kill of the site's process leaves no process, namespace or mount. The next start removes its control groups. The
+//! lab changes nothing outside the sandbox. A sandbox holds one site at a time, and several sandboxes can run at the
+//! same time.
 //!
 //! Start with [`Site`] and [`SiteSpec`]. `README.md` lists the costs of a site.
 //!

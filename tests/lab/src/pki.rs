@@ -12,7 +12,8 @@ use rcgen::{
 };
 use serde_json::json;
 
-/// The API server checks the signature of a client's certificate with each request. For other curves than P-256, this is a fifth of its work.
+/// The API server checks the signature of a client's certificate with each request. For other curves than P-256, this
+/// is a fifth of its work.
 fn new_key() -> Result<KeyPair> {
     Ok(KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?)
 }

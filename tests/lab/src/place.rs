@@ -1,10 +1,11 @@
 //! Where a process of the site runs: in the sandbox, in the network namespace of a host, or on a node.
 //!
-//! A node is a set of namespaces: pid, mount, network, ipc, uts and cgroup. Its first process keeps them. When that process ends, the
-//! kernel ends all processes of the node, as a power cut does.
+//! A node is a set of namespaces: pid, mount, network, ipc, uts and cgroup. Its first process keeps them. When that
+//! process ends, the kernel ends all processes of the node, as a power cut does.
 //!
-//! A program enters a node through this executable. A thread whose children belong to the node's pid namespace starts it in the role
-//! `join`. That process enters the other namespaces and the control group, and then executes the program (`exec`).
+//! A program enters a node through this executable. A thread whose children belong to the node's pid namespace starts
+//! it in the role `join`. That process enters the other namespaces and the control group, and then executes the program
+//! (`exec`).
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
@@ -135,8 +136,8 @@ pub(crate) fn enter_pid_namespace(node: &str) -> io::Result<()> {
     Ok(setns(File::open(format!("/proc/{first}/ns/pid"))?, CloneFlags::CLONE_NEWPID)?)
 }
 
-/// Moves the calling process into the namespaces and the root directory of another process. The calling process must have
-/// one thread.
+/// Moves the calling process into the namespaces and the root directory of another process. The calling process must
+/// have one thread.
 pub(crate) fn enter_namespaces(process: u32, names: &[&str]) -> Result<()> {
     let root = File::open(format!("/proc/{process}/root"))?;
     // Opened first: the new mount namespace has another /proc.

@@ -2,8 +2,8 @@
 //!
 //! Each attempt uses its own socket and sends one request. Attempts can overlap.
 //!
-//! The **outage** is the longest time between two answers. The start times of attempts are not used. While the client's kernel resolves the
-//! neighbour, it delays SYNs, and those attempts must not shorten the outage.
+//! The **outage** is the longest time between two answers. The start times of attempts are not used. While the client's
+//! kernel resolves the neighbour, it delays SYNs, and those attempts must not shorten the outage.
 
 mod attempt;
 mod lost_syn;
@@ -27,14 +27,15 @@ use crate::instrument;
 use crate::netns::Netns;
 use crate::slots;
 
-/// The time from the start of one attempt to the start of the next: 100 attempts a second. The limits of `make bench` assume this rate.
+/// The time from the start of one attempt to the start of the next: 100 attempts a second. The limits of `make bench`
+/// assume this rate.
 const INTERVAL: Duration = Duration::from_millis(10);
 
 /// Shorter than the time after which the kernel repeats a SYN: 1 s (RFC 6298 section 2.1).
 pub const ONE_SYN: Duration = Duration::from_millis(900);
 
-/// The time for an answer. On a busy machine answers are late, so only `make bench` measures outages. `make test` counts the connections whose
-/// first SYN was lost.
+/// The time for an answer. On a busy machine answers are late, so only `make bench` measures outages. `make test`
+/// counts the connections whose first SYN was lost.
 #[must_use]
 pub fn patience() -> Duration {
     if slots::has_all() { ONE_SYN } else { Duration::from_secs(30) }
@@ -49,8 +50,8 @@ pub struct Probe {
 }
 
 impl Probe {
-    /// Starts to connect to `target` from a namespace. An attempt fails without an answer within `patience`. Each attempt becomes a line of
-    /// `log`.
+    /// Starts to connect to `target` from a namespace. An attempt fails without an answer within `patience`. Each
+    /// attempt becomes a line of `log`.
     pub fn start(netns: &Netns, target: SocketAddr, log: &Path, patience: Duration) -> io::Result<Self> {
         Self::start_every(INTERVAL, netns, target, log, patience)
     }

@@ -1,7 +1,8 @@
 //! Lets pods use real-time priority, also with control groups of version 1.
 //!
-//! A kernel with `CONFIG_RT_GROUP_SCHED` refuses real-time priority in each new CPU group. Speakers would then wait for the processes of all
-//! sites and miss their hellos. So containers run in the CPU group of the command that started the site. All their other groups stay the same.
+//! A kernel with `CONFIG_RT_GROUP_SCHED` refuses real-time priority in each new CPU group. Speakers would then wait for
+//! the processes of all sites and miss their hellos. So containers run in the CPU group of the command that started the
+//! site. All their other groups stay the same.
 //!
 //! No mount of a site shows that CPU group. The first processes of the site and of each node keep its directory open.
 

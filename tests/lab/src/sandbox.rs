@@ -67,8 +67,9 @@ pub fn enter(lifetime: Lifetime) -> Result<Sandbox> {
     }
 }
 
-/// Runs the role of this process, if the lab started the process with a role. The lab starts this executable as the first process of the
-/// sandbox and of every node, and for programs that enter a node. In any other process this function returns.
+/// Runs the role of this process, if the lab started the process with a role. The lab starts this executable as the
+/// first process of the sandbox and of every node, and for programs that enter a node. In any other process this
+/// function returns.
 pub fn run_role() -> Result<()> {
     match std::env::var(ROLE).unwrap_or_default().as_str() {
         "first" => init::first_process(),

@@ -135,8 +135,9 @@ impl Site {
 
     /// Waits until the nodes with power have recovered from an outage of the API server.
     ///
-    /// Each kubelet has renewed its Lease, each node is Ready, and each kube-proxy forwards to the API server. A kubelet notices a dead
-    /// connection after up to 45 s. kube-proxy asks for the endpoints of the API server again after up to 1 min (measured).
+    /// Each kubelet has renewed its Lease, each node is Ready, and each kube-proxy forwards to the API server. A
+    /// kubelet notices a dead connection after up to 45 s. kube-proxy asks for the endpoints of the API server again
+    /// after up to 1 min (measured).
     pub async fn nodes_recovered(&self) -> Result<()> {
         let leases: Api<Lease> = Api::namespaced(self.client.clone(), "kube-node-lease");
         let versions = || async {

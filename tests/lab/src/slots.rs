@@ -9,8 +9,8 @@ use anyhow::{Context, Result};
 
 use crate::sandbox::state_directory;
 
-/// Chosen for two cores: sites mostly wait for timers of Kubernetes, and four keep both cores busy. A site of three nodes also
-/// needs 28 inotify instances, and Linux gives a user 128. `scripts/bench.sh` takes all slots.
+/// Chosen for two cores: sites mostly wait for timers of Kubernetes, and four keep both cores busy. A site of three
+/// nodes also needs 28 inotify instances, and Linux gives a user 128. `scripts/bench.sh` takes all slots.
 const SLOTS: [&str; 4] = ["1", "2", "3", "4"];
 
 /// Set for the commands of a process that holds all slots.

@@ -118,9 +118,9 @@ fn images_from_environment() -> Vec<PathBuf> {
 
 /// A host of the LAN and its addresses.
 ///
-/// The LAN is 192.168.0.0/24 and fd00::/64. Nodes begin at .1, clients at .201, routers at .241. The control plane, which is also the
-/// gateway, has .254. The Eips in `examples/` contain .61 to .130, those of the tests .131 to .200. IPv6 addresses have the same
-/// decimal digits: node 12 is fd00::12.
+/// The LAN is 192.168.0.0/24 and fd00::/64. Nodes begin at .1, clients at .201, routers at .241. The control plane,
+/// which is also the gateway, has .254. The Eips in `examples/` contain .61 to .130, those of the tests .131 to .200.
+/// IPv6 addresses have the same decimal digits: node 12 is fd00::12.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Address {
     pub(crate) name: String,

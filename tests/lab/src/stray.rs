@@ -13,7 +13,8 @@ use crate::netns::Netns;
 /// Below the ephemeral ports, so no node has a conntrack entry from an earlier connection.
 static NEXT_PORT: AtomicU16 = AtomicU16::new(20_000);
 
-/// Sends segments of a connection that had no handshake, until a RST arrives. Fails if the kernel gives up, after many minutes.
+/// Sends segments of a connection that had no handshake, until a RST arrives. Fails if the kernel gives up, after many
+/// minutes.
 pub async fn send_until_reset(host: &Netns, target: SocketAddr) -> io::Result<()> {
     let socket = host.run(|| if target.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() })??;
     let any: IpAddr = if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 
-/// How long a test waits for anything. It only ends a test that hangs, so all tests use it. Chosen: ten times the longest
-/// retry delay of Kubernetes' programs.
+/// How long a test waits for anything. It only ends a test that hangs, so all tests use it. Chosen: ten times the
+/// longest retry delay of Kubernetes' programs.
 pub const PATIENCE: Duration = Duration::from_mins(10);
 
-/// The shortest and the longest time between two calls. The time grows with the wait, because many scenarios wait at the same time. It is at
-/// least as long as the last call, because a command like kubectl keeps a processor busy.
+/// The shortest and the longest time between two calls. The time grows with the wait, because many scenarios wait at
+/// the same time. It is at least as long as the last call, because a command like kubectl keeps a processor busy.
 const PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_millis(300);
 

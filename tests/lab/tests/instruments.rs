@@ -183,7 +183,8 @@ fn a_probe_times_an_interruption_on_both_families() {
     isolated("a_probe_times_an_interruption_on_both_families", || {
         build_lan();
         serve("n1", &[VIP.into(), VIP6.into()]);
-        // If the client's kernel looked for the MAC address during the outage, it would keep the SYNs, and they would not be lost.
+        // If the client's kernel looked for the MAC address during the outage, it would keep the SYNs, and they would
+        // not be lost.
         for vip in [IpAddr::from(VIP), VIP6.into()] {
             ip(&format!("-n client neigh replace {vip} lladdr {N1} dev eth0 nud permanent"));
         }

@@ -106,8 +106,8 @@ pub fn any_snapshot() -> impl Strategy<Value = Snapshot> {
     })
 }
 
-/// True if `is_such` is true for one of the first `tries` values. The values are always the same. With this function, tests prove that a
-/// property detects a broken version of the code.
+/// True if `is_such` is true for one of the first `tries` values. The values are always the same. With this function,
+/// tests prove that a property detects a broken version of the code.
 pub fn finds<S: Strategy>(tries: usize, strategy: S, mut is_such: impl FnMut(S::Value) -> bool) -> bool {
     let mut runner = TestRunner::deterministic();
     (0..tries).any(|_| is_such(strategy.new_tree(&mut runner).expect("no filter").current()))

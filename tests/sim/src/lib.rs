@@ -1,4 +1,5 @@
-//! Values and random clusters for the tests of the crates that decide. Also the effect of a write on an object, as on the API server.
+//! Values and random clusters for the tests of the crates that decide. Also the effect of a write on an object, as on
+//! the API server.
 //!
 //! Everything that does not matter for a test has a default. The product never uses this crate.
 
@@ -218,7 +219,8 @@ pub fn for_label(namespace: Option<&str>, key: &str, value: &str) -> Reservee {
     Reservee::Selected { namespace: namespace.map(Into::into), selector }
 }
 
-/// A snapshot with these objects. Only annotated Services are selected, so that a test can take a Service from ironlb by its annotation.
+/// A snapshot with these objects. Only annotated Services are selected, so that a test can take a Service from ironlb
+/// by its annotation.
 pub fn snapshot(eips: &[Eip], services: &[Service]) -> Snapshot {
     let mut snapshot = Snapshot::default();
     snapshot.settings.service_selection = ironlb_model::ServiceSelection::Annotated;
@@ -368,8 +370,8 @@ pub fn mac(last: u8) -> MacAddr {
     MacAddr([2, 0, 0, 0, 0, last])
 }
 
-/// Replaces the conflicts in the node's report. Each has an address, the last byte of the other host's MAC address, and the time at
-/// which the node last heard the host.
+/// Replaces the conflicts in the node's report. Each has an address, the last byte of the other host's MAC address, and
+/// the time at which the node last heard the host.
 pub fn report_conflicts(snapshot: &mut Snapshot, node: &str, conflicts: &[(&str, u8, i64)]) {
     if !snapshot.speakers.contains_key(&NodeName::from(node)) {
         add_speaker(snapshot, node, &[], &[]);

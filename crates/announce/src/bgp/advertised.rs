@@ -27,20 +27,21 @@ pub struct VipRoute {
     pub is_local: bool,
     /// The number of pods on this node that can take a connection, if the Eip has weighted routes.
     pub weight: Option<u32>,
-    /// Other nodes that could take the traffic, and that lack a session that this node has. A peer that accepts several paths gets paths to
-    /// them.
+    /// Other nodes that could take the traffic, and that lack a session that this node has. A peer that accepts several
+    /// paths gets paths to them.
     pub others: BTreeSet<NodeName>,
     /// True if a better node advertises the vip too, perhaps to other routers.
     pub has_better_node: bool,
-    /// True if this node cannot reach the endpoints on other nodes. Routers then use its route only if they have no other.
+    /// True if this node cannot reach the endpoints on other nodes. Routers then use its route only if they have no
+    /// other.
     pub is_last_resort: bool,
     /// Until this time, this node advertises the vip with GRACEFUL_SHUTDOWN. Then it withdraws the vip.
     pub withdraw_at: Option<Timestamp>,
     pub remarks: Vec<Remark>,
 }
 
-/// Each of these vips with its route, or the reason why this node does not advertise the vip. Adds the vips whose reason this node
-/// reports to `reported`.
+/// Each of these vips with its route, or the reason why this node does not advertise the vip. Adds the vips whose
+/// reason this node reports to `reported`.
 pub(crate) fn advertised<'v>(
     vips: impl Iterator<Item = &'v Vip<'v>>,
     snapshot: &Snapshot,
@@ -82,8 +83,8 @@ pub(crate) fn advertised<'v>(
 struct EipFacts {
     /// True if this node has a session in which the vips may be advertised.
     has_session: bool,
-    /// For each router to which this node advertises the vips: the other nodes that can advertise the vips to that router. Empty without
-    /// [`Inputs::routers`].
+    /// For each router to which this node advertises the vips: the other nodes that can advertise the vips to that
+    /// router. Empty without [`Inputs::routers`].
     served_by: Vec<NodeSet>,
     /// The better nodes that can advertise the vips to at least one router.
     better_with_session: NodeSet,
@@ -216,8 +217,8 @@ impl<'a> Inputs<'a> {
         is_served && !self.memory.advertised.contains(&vip)
     }
 
-    /// Why this node withdraws a vip; `None` if this node advertises the vip. It withdraws the vip only if each router has a better node
-    /// that can take the vip.
+    /// Why this node withdraws a vip; `None` if this node advertises the vip. It withdraws the vip only if each router
+    /// has a better node that can take the vip.
     fn leaves_to_others(&self, own: usize, nodes: &NodeSet, served_by: &[NodeSet]) -> Option<WithholdCause> {
         let better = nodes.overlap(&self.better)?;
         if served_by.iter().any(|others| others.overlap(&better).is_none()) {
@@ -268,8 +269,8 @@ fn nodes_without_session(
     nodes
 }
 
-/// The nodes that are better than this one. If this node is drained: all nodes that are not drained and have a network. Otherwise: the
-/// nodes of a better preference.
+/// The nodes that are better than this one. If this node is drained: all nodes that are not drained and have a network.
+/// Otherwise: the nodes of a better preference.
 fn better_nodes(candidates: &Candidates<'_>) -> NodeSet {
     let Some(own) = candidates.own else { return candidates.none() };
     let mut better = working_nodes(candidates);

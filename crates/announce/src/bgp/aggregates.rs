@@ -9,8 +9,8 @@ use super::routes::prefix;
 use crate::BgpPlan;
 
 impl BgpPlan {
-    /// The aggregates of this node's vips, each with the lowest and the highest unused address. For a full aggregate these are its first
-    /// and last address: ports that the vips do not serve are unused as well.
+    /// The aggregates of this node's vips, each with the lowest and the highest unused address. For a full aggregate
+    /// these are its first and last address: ports that the vips do not serve are unused as well.
     #[must_use]
     pub fn aggregates(&self) -> BTreeMap<Prefix, [IpAddr; 2]> {
         let all = self.vips.iter().map(|(vip, route)| prefix(*vip, route));

@@ -1,4 +1,5 @@
-//! The addresses of a session that each node finds itself: the default gateway, and the address of the source interface.
+//! The addresses of a session that each node finds itself: the default gateway, and the address of the source
+//! interface.
 
 use std::net::IpAddr;
 
@@ -49,8 +50,8 @@ pub(super) fn resolve(
     Ok(resolved)
 }
 
-/// An established session keeps its address until another one replaces it. A DHCP client or a network manager may remove a route or an
-/// address for a moment. If the path is really gone, BFD or the hold time ends the session.
+/// An established session keeps its address until another one replaces it. A DHCP client or a network manager may
+/// remove a route or an address for a moment. If the path is really gone, BFD or the hold time ends the session.
 ///
 /// `found` is sorted, so that the next speaker of this node makes the same choice.
 fn choose<T: PartialEq>(found: Vec<T>, in_use: Option<T>) -> Option<T> {
@@ -83,7 +84,8 @@ fn gateways(family: IpFamily, interface: Option<&InterfaceName>, view: &LocalVie
     gateways
 }
 
-/// The addresses of an interface in the router's subnet, or else all to which the router could have a route. The best is first.
+/// The addresses of an interface in the router's subnet, or else all to which the router could have a route. The best
+/// is first.
 fn source_addresses(interface: &InterfaceName, router: IpAddr, node: &Node, view: &LocalView) -> Vec<IpAddr> {
     let Some(nic) = view.interfaces.by_name.values().find(|nic| nic.is_called(interface)) else { return Vec::new() };
     let mut found: Vec<IpAddr> = nic.prefixes.iter().filter(|own| own.contains(&router)).map(Prefix::addr).collect();

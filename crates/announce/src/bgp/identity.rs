@@ -15,7 +15,8 @@ pub struct BgpIdentity {
     pub listen_port: Option<u16>,
     /// The addresses on which this node accepts sessions. Empty means all.
     pub listen_addresses: Vec<IpAddr>,
-    /// The value of the node's rack label, if the BgpConf has `asPerRack`. Then this node advertises paths only to nodes of its rack.
+    /// The value of the node's rack label, if the BgpConf has `asPerRack`. Then this node advertises paths only to
+    /// nodes of its rack.
     pub rack: Option<String>,
 }
 
@@ -53,8 +54,8 @@ pub(super) fn rack_of<'a>(node: &'a Node, conf: &LocalBgpConfig) -> Option<&'a s
     node.labels.get(RACK).filter(|rack| !rack.is_empty())
 }
 
-/// The router ID of a node: its first IPv4 InternalIP, or else 32 bits of FNV-1a of its name. RFC 6286 only demands that no other speaker
-/// of the AS has the same number.
+/// The router ID of a node: its first IPv4 InternalIP, or else 32 bits of FNV-1a of its name. RFC 6286 only demands
+/// that no other speaker of the AS has the same number.
 #[must_use]
 pub(crate) fn router_id(node: &Node) -> Ipv4Addr {
     let own = node.addresses.iter().find_map(|address| match address {
@@ -69,8 +70,8 @@ pub(super) fn fnv32(text: &str) -> u32 {
     text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }
 
-/// True if a node has a next hop for its routes of this family in this session. The address of the connection is one, also for IPv4 routes
-/// over IPv6 (RFC 8950), unless the router is on the node.
+/// True if a node has a next hop for its routes of this family in this session. The address of the connection is one,
+/// also for IPv4 routes over IPv6 (RFC 8950), unless the router is on the node.
 pub(super) fn has_next_hop(family: IpFamily, peering: &Peering, node: Option<&Node>) -> bool {
     let of_connection = if peering.neighbor.is_ipv4() { IpFamily::V4 } else { IpFamily::V6 };
     let can_use_connection = family == IpFamily::V4 || family == of_connection;

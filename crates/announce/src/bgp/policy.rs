@@ -1,7 +1,7 @@
 //! Applies a policy to a route for one peer.
 //!
-//! As in GoBGP, a route of this node passes the import chain, and then the export chain for each peer. The first statement with a decision
-//! ends a chain. The next chain sees the changes that a statement made.
+//! As in GoBGP, a route of this node passes the import chain, and then the export chain for each peer. The first
+//! statement with a decision ends a chain. The next chain sees the changes that a statement made.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -38,7 +38,8 @@ impl<'a> Routers<'a> {
     ) -> Self {
         let mut others = Vec::new();
         for (n, candidate) in candidates.nodes.iter().enumerate().filter(|(n, _)| Some(*n) != candidates.own) {
-            // Hellos make a node a candidate, but only a current report shows its sessions. A booting node may not use them.
+            // Hellos make a node a candidate, but only a current report shows its sessions. A booting node may not use
+            // them.
             let report = snapshot.speakers.get(candidate.name).filter(|report| report.ready && !report.bgp.booting);
             let Some(report) = report else { continue };
 
@@ -68,11 +69,11 @@ impl<'a> Routers<'a> {
         nodes
     }
 
-    /// For each router to which this node advertises the vips of an Eip and family: the other nodes that can advertise the vips to that
-    /// router.
+    /// For each router to which this node advertises the vips of an Eip and family: the other nodes that can advertise
+    /// the vips to that router.
     ///
-    /// If no session carries the family yet, the result has every session that may still be established. So after a restart the first
-    /// routes are the same as before.
+    /// If no session carries the family yet, the result has every session that may still be established. So after a
+    /// restart the first routes are the same as before.
     pub(super) fn served_by(
         &self,
         eip: &Eip,
@@ -106,7 +107,8 @@ fn is_same_router(peer: &str, own: &SessionSpec, other: &OtherSession<'_>) -> bo
         return own_address == other_address && !is_anycast;
     }
     if own.router.is_none() {
-        // This node has had no session, so the router cannot lose a route. A drained or booting node waits until it knows the router.
+        // This node has had no session, so the router cannot lose a route. A drained or booting node waits until it
+        // knows the router.
         return peer == other.peer;
     }
     // Each node may have another router behind its default route, an interface or a link-local address.

@@ -15,12 +15,12 @@ use super::sessions::SessionSpec;
 use super::{as_path, policy};
 use crate::BgpPlan;
 
-/// The link bandwidth of a route for each endpoint behind it, in bytes per second: 1 Mbit/s, so that routers that print the bandwidth print
-/// the number of endpoints. Chosen: only the proportion between nodes matters.
+/// The link bandwidth of a route for each endpoint behind it, in bytes per second: 1 Mbit/s, so that routers that print
+/// the bandwidth print the number of endpoints. Chosen: only the proportion between nodes matters.
 const BANDWIDTH_OF_AN_ENDPOINT: u64 = 125_000;
 
-/// A route of last resort has the own AS number this many times more. Many routers ignore GRACEFUL_SHUTDOWN unless they are configured for
-/// it. Chosen: more than the AS paths to two racks differ.
+/// A route of last resort has the own AS number this many times more. Many routers ignore GRACEFUL_SHUTDOWN unless they
+/// are configured for it. Chosen: more than the AS paths to two racks differ.
 const LAST_RESORT_PREPEND: u8 = 3;
 
 /// How much routers should prefer a route.
@@ -101,7 +101,8 @@ impl<'a> Export<'a> {
         Some(Arc::new(changed))
     }
 
-    /// The address of this node that the peer receives as next hop: the address of the connection, if it has the family of the route.
+    /// The address of this node that the peer receives as next hop: the address of the connection, if it has the family
+    /// of the route.
     fn own_address(&self, family: IpFamily) -> IpAddr {
         let local = self.addresses.local;
         if IpFamily::of(local) == family { local } else { address(self.node, family).unwrap_or(local) }
@@ -109,10 +110,11 @@ impl<'a> Export<'a> {
 }
 
 impl BgpPlan {
-    /// The routes for the session with this BgpPeer. If two vips have one route (an aggregate), the smaller address gives the attributes.
+    /// The routes for the session with this BgpPeer. If two vips have one route (an aggregate), the smaller address
+    /// gives the attributes.
     ///
-    /// The routes do not depend on what the session negotiates. So the first UPDATEs are correct at once. `bgp-proto` removes the paths
-    /// that the peer does not accept. `local` is our address of the connection, if there is one.
+    /// The routes do not depend on what the session negotiates. So the first UPDATEs are correct at once. `bgp-proto`
+    /// removes the paths that the peer does not accept. `local` is our address of the connection, if there is one.
     #[must_use]
     pub fn routes(&self, peer: &str, local: Option<IpAddr>, snapshot: &Snapshot, own: &NodeName) -> Routes {
         let mut routes = Routes::new();

@@ -20,8 +20,8 @@ struct CarryingSession<'a> {
 impl BgpPlan {
     /// The vips that at least one router receives, and a reason for each other vip. `node` is this node.
     ///
-    /// Without a policy, all vips of one Eip and family have the same result. With a policy, each vip is checked for each session until the
-    /// policy accepts it for one.
+    /// Without a policy, all vips of one Eip and family have the same result. With a policy, each vip is checked for
+    /// each session until the policy accepts it for one.
     pub(crate) fn sent(&self, view: &LocalView, node: Option<&Node>) -> (Vec<IpAddr>, Vec<(IpAddr, WithholdCause)>) {
         // By the address of the Eip in memory. Never iterated.
         let mut sessions_by_eip = BTreeMap::new();

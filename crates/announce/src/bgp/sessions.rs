@@ -112,8 +112,9 @@ impl fmt::Display for NoSession {
     }
 }
 
-/// The sessions, and the BgpPeers that select this node but get no session, by name. If two BgpPeers have one neighbor, the name that
-/// sorts first gets the session. While ironlb waits for the take-over of the address `awaited`, no BgpPeer gets one.
+/// The sessions, and the BgpPeers that select this node but get no session, by name. If two BgpPeers have one neighbor,
+/// the name that sorts first gets the session. While ironlb waits for the take-over of the address `awaited`, no
+/// BgpPeer gets one.
 pub(super) fn sessions(
     snapshot: &Snapshot,
     view: &LocalView,
@@ -189,7 +190,8 @@ fn admit(
     Ok(peering)
 }
 
-/// The router that this node has for a BgpPeer, or had last. During a graceful restart, that router still has the routes of this node.
+/// The router that this node has for a BgpPeer, or had last. During a graceful restart, that router still has the
+/// routes of this node.
 fn known_router(
     peer: &str,
     last: Option<&SessionSpec>,
@@ -208,7 +210,8 @@ fn known_router(
 
 /// An address that another load balancer gave to a Service of ours, and that ironlb will advertise after the take-over.
 ///
-/// A router accepts one session from a node. A session of ironlb without routes could replace that of the other load balancer.
+/// A router accepts one session from a node. A session of ironlb without routes could replace that of the other load
+/// balancer.
 pub(super) fn awaited_take_over(snapshot: &Snapshot) -> Option<IpAddr> {
     let bgp_eips: Vec<_> = snapshot.eips.values().filter(|eip| eip.in_bgp()).collect();
     if bgp_eips.is_empty() {

@@ -213,8 +213,8 @@ fn node_withdraws_only_if_a_better_node_has_a_session() {
     assert_eq!(reason(&drained, 3), Some("Draining"));
 }
 
-/// The first node is cordoned, and the second is healthy. Each row: the BgpPeers of the two, with router and families; the BgpPeers that
-/// the Eip allows; whether the first node withdraws the vip.
+/// The first node is cordoned, and the second is healthy. Each row: the BgpPeers of the two, with router and families;
+/// the BgpPeers that the Eip allows; whether the first node withdraws the vip.
 #[test]
 fn better_node_counts_only_with_the_same_router() {
     let (v4, v6) = (IpFamily::V4, IpFamily::V6);
@@ -256,7 +256,8 @@ fn better_node_counts_only_with_the_same_router() {
     }
 }
 
-/// Two routers: the node withdraws a vip once each router that it serves has a better node. A router without a session does not count.
+/// Two routers: the node withdraws a vip once each router that it serves has a better node. A router without a session
+/// does not count.
 #[test]
 fn node_withdraws_only_if_each_router_has_a_better_node() {
     let mut snapshot = bgp_site(2, 1);
@@ -276,7 +277,8 @@ fn node_withdraws_only_if_each_router_has_a_better_node() {
     assert!(!withdraws(&snapshot, &both), "the other node sends hellos, but its report has expired");
 }
 
-/// A node that is NotReady for a minute leaves its routes to others. If most nodes are NotReady, the control plane has the fault.
+/// A node that is NotReady for a minute leaves its routes to others. If most nodes are NotReady, the control plane has
+/// the fault.
 #[test]
 fn node_not_ready_for_long_withdraws_unless_most_are_not_ready() {
     for (unready, now, want) in [
@@ -506,8 +508,8 @@ fn weighted_route_has_the_number_of_local_pods() {
     assert_eq!(routes_for_leaf(&snapshot)[0].1.link_bandwidth, Some(250_000));
 }
 
-/// A dual-stack pod has an endpoint in each family. A pod may be in several EndpointSlices. Services that share a vip may select the same
-/// pods.
+/// A dual-stack pod has an endpoint in each family. A pod may be in several EndpointSlices. Services that share a vip
+/// may select the same pods.
 #[test]
 fn a_weight_counts_a_pod_once() {
     let mut snapshot = bgp_site(1, 1);
@@ -726,8 +728,8 @@ fn a_speaker_that_follows_another_does_not_wait_for_kube_proxy_at_first() {
 }
 
 proptest! {
-    /// Compares with a node that does not ask kube-proxy. The route comes later, by at most `KUBE_PROXY_WAIT`, and is withdrawn at the
-    /// same time.
+    /// Compares with a node that does not ask kube-proxy. The route comes later, by at most `KUBE_PROXY_WAIT`, and is
+    /// withdrawn at the same time.
     #[test]
     fn kube_proxy_delays_a_route_and_withdraws_none(
         rounds in prop::collection::vec((prop::bool::weighted(0.8), prop::bool::weighted(0.8), any::<bool>(), 0..1500_u64), 1..20),

@@ -203,8 +203,8 @@ fn only_vips_of_a_leaving_node_move(site: &Site, decide: Decide) -> Result<(), S
         }
         let after = all(&left, decide);
         for (vip, owner) in owners.iter().filter(|(_, owner)| **owner != leaver) {
-            // A drained owner kept its vip because no other node could announce it. The decision on such a vip may change now, so the test
-            // ignores these vips.
+            // A drained owner kept its vip because no other node could announce it. The decision on such a vip may
+            // change now, so the test ignores these vips.
             let was_last =
                 before.iter().any(|f| f.layer2.get(vip).is_some_and(|s| s.remarks.contains(&Remark::DrainRefusedLast)));
             if !was_last && owners_of(&left, &after, *vip) != std::slice::from_ref(owner) {
@@ -353,7 +353,8 @@ const BROKEN: &[Broken] = &[
     (
         "owners are forgotten",
         |s, v, m, n| {
-            // The index of the node decides instead of the hash, so a leaving node moves the vips of all nodes after it.
+            // The index of the node decides instead of the hash, so a leaving node moves the vips of all nodes after
+            // it.
             let mut found = decide(s, v, m, n);
             let place = v.candidates.iter().position(|c| *c == v.node);
             let vips: Vec<IpAddr> = found.layer2.keys().chain(found.withheld.keys()).copied().collect();

@@ -692,7 +692,8 @@ fn preference_orders_healthy_nodes_and_replaces_no_owner() {
 
 #[test]
 fn announce_always_counts_only_without_endpoints_and_if_all_services_agree() {
-    // Whether each of two Services with one vip has the annotation, the nodes with pods, and the nodes that may announce.
+    // Whether each of two Services with one vip has the annotation, the nodes with pods, and the nodes that may
+    // announce.
     for (annotated, pods, nodes) in [
         ([true, true], &[][..], &[0, 1, 2][..]),
         ([true, false], &[], &[]),

@@ -7,8 +7,8 @@ use ironlb_model::NeighborEntry;
 /// A gateway is silent if it is unresolved in this many checks in a row. Chosen: the kernel gives up after 3 s.
 const SILENT_AFTER: u8 = 3;
 
-/// The number of checks between two requests to the kernel. Chosen: 30 s, because each node sends three broadcasts for a
-/// silent gateway.
+/// The number of checks between two requests to the kernel. Chosen: 30 s, because each node sends three broadcasts for
+/// a silent gateway.
 const BETWEEN_REQUESTS: u8 = 15;
 
 /// The recent checks of one gateway, which come every 2 s.

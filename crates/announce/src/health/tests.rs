@@ -16,7 +16,8 @@ fn carrier(carrier: Carrier) -> Health {
     Health { carrier, ..Health::default() }
 }
 
-/// The view of one of two nodes, which has had the API server for these seconds. `n0` has this health, and `owner` owns the vip.
+/// The view of one of two nodes, which has had the API server for these seconds. `n0` has this health, and `owner` owns
+/// the vip.
 fn view(node: u32, owner: u32, health: Health, current_for: Option<u64>) -> LocalView {
     LocalView {
         interfaces: interfaces(node),

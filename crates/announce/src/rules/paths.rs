@@ -1,7 +1,9 @@
-//! Whether forwarded packets reach other nodes. They have the client's source address, so hypervisors and switches may drop them.
+//! Whether forwarded packets reach other nodes. They have the client's source address, so hypervisors and switches may
+//! drop them.
 //!
-//! After a request for a planned move, the requested node and each of its neighbors send probes to each other. The receiver judges the
-//! path and reports a failure. Only such a request starts probes, because networks punish foreign source addresses.
+//! After a request for a planned move, the requested node and each of its neighbors send probes to each other. The
+//! receiver judges the path and reports a failure. Only such a request starts probes, because networks punish foreign
+//! source addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -104,7 +106,8 @@ impl Check {
 
 /// The running checks of one node, and their results.
 ///
-/// Call [`PathChecks::update`] after each decision, and [`PathChecks::next_round`] at the time that [`PathChecks::poll_timeout`] returns.
+/// Call [`PathChecks::update`] after each decision, and [`PathChecks::next_round`] at the time that
+/// [`PathChecks::poll_timeout`] returns.
 #[derive(Debug, Clone, Default)]
 pub struct PathChecks {
     /// By the [`ProbeTag::path`] of the neighbor's probes.
@@ -118,7 +121,8 @@ pub struct PathChecks {
 }
 
 impl PathChecks {
-    /// The longest wait of a planned move. Chosen: a failure is found within 2 s, and is in the report at most 2 s later.
+    /// The longest wait of a planned move. Chosen: a failure is found within 2 s, and is in the report at most 2 s
+    /// later.
     pub const LONGEST_WAIT: Duration = Duration::from_secs(4);
 
     /// Starts the checks for new requests. `requests` has the time of the last request of each node.
@@ -176,7 +180,8 @@ impl PathChecks {
         }
     }
 
-    /// When the next round is due, possibly in the past. `None` if no check runs, so the caller need not listen for probes.
+    /// When the next round is due, possibly in the past. `None` if no check runs, so the caller need not listen for
+    /// probes.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Timestamp> {
         (!self.running.is_empty()).then_some(self.next_round_at)
@@ -236,7 +241,8 @@ struct VipGroup<'a> {
 }
 
 impl VipGroup<'_> {
-    /// At most one target for each round. The namespaces take turns, so that a tenant cannot fail the check with ports that a firewall closes.
+    /// At most one target for each round. The namespaces take turns, so that a tenant cannot fail the check with ports
+    /// that a firewall closes.
     fn targets_in_turn(&self) -> Vec<SocketAddr> {
         let rounds = usize::from(SENDING_ROUNDS);
         let turns = (0..rounds).flat_map(|turn| self.targets.values().filter_map(move |targets| targets.get(turn)));
@@ -244,7 +250,8 @@ impl VipGroup<'_> {
     }
 }
 
-/// All paths on which this node may forward or receive packets. They are sorted by neighbor, so that a limit leaves out no Eip.
+/// All paths on which this node may forward or receive packets. They are sorted by neighbor, so that a limit leaves out
+/// no Eip.
 fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
     let vips = inputs.vips_with_rules();
     let external = inputs.external_interfaces();

@@ -1,7 +1,7 @@
 //! To which node this node forwards the packets of a connection that it does not know.
 //!
-//! The nodes that may have connections to a vip form a ring, in the order of their names. A move never changes this order, so the nodes
-//! need not change their rules in the same moment.
+//! The nodes that may have connections to a vip form a ring, in the order of their names. A move never changes this
+//! order, so the nodes need not change their rules in the same moment.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -122,7 +122,8 @@ impl<'a> Rings<'a> {
             return None;
         }
 
-        // A node outside the ring gets no packets yet, and a LAN can have hundreds of such nodes. So it sends no probes.
+        // A node outside the ring gets no packets yet, and a LAN can have hundreds of such nodes. So it sends no
+        // probes.
         if ring.includes_own {
             for member in to_probe(&ring.others).chain(to_probe(&without_rules)) {
                 plan.probed.insert((nic.name.clone(), member));
@@ -159,7 +160,8 @@ impl<'a> Rings<'a> {
         Some(Ring { others, includes_own })
     }
 
-    /// The wanted nodes that may have connections to the vip, by name. With BGP, the list ends when it is too long for a ring.
+    /// The wanted nodes that may have connections to the vip, by name. With BGP, the list ends when it is too long for
+    /// a ring.
     fn with_connections<'m>(
         &self,
         vip: &Vip<'_>,
@@ -241,8 +243,9 @@ fn has_peer(inputs: &RuleInputs<'_>, node: &Node) -> bool {
     inputs.snapshot.bgp_peers.values().filter_map(|peer| peer.peering.as_ref()).any(|peering| peering.selects(node))
 }
 
-/// True if the node sends all connections to pods of its own, without masquerading. Such a pod can continue a connection whose conntrack
-/// entry was lost. In all other cases kube-proxy drops the packet, or may choose the pod of a dead node.
+/// True if the node sends all connections to pods of its own, without masquerading. Such a pod can continue a
+/// connection whose conntrack entry was lost. In all other cases kube-proxy drops the packet, or may choose the pod of
+/// a dead node.
 fn has_only_own_pods(vip: &Vip<'_>, node: &NodeName) -> bool {
     vip.served.iter().all(|(service, endpoints)| {
         service.traffic_policy == TrafficPolicy::Local

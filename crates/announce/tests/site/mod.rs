@@ -1,7 +1,8 @@
-//! Values for tests of decisions: nodes `n0`, `n1`, ... on one LAN, one Eip, and Services with its addresses. Unimportant fields have
-//! defaults.
+//! Values for tests of decisions: nodes `n0`, `n1`, ... on one LAN, one Eip, and Services with its addresses.
+//! Unimportant fields have defaults.
 //!
-//! The unit tests of this crate, its examples and the simulation of membership include this file. Each uses a part of it.
+//! The unit tests of this crate, its examples and the simulation of membership include this file. Each uses a part of
+//! it.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};

@@ -1,4 +1,5 @@
-//! Writes the CRDs, one file each, and the reference of their fields: `cargo run -p ironlb-api --example crds -- DIRECTORY PAGE`.
+//! Writes the CRDs, one file each, and the reference of their fields:
+//! `cargo run -p ironlb-api --example crds -- DIRECTORY PAGE`.
 
 #![expect(clippy::disallowed_methods, reason = "a generator writes files; the rule is for the crate itself")]
 

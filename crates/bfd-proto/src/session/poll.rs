@@ -9,7 +9,8 @@
 ///   +-------------------- packet without F received, no value has changed ---------------------+
 /// ```
 ///
-/// A change during a sequence starts a new sequence later. Otherwise an answer could belong to the old or to the new change.
+/// A change during a sequence starts a new sequence later. Otherwise an answer could belong to the old or to the new
+/// change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum Poll {
     /// No sequence is active.
@@ -43,8 +44,8 @@ impl Poll {
     //# initiation of another Poll Sequence (this option is not available
     //# when Demand mode is active).
     //
-    // Before the first packet with P, choice 1 is used, later choice 3. Choice 3 is possible because this side never uses Demand
-    // mode.
+    // Before the first packet with P, choice 1 is used, later choice 3. Choice 3 is possible because this side never
+    // uses Demand mode.
     pub(super) fn request(&mut self) {
         *self = match *self {
             Self::Idle | Self::Requested => Self::Requested,

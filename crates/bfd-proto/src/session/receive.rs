@@ -50,7 +50,8 @@ impl Session {
         }
 
         self.heard_at = self.now;
-        // The Detection Time uses the values of this packet. The transmit interval changes when the next packet is scheduled.
+        // The Detection Time uses the values of this packet. The transmit interval changes when the next packet is
+        // scheduled.
         self.update_detection_end();
 
         //= https://www.rfc-editor.org/rfc/rfc5880#section-6.8.6

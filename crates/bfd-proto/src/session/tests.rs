@@ -1,4 +1,5 @@
-//! One test for each quoted rule of the RFCs. This file has the shared helpers and the test of the complete transition table.
+//! One test for each quoted rule of the RFCs. This file has the shared helpers and the test of the complete transition
+//! table.
 
 mod accepting;
 mod down;

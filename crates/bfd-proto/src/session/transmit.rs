@@ -5,8 +5,9 @@ use ironlb_model::Timestamp;
 use super::{Output, Session};
 use crate::packet::Packet;
 
-/// The time of a periodic packet is rounded to a multiple of `interval / STEPS`. So one wake-up of the thread sends the packets of several
-/// sessions. Chosen: with steps of 5 %, the jitter still has six values, from 75 % to 100 % of the interval.
+/// The time of a periodic packet is rounded to a multiple of `interval / STEPS`. So one wake-up of the thread sends the
+/// packets of several sessions. Chosen: with steps of 5 %, the jitter still has six values, from 75 % to 100 % of the
+/// interval.
 const STEPS: u64 = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -63,8 +64,8 @@ impl Session {
             //# bfd.DesiredMinTxInterval changes, or whenever bfd.RemoteMinRxInterval
             //# changes, and is equal to the greater of those two values.
             //
-            // The time counts from the last packet. So a shorter interval is used at once (§6.8.3), and no packet is sent too
-            // early.
+            // The time counts from the last packet. So a shorter interval is used at once (§6.8.3), and no packet is
+            // sent too early.
             let at = self.periodic.last.map_or(self.now, |last| self.jittered(last, interval));
             self.periodic.next = Some((at.max(self.now), interval));
         }

@@ -33,7 +33,8 @@ fn drain(sessions: &mut Sessions) -> Vec<Notice> {
     std::iter::from_fn(|| sessions.poll_output()).collect()
 }
 
-/// The session that accepted a datagram, or the reason why it was dropped. `sender` is a discriminator that no other packet has.
+/// The session that accepted a datagram, or the reason why it was dropped. `sender` is a discriminator that no other
+/// packet has.
 fn receiver_of(
     sessions: &mut Sessions,
     datagram: &Datagram<'_>,
@@ -211,8 +212,8 @@ fn any_steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 0..60)
 }
 
-/// Runs the same sessions in one [`Sessions`] and each one alone. Both must send the same at the same times. With `forgets`, the
-/// set loses a deadline.
+/// Runs the same sessions in one [`Sessions`] and each one alone. Both must send the same at the same times. With
+/// `forgets`, the set loses a deadline.
 fn check(forgets: bool, steps: &[Step]) -> Result<(), TestCaseError> {
     let mut sessions = Sessions::new(11);
     let mut alone: Vec<(Discriminator, Session)> = Vec::new();

@@ -1,4 +1,5 @@
-//! Checks that each RFC rule that is quoted in the code is also quoted above a test. Finds quotes above tests without code.
+//! Checks that each RFC rule that is quoted in the code is also quoted above a test. Finds quotes above tests without
+//! code.
 //!
 //! A test may quote a part of the rule, of at least four words.
 

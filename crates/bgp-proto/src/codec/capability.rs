@@ -84,7 +84,8 @@ pub enum Capability {
     GracefulRestart(GracefulRestart),
     /// AFI, SAFI and AFI of the next hop. The speaker accepts such routes (RFC 8950).
     ExtendedNextHop(Vec<(u16, u16, u16)>),
-    /// AFI, SAFI and mode. The speaker receives several paths of one prefix (1), sends them (2), or does both (3) (RFC 7911).
+    /// AFI, SAFI and mode. The speaker receives several paths of one prefix (1), sends them (2), or does both (3) (RFC
+    /// 7911).
     AddPath(Vec<(u16, u8, u8)>),
     /// Any other capability, and any known capability with an invalid value.
     Unknown {

@@ -33,8 +33,8 @@ impl Notification {
         Self::new(error::CEASE, subcode, Vec::new())
     }
 
-    /// Returns a Cease with a text, for administrative shutdown or reset (RFC 9003 §2). The text has at most 255 bytes of UTF-8.
-    /// A longer text is cut between two characters. An empty text is not sent.
+    /// Returns a Cease with a text, for administrative shutdown or reset (RFC 9003 §2). The text has at most 255 bytes
+    /// of UTF-8. A longer text is cut between two characters. An empty text is not sent.
     #[must_use]
     pub fn shutdown(subcode: u8, text: &str) -> Self {
         let text = truncate_text(text);
@@ -46,7 +46,8 @@ impl Notification {
         Self::new(error::CEASE, subcode, data)
     }
 
-    /// Returns a hard reset that contains this NOTIFICATION. After a hard reset, the peer removes our routes (RFC 8538 §3.1).
+    /// Returns a hard reset that contains this NOTIFICATION. After a hard reset, the peer removes our routes (RFC 8538
+    /// §3.1).
     pub(crate) fn hard_reset(&self) -> Self {
         // RFC 8538 §3.1: the data of a hard reset is the code, the subcode and the data of the inner NOTIFICATION.
         let mut data = vec![self.code, self.subcode];
@@ -54,7 +55,8 @@ impl Notification {
         Self::new(error::CEASE, cease::HARD_RESET, data)
     }
 
-    /// True if this is a hard reset: the receiver removes the routes, even if both sides keep routes after a NOTIFICATION.
+    /// True if this is a hard reset: the receiver removes the routes, even if both sides keep routes after a
+    /// NOTIFICATION.
     pub(crate) const fn is_hard_reset(&self) -> bool {
         self.code == error::CEASE && self.subcode == cease::HARD_RESET
     }

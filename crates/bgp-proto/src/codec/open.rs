@@ -127,7 +127,8 @@ fn parameters_header(capabilities_len: usize) -> Vec<u8> {
     header
 }
 
-/// Reads the bytes of the parameters, which end the message. The `bool` is true if the parameters have lengths of two octets.
+/// Reads the bytes of the parameters, which end the message. The `bool` is true if the parameters have lengths of two
+/// octets.
 fn read_parameters<'a>(reader: &mut Reader<'a>) -> Option<(&'a [u8], bool)> {
     let length = reader.byte()?;
     //= https://www.rfc-editor.org/rfc/rfc9072#section-2

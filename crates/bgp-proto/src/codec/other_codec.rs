@@ -1,4 +1,5 @@
-//! Compares this codec with the one of `rustbgpd-wire`: it reads our messages, and handles received errors in the same way.
+//! Compares this codec with the one of `rustbgpd-wire`: it reads our messages, and handles received errors in the same
+//! way.
 
 use proptest::prelude::*;
 use rustbgpd_wire::validate::ErrorDisposition;
@@ -53,7 +54,8 @@ fn is_exception(body: &[u8], context: UpdateContext) -> bool {
     // The other codec ends the session if it does not know an address family.
     let known = [0x80_u8, 15, 8, 0, 2, 1];
     let families = body.windows(2).filter(|bytes| *bytes == &known[..2]).count();
-    // The other codec withdraws routes with an AS_SET in their path (RFC 9774). ironlb does not, because it uses no received route.
+    // The other codec withdraws routes with an AS_SET in their path (RFC 9774). ironlb does not, because it uses no
+    // received route.
     let has_set = body.windows(4).any(|bytes| matches!(bytes, [0x40, 2, _, 1 | 3 | 4]));
     is_missing || has_set || families != body.windows(6).filter(|bytes| *bytes == known).count()
 }
@@ -110,7 +112,8 @@ proptest! {
         let mut body = update[19..].to_vec();
         for (at, to) in changes {
             let at = at.index(body.len());
-            // Small values do not set the Partial bit, which only the other codec checks. They also avoid attributes that only it knows.
+            // Small values do not set the Partial bit, which only the other codec checks. They also avoid attributes
+            // that only it knows.
             body[at] = to % 19;
         }
         let context = UpdateContext { internal, four_octet_as: true };

@@ -51,8 +51,8 @@ impl RefreshError {
 }
 
 impl RouteRefresh {
-    /// Decodes a ROUTE-REFRESH. `body` is the message without the header. An outbound route filter (RFC 5291) may follow a request. It is
-    /// ignored, because our OPEN does not offer that capability.
+    /// Decodes a ROUTE-REFRESH. `body` is the message without the header. An outbound route filter (RFC 5291) may
+    /// follow a request. It is ignored, because our OPEN does not offer that capability.
     ///
     /// # Errors
     /// The message is too short, or a BoRR or EoRR is too long.

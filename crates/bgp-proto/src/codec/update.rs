@@ -1,7 +1,8 @@
 //! Checks received UPDATEs for errors and reads their prefixes. The attributes are not stored.
 //!
-//! ironlb does not use the peer's routes. But it must still choose one of the three reactions of RFC 7606 to an error: ignore the
-//! attribute ("attribute discard"), count the routes as withdrawn ("treat-as-withdraw"), or end the session ("session reset").
+//! ironlb does not use the peer's routes. But it must still choose one of the three reactions of RFC 7606 to an error:
+//! ignore the attribute ("attribute discard"), count the routes as withdrawn ("treat-as-withdraw"), or end the session
+//! ("session reset").
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -54,7 +55,8 @@ pub struct Fault {
 pub struct Inspected {
     /// The prefixes that the UPDATE announces.
     pub announced: Vec<Prefix>,
-    /// The prefixes that the UPDATE withdraws. After an error, also those that it announces ("treat-as-withdraw" in RFC 7606).
+    /// The prefixes that the UPDATE withdraws. After an error, also those that it announces ("treat-as-withdraw" in RFC
+    /// 7606).
     pub withdrawn: Vec<Prefix>,
     /// The UPDATE is the End-of-RIB marker of this address family.
     pub end_of_rib: Option<IpFamily>,
@@ -408,7 +410,8 @@ const fn expected_flags(number: u8) -> Option<u8> {
     })
 }
 
-/// Checks the value of an attribute: RFC 7606 §7, RFC 8092 §6 for large communities, RFC 6793 §6 for AS4_PATH and AS4_AGGREGATOR.
+/// Checks the value of an attribute: RFC 7606 §7, RFC 8092 §6 for large communities, RFC 6793 §6 for AS4_PATH and
+/// AS4_AGGREGATOR.
 fn check_value(number: u8, value: &[u8], context: UpdateContext) -> Result<(), Treatment> {
     let length = value.len();
     match number {
@@ -433,7 +436,8 @@ fn check_value(number: u8, value: &[u8], context: UpdateContext) -> Result<(), T
             require(length == octets + 4, Discard(Length))?;
             require(value.iter().take(octets).any(|octet| *octet != 0), Discard(Value))
         }
-        // Not allowed if both speakers support AS numbers of four octets. Otherwise an invalid one is ignored (RFC 6793 §6).
+        // Not allowed if both speakers support AS numbers of four octets. Otherwise an invalid one is ignored (RFC 6793
+        // §6).
         kind::AS4_PATH => {
             require(!context.four_octet_as && is_valid_path(value, true, context.internal), Discard(Value))
         }
@@ -450,8 +454,8 @@ const fn is_multiple(length: usize, unit: usize) -> bool {
     length != 0 && length.is_multiple_of(unit)
 }
 
-/// True if `value` is a valid AS_PATH (RFC 4271). It must not contain AS 0 (RFC 7607). From an external peer, it must not contain segments
-/// of a confederation (RFC 5065 §5.3).
+/// True if `value` is a valid AS_PATH (RFC 4271). It must not contain AS 0 (RFC 7607). From an external peer, it must
+/// not contain segments of a confederation (RFC 5065 §5.3).
 fn is_valid_path(value: &[u8], four_octets: bool, internal: bool) -> bool {
     let mut reader = Reader::new(value);
     while let Some(kind) = reader.byte() {

@@ -6,12 +6,13 @@ use super::{Peer, Slot};
 use crate::fsm::{Event, Fsm, Initiator};
 use crate::{DownReason, Negotiated, State};
 
-/// A collision only happens in the first seconds of a session. If a peer that can restart opens a new connection later, it has lost the
-/// session. Chosen, because an exchange of OPENs takes a few round trips.
+/// A collision only happens in the first seconds of a session. If a peer that can restart opens a new connection later,
+/// it has lost the session. Chosen, because an exchange of OPENs takes a few round trips.
 const COLLISION_WINDOW: Duration = Duration::from_secs(3);
 
 impl Peer {
-    /// Handles a valid OPEN on the connection in `slot`. If there is a collision, one connection is closed. True if this connection stays.
+    /// Handles a valid OPEN on the connection in `slot`. If there is a collision, one connection is closed. True if
+    /// this connection stays.
     pub(super) fn resolve_collision(&mut self, slot: Slot, negotiated: &Negotiated) -> bool {
         //= https://www.rfc-editor.org/rfc/rfc4271#section-6.8
         //# Upon receipt of an OPEN message, the local system MUST examine all of
@@ -27,8 +28,9 @@ impl Peer {
                 //# existing BGP connection that is in the Established state causes
                 //# closing of the newly created connection.
                 //
-                // A peer that can restart has lost the session if it sends an OPEN on a new connection. It now waits for our routes
-                // (RFC 4724 §5). ironlb stores none of its routes, so nothing is lost. A new connection without an OPEN proves nothing.
+                // A peer that can restart has lost the session if it sends an OPEN on a new connection. It now waits
+                // for our routes (RFC 4724 §5). ironlb stores none of its routes, so nothing is lost. A new connection
+                // without an OPEN proves nothing.
                 if self.may_have_restarted(existing) {
                     //= https://www.rfc-editor.org/rfc/rfc4724#section-4.2
                     //# the previous TCP session MUST be closed, and the new one retained.
@@ -56,8 +58,9 @@ impl Peer {
 
     /// True if both sides keep the connection in `slot` and close the existing one.
     ///
-    /// Both sides know the initiator of each connection and both BGP Identifiers. So both keep the same connection: the one that the
-    /// speaker with the higher identifier opened. If the identifiers are equal, the higher AS number decides (RFC 6286 §2.3).
+    /// Both sides know the initiator of each connection and both BGP Identifiers. So both keep the same connection: the
+    /// one that the speaker with the higher identifier opened. If the identifiers are equal, the higher AS number
+    /// decides (RFC 6286 §2.3).
     fn is_preferred(&self, slot: Slot, existing: &Fsm, negotiated: &Negotiated) -> bool {
         let initiator = self.fsm(slot).and_then(Fsm::initiator);
         if initiator == existing.initiator() {

@@ -1,5 +1,5 @@
-//! Simulates two peers on one virtual clock. Connections fail, sometimes only on one side. Their messages are delayed by random times, so
-//! messages of different connections arrive in any order.
+//! Simulates two peers on one virtual clock. Connections fail, sometimes only on one side. Their messages are delayed
+//! by random times, so messages of different connections arrive in any order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use crate::{Config, ConnectionId, HoldTime, Input, Output, Peer, RestartConfig, 
 /// No more faults happen after this time.
 const LAST_FAULT: Timestamp = Timestamp::from_millis(60_000);
 
-/// The end of the simulation. Until then, each dead connection has timed out, the longest Idle is over, and there were several attempts.
+/// The end of the simulation. Until then, each dead connection has timed out, the longest Idle is over, and there were
+/// several attempts.
 const END: Timestamp = Timestamp::from_millis(200_000);
 
 #[derive(Debug, Clone)]

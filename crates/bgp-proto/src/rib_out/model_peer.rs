@@ -187,7 +187,8 @@ const fn afi(family: IpFamily) -> Afi {
     }
 }
 
-/// The table that the router should have. This function follows the documentation of the types and does not use the tested code.
+/// The table that the router should have. This function follows the documentation of the types and does not use the
+/// tested code.
 pub(crate) fn expected(routes: &Routes, session: &Negotiated, own: OwnAddresses) -> BTreeMap<Key, View> {
     let mut table = BTreeMap::new();
     let mut paths: BTreeMap<Prefix, usize> = BTreeMap::new();

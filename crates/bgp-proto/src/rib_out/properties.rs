@@ -1,4 +1,5 @@
-//! Property tests: after any changes of routes, session and socket, a peer that decodes our messages has exactly the desired routes.
+//! Property tests: after any changes of routes, session and socket, a peer that decodes our messages has exactly the
+//! desired routes.
 
 use std::num::NonZeroU8;
 use std::sync::Arc;
@@ -193,7 +194,8 @@ proptest! {
         let mut full = 0;
         while let Some((message, sent)) = rib.next_message() {
             peer.read(&message, session.max_message_len);
-            // If more routes with the same attributes follow, the message has no room for one more prefix: at most 4 + 1 + 16 bytes.
+            // If more routes with the same attributes follow, the message has no room for one more prefix: at most 4 +
+            // 1 + 16 bytes.
             full += usize::from(matches!(sent, Sent::Announced(_)) && message.len() + 21 > usize::from(session.max_message_len));
         }
         let mut sets = Vec::new();

@@ -10,7 +10,8 @@ use nix::sys::socket::sockopt::{Ipv4PacketInfo, Ipv4RecvTtl, Ipv6RecvHopLimit, I
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, setsockopt};
 use socket2::Socket;
 
-/// Bytes read of a BFD packet. The longest packet has 255 bytes, because its length field has one byte (RFC 5880 section 4.1).
+/// Bytes read of a BFD packet. The longest packet has 255 bytes, because its length field has one byte (RFC 5880
+/// section 4.1).
 pub(super) const DATAGRAM_BUFFER: usize = 256;
 
 #[derive(Debug, Clone, Copy)]

@@ -16,11 +16,12 @@ use tracing::{debug, info, warn};
 use super::datagram::{self, ReceivedPacket};
 use super::{Ports, Setup};
 
-/// Time between two attempts to open a socket. Chosen: short, so that ironlb gets a released port soon. An attempt is cheap, so a
-/// back-off is not needed.
+/// Time between two attempts to open a socket. Chosen: short, so that ironlb gets a released port soon. An attempt is
+/// cheap, so a back-off is not needed.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// Size of the receive buffer in bytes. It holds about 300 packets: those of all sessions of a node during several Detection Times.
+/// Size of the receive buffer in bytes. It holds about 300 packets: those of all sessions of a node during several
+/// Detection Times.
 const RECEIVE_BUFFER: usize = 256 * 1024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,15 +79,16 @@ pub(super) fn minimum_ttl(setup: &Setup) -> u8 {
 
 /// A classic BPF program. The kernel drops packets with a smaller TTL before they are queued.
 ///
-/// The state machine checks the TTL too. The filter protects the queue and this thread from a flood from distant hosts. Measured
-/// with 200,000 packets a second of TTL 64: sessions of 3 x 50 ms failed every second without the filter, and never with it.
+/// The state machine checks the TTL too. The filter protects the queue and this thread from a flood from distant hosts.
+/// Measured with 200,000 packets a second of TTL 64: sessions of 3 x 50 ms failed every second without the filter, and
+/// never with it.
 fn ttl_filter(family: Family, minimum_ttl: u8) -> [SockFilter; 4] {
     const LOAD_BYTE: u16 = 0x30;
     const JUMP_IF_AT_LEAST: u16 = 0x35;
     const RETURN: u16 = 0x06;
 
-    // SKF_NET_OFF (-0x100000): the offset counts from the start of the IP header. The TTL is the 9th byte, the IPv6 hop limit the
-    // 8th.
+    // SKF_NET_OFF (-0x100000): the offset counts from the start of the IP header. The TTL is the 9th byte, the IPv6 hop
+    // limit the 8th.
     let offset = 0xfff0_0000 + if family == Family::V4 { 8 } else { 7 };
     [
         SockFilter::new(LOAD_BYTE, 0, 0, offset),
@@ -208,7 +210,8 @@ fn set_ttl_filter(socket: &Socket, family: Family, ttl: u8) {
     }
 }
 
-/// The socket is bound to no address, because an interface may get an address later. The state machine finds the session of each packet.
+/// The socket is bound to no address, because an interface may get an address later. The state machine finds the
+/// session of each packet.
 fn listen(family: Family, port: u16, ttl: u8) -> io::Result<Socket> {
     let address: SocketAddr = match family {
         Family::V4 => (Ipv4Addr::UNSPECIFIED, port).into(),

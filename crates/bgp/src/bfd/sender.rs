@@ -10,10 +10,12 @@ use tracing::debug;
 
 use crate::raw;
 
-/// DSCP CS6, network control (RFC 4594 §3.1), as a value of IP_TOS. Full queues in the network then drop other packets first.
+/// DSCP CS6, network control (RFC 4594 §3.1), as a value of IP_TOS. Full queues in the network then drop other packets
+/// first.
 const NETWORK_CONTROL: u32 = 0xc0;
 
-/// A classic BPF program that drops all packets. This socket only sends: packets of the peer arrive at port 3784 or 4784.
+/// A classic BPF program that drops all packets. This socket only sends: packets of the peer arrive at port 3784
+/// or 4784.
 const DROP_ALL: SockFilter = SockFilter::new(0x06, 0, 0, 0);
 
 /// The number of source ports to try. Chosen: the ports are random, so other processes hardly use 16 of them in a row.

@@ -50,8 +50,8 @@ impl End {
     }
 }
 
-/// Finds free UDP ports below the ports that the kernel and BFD assign. Each port is also reserved as a TCP port until this process
-/// ends. So no other test that uses this function gets the same port.
+/// Finds free UDP ports below the ports that the kernel and BFD assign. Each port is also reserved as a TCP port until
+/// this process ends. So no other test that uses this function gets the same port.
 fn free_ports() -> (Ports, Ports) {
     static TRIED: AtomicU16 = AtomicU16::new(0);
     let free = || {
@@ -244,7 +244,8 @@ async fn packets_below_the_configured_ttl_are_dropped() {
     let heard = |_, status: &Status| status.remote_state == Some(State::Down);
     let status = one.reaches("heard at the limit", heard).await;
     assert_eq!(status.state, State::Init);
-    // After three seconds of silence the peer is lost. With the new limit, packets from a greater distance are accepted.
+    // After three seconds of silence the peer is lost. With the new limit, packets from a greater distance are
+    // accepted.
     one.set(path(ONE, TWO), far(253));
     one.reaches("silence", |_, status| status.remote_state.is_none()).await;
     send(253, 3);

@@ -1,4 +1,5 @@
-//! The BFD thread: waits for packets, deadlines and commands, passes them to the state machine, and carries out its outputs.
+//! The BFD thread: waits for packets, deadlines and commands, passes them to the state machine, and carries out its
+//! outputs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,22 +20,23 @@ use super::entry::Entry;
 use super::listeners::{Key, Listeners, minimum_ttl};
 use super::{Change, Command, Ports, Setup, Status};
 
-/// Datagrams that are read in one round. Chosen: more than the receive buffers of four sockets hold. Only a flood reaches this
-/// limit.
+/// Datagrams that are read in one round. Chosen: more than the receive buffers of four sockets hold. Only a flood
+/// reaches this limit.
 const BATCH: usize = 2048;
 
-/// Time between two status checks of all sessions. They find changes without an output, such as a new interval of the peer. Chosen:
-/// people read the status.
+/// Time between two status checks of all sessions. They find changes without an output, such as a new interval of the
+/// peer. Chosen: people read the status.
 const STATUS_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Longest wait after AdminDown, even for slow sessions. Chosen: routers get the packet within milliseconds, and this node has no
-/// sessions meanwhile.
+/// Longest wait after AdminDown, even for slow sessions. Chosen: routers get the packet within milliseconds, and this
+/// node has no sessions meanwhile.
 const LONGEST_LEAVE: Duration = Duration::from_secs(1);
 
 /// The thread may use half of a core in the long run, so a flood of packets leaves the node usable.
 const CPU_SHARE_DIVISOR: u32 = 2;
 
-/// CPU time that may be used in one burst after a pause. Chosen: fifty sessions that start together take a few milliseconds.
+/// CPU time that may be used in one burst after a pause. Chosen: fifty sessions that start together take a few
+/// milliseconds.
 const BURST: Duration = Duration::from_millis(20);
 
 /// Delay after a failed `poll` call: the kernel has no free memory.
@@ -205,8 +207,8 @@ impl Worker {
         self.handle_outputs();
 
         // A peer that misses the packet detects the silence within a Detection Time.
-        // Routers need time to react. FRR informs its BGP daemon through two other processes. If the next ironlb process has a new
-        // BGP session by then, FRR ends that session (measured).
+        // Routers need time to react. FRR informs its BGP daemon through two other processes. If the next ironlb
+        // process has a new BGP session by then, FRR ends that session (measured).
         self.leave_until = Some((now + wait.min(LONGEST_LEAVE), done));
     }
 
@@ -251,7 +253,8 @@ impl Worker {
         match output {
             Output::Send(bytes) => {
                 let key = Key::of(&entry.path, &entry.setup);
-                // If another BFD daemon has our port, it gets the answers to our packets, and sessions of both would fail.
+                // If another BFD daemon has our port, it gets the answers to our packets, and sessions of both would
+                // fail.
                 if self.listeners.is_open(key) {
                     let port = self.ports.remote(key.port());
                     entry.sender.send(&bytes, id, &entry.path, port, &mut self.sessions);

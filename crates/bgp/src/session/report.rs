@@ -20,10 +20,10 @@ const NUMBERS_INTERVAL: Duration = Duration::from_secs(1);
 /// The same, after the peer has received all routes: readers wait for this.
 const NUMBERS_AFTER_ALL_ROUTES: Duration = Duration::from_millis(100);
 
-/// How long the error "unreachable" stays in the status although later attempts end with a timeout. The kernel reports an
-/// unreachable neighbor after three seconds, but most attempts are shorter. So only some attempts get this error. Without this
-/// time, the status would alternate between the two errors while the peer is away. Chosen: many times longer than the time between
-/// two such errors.
+/// How long the error "unreachable" stays in the status although later attempts end with a timeout. The kernel reports
+/// an unreachable neighbor after three seconds, but most attempts are shorter. So only some attempts get this error.
+/// Without this time, the status would alternate between the two errors while the peer is away. Chosen: many times
+/// longer than the time between two such errors.
 const UNREACHABLE_KEPT: Duration = Duration::from_mins(5);
 
 pub(super) struct Report {
@@ -74,8 +74,8 @@ impl Report {
     }
 
     pub(super) fn state(&mut self, from: State, to: State) {
-        // While a peer is not reachable, ironlb retries every few seconds. The first error is logged by `trouble`, so these changes need no
-        // log line.
+        // While a peer is not reachable, ironlb retries every few seconds. The first error is logged by `trouble`, so
+        // these changes need no log line.
         if from.max(to) < State::OpenSent {
             debug!(peer = &*self.name, state = to.category(), from = from.category(), "session state changed");
         } else {
@@ -294,7 +294,8 @@ impl Report {
     }
 }
 
-/// True if the session ended only because of a connection collision: the peer kept the other connection, and nothing failed.
+/// True if the session ended only because of a connection collision: the peer kept the other connection, and nothing
+/// failed.
 fn is_collision(reason: &DownReason) -> bool {
     match reason {
         DownReason::Collision => true,

@@ -45,7 +45,8 @@ async fn passive_session_accepts_connections_from_its_peer() {
     let up = until_up(&bgp, "peer").await;
     assert_eq!(up.local.unwrap().port(), PORT);
     assert!(unused_listener.has_no_connection());
-    // While the session is up, a second connection is closed. After the session has ended, the next connection is accepted.
+    // While the session is up, a second connection is closed. After the session has ended, the next connection is
+    // accepted.
     let mut second = ManualPeer::connect(there.0, here.0).await;
     second.send_open(there, here.1).await;
     assert!(matches!(second.last_notification().await, Some(cease) if cease.to_string().contains("Collision")));

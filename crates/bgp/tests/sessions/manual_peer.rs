@@ -52,8 +52,8 @@ impl PeerListener {
         self.connection().await
     }
 
-    /// Accepts connections until a session is up. A connection may end without a message if ironlb was delayed and its attempt
-    /// timed out. ironlb then connects again.
+    /// Accepts connections until a session is up. A connection may end without a message if ironlb was delayed and its
+    /// attempt timed out. ironlb then connects again.
     pub(crate) async fn session(&self, own: (IpAddr, u32), peer_as: u32) -> ManualPeer {
         loop {
             let mut end = self.connection().await;

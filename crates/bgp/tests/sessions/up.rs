@@ -54,7 +54,8 @@ async fn session_comes_up_over_ipv6() {
     until_up(&second, "first").await;
 }
 
-/// Finds a free port for tests with `::1`, the only IPv6 loopback address. The ports are below the kernel's client ports.
+/// Finds a free port for tests with `::1`, the only IPv6 loopback address. The ports are below the kernel's client
+/// ports.
 fn free_port() -> u16 {
     let first = 31_000 + u16::try_from(std::process::id() % 1000).unwrap();
     (first..32_768).find(|port| std::net::TcpListener::bind(("::1", *port)).is_ok()).unwrap()

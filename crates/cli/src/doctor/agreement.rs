@@ -92,7 +92,8 @@ fn views_agree(
         let (id, announced) = (&service.id, service.condition(ANNOUNCED));
         let object = ObjectRef::Service(id.clone());
         let explained = explain(&snapshot, id).ok_or("not explained")?.conditions;
-        // The messages may differ: only the leader knows how long a restored Service still waits for its second, optional family.
+        // The messages may differ: only the leader knows how long a restored Service still waits for its second,
+        // optional family.
         let brief = |shown: &Condition| (shown.status, shown.reason.clone());
         let is_explained = explained.iter().map(brief).eq([assigned].into_iter().chain(announced).map(brief));
         check(is_explained, || format!("explain {id}: {explained:?}"))?;

@@ -64,7 +64,8 @@ type Kind = (Severity, Reason, String);
 /// The results of all checks.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
-    /// Errors first, then in the order of the table. A later version may report several names that the table does not have.
+    /// Errors first, then in the order of the table. A later version may report several names that the table does not
+    /// have.
     pub(super) all: BTreeMap<Kind, Cases>,
     test: Test,
 }

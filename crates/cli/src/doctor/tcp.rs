@@ -1,7 +1,7 @@
 //! Tests one TCP port without data.
 //!
-//! A handshake is not enough: a stateful firewall that sees only one direction passes the SYN and drops all later packets. So the test
-//! also sends a FIN. The kernel of the server acknowledges it, whatever the application does.
+//! A handshake is not enough: a stateful firewall that sees only one direction passes the SYN and drops all later
+//! packets. So the test also sends a FIN. The kernel of the server acknowledges it, whatever the application does.
 
 use std::io::ErrorKind;
 use std::net::{Shutdown, SocketAddr};
@@ -16,7 +16,8 @@ use tokio::time::{Instant, sleep, timeout};
 /// An ACK wakes no task, so the state is polled. Chosen: half the time by which Linux delays an ACK.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The state of a connection (RFC 9293, section 3.3.2). It is the first byte of a structure, and the kernel copies only what fits.
+/// The state of a connection (RFC 9293, section 3.3.2). It is the first byte of a structure, and the kernel copies only
+/// what fits.
 #[derive(Clone, Copy)]
 struct TcpState;
 

@@ -156,7 +156,8 @@ fn held_and_not_announced() {
     insta::assert_snapshot!(page(&cluster));
 }
 
-/// Three nodes and two leaves: one node advertises, one has lost its sessions, one has no endpoint of a Service with policy Local.
+/// Three nodes and two leaves: one node advertises, one has lost its sessions, one has no endpoint of a Service with
+/// policy Local.
 fn with_bgp() -> Snapshot {
     const UP: &str = "state: ESTABLISHED, families: [{family: ipv4-unicast}]";
     let pool = eip("pool", "10.0.0.1-10.0.0.9", ", bgp: {peers: [leaf1, leaf2]}").replace("layer2", "bgp");
@@ -266,7 +267,8 @@ fn the_requested_address_is_taken() {
     ])));
 }
 
-/// The condition does not name a Service of another namespace. A user of `explain` may read all Services, so `explain` names it.
+/// The condition does not name a Service of another namespace. A user of `explain` may read all Services, so `explain`
+/// names it.
 #[test]
 fn the_holder_in_another_namespace_is_named_here() {
     let holder = service("elsewhere", "holder", "", "", HELD);

@@ -120,8 +120,8 @@ fn announced(page: &Page<'_>) -> Vec<String> {
     lines
 }
 
-/// The node that answers for a vip and why it does, the nodes that advertise the vip, with their BgpPeers, and the nodes that do not announce
-/// the vip.
+/// The node that answers for a vip and why it does, the nodes that advertise the vip, with their BgpPeers, and the
+/// nodes that do not announce the vip.
 fn by_nodes(report: &VipReport) -> Vec<String> {
     let vip = report.vip.address;
     let advertising = report.advertising.iter().map(|(node, peers)| {

@@ -221,7 +221,8 @@ pub(crate) fn list<T: ToString>(things: &[T]) -> String {
     things.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// A reason with the Service that its message does not name. The user has read that Service, or it would not be in the snapshot.
+/// A reason with the Service that its message does not name. The user has read that Service, or it would not be in the
+/// snapshot.
 pub(super) fn with_names(reason: &RefusalCause, service: &Service) -> String {
     let unnamed = reason.unnamed().map(|other| format!(" (that is Service {other})")).unwrap_or_default();
     format!("{}: {}{unnamed}", reason.reason(), reason.message(service))

@@ -1,7 +1,8 @@
 //! Removes secrets from the files of a report.
 //!
-//! Each place that can have a secret is emptied: fields with passwords, foreign annotations, environment variables, and the parts of a
-//! policy file that ironlb does not use. The passwords of BgpPeers and of the policy file are also removed from all other texts.
+//! Each place that can have a secret is emptied: fields with passwords, foreign annotations, environment variables, and
+//! the parts of a policy file that ironlb does not use. The passwords of BgpPeers and of the policy file are also
+//! removed from all other texts.
 
 use std::cmp::Reverse;
 
@@ -15,8 +16,8 @@ const REMOVED: &str = "(removed)";
 /// The field of a BgpPeer with its password, in the spec and in OpenELB's status.
 const PASSWORD: &str = "authPassword";
 
-/// A shorter password is removed only from its field. Chosen: a text such as `bgp` or `123` is part of many words and addresses, and
-/// the gaps would reveal it.
+/// A shorter password is removed only from its field. Chosen: a text such as `bgp` or `123` is part of many words and
+/// addresses, and the gaps would reveal it.
 const MIN_SEARCHED: usize = 6;
 
 /// The files of a report, by name.
@@ -62,7 +63,8 @@ fn redact_json(mut value: Value, passwords: &[String]) -> String {
     json_text(&value)
 }
 
-/// The passwords in BgpPeers and in the policy file, also as JSON writes them. The longest is first, because it may contain another.
+/// The passwords in BgpPeers and in the policy file, also as JSON writes them. The longest is first, because it may
+/// contain another.
 ///
 /// Other objects are not searched, so that a tenant cannot choose which words a report loses.
 fn passwords(collected: &Collected) -> Vec<String> {

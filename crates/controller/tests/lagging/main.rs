@@ -1,7 +1,8 @@
-//! The controller on a real API server with slow watches. More Services are created and deleted than there are addresses. One Eip is
-//! invalid for the current CRD, and a policy refuses each write to the status of one Service.
+//! The controller on a real API server with slow watches. More Services are created and deleted than there are
+//! addresses. One Eip is invalid for the current CRD, and a policy refuses each write to the status of one Service.
 //!
-//! No two Services ever show one address, and every other Service gets an address. `IRONLB_SOAK=1` uses 10,000 Services.
+//! No two Services ever show one address, and every other Service gets an address. `IRONLB_SOAK=1` uses 10,000
+//! Services.
 
 mod relay;
 mod seen;
@@ -30,8 +31,8 @@ use tokio_util::sync::CancellationToken;
 use relay::Relay;
 use seen::{LASTING, Seen};
 
-/// How late the controller receives a change. Chosen: many times longer than a write, so the controller decides a dozen times on old
-/// data.
+/// How late the controller receives a change. Chosen: many times longer than a write, so the controller decides a dozen
+/// times on old data.
 const LAG: Duration = Duration::from_secs(1);
 
 /// The number of requests in flight at the same time.
@@ -120,8 +121,9 @@ async fn no_address_is_given_twice_on_a_lagging_watch() -> Result<()> {
     Ok(())
 }
 
-/// Creates and deletes Services. Each exists for about as long as the watch lags. Some are deleted before the controller receives them,
-/// some while the controller writes their address. The controller learns late that their addresses are free.
+/// Creates and deletes Services. Each exists for about as long as the watch lags. Some are deleted before the
+/// controller receives them, some while the controller writes their address. The controller learns late that their
+/// addresses are free.
 async fn create_and_delete(services: &Api<Service>, count: usize) -> Result<()> {
     stream::iter((0..count).map(anyhow::Ok))
         .try_for_each_concurrent(AT_ONCE * 8, |number| async move {

@@ -1,7 +1,7 @@
 //! A TCP relay to the API server that delays the events of watches, but not the answers to requests.
 //!
-//! The connections are encrypted, so the relay decides by time. Data shortly after a request is the answer. Data later than that is an
-//! event of a watch. A slow answer counts as an event and arrives late, as from a slow server.
+//! The connections are encrypted, so the relay decides by time. Data shortly after a request is the answer. Data later
+//! than that is an event of a watch. A slow answer counts as an event and arrives late, as from a slow server.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,8 +15,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-/// Data that arrives this long after the last request is an event. Chosen: an idle API server answers a write within milliseconds, and
-/// the changes that matter arrive later.
+/// Data that arrives this long after the last request is an event. Chosen: an idle API server answers a write within
+/// milliseconds, and the changes that matter arrive later.
 const EVENT_AFTER: Duration = Duration::from_millis(300);
 
 /// The relay; its connections end when it is dropped.

@@ -515,7 +515,8 @@ fn address_on_a_node_counts_as_announced_while_the_node_is_alive() {
     }
 }
 
-/// The reasons of sessions and subnets fire a critical alert, and a tenant chooses the traffic policy and the nodes of its pods.
+/// The reasons of sessions and subnets fire a critical alert, and a tenant chooses the traffic policy and the nodes of
+/// its pods.
 #[test]
 fn reason_of_one_node_is_not_the_cause_while_another_node_could_announce() {
     fn local(site: &mut Snapshot) {

@@ -6,7 +6,8 @@ use ironlb_model::{Distance, Neighbor, ObjectRef, Part, Peering, Reason, Session
 use crate::bgp::{check_identity, peer_conditions};
 use crate::finding::{Findings, Installation, SessionDetails};
 
-/// Up to this hold time, the user has done what a router without BFD allows. It is the hold time of FRR's profile `datacenter`.
+/// Up to this hold time, the user has done what a router without BFD allows. It is the hold time of FRR's profile
+/// `datacenter`.
 const SHORT_HOLD_SECONDS: u64 = 9;
 
 fn likely_fix(error: SessionError) -> Option<&'static str> {

@@ -55,7 +55,8 @@ pub(super) fn check(snapshot: &Snapshot, ironlb: &Installation, found: &mut Find
     }
 }
 
-/// Lists the stuck Services that ironlb does not serve. Most are warnings, because ironlb cannot detect every other load balancer.
+/// Lists the stuck Services that ironlb does not serve. Most are warnings, because ironlb cannot detect every other
+/// load balancer.
 fn check_unserved(snapshot: &Snapshot, ironlb: &Installation, pools: &Pools<'_>, found: &mut Findings) {
     // Packets for these addresses reach a node anyway, and kube-proxy does the rest.
     let ours = snapshot.services.values().filter(|service| snapshot.settings.serves(service));

@@ -197,7 +197,8 @@ impl Failure<'_> {
         ))
     }
 
-    /// True if this machine is on the subnet of the address, or got an answer from the node or from another address of the Eip.
+    /// True if this machine is on the subnet of the address, or got an answer from the node or from another address of
+    /// the Eip.
     fn has_route_to_cluster(&self) -> bool {
         let target = &self.attempt.target;
         let node = target.node_port.map(|port| port.ip());
@@ -214,7 +215,8 @@ impl Failure<'_> {
         self.is_on_link()
     }
 
-    /// True if `loadBalancerSourceRanges` certainly allows this machine. Behind a router, the source may be that of a NAT gateway.
+    /// True if `loadBalancerSourceRanges` certainly allows this machine. Behind a router, the source may be that of a
+    /// NAT gateway.
     fn is_allowed_source(&self) -> bool {
         let service = self.snapshot.services.get(&self.attempt.target.service);
         let Some(ranges) = service.and_then(|service| service.source_ranges.as_deref()) else { return true };

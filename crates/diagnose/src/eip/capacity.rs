@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use ironlb_ipam::{buggy_in, is_buggy};
 use ironlb_model::{Eip, IpFamily, Pool, PoolSize};
 
-/// An Eip with fewer addresses for any Service is full by design. Chosen: such an Eip has used 90 % only when it is full, and then the
-/// alert for a Service that waits says more.
+/// An Eip with fewer addresses for any Service is full by design. Chosen: such an Eip has used 90 % only when it is
+/// full, and then the alert for a Service that waits says more.
 const SMALL: PoolSize = 10;
 
 /// The addresses of one family in an Eip.
@@ -26,7 +26,8 @@ pub struct Capacity {
 }
 
 impl Capacity {
-    /// `pool` has the addresses that the Eip can allocate, `open` those without a reservation, and `used` those that Services hold.
+    /// `pool` has the addresses that the Eip can allocate, `open` those without a reservation, and `used` those that
+    /// Services hold.
     pub(super) fn all(eip: &Eip, pool: &Pool, open: &Pool, used: &[IpAddr]) -> Vec<Self> {
         let all = [IpFamily::V4, IpFamily::V6].into_iter().map(|family| Self::of_family(family, eip, pool, open, used));
         all.filter(|one| one.used > 0 || eip.span.size_of(one.family) > 0).collect()
@@ -59,7 +60,8 @@ fn usable_size(pool: &Pool, family: IpFamily, eip: &Eip) -> PoolSize {
     size
 }
 
-/// True if nobody expects free addresses in an Eip of this size: it is small, lists only single addresses, or gives out no new ones.
+/// True if nobody expects free addresses in an Eip of this size: it is small, lists only single addresses, or gives out
+/// no new ones.
 #[must_use]
 fn is_full_by_design(eip: &Eip, size: PoolSize) -> bool {
     size < SMALL || eip.disabled || eip.deleting || eip.address_text.split(',').all(is_single_address)

@@ -181,7 +181,8 @@ fn full_message(Capacity { family, size, open, .. }: &Capacity) -> String {
     format!("{open} of {} in use{more}", counted(*open, &format!("{family} address")))
 }
 
-/// Does not name the nodes that heard the hosts: an Event follows each change of the message, and another node may hear the same host later.
+/// Does not name the nodes that heard the hosts: an Event follows each change of the message, and another node may hear
+/// the same host later.
 fn conflict_message(detection: ConflictDetection, conflicts: &[(IpAddr, &AddressConflict)]) -> Option<String> {
     if conflicts.is_empty() {
         return None;

@@ -12,7 +12,8 @@ use crate::condition::{check_fields, condition};
 use crate::obstacle::is_selected;
 use crate::text::named;
 
-/// [`Pools`](ironlb_model::Pools) orders overlapping Eips by this condition. So it must depend on nothing but `spec.address`.
+/// [`Pools`](ironlb_model::Pools) orders overlapping Eips by this condition. So it must depend on nothing but
+/// `spec.address`.
 pub(super) fn accepted(eip: &Eip) -> Condition {
     if eip.span.is_empty() {
         return condition(ACCEPTED, ConditionStatus::False, Reason::InvalidField.name(), NO_ADDRESS.to_owned());

@@ -1,7 +1,7 @@
 //! Why a node does not announce a vip, if its speaker does not report the reason.
 //!
-//! A speaker reports only reasons of its own sessions, or one reason for all nodes. The other reasons follow from the node, the Eip and the
-//! endpoints. They have the same names as the speakers' reasons.
+//! A speaker reports only reasons of its own sessions, or one reason for all nodes. The other reasons follow from the
+//! node, the Eip and the endpoints. They have the same names as the speakers' reasons.
 
 use ironlb_ipam::Vip;
 use ironlb_model::{
@@ -20,15 +20,17 @@ fn is_of_one_node(why: &WithheldVip) -> bool {
     of_bgp.iter().chain(&others).any(|reason| why.reason == *reason)
 }
 
-/// The nodes that do not announce this vip and do not report why. Empty if the vip is not written yet, or if one node reports a reason for
-/// all nodes. In Layer 2 one node is enough: so only nodes with an obstacle are listed, and only while no node answers.
+/// The nodes that do not announce this vip and do not report why. Empty if the vip is not written yet, or if one node
+/// reports a reason for all nodes. In Layer 2 one node is enough: so only nodes with an obstacle are listed, and only
+/// while no node answers.
 pub(crate) fn nodes(
     snapshot: &Snapshot,
     vip: &Vip,
     service: &Service,
     announcers: &Announcers<'_>,
 ) -> Vec<(NodeName, Obstacle)> {
-    // No speaker should announce the vip: it is not written yet, OpenELB still runs, or a node has the address on purpose.
+    // No speaker should announce the vip: it is not written yet, OpenELB still runs, or a node has the address on
+    // purpose.
     if vip.is_new || !snapshot.openelb.is_empty() || announcers.causes.node_with(vip).is_some() {
         return Vec::new();
     }

@@ -30,7 +30,8 @@ fn claim_counts_for_a_minute_after_it_was_last_heard() {
         (claims.keys().map(ToString::to_string).collect::<Vec<_>>(), conflicts.first_end(COUNTS, seconds(now)))
     };
     assert_eq!(at(&snapshot, 1), (vec![], None));
-    // The time in the report comes from the clock of another machine, which may be wrong by a year. Only a change of the time matters.
+    // The time in the report comes from the clock of another machine, which may be wrong by a year. Only a change of
+    // the time matters.
     report_conflicts(&mut snapshot, "n1", &[("10.0.0.1", 0xee, 31_000_000)]);
     assert_eq!(at(&snapshot, 10), (vec!["10.0.0.1".to_owned()], Some(seconds(70))));
     assert_eq!(at(&snapshot, 69).0, ["10.0.0.1"]);

@@ -137,7 +137,8 @@ fn address_that_only_seems_to_be_in_use_is_allocated() {
     add_node(&mut ipvs, "n1", "192.168.0.2", &[("kube-ipvs0", &["10.0.0.7/32", "10.96.0.1/32"])]);
     assert_eq!(given(&ipvs), ips(&["10.0.0.7"]));
 
-    // The subnet of the pods' bridge is no LAN. A router may send packets for its network address here, so that address may be a vip.
+    // The subnet of the pods' bridge is no LAN. A router may send packets for its network address here, so that address
+    // may be a vip.
     assert_eq!(given(&two_nodes(&[pool("10.244.1.0")], &[service("n/s")])), ips(&["10.244.1.0"]));
 
     // Some users write an address of the pool itself into `can_reach`.
@@ -154,7 +155,8 @@ fn address_that_only_seems_to_be_in_use_is_allocated() {
     assert_eq!(given(&gone), ips(&["192.168.0.3"]));
 }
 
-/// Some load balancers bind the address of a Service on an interface. That does not count as another use of the address.
+/// Some load balancers bind the address of a Service on an interface. That does not count as another use of the
+/// address.
 #[test]
 fn address_of_a_service_on_an_interface_is_not_in_use() {
     let holder = service("n/holder").holds(&["192.168.0.9"]).requested(&["192.168.0.9"]).ports(&[443]);

@@ -163,7 +163,8 @@ fn lost_status_is_restored() {
     assert_eq!(vips(&plan, "n/back"), ips(&["10.0.0.1"]));
     assert_eq!(vips(&plan, "n/auto"), ips(&["10.0.0.2"]));
 
-    // The annotation is only a request, and not from the user. If ironlb cannot allocate that address, the Service gets any address.
+    // The annotation is only a request, and not from the user. If ironlb cannot allocate that address, the Service gets
+    // any address.
     let holder = service("n/holder").holds(&["10.0.0.1"]);
     let plan =
         planned(&snapshot(&[pool()], &[holder, remembers("n/copy", "10.0.0.1"), remembers("n/far", "10.9.9.9")]));
@@ -384,7 +385,8 @@ fn address_of_another_load_balancer_comes_back_after_its_removal() {
     assert_eq!(step(&cleared, &pools, false), (old, vec![], vec![]));
 }
 
-/// OpenELB 0.5 preferred `loadBalancerIP` to the annotation. Such an address stays until the user removes one of the two requests.
+/// OpenELB 0.5 preferred `loadBalancerIP` to the annotation. Such an address stays until the user removes one of the
+/// two requests.
 #[test]
 fn address_from_the_older_rule_stays_until_a_request_is_removed() {
     let pool = eip("a", "10.0.0.1-10.0.0.9").default_eip();

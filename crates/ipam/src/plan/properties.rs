@@ -87,7 +87,8 @@ fn order_of_values_does_not_matter(planner: Planner, snapshot: &Snapshot) -> Res
     check(one == two, || format!("{one:?} and then {two:?}"))
 }
 
-/// 2. Two Services hold one address only if they did before, or if both request it, their settings fit, and the Eip allows it.
+/// 2. Two Services hold one address only if they did before, or if both request it, their settings fit, and the Eip
+///    allows it.
 fn sharing_follows_the_rules(planner: Planner, snapshot: &Snapshot) -> Result<(), String> {
     let before = holders(snapshot, &Plan::default());
     for (address, ids) in holders(snapshot, &planner(snapshot)) {

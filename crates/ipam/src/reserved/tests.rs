@@ -114,7 +114,8 @@ fn reservation_of_a_held_address_moves_no_service_and_is_reported() {
         (ips(&["10.0.0.2"]), vec![]),
         "the Service gets another address at once"
     );
-    // An address that its own Service holds is not reported, and an address without a reservation is not reported either.
+    // An address that its own Service holds is not reported, and an address without a reservation is not reported
+    // either.
     let fine = eip("a", "10.0.0.1-10.0.0.4").default_eip().reserve("10.0.0.1", for_service("n/web"));
     let fine = snapshot(&[fine], &[service("n/web").holds(&["10.0.0.1"]), service("n/a").holds(&["10.0.0.2"])]);
     assert!(reasons(&planned(&fine), "n/web").is_empty() && reasons(&planned(&fine), "n/a").is_empty());

@@ -133,8 +133,8 @@ fn service_with_a_foreign_status_loses_the_address_to_its_holder() {
         assert!(verdict.addresses().all(|address| address != ips(&["10.0.0.1"])[0]), "{what}");
         assert_eq!(verdict.vips.len(), 1, "{what}");
     }
-    // A Service that can share the address keeps it. If another controller wrote both statuses, ironlb cannot know which is correct, so both
-    // keep it.
+    // A Service that can share the address keeps it. If another controller wrote both statuses, ironlb cannot know
+    // which is correct, so both keep it.
     for holders in [[given("n/g"), written().ports(&[443])], [service("n/g").holds(&["10.0.0.1"]), written()]] {
         let plan = planned(&snapshot(std::slice::from_ref(&pool), &holders));
         assert_eq!((vips(&plan, "n/g"), vips(&plan, "n/w")), (ips(&["10.0.0.1"]), ips(&["10.0.0.1"])));
@@ -283,7 +283,8 @@ fn request_that_waited_takes_no_address_that_another_load_balancer_has_cleared()
     let assigned = with_reason(restored.clone(), "Assigned", 1);
     let contended =
         with_reason(restored.clone(), "WritesReverted", 1).with(|s| s.conditions[0].status = ConditionStatus::False);
-    // The numbers of addresses of the owner and of the Service that waits. An annotation alone may be from a copied manifest.
+    // The numbers of addresses of the owner and of the Service that waits. An annotation alone may be from a copied
+    // manifest.
     for (owner, is_paused, wanted) in [
         (inherited, false, (1, 0)),
         (assigned, false, (1, 0)),

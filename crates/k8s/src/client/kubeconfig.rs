@@ -19,7 +19,8 @@ pub(super) fn find(source: &Source) -> Result<(Config, Option<Intercept>), Conne
         Err(error) if source.kubeconfig.is_some() || source.context.is_some() => {
             return Err(ConnectError::Kubeconfig(error));
         }
-        // A pod never uses a proxy. Some clusters inject `HTTPS_PROXY` into all pods, and that proxy cannot reach a ClusterIP.
+        // A pod never uses a proxy. Some clusters inject `HTTPS_PROXY` into all pods, and that proxy cannot reach a
+        // ClusterIP.
         Err(kubeconfig) => {
             return match Config::incluster() {
                 Ok(config) => Ok((config, None)),
@@ -45,7 +46,8 @@ fn variable(name: &str) -> String {
     }
 }
 
-/// Replaces `Config::from_custom_kubeconfig`, which fails for a `NO_PROXY` that kubectl accepts, such as one with a comma at its end.
+/// Replaces `Config::from_custom_kubeconfig`, which fails for a `NO_PROXY` that kubectl accepts, such as one with a
+/// comma at its end.
 fn load(source: &Source) -> Result<(Config, Cluster), KubeconfigError> {
     let kubeconfig = read(source)?;
     let context = context_of(&kubeconfig, source)?;

@@ -1,6 +1,7 @@
 //! Which proxy leads to the API server. The rules are those of kubectl (Go's package `httpproxy`).
 //!
-//! The rules of kube and of hyper-util differ. Both use a proxy for `localhost`, and neither knows all forms of `NO_PROXY`.
+//! The rules of kube and of hyper-util differ. Both use a proxy for `localhost`, and neither knows all forms of
+//! `NO_PROXY`.
 
 use std::net::{IpAddr, SocketAddr};
 

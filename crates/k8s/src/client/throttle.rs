@@ -9,14 +9,15 @@ use http::{Response, StatusCode};
 use ironlb_host::clock;
 use ironlb_model::Timestamp;
 
-/// The longest pause that is accepted. Chosen: the API server requests 1 s, and a proxy that requests an hour must not stop ironlb for an
-/// hour.
+/// The longest pause that is accepted. Chosen: the API server requests 1 s, and a proxy that requests an hour must not
+/// stop ironlb for an hour.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 
 /// The pause after a 429 without `Retry-After`. The API server itself requests this time.
 const DEFAULT_PAUSE: Duration = Duration::from_secs(1);
 
-/// The end of the pause that the last 429 (too many requests) requested, in nanoseconds of [`clock::now()`]. Clones share the value.
+/// The end of the pause that the last 429 (too many requests) requested, in nanoseconds of [`clock::now()`]. Clones
+/// share the value.
 #[derive(Debug, Clone, Default)]
 pub struct Throttle(Arc<AtomicU64>);
 

@@ -1,7 +1,7 @@
 //! Makes the answers of the API server valid UTF-8.
 //!
-//! The API server returns `metadata.managedFields[].fieldsV1` with the bytes that a tenant wrote. kube decodes a whole list or watch before
-//! it parses an object. So one invalid byte would hide all objects of a kind.
+//! The API server returns `metadata.managedFields[].fieldsV1` with the bytes that a tenant wrote. kube decodes a whole
+//! list or watch before it parses an object. So one invalid byte would hide all objects of a kind.
 
 use bytes::Bytes;
 use http::Response;

@@ -1,8 +1,9 @@
 //! Decides who leads, by one Lease. It is a state machine without clock and network.
 //!
-//! The rule is the one of client-go. A candidate measures with its own clock how long the Lease has not changed. When this time reaches
-//! the lease duration, the candidate takes the Lease. Every write names the version that it replaces, so the API server refuses one of
-//! two candidates. The time of a leader starts when it *sends* a renewal that succeeds, so it ends before another candidate can start:
+//! The rule is the one of client-go. A candidate measures with its own clock how long the Lease has not changed. When
+//! this time reaches the lease duration, the candidate takes the Lease. Every write names the version that it replaces,
+//! so the API server refuses one of two candidates. The time of a leader starts when it *sends* a renewal that
+//! succeeds, so it ends before another candidate can start:
 //!
 //! ```text
 //!   leader   |-- renewal begun --------- renew_deadline --------->| deposed by its own clock
@@ -10,11 +11,11 @@
 //!   others           |-- renewal seen ----------------- lease_duration ------------------------->| may take over
 //! ```
 //!
-//! A candidate that creates the Lease waits before it leads. The Lease may have been deleted while another candidate leads. That
-//! candidate detects this at its next renewal.
+//! A candidate that creates the Lease waits before it leads. The Lease may have been deleted while another candidate
+//! leads. That candidate detects this at its next renewal.
 //!
-//! Invariant, searched exhaustively in the tests: when a term begins, no other term is valid, and no request from another term is in
-//! flight.
+//! Invariant, searched exhaustively in the tests: when a term begins, no other term is valid, and no request from
+//! another term is in flight.
 
 use std::fmt;
 use std::time::Duration;
@@ -135,8 +136,8 @@ pub enum Failure {
 
 /// One candidate.
 ///
-/// [`Election::next`] returns the next request. The caller makes one request at a time, and reports its result with exactly one `on_`
-/// method. `now` never goes backwards.
+/// [`Election::next`] returns the next request. The caller makes one request at a time, and reports its result with
+/// exactly one `on_` method. `now` never goes backwards.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Election {
     identity: String,
@@ -195,8 +196,8 @@ impl Election {
         self.seen.as_ref()?.0.holder.as_deref()
     }
 
-    /// Reads the Lease earlier, because it may have changed. A wrong or a missing hint does no harm. Hints cause at most ten reads in a retry
-    /// period.
+    /// Reads the Lease earlier, because it may have changed. A wrong or a missing hint does no harm. Hints cause at
+    /// most ten reads in a retry period.
     pub fn hint(&mut self, now: Timestamp) {
         if !self.holds_lease() && !self.stopping {
             self.next_at = self.next_at.min(now.max(self.begun + self.retry_period / 10));
@@ -258,7 +259,8 @@ impl Election {
             (Some(record), Some((before, since))) if record == before => Some((before, since)),
             // Time counts from the answer, not from the request, so the wait can only be longer.
             (Some(record), _) => Some((record, now)),
-            // The Lease was deleted while another candidate held it. That candidate leads until it detects this, so its time continues.
+            // The Lease was deleted while another candidate held it. That candidate leads until it detects this, so its
+            // time continues.
             (None, Some((before, since))) if before.holder.as_deref().is_some_and(|holder| holder != self.identity) => {
                 Some((before, since))
             }
@@ -322,7 +324,8 @@ impl Election {
         }
     }
 
-    /// When the Lease expires. The longer of its duration and ours applies, because another version of ironlb may use another duration.
+    /// When the Lease expires. The longer of its duration and ours applies, because another version of ironlb may use
+    /// another duration.
     fn expiry(&self) -> Option<Timestamp> {
         let (record, since) = self.seen.as_ref()?;
         Some(*since + record.duration.max(self.lease_duration))

@@ -1,7 +1,7 @@
 //! The loop around [`Election`], and the term that the controller checks before every write.
 //!
-//! A watch of the Lease makes a candidate read it as soon as it changes. The watch is only a hint: without it, the candidate reads the
-//! Lease in every retry period.
+//! A watch of the Lease makes a candidate read it as soon as it changes. The watch is only a hint: without it, the
+//! candidate reads the Lease in every retry period.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -53,15 +53,15 @@ pub struct Leadership {
 #[derive(Debug, Clone)]
 pub struct Term {
     token: i32,
-    /// True if no request of an earlier term is in flight. The earlier leader released the Lease after its last answer, or there was no
-    /// Lease. False if this process itself led before and its time ran out.
+    /// True if no request of an earlier term is in flight. The earlier leader released the Lease after its last answer,
+    /// or there was no Lease. False if this process itself led before and its time ran out.
     pub was_free: bool,
     state: watch::Receiver<State>,
 }
 
 impl Leadership {
-    /// Starts the election as a task. After `resign` is cancelled, the task releases the Lease and ends. The caller cancels `resign` only
-    /// after the last answer to a leader's request.
+    /// Starts the election as a task. After `resign` is cancelled, the task releases the Lease and ends. The caller
+    /// cancels `resign` only after the last answer to a leader's request.
     #[must_use]
     pub fn start(
         client: Client,
@@ -125,8 +125,8 @@ impl Term {
     }
 }
 
-/// Watches the Lease and reports each change. A broken watch costs one retry period. `kube_runtime::watcher` would list the Lease first,
-/// which a hint does not need.
+/// Watches the Lease and reports each change. A broken watch costs one retry period. `kube_runtime::watcher` would list
+/// the Lease first, which a hint does not need.
 async fn watch_lease(api: Api<Lease>, candidacy: Candidacy, changed: &Notify) -> Infallible {
     let selector = format!("metadata.name={}", candidacy.lease);
     let params = WatchParams::default().fields(&selector).timeout(WATCH_SECONDS);
@@ -193,7 +193,8 @@ impl Candidate {
                 Next::Read => self.read().await,
                 Next::Write(update) => self.write(update).await,
                 Next::Wait(at) => {
-                    // Jitter would extend the time without a leader. If two candidates write at once, the API server accepts only one.
+                    // Jitter would extend the time without a leader. If two candidates write at once, the API server
+                    // accepts only one.
                     tokio::select! {
                         () = tokio::time::sleep(at.since(clock::now())) => (),
                         () = changed.notified() => self.election.hint(clock::now()),
@@ -271,7 +272,8 @@ impl Candidate {
                 self.election.on_written(now, &update, renewed.as_microsecond(), version);
             }
             Outcome::Conflict => self.election.on_write_failed(now, Failure::Conflict),
-            // A missing Lease is a conflict when it is replaced. When it is created, its namespace is missing, and the next attempt waits.
+            // A missing Lease is a conflict when it is replaced. When it is created, its namespace is missing, and the
+            // next attempt waits.
             Outcome::Gone if update.expected.is_some() => self.election.on_write_failed(now, Failure::Conflict),
             failed => {
                 self.log_failure(&described(&failed));

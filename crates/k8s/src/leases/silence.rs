@@ -1,6 +1,7 @@
 //! Which speakers have stopped renewing their Leases. Pure.
 //!
-//! The observer measures with its own clock how long a Lease has not changed. Time counts only while the API server can be read and written.
+//! The observer measures with its own clock how long a Lease has not changed. Time counts only while the API server can
+//! be read and written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,18 +14,19 @@ pub(crate) const RENEW_INTERVAL: Duration = Duration::from_secs(10);
 /// An observer lists the Leases this often.
 pub(crate) const LIST_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A speaker is silent if its Lease has not changed for this time. Chosen: two renewals may fail, and with two list intervals and the 12 s
-/// that show a stuck loop, conditions follow within a minute.
+/// A speaker is silent if its Lease has not changed for this time. Chosen: two renewals may fail, and with two list
+/// intervals and the 12 s that show a stuck loop, conditions follow within a minute.
 pub(crate) const EXPIRES_AFTER: Duration = Duration::from_secs(30);
 
-/// After an outage, speakers have this time to renew their Leases. Chosen: kube-proxy on another node may find the API server much later,
-/// and conditions still follow within a minute.
+/// After an outage, speakers have this time to renew their Leases. Chosen: kube-proxy on another node may find the API
+/// server much later, and conditions still follow within a minute.
 const AFTER_OUTAGE: Duration = Duration::from_secs(50);
 
 /// A longer time between two lists means that one has failed.
 const LONGEST_GAP: Duration = Duration::from_secs(9);
 
-/// If no Lease at all changes for longer, the API server takes no writes. A running speaker's Lease changes within three list intervals.
+/// If no Lease at all changes for longer, the API server takes no writes. A running speaker's Lease changes within
+/// three list intervals.
 const LONGEST_STANDSTILL: Duration = Duration::from_secs(16);
 
 /// The name of the Lease of a node's speaker. `charts/ironlb/templates/speaker-own-node.yaml` has the same prefix.
@@ -82,8 +84,8 @@ impl Silence {
         self.listed_at = Some(now);
     }
 
-    /// Treats a speaker as silent at once if the time in its Lease is old. Clocks differ, so use this only where a wrong
-    /// guess is harmless.
+    /// Treats a speaker as silent at once if the time in its Lease is old. Clocks differ, so use this only where a
+    /// wrong guess is harmless.
     pub(crate) fn guess_by_wall_clock(&mut self, now: WallTime) {
         for (node, deadline) in &mut self.deadlines {
             let renewed = self.leases.get(&lease_name(node)).and_then(|lease| lease.time);
@@ -112,8 +114,8 @@ mod tests {
 
     const NEVER: Range<u64> = 0..0;
 
-    /// The seconds at which the speaker of n1 becomes silent, or is heard again. It renews its Lease except in `away`. No list succeeds in
-    /// `unreadable`, and no Lease changes in `unwritable`.
+    /// The seconds at which the speaker of n1 becomes silent, or is heard again. It renews its Lease except in `away`.
+    /// No list succeeds in `unreadable`, and no Lease changes in `unwritable`.
     fn changes(away: Range<u64>, unreadable: Range<u64>, unwritable: Range<u64>) -> Vec<u64> {
         let (mut silence, mut leases, mut changes) = (Silence::default(), Leases::new(), Vec::new());
         let node = NodeName::from("n1");

@@ -1,5 +1,5 @@
-//! The Leases by which speakers show that they run. A speaker renews its own, and the leader marks the report of a silent speaker as
-//! expired. `silence.rs` has the rules, and `docs/design/speaker-leases.md` the reasons.
+//! The Leases by which speakers show that they run. A speaker renews its own, and the leader marks the report of a
+//! silent speaker as expired. `silence.rs` has the rules, and `docs/design/speaker-leases.md` the reasons.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -32,8 +32,8 @@ use crate::watch::store::Store;
 use crate::write::outcome::{Outcome, described, outcome_of_request};
 use crate::write::{SPEAKER_MANAGER, Writer};
 
-/// The first and the longest pause after a failed renewal. Jitter adds up to as much again. Chosen: several attempts fit
-/// into the time before the report expires.
+/// The first and the longest pause after a failed renewal. Jitter adds up to as much again. Chosen: several attempts
+/// fit into the time before the report expires.
 const FIRST_DELAY: Duration = Duration::from_secs(1);
 const LONGEST_DELAY: Duration = Duration::from_secs(5);
 
@@ -52,7 +52,8 @@ pub struct Holder {
 pub struct SpeakerLease(watch::Sender<bool>);
 
 impl SpeakerLease {
-    /// Renews the Lease while it is [held](SpeakerLease::hold) and `is_live` returns true. The task in `tasks` never ends.
+    /// Renews the Lease while it is [held](SpeakerLease::hold) and `is_live` returns true. The task in `tasks` never
+    /// ends.
     pub fn start(
         client: Client,
         holder: Holder,
@@ -215,7 +216,8 @@ fn orphaned_summaries(stores: &Stores) -> Vec<NodeName> {
     expired.map(|(node, _)| node).filter(|node| stores.speakers.get(node).is_none()).collect()
 }
 
-/// Marks the reports of silent speakers as expired while this replica leads. A standby observes too, so a new leader does not wait again.
+/// Marks the reports of silent speakers as expired while this replica leads. A standby observes too, so a new leader
+/// does not wait again.
 pub async fn expire_reports(
     client: Client,
     namespace: String,
@@ -259,8 +261,8 @@ pub async fn expire_reports(
     }
 }
 
-/// The speakers that a cordoned, drained or booting node finds silent itself. Such a node withholds routes because of the reports of others,
-/// and no controller may run to mark them.
+/// The speakers that a cordoned, drained or booting node finds silent itself. Such a node withholds routes because of
+/// the reports of others, and no controller may run to mark them.
 #[derive(Debug)]
 pub(crate) struct SilentSpeakers {
     own: NodeName,
@@ -298,7 +300,8 @@ impl SilentSpeakers {
 
     async fn follow_leases(&self, mut observer: Observer, summaries: &Store<Summaries>, signal: &Signal) -> Infallible {
         observer.observe(|| ready_nodes(summaries)).await;
-        // This node withdraws its routes within seconds, so it cannot wait for a Lease to expire. A wrong guess only keeps the routes until the next renewal.
+        // This node withdraws its routes within seconds, so it cannot wait for a Lease to expire. A wrong guess only
+        // keeps the routes until the next renewal.
         observer.silence.guess_by_wall_clock(wall_time());
         loop {
             self.publish_silent(&observer.silence.silent(), signal);

@@ -34,7 +34,8 @@ pub struct Details {
     pub pods: BTreeMap<String, Arc<PodState>>,
     /// The Services of type `LoadBalancer`.
     pub services: BTreeMap<ServiceId, Arc<ServiceDetails>>,
-    /// The last Event about a refused write, by Service. Empty if each Service has its address, or if the Events cannot be read.
+    /// The last Event about a refused write, by Service. Empty if each Service has its address, or if the Events cannot
+    /// be read.
     pub refusals: BTreeMap<ServiceId, String>,
 }
 

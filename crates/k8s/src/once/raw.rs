@@ -14,7 +14,8 @@ use tokio::time::timeout;
 use crate::client::{LIST_TIMEOUT, WatchError, answered};
 use crate::watch::page::PageSize;
 
-/// The end of a log that is read. Chosen: ironlb logs only changes, so these lines reach back for days, and 200 logs fit into memory.
+/// The end of a log that is read. Chosen: ironlb logs only changes, so these lines reach back for days, and 200 logs
+/// fit into memory.
 const LOG_LINES: i64 = 2000;
 
 /// The objects of the collection at this path for which `is_wanted` holds, without `managedFields`.

@@ -1,6 +1,7 @@
 //! The Secret with the keys that authenticate hellos. A controller creates it, and speakers read it.
 //!
-//! The Secret is immutable, so only one of two controllers can create it. An administrator replaces the key by deleting the Secret.
+//! The Secret is immutable, so only one of two controllers can create it. An administrator replaces the key by deleting
+//! the Secret.
 
 use std::time::Duration;
 
@@ -117,7 +118,8 @@ async fn read(secrets: &Api<Secret>) -> Reading {
     text.map(|text| HelloKey::parse_all(&text.0)).filter(|keys| !keys.is_empty()).ok_or(NoKey::Invalid)
 }
 
-/// Creates the Secret with a new key before the `earlier` ones. RBAC can limit a server-side apply to one name, but not a `create`.
+/// Creates the Secret with a new key before the `earlier` ones. RBAC can limit a server-side apply to one name, but not
+/// a `create`.
 async fn create(secrets: &Api<Secret>, earlier: &[HelloKey]) -> Result<Vec<HelloKey>, String> {
     let mut random = [0; 32];
     getrandom::fill(&mut random).map_err(|error| format!("cannot generate a random key: {error}"))?;

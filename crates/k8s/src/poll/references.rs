@@ -1,8 +1,9 @@
-//! Reads the objects in the namespace of ironlb that BGP objects name: a ConfigMap with a policy file, and Secrets with passwords.
+//! Reads the objects in the namespace of ironlb that BGP objects name: a ConfigMap with a policy file, and Secrets with
+//! passwords.
 //!
-//! Both are read by name and never listed, so the role can be limited to these names. ironlb continues to use the last valid content
-//! while an object cannot be read, is deleted or has a problem. So a session keeps its password while the API server does not answer, and a
-//! policy still stops routes after a typing error.
+//! Both are read by name and never listed, so the role can be limited to these names. ironlb continues to use the last
+//! valid content while an object cannot be read, is deleted or has a problem. So a session keeps its password while the
+//! API server does not answer, and a policy still stops routes after a typing error.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -23,8 +24,8 @@ use tokio::time::timeout;
 use crate::client::{REQUEST_TIMEOUT, WatchError};
 use crate::sync::{Signal, locked, send_if_changed};
 
-/// The pause between two reads. Chosen: a new password is used after this time, and a hundred speakers with two objects each send only
-/// twenty requests a second.
+/// The pause between two reads. Chosen: a new password is used after this time, and a hundred speakers with two objects
+/// each send only twenty requests a second.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
 
 /// The pause after a failed read.
@@ -121,7 +122,8 @@ impl References {
         send_if_changed(&self.wanted, Wanted { policy, passwords });
     }
 
-    /// True if a BgpConf names a policy that was never read. Without it, ironlb would advertise routes that the policy stops.
+    /// True if a BgpConf names a policy that was never read. Without it, ironlb would advertise routes that the policy
+    /// stops.
     pub(crate) fn is_awaited(&self) -> bool {
         self.wanted.borrow().policy.is_some() && self.lock().policy.is_none()
     }
@@ -185,7 +187,8 @@ impl References {
         is_answered
     }
 
-    /// Reads one object. The outer error: the API server did not answer. The inner error: the object does not exist or is not readable.
+    /// Reads one object. The outer error: the API server did not answer. The inner error: the object does not exist or
+    /// is not readable.
     async fn get<K>(&self, client: &Client, name: &str) -> Result<Result<K, String>, WatchError>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + std::fmt::Debug,
@@ -281,7 +284,8 @@ impl References {
     }
 }
 
-/// The passwords that the peers take from Secrets. Each has the sum of its peers' generations, which changes when any of these peers does.
+/// The passwords that the peers take from Secrets. Each has the sum of its peers' generations, which changes when any
+/// of these peers does.
 fn named_passwords(peers: &BTreeMap<String, Arc<BgpPeer>>) -> BTreeMap<PasswordName, i64> {
     let mut passwords = BTreeMap::new();
     for peer in peers.values() {
@@ -294,7 +298,8 @@ fn named_passwords(peers: &BTreeMap<String, Arc<BgpPeer>>) -> BTreeMap<PasswordN
     passwords
 }
 
-/// The effect of a policy that cannot be read. A speaker without a policy gives this text as the reason why it advertises nothing.
+/// The effect of a policy that cannot be read. A speaker without a policy gives this text as the reason why it
+/// advertises nothing.
 const POLICY_FALLBACK: &str = "until this is corrected, speakers use the last policy that they read, \
     and a speaker without one advertises nothing";
 

@@ -1,10 +1,11 @@
-//! Searches for OpenELB in the cluster. ironlb only observes until OpenELB is removed. Otherwise two controllers would change each Service,
-//! and two speakers would answer for each vip.
+//! Searches for OpenELB in the cluster. ironlb only observes until OpenELB is removed. Otherwise two controllers would
+//! change each Service, and two speakers would answer for each vip.
 //!
-//! ironlb takes over at the first search that finds no OpenELB, and never observes again. The controller records this in a ConfigMap of
-//! the release, for processes that start later.
+//! ironlb takes over at the first search that finds no OpenELB, and never observes again. The controller records this
+//! in a ConfigMap of the release, for processes that start later.
 //!
-//! ironlb also waits for workloads of OpenELB that have no pods: a person, a GitOps tool or an autoscaler can scale them up at any time.
+//! ironlb also waits for workloads of OpenELB that have no pods: a person, a GitOps tool or an autoscaler can scale
+//! them up at any time.
 //!
 //! The controller also searches for other load balancers, see [`crate::search::other_load_balancers`].
 
@@ -33,16 +34,19 @@ const RECORD: &str = "ironlb-take-over";
 /// The key in [`RECORD`] that exists after the takeover.
 const TAKEN_OVER: &str = "takenOver";
 
-/// The pause between two searches. Chosen: OpenELB is rarely installed again, and a few small requests in 30 s cost little.
+/// The pause between two searches. Chosen: OpenELB is rarely installed again, and a few small requests in 30 s cost
+/// little.
 const INTERVAL: Duration = Duration::from_secs(30);
 
-/// The pause after a failed search, and while ironlb observes. Chosen: after the removal of OpenELB, no node answers for its addresses until
-/// the next search. A speaker sends two requests, so a hundred speakers can search at this rate.
+/// The pause after a failed search, and while ironlb observes. Chosen: after the removal of OpenELB, no node answers
+/// for its addresses until the next search. A speaker sends two requests, so a hundred speakers can search at this
+/// rate.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Search {
-    /// For the controller: finds all objects, because the user must know which ones to remove. Also records the takeover.
+    /// For the controller: finds all objects, because the user must know which ones to remove. Also records the
+    /// takeover.
     All,
     /// For speakers: ends at the first object. Sends no request after the takeover.
     First,

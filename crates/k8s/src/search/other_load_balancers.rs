@@ -21,13 +21,16 @@ use serde::de::DeserializeOwned;
 use crate::client::{WatchError, answered};
 use crate::search::trusted::{TrustedNamespaces, by_name};
 
-/// The pause between two requests of [`wait_for_removal`]. Chosen: no node may announce the addresses in this time, and the request is small.
+/// The pause between two requests of [`wait_for_removal`]. Chosen: no node may announce the addresses in this time, and
+/// the request is small.
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The other load balancers in the trusted namespaces, except k3s ServiceLB: the Nodes show that one ([`OtherLoadBalancer::service_lb`]).
+/// The other load balancers in the trusted namespaces, except k3s ServiceLB: the Nodes show that one
+/// ([`OtherLoadBalancer::service_lb`]).
 ///
 /// # Errors
-/// [`WatchError`] if the API server did not answer. Without the permission to search, the result is empty, and ironlb continues.
+/// [`WatchError`] if the API server did not answer. Without the permission to search, the result is empty, and ironlb
+/// continues.
 pub async fn find(client: &Client, trusted: &TrustedNamespaces) -> Result<Vec<OtherLoadBalancer>, WatchError> {
     search(client, trusted, Forbidden::IsEmpty).await
 }

@@ -1,4 +1,5 @@
-//! Finds objects by name, and only where an administrator made them. A tenant can give an object any name and any content.
+//! Finds objects by name, and only where an administrator made them. A tenant can give an object any name and any
+//! content.
 
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::ListParams;
@@ -31,7 +32,8 @@ impl TrustedNamespaces {
 
 /// The namespace of each object of this kind and name. It is empty for a cluster-scoped kind.
 ///
-/// Parses nothing else, because the API server accepts metadata that `ObjectMeta` refuses. One such object would fail the whole list.
+/// Parses nothing else, because the API server accepts metadata that `ObjectMeta` refuses. One such object would fail
+/// the whole list.
 pub(crate) async fn namespaces_with<O: Resource<DynamicType = ()>>(
     client: &Client,
     name: &str,

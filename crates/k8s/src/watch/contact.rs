@@ -146,8 +146,8 @@ impl Contact {
     }
 }
 
-/// The newest revision of etcd, from a consistent list that selects no object. `None` if the API server refuses the list: open watches
-/// still work then.
+/// The newest revision of etcd, from a consistent list that selects no object. `None` if the API server refuses the
+/// list: open watches still work then.
 async fn revision(nodes: &Api<Node>) -> Result<Option<ResourceVersion>, WatchError> {
     // No Node can have this name.
     let nothing = ListParams::default().fields("metadata.name=-");

@@ -1,7 +1,8 @@
 //! Whether the objects of a process are current. Pure.
 //!
-//! An open watch proves little. The API server may hang, or have lost etcd, or have an etcd that was restored from a backup. So the objects
-//! are current only if each watch is open and the API server also answers a small consistent read (`contact.rs`).
+//! An open watch proves little. The API server may hang, or have lost etcd, or have an etcd that was restored from a
+//! backup. So the objects are current only if each watch is open and the API server also answers a small consistent
+//! read (`contact.rs`).
 
 use std::time::Duration;
 
@@ -9,7 +10,8 @@ use ironlb_model::{ResourceVersion, Timestamp};
 
 use crate::client::REQUEST_TIMEOUT;
 
-/// Objects count as current for this time after the last contact. Chosen: one pause between two reads, and the time limit of a read.
+/// Objects count as current for this time after the last contact. Chosen: one pause between two reads, and the time
+/// limit of a read.
 pub(crate) const CURRENT_FOR: Duration = Duration::from_secs(10);
 
 /// The state of one watch.
@@ -36,8 +38,8 @@ impl Freshness {
         self.lost_at.get_or_insert(Timestamp::ZERO + now.since(Timestamp::ZERO + REQUEST_TIMEOUT));
     }
 
-    /// The API server has accepted a watch. False if a list must come first: etcd may have been restored during a long interruption, and
-    /// may have passed the version of the watch again.
+    /// The API server has accepted a watch. False if a list must come first: etcd may have been restored during a long
+    /// interruption, and may have passed the version of the watch again.
     pub(crate) fn try_resume(&mut self, now: Timestamp) -> bool {
         self.needs_list = self.out_of_date_since(now).is_some();
         if !self.needs_list {

@@ -97,8 +97,9 @@ fn service_id(metadata: &ObjectMeta) -> ServiceId {
     ServiceId::new(metadata.namespace.as_deref().unwrap_or_default(), name(metadata))
 }
 
-/// Implements [`Kind`]. `key` is the field of the value that has the key, its type, and the function that reads it from the metadata.
-/// `object` makes the [`ObjectRef`] on which problems are reported. The other arguments implement the methods of the same name.
+/// Implements [`Kind`]. `key` is the field of the value that has the key, its type, and the function that reads it from
+/// the metadata. `object` makes the [`ObjectRef`] on which problems are reported. The other arguments implement the
+/// methods of the same name.
 macro_rules! kind {
     (
         $kind:ident, $name:literal, $object:ty => $value:ty,
@@ -130,7 +131,8 @@ macro_rules! kind {
             fn read(object: $object) -> Reading<Self> {
                 let (value, issues): ($value, _) = $read(&object);
                 let of_node = Self::node_status(object);
-                // The clone shares its text with the value. A key from the metadata would need a second copy of the text.
+                // The clone shares its text with the value. A key from the metadata would need a second copy of the
+                // text.
                 Reading { key: value.$id.clone(), value: Some(value), issues, uid: String::new(), of_node }
             }
 

@@ -1,7 +1,7 @@
 //! The number of objects in one page of a list.
 //!
-//! The API server limits a page by objects, not by bytes, and a tenant can make each of its Services larger than 1 MB. A page with some of
-//! them may never arrive in time.
+//! The API server limits a page by objects, not by bytes, and a tenant can make each of its Services larger than 1 MB.
+//! A page with some of them may never arrive in time.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ impl PageSize {
     /// As in kubectl.
     pub(crate) const LARGEST: Self = Self(500);
 
-    /// Chosen: five objects of 1.5 MiB, the limit of etcd, arrive in time at about 2 Mbit/s. An API server that hangs also causes timeouts,
-    /// and smaller pages would then cost it too many requests.
+    /// Chosen: five objects of 1.5 MiB, the limit of etcd, arrive in time at about 2 Mbit/s. An API server that hangs
+    /// also causes timeouts, and smaller pages would then cost it too many requests.
     const SMALLEST: Self = Self(5);
 
     pub(crate) fn objects(self) -> u32 {

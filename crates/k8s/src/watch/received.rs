@@ -1,7 +1,7 @@
 //! Reads objects from the API server: parses the text as a typed object, and translates the object into a value.
 //!
-//! Each object of a list or a watch is parsed separately, so an unreadable object does not affect the others. The API server accepts a
-//! condition without a time. With one such Service, a typed list could not be parsed at all.
+//! Each object of a list or a watch is parsed separately, so an unreadable object does not affect the others. The API
+//! server accepts a condition without a time. With one such Service, a typed list could not be parsed at all.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -121,8 +121,9 @@ fn parse_metadata<K: Kind>(text: &str) -> Result<(ResourceVersion, ObjectMeta), 
     Ok((version, ObjectMeta { name, namespace, uid, labels, resource_version, ..ObjectMeta::default() }))
 }
 
-/// Removes the entries of `metadata.managedFields` that ironlb does not use. They are half of the text. Only the entries of other writers
-/// of the status stay, because ironlb names such a writer when both change a status again and again. `None` if nothing was removed.
+/// Removes the entries of `metadata.managedFields` that ironlb does not use. They are half of the text. Only the
+/// entries of other writers of the status stay, because ironlb names such a writer when both change a status again and
+/// again. `None` if nothing was removed.
 fn trim_managed_fields(text: &str) -> Option<String> {
     let mut object: BTreeMap<&str, &RawValue> = serde_json::from_str(text).ok()?;
     let mut metadata: BTreeMap<&str, &RawValue> = serde_json::from_str(object.get("metadata")?.get()).ok()?;
@@ -138,8 +139,9 @@ fn trim_managed_fields(text: &str) -> Option<String> {
     serde_json::to_string(&object).ok()
 }
 
-/// True if another controller wrote the status with this entry, and the entry cannot make the object unreadable. Everyone who may change an
-/// object chooses its entries. An unreadable Service would keep its address while ironlb gives the address to another Service.
+/// True if another controller wrote the status with this entry, and the entry cannot make the object unreadable.
+/// Everyone who may change an object chooses its entries. An unreadable Service would keep its address while ironlb
+/// gives the address to another Service.
 fn is_of_another_writer(entry: &RawValue) -> bool {
     #[derive(Deserialize)]
     struct Entry<'a> {
@@ -156,7 +158,8 @@ fn is_of_another_writer(entry: &RawValue) -> bool {
     serde_json::from_str::<[[[ManagedFieldsEntry; 1]; 1]; 1]>(&format!("[[[{entry}]]]")).is_ok()
 }
 
-/// Empties the entries of nodes that cannot be parsed. A status from another writer must not make a BgpConf or BgpPeer unreadable for all nodes.
+/// Empties the entries of nodes that cannot be parsed. A status from another writer must not make a BgpConf or BgpPeer
+/// unreadable for all nodes.
 fn clear_unreadable_entries<T: DeserializeOwned>(object: &mut Value, path: &str) {
     let Some(Value::Object(entries)) = object.pointer_mut(path) else { return };
     for entry in entries.values_mut() {

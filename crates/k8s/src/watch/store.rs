@@ -17,8 +17,8 @@ use crate::watch::kind::{Kind, NodeStatus, Reading};
 
 /// The objects of one kind, translated.
 ///
-/// The store is empty until the first list is complete ([`Store::has_listed`]). From then on, it holds the last complete state, also while
-/// the watch is broken or a list is not complete.
+/// The store is empty until the first list is complete ([`Store::has_listed`]). From then on, it holds the last
+/// complete state, also while the watch is broken or a list is not complete.
 pub struct Store<K: Kind> {
     contents: Mutex<Contents<K>>,
     view: K::View,
@@ -46,8 +46,8 @@ struct Contents<K: Kind> {
     freshness: Freshness,
 }
 
-/// A list that is not complete. A value that equals the one in the store shares its allocation, so a new list of 10,000 objects needs no
-/// second copy.
+/// A list that is not complete. A value that equals the one in the store shares its allocation, so a new list of 10,000
+/// objects needs no second copy.
 pub(crate) struct Listing<K: Kind> {
     objects: BTreeMap<K::Key, Arc<K::Value>>,
     issues: BTreeMap<K::Key, Vec<Issue>>,

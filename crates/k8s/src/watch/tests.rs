@@ -94,7 +94,8 @@ async fn single_list_needs_no_crd_of_an_optional_kind() {
     assert!(succeeds::<BgpPeers>().await && !succeeds::<Eips>().await);
 }
 
-/// A server with 600 nodes. The first 60 are large: each needs `seconds` to arrive. Also returns the `limit` of the last list.
+/// A server with 600 nodes. The first 60 are large: each needs `seconds` to arrive. Also returns the `limit` of the
+/// last list.
 fn server_with_large_objects(seconds: Arc<AtomicU32>) -> (Client, Arc<AtomicU32>) {
     let last_limit = Arc::new(AtomicU32::new(0));
     let seen = Arc::clone(&last_limit);

@@ -13,10 +13,12 @@ use tokio::time::{Instant, sleep, timeout};
 /// The field manager of the CRDs in `managedFields`.
 pub const CRD_MANAGER: &str = "ironlb";
 
-/// The longest wait for an answer. Chosen: a person or Helm waits for the result, and a busy API server needs several seconds for a CRD.
+/// The longest wait for an answer. Chosen: a person or Helm waits for the result, and a busy API server needs several
+/// seconds for a CRD.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The time limit for the API server to serve a new kind. Chosen, because this takes about 1 s, and 10 s while the API server starts.
+/// The time limit for the API server to serve a new kind. Chosen, because this takes about 1 s, and 10 s while the API
+/// server starts.
 const ESTABLISHED_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -117,9 +119,9 @@ async fn apply(
     })
 }
 
-/// A merge patch that removes two fields which server-side apply cannot remove, because another manager owns them: a conversion webhook
-/// and `preserveUnknownFields`. Our CRDs convert without a webhook, and a webhook without a server makes every object unreadable. `None`
-/// if the CRD has neither.
+/// A merge patch that removes two fields which server-side apply cannot remove, because another manager owns them: a
+/// conversion webhook and `preserveUnknownFields`. Our CRDs convert without a webhook, and a webhook without a server
+/// makes every object unreadable. `None` if the CRD has neither.
 ///
 /// The patch contains our whole spec, because the API server checks the result.
 fn removal_patch(installed: &CustomResourceDefinition, ours: &CustomResourceDefinition) -> Option<Value> {

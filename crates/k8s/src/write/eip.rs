@@ -32,8 +32,8 @@ pub(super) fn status(patch: &EipPatch, now: WallTime) -> Value {
     status
 }
 
-/// A JSON patch that replaces the status. It also writes the version that was read, so the API server answers 409 if the object has changed
-/// since.
+/// A JSON patch that replaces the status. It also writes the version that was read, so the API server answers 409 if
+/// the object has changed since.
 pub(super) fn replace_status(seen: ResourceVersion, status: Value) -> json_patch::Patch {
     let path = PointerBuf::from_tokens(["status"]);
     json_patch::Patch(vec![at_version(seen), PatchOperation::Add(AddOperation { path, value: status })])

@@ -1,7 +1,7 @@
 //! Writes Kubernetes Events.
 //!
-//! An Event expires after an hour, so writing one never delays other work. Events that do not fit into the queue or cannot be written are
-//! counted and dropped. Conditions show the lasting state.
+//! An Event expires after an hour, so writing one never delays other work. Events that do not fit into the queue or
+//! cannot be written are counted and dropped. Conditions show the lasting state.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,13 +22,14 @@ use crate::client::counters::Counter;
 use crate::client::{Clients, REQUEST_TIMEOUT};
 use crate::write::outcome::{Outcome, described, outcome_of};
 
-/// An Event is tried for a minute or two. The number of attempts and the longest delay are those of client-go's recorder.
+/// An Event is tried for a minute or two. The number of attempts and the longest delay are those of client-go's
+/// recorder.
 const ATTEMPTS: u32 = 12;
 const FIRST_DELAY: Duration = Duration::from_secs(1);
 const LONGEST_DELAY: Duration = Duration::from_secs(10);
 
-/// The length of the queue. Chosen: a first run over 10,000 adopted Services must not write 10,000 Events, and no user reads more than
-/// 1,000.
+/// The length of the queue. Chosen: a first run over 10,000 adopted Services must not write 10,000 Events, and no user
+/// reads more than 1,000.
 const QUEUE_LENGTH: usize = 1000;
 
 /// The limit of the API server for a note (events.k8s.io/v1), in bytes.

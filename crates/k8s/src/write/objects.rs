@@ -7,7 +7,8 @@ use kube::core::{ApiResource, GroupVersionKind};
 use kube::{Api, Client, ResourceExt};
 use tokio::time::timeout;
 
-/// The field manager in `managedFields`. It must never change: only the same manager can remove a field that it has set.
+/// The field manager in `managedFields`. It must never change: only the same manager can remove a field that it has
+/// set.
 const MANAGER: &str = "ironlb-values";
 
 /// The longest wait for an answer. Chosen, because a webhook of OpenELB may take 10 s for each request.

@@ -17,7 +17,8 @@ use crate::client::{REQUEST_TIMEOUT, with_causes};
 /// Asks the API server to leave out spec and status.
 const ONLY_METADATA: &str = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1";
 
-/// The outcome from the object that the API server returned. `sent` is the version that the write named; none for a new object.
+/// The outcome from the object that the API server returned. `sent` is the version that the write named; none for a new
+/// object.
 fn of_version(returned: &ObjectMeta, sent: Option<ResourceVersion>) -> Outcome {
     let version = parse_version(returned.resource_version.as_deref().unwrap_or_default());
     if sent == Some(version) { Outcome::Unchanged { version } } else { Outcome::Written { version } }
@@ -76,7 +77,8 @@ pub(crate) async fn outcome_of<K: Resource>(
     }
 }
 
-/// Sends a write, and parses only the version in its answer. Other metadata may be of a tenant or a node, and need not be readable.
+/// Sends a write, and parses only the version in its answer. Other metadata may be of a tenant or a node, and need not
+/// be readable.
 pub(crate) async fn outcome_of_request(
     client: &Client,
     sent: Option<ResourceVersion>,

@@ -1,6 +1,7 @@
 //! The writes of a speaker: the statuses of its Speaker and its SpeakerSummary.
 //!
-//! Each write replaces the whole status. A server-side apply or a merge patch would leave the fields that another writer has added.
+//! Each write replaces the whole status. A server-side apply or a merge patch would leave the fields that another
+//! writer has added.
 
 use http::header::{CONTENT_TYPE, HeaderValue};
 use kube::api::{Patch, PatchParams};
@@ -44,7 +45,8 @@ async fn replace_status<K: Resource<DynamicType = ()>>(
     status: &impl Serialize,
 ) -> Outcome {
     let params = PatchParams { field_manager: Some(SPEAKER_MANAGER.to_owned()), ..PatchParams::default() };
-    // `Patch::Json` takes only the type of `json_patch`. So `Patch::Merge` serializes the body, and the header is corrected below.
+    // `Patch::Json` takes only the type of `json_patch`. So `Patch::Merge` serializes the body, and the header is
+    // corrected below.
     let operations = Patch::Merge([Add { op: "add", path: "/status", value: status }]);
     let mut request = objects::<K>().patch_subresource("status", name, &params, &operations);
     if let Ok(request) = &mut request {

@@ -184,7 +184,8 @@ async fn own_lease(admin: &Clients, speaker: &Clients) -> Result<()> {
     Ok(())
 }
 
-/// A speaker reads only the Secret that the chart lists. The condition of a BgpPeer with another Secret names the chart value to change.
+/// A speaker reads only the Secret that the chart lists. The condition of a BgpPeer with another Secret names the chart
+/// value to change.
 async fn secrets(admin: &Clients, speaker: &Clients) -> Result<()> {
     let all: Api<Secret> = Api::namespaced(admin.ordinary.clone(), NAMESPACE);
     let readable: Api<Secret> = Api::namespaced(speaker.ordinary.clone(), NAMESPACE);

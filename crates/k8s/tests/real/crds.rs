@@ -56,7 +56,8 @@ async fn crds_replace_those_of_openelb_and_never_newer_ones() -> Result<()> {
     Ok(())
 }
 
-/// As a user applies the CRDs with `crds.apply: false`: the committed files, the same files again, and then over the result of the hook.
+/// As a user applies the CRDs with `crds.apply: false`: the committed files, the same files again, and then over the
+/// result of the hook.
 #[tokio::test]
 async fn files_apply_with_kubectl() -> Result<()> {
     let server = alone().await?;
@@ -117,7 +118,8 @@ async fn columns_show_each_kind_of_neighbor() -> Result<()> {
     Ok(())
 }
 
-/// The oldest possible cluster: its objects are stored in `v1alpha1`, and the webhook that should convert them does not exist any more.
+/// The oldest possible cluster: its objects are stored in `v1alpha1`, and the webhook that should convert them does not
+/// exist any more.
 #[tokio::test]
 async fn objects_stored_by_an_old_openelb_stay_readable_and_writable() -> Result<()> {
     let server = alone().await?;

@@ -1,4 +1,5 @@
-//! Watches that must list all objects again: etcd has compacted their resourceVersion (410), the API server hung, or etcd was restored.
+//! Watches that must list all objects again: etcd has compacted their resourceVersion (410), the API server hung, or
+//! etcd was restored.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

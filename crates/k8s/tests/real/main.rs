@@ -1,5 +1,5 @@
-//! Tests with a real etcd and kube-apiserver on the loopback interface. Tests that do not disturb the server share one, each with its own
-//! names. The other tests use a second server, one at a time.
+//! Tests with a real etcd and kube-apiserver on the loopback interface. Tests that do not disturb the server share one,
+//! each with its own names. The other tests use a second server, one at a time.
 
 mod chart;
 mod controller_token;

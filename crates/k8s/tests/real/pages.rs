@@ -29,7 +29,8 @@ fn pages(path: PathBuf, found: &mut Vec<PathBuf>) -> Result<()> {
     Ok(())
 }
 
-/// The YAML documents in the code blocks and here-documents of a page. Fails if the page has a manifest in another form.
+/// The YAML documents in the code blocks and here-documents of a page. Fails if the page has a manifest in another
+/// form.
 fn documents(page: &str) -> Result<Vec<&str>> {
     let mut found = Vec::new();
     for block in page.split("```").skip(1).step_by(2) {

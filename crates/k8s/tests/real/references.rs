@@ -20,7 +20,8 @@ fn stops_all(snapshot: &Snapshot) -> bool {
     snapshot.policies.get("export").is_some_and(|policy| policy.export.default == Disposition::Reject)
 }
 
-/// The speaker uses a changed password. It continues to use a deleted policy, but a speaker that starts later does not have the policy.
+/// The speaker uses a changed password. It continues to use a deleted policy, but a speaker that starts later does not
+/// have the policy.
 #[tokio::test]
 async fn named_objects_are_followed_and_a_policy_stays_after_its_deletion() -> Result<()> {
     let clients = clients().await?;

@@ -1,4 +1,5 @@
-//! Objects of tenants, and OpenELB after the take-over. The tests run alone, because webhook configurations and policies apply to a whole server.
+//! Objects of tenants, and OpenELB after the take-over. The tests run alone, because webhook configurations and
+//! policies apply to a whole server.
 
 use anyhow::{Context, Result, anyhow};
 use ironlb_k8s::once::{self, EndpointsOf};

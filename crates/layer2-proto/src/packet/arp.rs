@@ -46,8 +46,8 @@ pub struct Packet {
 }
 
 impl Packet {
-    /// Reads the payload of an Ethernet frame. Fails if the packet is too short, is not for IPv4 over Ethernet, or is neither a
-    /// request nor a reply.
+    /// Reads the payload of an Ethernet frame. Fails if the packet is too short, is not for IPv4 over Ethernet, or is
+    /// neither a request nor a reply.
     pub(super) fn parse(payload: &[u8]) -> Result<Self, DropReason> {
         let arp = ArpPacket::new(payload).ok_or(DropReason::Truncated)?;
         //= https://www.rfc-editor.org/rfc/rfc826
@@ -145,8 +145,8 @@ impl Packet {
 
     /// The announcement of `vip` as a reply. Some devices ignore the request form.
     ///
-    /// The target MAC is the sender's own. With a broadcast or zero target MAC, Linux ignores the reply if its entry changed
-    /// within the last second (measured; `net.ipv4.neigh.*.locktime`).
+    /// The target MAC is the sender's own. With a broadcast or zero target MAC, Linux ignores the reply if its entry
+    /// changed within the last second (measured; `net.ipv4.neigh.*.locktime`).
     #[must_use]
     pub fn announcement_reply(mac: MacAddr, vip: Ipv4Addr) -> Self {
         Self { operation: Operation::Reply, target_mac: mac, ..Self::announcement_request(mac, vip) }

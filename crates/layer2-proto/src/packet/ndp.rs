@@ -19,8 +19,8 @@ use crate::DropReason;
 
 /// Bytes of an IPv6 header.
 const IPV6_LEN: usize = 40;
-/// Bytes of a message without options. Both messages have one layout. Where an advertisement has its flags, a solicitation has
-/// reserved bits.
+/// Bytes of a message without options. Both messages have one layout. Where an advertisement has its flags, a
+/// solicitation has reserved bits.
 const MESSAGE_LEN: usize = 24;
 /// Bytes of an option with a MAC address. The length field of options counts units of eight bytes.
 const OPTION_LEN: usize = 8;
@@ -31,8 +31,8 @@ const HOP_LIMIT: u8 = 255;
 /// The group of all nodes on the link.
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 
-/// The group to which solicitations for `address` are sent (RFC 4291 section 2.7.1). Addresses with the same last 24 bits have one
-/// group.
+/// The group to which solicitations for `address` are sent (RFC 4291 section 2.7.1). Addresses with the same last 24
+/// bits have one group.
 #[must_use]
 pub fn solicited_node_group(address: Ipv6Addr) -> Ipv6Addr {
     let [.., high, low] = address.segments();
@@ -71,8 +71,8 @@ pub struct Packet {
 }
 
 impl Packet {
-    /// Reads the payload of an Ethernet frame from `frame_source`. Fails if the payload is not one of the two messages, or is not
-    /// valid.
+    /// Reads the payload of an Ethernet frame from `frame_source`. Fails if the payload is not one of the two messages,
+    /// or is not valid.
     pub(super) fn parse(frame_source: MacAddr, payload: &[u8]) -> Result<Self, DropReason> {
         let ip = Ipv6Packet::new(payload).ok_or(DropReason::Truncated)?;
         let message = ip.payload();
@@ -196,7 +196,8 @@ impl Packet {
         if self.destination.is_multicast() { MacAddr([0x33, 0x33, a, b, c, d]) } else { station }
     }
 
-    /// The flags of an advertisement. The Router flag is zero, also on a node that forwards packets: no host uses a vip as its router.
+    /// The flags of an advertisement. The Router flag is zero, also on a node that forwards packets: no host uses a vip
+    /// as its router.
     fn flags(&self) -> u8 {
         let solicited = if self.destination.is_multicast() { 0 } else { NeighborAdvertFlags::Solicited };
         NeighborAdvertFlags::Override | solicited
@@ -242,11 +243,11 @@ fn option_type(kind: Kind) -> NdpOptionType {
     }
 }
 
-/// The MAC address in the first option of type `wanted`. Fails if an option is longer than the message or has length zero, or if the
-/// address is not a MAC address.
+/// The MAC address in the first option of type `wanted`. Fails if an option is longer than the message or has length
+/// zero, or if the address is not a MAC address.
 ///
-/// `pnet_packet` does not read options here: it calculates their length with eight bits, so 32 units or more overflow, and it accepts
-/// length zero.
+/// `pnet_packet` does not read options here: it calculates their length with eight bits, so 32 units or more overflow,
+/// and it accepts length zero.
 fn link_layer_address(mut options: &[u8], wanted: NdpOptionType) -> Result<Option<MacAddr>, DropReason> {
     let mut found = None;
     while let [option_type, units, ..] = *options {

@@ -125,8 +125,8 @@ fn answers_equal_the_kernels_answers() {
     assert_eq!(read(&NDP_REQUEST).answer(HERE).frame_to(THERE).as_bytes(), NDP_ANSWER);
 }
 
-/// RFC 4861 section 7.2.4: "If the source of the solicitation is the unspecified address, the node MUST set the Solicited flag to
-/// zero and multicast the advertisement to the all-nodes address."
+/// RFC 4861 section 7.2.4: "If the source of the solicitation is the unspecified address, the node MUST set the
+/// Solicited flag to zero and multicast the advertisement to the all-nodes address."
 #[test]
 fn ndp_probe_is_answered_to_all_nodes() {
     let probe = Packet::probe(THERE, HERE_V6.into());

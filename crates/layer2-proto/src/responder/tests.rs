@@ -127,9 +127,9 @@ fn an_ipv4_vip_also_sends_requests_for_the_gateways() {
     );
 }
 
-/// RFC 826: "Swap hardware and protocol fields, putting the local hardware and protocol addresses in the sender fields", "Send the
-/// packet to the (new) target hardware address". RFC 4861 section 7.2.4: "the node MUST set the Solicited flag to one and unicast the
-/// advertisement to the Source Address of the solicitation."
+/// RFC 826: "Swap hardware and protocol fields, putting the local hardware and protocol addresses in the sender
+/// fields", "Send the packet to the (new) target hardware address". RFC 4861 section 7.2.4: "the node MUST set the
+/// Solicited flag to one and unicast the advertisement to the Source Address of the solicitation."
 #[test]
 fn the_answer_to_a_request_goes_only_to_its_sender() {
     for Family { client, vip, .. } in FAMILIES {
@@ -177,9 +177,10 @@ fn a_request_to_a_group_is_answered_if_the_frame_is_to_our_own_address() {
     assert!(answer(&outputs).is_some());
 }
 
-/// RFC 5227 section 2.5: "This applies equally for both standard ARP Requests with non-zero sender IP addresses and Probe Requests with
-/// all-zero sender IP addresses." RFC 4861 section 7.2.4: "If the source of the solicitation is the unspecified address, the node MUST
-/// set the Solicited flag to zero and multicast the advertisement to the all-nodes address."
+/// RFC 5227 section 2.5: "This applies equally for both standard ARP Requests with non-zero sender IP addresses and
+/// Probe Requests with all-zero sender IP addresses." RFC 4861 section 7.2.4: "If the source of the solicitation is the
+/// unspecified address, the node MUST set the Solicited flag to zero and multicast the advertisement to the all-nodes
+/// address."
 #[test]
 fn a_probe_for_a_vip_is_answered_and_is_no_conflict() {
     for (Family { vip, .. }, to) in FAMILIES.into_iter().zip([OTHER_HOST, MacAddr([0x33, 0x33, 0, 0, 0, 1])]) {
@@ -191,9 +192,9 @@ fn a_probe_for_a_vip_is_answered_and_is_no_conflict() {
     }
 }
 
-/// RFC 5227 section 2.4: "if a host receives an ARP packet (Request *or* Reply) where the 'sender IP address' is (one of) the host's own
-/// IP address(es) configured on that interface, but the 'sender hardware address' does not match any of the host's own interface
-/// addresses, then this is a conflicting ARP packet".
+/// RFC 5227 section 2.4: "if a host receives an ARP packet (Request *or* Reply) where the 'sender IP address' is (one
+/// of) the host's own IP address(es) configured on that interface, but the 'sender hardware address' does not match any
+/// of the host's own interface addresses, then this is a conflicting ARP packet".
 #[test]
 fn every_packet_of_another_host_with_a_vip_as_sender_is_a_conflict() {
     for Family { client, vip, other_vip, .. } in FAMILIES {

@@ -86,7 +86,8 @@ fn flood_of_forwarded_datagrams_does_not_hide_the_hellos_of_a_node() {
     });
 }
 
-/// The thread has precedence over ordinary threads if it has the permission. A flood of frames must not use the whole machine.
+/// The thread has precedence over ordinary threads if it has the permission. A flood of frames must not use the whole
+/// machine.
 #[test]
 fn flood_uses_only_a_part_of_a_core_and_stops_no_other_answer() {
     in_namespace("flood::flood_uses_only_a_part_of_a_core_and_stops_no_other_answer", |site| {
@@ -104,7 +105,8 @@ fn flood_uses_only_a_part_of_a_core_and_stops_no_other_answer() {
                 || flooder.send(&request),
                 || {
                     eventually("the flood is refused", || refused() > before + 10_000);
-                    // Read the clock before the CPU time, and after it at the end. So all counted CPU time is within the measured time.
+                    // Read the clock before the CPU time, and after it at the end. So all counted CPU time is within
+                    // the measured time.
                     let since = now();
                     let before = site::cpu_time_of("arp-lan0");
                     assert!(VIPS.iter().all(|vip| station.resolve(*vip) == Some(NIC_MAC)), "during a flood for {vip}");

@@ -105,7 +105,8 @@ fn removed_vip_is_not_answered_after_set_returns() {
                         site.set(&layer2, &all);
                         assert_eq!(station.resolve(vip), Some(NIC_MAC));
                         site.set(&layer2, &others);
-                        // Frames arrive in order. After this answer, all frames that were sent before `set` returned have arrived.
+                        // Frames arrive in order. After this answer, all frames that were sent before `set` returned
+                        // have arrived.
                         assert_eq!(station.resolve(*other), Some(NIC_MAC));
                         let mut seen = station.listen(Duration::from_millis(20));
                         seen.retain(|seen| seen.packet.claimed() == Some(vip));
@@ -211,7 +212,8 @@ fn changed_mac_is_announced_and_used_in_answers() {
         assert!(VIPS.iter().all(|vip| station.resolve(*vip) == Some(NIC_MAC)));
         wait_for_all_announcements(&layer2, &station);
         ip(&format!("link set dev {NIC} address {NEW_MAC}"));
-        // The test does not wait for the report of the new address, because the thread reads the address from the kernel before each answer.
+        // The test does not wait for the report of the new address, because the thread reads the address from the
+        // kernel before each answer.
         for vip in VIPS {
             let answers = station.answers_to_all(vip, 5);
             assert!(answers.iter().all(|seen| seen.packet.sender_mac() == NEW_MAC));
@@ -572,7 +574,8 @@ fn unicast(packet: &Packet, to: MacAddr, tag: &[u8]) -> Vec<u8> {
     [to.0.as_slice(), &STATION.0, tag, &frame.as_bytes()[12..]].concat()
 }
 
-/// A packet socket on an interface also receives the frames of the interface's VLANs. The test uses a macvlan, because its kernel may lack 802.1Q.
+/// A packet socket on an interface also receives the frames of the interface's VLANs. The test uses a macvlan, because
+/// its kernel may lack 802.1Q.
 #[test]
 fn frames_for_an_interface_on_top_of_the_nic_are_not_answered() {
     in_namespace("frames_for_an_interface_on_top_of_the_nic_are_not_answered", |site| {
@@ -629,8 +632,8 @@ fn client_follows(site: &Site) {
     ip("-n client address add 10.77.0.9/24 dev peer0");
     ip("-n client address add fd77::9/64 dev peer0 nodad");
     ip("-n client link set dev peer0 up");
-    // Nodes of Kubernetes forward packets. For a unicast solicitation, the node's kernel then also sends a redirect to the client, and
-    // after three seconds an error.
+    // Nodes of Kubernetes forward packets. For a unicast solicitation, the node's kernel then also sends a redirect to
+    // the client, and after three seconds an error.
     site::output("sysctl", &["-qw", "net.ipv6.conf.all.forwarding=1"]);
     ip(&format!("link set dev {NIC} down addrgenmode eui64"));
     ip(&format!("link set dev {NIC} up"));

@@ -149,7 +149,8 @@ impl Site {
         site
     }
 
-    /// Creates the interface and the other end of the link. Both are up. They have no IPv6 address, so the kernel sends no solicitations.
+    /// Creates the interface and the other end of the link. Both are up. They have no IPv6 address, so the kernel sends
+    /// no solicitations.
     pub(crate) fn create_link(&self) {
         ip(&format!("link add dev {NIC} address {NIC_MAC} type veth peer name {PEER_NIC}"));
         ip(&format!("link set dev {NIC} addrgenmode none"));

@@ -11,7 +11,8 @@ use ironlb_model::{Interface, InterfaceName, MacAddr, NodeName, Prefix, Snapshot
 use super::{Life, Speaker};
 use crate::{Event, HandOver, Output};
 
-/// The shortest time between two defenses of a vip against a host outside the cluster (`DEFEND_INTERVAL`, RFC 5227 section 1.1).
+/// The shortest time between two defenses of a vip against a host outside the cluster (`DEFEND_INTERVAL`, RFC 5227
+/// section 1.1).
 const BETWEEN_DEFENSES: Duration = Duration::from_secs(10);
 
 impl Speaker {
@@ -47,8 +48,8 @@ impl Speaker {
         self.lans = lans;
     }
 
-    /// False for a node that was removed from the cluster. It still has the key, but must not keep its vips. Old objects do not show new
-    /// nodes.
+    /// False for a node that was removed from the cluster. It still has the key, but must not keep its vips. Old
+    /// objects do not show new nodes.
     fn may_be_node(&self, node: &NodeName) -> bool {
         self.stale_since().is_some() || self.snapshot.as_ref().is_none_or(|snapshot| snapshot.nodes.contains_key(node))
     }
@@ -64,8 +65,8 @@ impl Speaker {
         }
     }
 
-    /// Another host announces a vip of this node. If the host is a node, the LAN decides which node keeps the vip. Otherwise this node
-    /// announces the vip, so that hosts with the MAC address of the other host correct it.
+    /// Another host announces a vip of this node. If the host is a node, the LAN decides which node keeps the vip.
+    /// Otherwise this node announces the vip, so that hosts with the MAC address of the other host correct it.
     pub(super) fn hear_claim(&mut self, interface: &InterfaceName, vip: IpAddr, source: MacAddr) {
         match self.node_with(source).cloned() {
             Some(node) if node != self.config.node => {
@@ -93,7 +94,8 @@ impl Speaker {
         self.schedule_decision();
     }
 
-    /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a wrong MAC address.
+    /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a
+    /// wrong MAC address.
     pub(super) fn announce_again(&mut self, snapshot: &Snapshot) {
         let withheld = snapshot.speakers.values().flat_map(|report| &report.withheld);
         let wrong = withheld.filter(|withheld| withheld.is_failed_probe()).map(|withheld| withheld.vip);
@@ -184,7 +186,8 @@ impl Speaker {
                 let needs_rules = waits_for_rules && lan.is_answered_by_other(*vip);
                 !needs_proxy && !needs_rules
             });
-            // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the vip free.
+            // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the
+            // vip free.
             if lan.members().lack_hellos() {
                 candidacies.retain(|vip, _| !matches!(withheld.get(vip), Some(WithholdCause::NoLocalEndpoint { .. })));
             }
@@ -216,7 +219,8 @@ impl Speaker {
         for (interface, output) in found {
             match output {
                 LanOutput::Hello(hello, receivers) => {
-                    // The first answer may need a new thread and a new socket. The next candidate must hear the claim meanwhile.
+                    // The first answer may need a new thread and a new socket. The next candidate must hear the claim
+                    // meanwhile.
                     let queue = if is_failover { &mut self.outputs } else { &mut after_answers };
                     queue.push_back(Output::Hello(interface, self.keys.sign(&hello.encode()), receivers));
                 }

@@ -1,4 +1,5 @@
-//! The life cycle of a speaker: the lock of its node, readiness, and the end. `docs/design/upgrade.md` describes all steps.
+//! The life cycle of a speaker: the lock of its node, readiness, and the end. `docs/design/upgrade.md` describes all
+//! steps.
 
 use std::time::Duration;
 
@@ -12,29 +13,32 @@ use crate::{HandOver, LocalFacts, Output};
 /// The longest wait for the end of the BGP sessions. They need at most 3 s, and BFD 1 s more.
 const CLOSE_WITHIN: Duration = Duration::from_millis(4500);
 
-/// The longest wait for the speaker that has the lock. Chosen: longer than [`CLOSE_WITHIN`]. Routers keep the routes for 30 s.
+/// The longest wait for the speaker that has the lock. Chosen: longer than [`CLOSE_WITHIN`]. Routers keep the routes
+/// for 30 s.
 const TAKE_WITHIN: Duration = Duration::from_secs(5);
 
-/// A speaker that has released the lock does not take it for this long. Chosen: the other speaker needs microseconds, and other nodes wait
-/// for 2 s before they take the vips.
+/// A speaker that has released the lock does not take it for this long. Chosen: the other speaker needs microseconds,
+/// and other nodes wait for 2 s before they take the vips.
 const LEFT_TO_OTHER: Duration = Duration::from_millis(500);
 
-/// An older speaker of this node stays for this long until the sessions with routers are up again. Chosen: a session that needs longer was
-/// down before.
+/// An older speaker of this node stays for this long until the sessions with routers are up again. Chosen: a session
+/// that needs longer was down before.
 const SESSIONS_WITHIN: Duration = Duration::from_secs(10);
 
-/// A new speaker waits at most this long for its nftables rules, before it takes traffic from other nodes. Chosen: the kernel needs
-/// milliseconds, unless kube-proxy loads its own rules.
+/// A new speaker waits at most this long for its nftables rules, before it takes traffic from other nodes. Chosen: the
+/// kernel needs milliseconds, unless kube-proxy loads its own rules.
 const RULES_WITHIN: Duration = Duration::from_secs(3);
 
-/// The wait between the last withdrawals and the end of the sessions. Chosen: many times what a router needs to read them.
+/// The wait between the last withdrawals and the end of the sessions. Chosen: many times what a router needs to read
+/// them.
 const WITHDRAWAL: Duration = Duration::from_secs(1);
 
-/// The longest wait for the report that removes this node from the rings. Chosen: a speaker writes its report at most every 2 s.
+/// The longest wait for the report that removes this node from the rings. Chosen: a speaker writes its report at most
+/// every 2 s.
 const REPORTED_WITHIN: Duration = Duration::from_secs(4);
 
-/// The tables stay for this long after the watch has shown that report. Chosen: other nodes need milliseconds for their rules, and a
-/// second with 10,000 Services.
+/// The tables stay for this long after the watch has shown that report. Chosen: other nodes need milliseconds for their
+/// rules, and a second with 10,000 Services.
 const RINGS_CHANGE_WITHIN: Duration = Duration::from_secs(2);
 
 /// ```text
@@ -56,8 +60,8 @@ pub(super) enum Life {
         until: Timestamp,
         is_terminated: bool,
     },
-    /// Another speaker announces. From the deadline on, this one takes the lock when it is free: the other may crash or be rolled back.
-    /// It does not end by itself, because the kubelet would start it again.
+    /// Another speaker announces. From the deadline on, this one takes the lock when it is free: the other may crash or
+    /// be rolled back. It does not end by itself, because the kubelet would start it again.
     Standby(Option<Timestamp>),
     /// The pod is being deleted. Other nodes take the vips.
     Leaving {
@@ -75,8 +79,8 @@ pub(super) enum Closing {
     Done,
 }
 
-/// A speaker that exits reports that it no longer forwards, and keeps its tables until other nodes skip it. Without the tables,
-/// kube-proxy would reset the connections of other nodes that pass through this one.
+/// A speaker that exits reports that it no longer forwards, and keeps its tables until other nodes skip it. Without the
+/// tables, kube-proxy would reset the connections of other nodes that pass through this one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RingExit {
     Until(Timestamp),
@@ -131,7 +135,8 @@ impl Speaker {
         }
     }
 
-    /// True if this node takes no offered vip and opens no BGP session yet, because it would reset the connections of other nodes.
+    /// True if this node takes no offered vip and opens no BGP session yet, because it would reset the connections of
+    /// other nodes.
     pub(super) fn waits_for_rules(&self) -> bool {
         self.facts.rules_pending && self.rules_deadline.is_some_and(|at| self.now < at)
     }
@@ -262,7 +267,8 @@ impl Speaker {
         self.life = Life::Standby(Some(self.now + LEFT_TO_OTHER));
         self.outputs.push_back(Output::GiveLock(claims));
 
-        // The container of the old pod may have restarted and asked. Kubernetes stops that pod only when this one is ready.
+        // The container of the old pod may have restarted and asked. Kubernetes stops that pod only when this one is
+        // ready.
         self.become_ready();
         if is_terminated {
             self.exit();

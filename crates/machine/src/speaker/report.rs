@@ -15,7 +15,8 @@ use crate::Report;
 /// Hellos that are missing for a shorter time are not reported. Chosen: longer than a speaker needs for its restart.
 pub(super) const MISSING_HELLOS_AFTER: Duration = Duration::from_secs(10);
 
-/// The owned vips that fit into the report. New vips come first, because a vip stays new until the controller finds it in a report.
+/// The owned vips that fit into the report. New vips come first, because a vip stays new until the controller finds it
+/// in a report.
 fn vips_to_list(mut owned: Vec<(&IpAddr, &InterfaceName)>, snapshot: &Snapshot) -> BTreeMap<IpAddr, InterfaceName> {
     if owned.len() > MAX_OWNED {
         let new: BTreeSet<&IpAddr> =
@@ -84,7 +85,8 @@ impl Speaker {
     /// For each LAN: the nodes whose hellos arrive.
     pub(super) fn heard_nodes(&self, snapshot: &Snapshot) -> BTreeMap<InterfaceName, BTreeSet<NodeName>> {
         let mut hears = BTreeMap::new();
-        // A LAN without a carrier stays in the last report. Otherwise the next speaker would answer for its vips on another LAN.
+        // A LAN without a carrier stays in the last report. Otherwise the next speaker would answer for its vips on
+        // another LAN.
         if matches!(self.life, Life::Leaving { .. })
             && let Some(last) = snapshot.speakers.get(&self.config.node)
         {
@@ -130,7 +132,8 @@ impl Speaker {
         Some((link.interface.clone()?, link.carrier, self.wall_time(link.since)))
     }
 
-    /// Finds the LANs on which no hello arrives, although the report of another speaker says that it sends hellos there.
+    /// Finds the LANs on which no hello arrives, although the report of another speaker says that it sends hellos
+    /// there.
     pub(super) fn find_missing_hellos(&mut self) {
         let mut missing = BTreeMap::new();
         for (name, lan) in &self.lans {

@@ -82,8 +82,8 @@ impl Speaker {
         self.lans.values().flat_map(|lan| lan.members().ready())
     }
 
-    /// The nodes that are alive: by their hellos if they send them on a LAN of this node, or else by Kubernetes. During its start, a speaker
-    /// has not heard all others.
+    /// The nodes that are alive: by their hellos if they send them on a LAN of this node, or else by Kubernetes. During
+    /// its start, a speaker has not heard all others.
     fn candidates(&self, snapshot: &Snapshot) -> BTreeSet<NodeName> {
         let heard = self.lans.iter().filter(|(_, lan)| !lan.members().is_starting() && !lan.members().lack_hellos());
         let own: Vec<Prefix> = heard.flat_map(|(name, _)| self.subnets(name)).collect();
@@ -146,8 +146,8 @@ impl Speaker {
         self.interfaces.by_name.get(interface).map(|own| subnets(&own.prefixes).collect()).unwrap_or_default()
     }
 
-    /// Uses the newest key, and each earlier key that a Speaker object shows: that node may have no API server. Without a snapshot, all
-    /// keys stay.
+    /// Uses the newest key, and each earlier key that a Speaker object shows: that node may have no API server. Without
+    /// a snapshot, all keys stay.
     pub(super) fn choose_keys(&mut self) {
         let before = self.keys.clone();
         let is_needed = |id: &str| match &self.snapshot {

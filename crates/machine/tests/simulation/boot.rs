@@ -8,7 +8,8 @@ use crate::cluster::{Bug, Cluster, Fault};
 use crate::random_faults::add_router;
 use crate::site::{edit_eip, edit_service, put_endpoints, site, vip};
 
-/// Two nodes that have run for an hour. Both advertise vip 0. Only node 0 has an endpoint of the `Local` Service with vip 1.
+/// Two nodes that have run for an hour. Both advertise vip 0. Only node 0 has an endpoint of the `Local` Service with
+/// vip 1.
 fn quiet_cluster() -> Cluster {
     let mut site = site(2, 2);
     edit_eip(&mut site, |eip| eip.announcement = Announcement::Bgp);
@@ -22,7 +23,8 @@ fn quiet_cluster() -> Cluster {
     cluster
 }
 
-/// Cuts the power of these nodes until the router has dropped their routes, and boots them. Their reports have not expired by then.
+/// Cuts the power of these nodes until the router has dropped their routes, and boots them. Their reports have not
+/// expired by then.
 fn reboot(cluster: &mut Cluster, nodes: &[u32]) {
     nodes.iter().for_each(|node| cluster.fault(Fault::Power(*node, false)));
     cluster.run(15_000);

@@ -70,8 +70,8 @@ pub(crate) fn replay_of_a_speaker_that_has_ended(seed: u64, bug: Bug) -> Verdict
     hear_each_other(&cluster)
 }
 
-/// The host sends hellos with extreme values. 30 s after the last one nothing is left of them: each vip has one owner, the speakers hear each
-/// other, and a failover is as fast as before.
+/// The host sends hellos with extreme values. 30 s after the last one nothing is left of them: each vip has one owner,
+/// the speakers hear each other, and a failover is as fast as before.
 pub(crate) fn false_hellos(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
     for _ in 0..cluster.random.between(1, 20) {

@@ -87,7 +87,8 @@ pub(crate) fn one_speaker_without(seed: u64, bug: Bug) -> Verdict {
     Ok(())
 }
 
-/// The speakers start before the Secret exists. Each vip has one owner, and keeps it when the key arrives on one node after another.
+/// The speakers start before the Secret exists. Each vip has one owner, and keeps it when the key arrives on one node
+/// after another.
 pub(crate) fn all_speakers_without(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = Cluster::new(u32::try_from(1 + seed % 4).unwrap(), 6, seed, bug);
     cluster.fault_after(0, Fault::Secret(Vec::new()));

@@ -1,7 +1,8 @@
 //! Clusters in virtual time. The state machine of each speaker is the one that ships.
 //!
-//! Each scenario has a bound for the longest time in which no node answers for a vip, and for the longest time in which two nodes do. Each
-//! fault that is put into the speakers on purpose must break a scenario. `random_faults.rs` combines faults at random.
+//! Each scenario has a bound for the longest time in which no node answers for a vip, and for the longest time in which
+//! two nodes do. Each fault that is put into the speakers on purpose must break a scenario. `random_faults.rs` combines
+//! faults at random.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed step is a failed test")]
 
 mod bad_links;
@@ -38,7 +39,8 @@ type Verdict = Result<(), String>;
 /// The failover after a power cut: silence, the probes to the kernel, the decision, and late processes.
 const FAILOVER: f64 = 420.0;
 
-/// The same if one node has most vips. Then the nodes may spread them in different ways, and a vip waits for its second candidate.
+/// The same if one node has most vips. Then the nodes may spread them in different ways, and a vip waits for its second
+/// candidate.
 const UNEVEN_FAILOVER: f64 = FAILOVER + 150.0;
 
 /// The failover if the kernel of the node answers. If the speaker of the node goes on just before, it listens first.
@@ -274,7 +276,8 @@ fn power_cut_on_a_quiet_lan(seed: u64, bug: Bug) -> Verdict {
     judge(&mut cluster, 1050.0 + FAILOVER, WIRE)
 }
 
-/// One of two nodes loses its power. The only other host is a router that the Eip names, and that is not the default gateway.
+/// One of two nodes loses its power. The only other host is a router that the Eip names, and that is not the default
+/// gateway.
 fn power_cut_on_a_vlan(seed: u64, bug: Bug) -> Verdict {
     let mut site = site::site(2, 6);
     site::edit_eip(&mut site, |eip| eip.gateways = vec![cluster::gateway(CLUSTER)]);
@@ -461,7 +464,8 @@ fn one_way(seed: u64, bug: Bug) -> Verdict {
     judge(&mut cluster, 0.0, FIRST_HELLO)
 }
 
-/// The LAN is parted and healed. In each part, at most one node answers for a vip. In the part with the gateway, one node does.
+/// The LAN is parted and healed. In each part, at most one node answers for a vip. In the part with the gateway, one
+/// node does.
 fn partition(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
     let nodes = cluster.all().end;
@@ -537,8 +541,9 @@ fn calm(seed: u64, bug: Bug) -> Verdict {
 /// The number of cases of proptest without PROPTEST_CASES.
 const USUAL: u32 = 256;
 
-/// proptest reads PROPTEST_CASES, which `make soak` sets, and then tries new seeds. `make test` tries the same seeds each time, so that a commit
-/// passes everywhere or nowhere. Chosen: 32 cases take less than a minute on a busy machine.
+/// proptest reads PROPTEST_CASES, which `make soak` sets, and then tries new seeds. `make test` tries the same seeds
+/// each time, so that a commit passes everywhere or nowhere. Chosen: 32 cases take less than a minute on a busy
+/// machine.
 fn config() -> ProptestConfig {
     // A smaller seed is no simpler case.
     let asked = ProptestConfig { max_shrink_iters: 0, ..ProptestConfig::default() };

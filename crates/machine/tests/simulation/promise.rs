@@ -86,7 +86,8 @@ fn has_speaker(cluster: &Cluster, node: u32) -> bool {
     !is_stuck && all.iter().any(|process| process.has_snapshot && !process.is_terminated)
 }
 
-/// True if the node has no fault. Without any API server, that needs the last objects, and a node that is not told to step back.
+/// True if the node has no fault. Without any API server, that needs the last objects, and a node that is not told to
+/// step back.
 fn is_healthy(cluster: &Cluster, node: u32, lan: Lan) -> bool {
     let object = &cluster.site.nodes[&site::node_name(node)];
     let has_objects = cluster.reaches_api_server(node)
@@ -163,7 +164,8 @@ fn single(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
     is_double.then(|| (format!("{owners:?} answer"), AT_ONCE)).or(elsewhere)
 }
 
-/// BGP: the router has a route, and its best routes lead to nodes that serve. A speaker without the API server keeps its routes.
+/// BGP: the router has a route, and its best routes lead to nodes that serve. A speaker without the API server keeps
+/// its routes.
 fn routed(cluster: &Cluster, vip: IpAddr) -> Option<Breach> {
     if !cluster.has_router
         || !cluster.has_api_server

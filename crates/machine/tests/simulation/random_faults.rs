@@ -1,4 +1,5 @@
-//! Random faults in a cluster with two LANs and a router. Each breach of the promise (`promise.rs`) must end in its time.
+//! Random faults in a cluster with two LANs and a router. Each breach of the promise (`promise.rs`) must end in its
+//! time.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -25,8 +26,8 @@ const QUIET: u64 = 180_000;
 /// The time between two checks, in milliseconds.
 const STEP: u64 = 250;
 
-/// Two to four nodes, of which some have a second LAN. Some of three Eips: on each LAN, and in BGP. Each Eip has a Service of each policy.
-/// In a third of the clusters, the Eips of the LANs are in BGP too.
+/// Two to four nodes, of which some have a second LAN. Some of three Eips: on each LAN, and in BGP. Each Eip has a
+/// Service of each policy. In a third of the clusters, the Eips of the LANs are in BGP too.
 fn cluster(seed: u64, bug: Bug) -> Cluster {
     let mut random = Random(SplitMix64::new(seed));
     let mut site = site::site(random.one_of(&[2, 3, 3, 4]), 0);
@@ -208,7 +209,8 @@ impl Run {
         let kinds: Vec<u64> = (0..count).map(|_| self.cluster.random.between(0, 20)).collect();
         let mut left = FAULTS;
         while left > 0 || !self.repairs.is_empty() {
-            // A rule that waits for an event, or counts from the last decision, fails only after a long time without one.
+            // A rule that waits for an event, or counts from the last decision, fails only after a long time without
+            // one.
             if self.cluster.random.one_in(FAULTS as u64 * 2) {
                 self.wait(QUIET, true)?;
             }
@@ -259,7 +261,8 @@ proptest! {
     }
 }
 
-/// A restart changes no route. A drained node first withdraws the routes that other nodes have, and leaves the others in the router.
+/// A restart changes no route. A drained node first withdraws the routes that other nodes have, and leaves the others
+/// in the router.
 #[test]
 fn a_speaker_that_ends_leaves_its_routes_unless_it_is_drained_and_other_nodes_have_them() {
     let vip = site::ip("172.16.0.0");

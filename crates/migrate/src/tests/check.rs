@@ -9,7 +9,8 @@ use ironlb_translate as translate;
 use super::*;
 use crate::check::{Record, Row, after, before, interfaces, suppose};
 
-/// Reads `NAMESPACE/NAME PORT HELD REQUESTED`. A dash is no address, and `key` is a sharing key in place of the request.
+/// Reads `NAMESPACE/NAME PORT HELD REQUESTED`. A dash is no address, and `key` is a sharing key in place of the
+/// request.
 fn service(line: &&str) -> Arc<Service> {
     let [namespace, name, port, held, requested] = line.split(['/', ' ']).collect::<Vec<_>>()[..] else {
         panic!("{line}")

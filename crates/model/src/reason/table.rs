@@ -58,7 +58,8 @@ macro_rules! reasons {
     };
 }
 
-// Causes come before their effects, because `doctor` lists its findings in this order. `Reason::causes` has the exceptions.
+// Causes come before their effects, because `doctor` lists its findings in this order. `Reason::causes` has the
+// exceptions.
 reasons! {
     "The installation" {
         Forbidden: Unknown, "You lack permissions, so some checks did not run.",

@@ -163,7 +163,8 @@ fn an_unknown_connection_is_reset_also_if_its_last_node_has_no_pod() {
     }
 }
 
-/// A node without kube-proxy's rules creates a conntrack entry without NAT, and each retransmission keeps that entry alive.
+/// A node without kube-proxy's rules creates a conntrack entry without NAT, and each retransmission keeps that entry
+/// alive.
 #[test]
 fn a_connection_that_arrived_before_the_rules_of_kube_proxy_does_not_hang() {
     for site in sites() {

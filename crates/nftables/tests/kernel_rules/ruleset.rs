@@ -26,7 +26,8 @@ fn documented_ruleset_is_what_the_kernel_has() {
     if std::env::var_os("IRONLB_WRITE").is_some() {
         fs::write(FILE, format!("{HEAD}{listed}")).unwrap();
     }
-    // Versions of `nft` print one rule differently, so this version prints both sides. An owned table would end with `nft`.
+    // Versions of `nft` print one rule differently, so this version prints both sides. An owned table would end with
+    // `nft`.
     let printed = |text: &str| {
         let text = text.replace("flags owner", "");
         site.node(2).sh(&format!("nft flush ruleset; nft -f - <<'END'\n{text}\nEND\nnft list ruleset"))

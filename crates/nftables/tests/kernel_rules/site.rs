@@ -1,4 +1,5 @@
-//! Network namespaces: a client and three nodes on one LAN. Each node translates port 80 of the vip to its own pod, an echo server.
+//! Network namespaces: a client and three nodes on one LAN. Each node translates port 80 of the vip to its own pod, an
+//! echo server.
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};

@@ -367,7 +367,8 @@ fn eip_shows_how_many_addresses_it_gives_out() {
     assert!(message("Ready").ends_with(left_out), "{}", message("Ready"));
 }
 
-/// Another load balancer wrote the address of a node into the status. ironlb does not count it, unless ironlb gave the address before.
+/// Another load balancer wrote the address of a node into the status. ironlb does not count it, unless ironlb gave the
+/// address before.
 #[test]
 fn only_addresses_that_ironlb_keeps_are_in_use() {
     for (given_by_ironlb, usage) in [(true, 1), (false, 0)] {

@@ -17,7 +17,8 @@ pub struct Retry {
     pub attempts: u32,
     pub until: Timestamp,
     pub message: String,
-    /// The write failed because the object had changed. The wait ends as soon as the snapshot shows a newer version than this.
+    /// The write failed because the object had changed. The wait ends as soon as the snapshot shows a newer version
+    /// than this.
     pub stale: Option<ResourceVersion>,
     /// The uid of the Service. The wait ends if the Service is created again.
     pub uid: Option<String>,
@@ -49,8 +50,8 @@ impl Retry {
     }
 }
 
-/// The wait after this number of failures. It doubles each time, and grows by up to a half that depends on the name. So objects that fail
-/// together are not written again together.
+/// The wait after this number of failures. It doubles each time, and grows by up to a half that depends on the name. So
+/// objects that fail together are not written again together.
 fn delay(name: &str, attempts: u32) -> Duration {
     let doubled = FIRST.saturating_mul(1_u32.checked_shl(attempts.saturating_sub(1)).unwrap_or(u32::MAX));
     let base = doubled.min(LONGEST);

@@ -1,7 +1,7 @@
 //! Another controller undoes a write of ironlb again and again. ironlb then waits longer before each repetition.
 //!
-//! A write is a repetition if the object should show the same as after the last write of this kind. So news is never delayed. The wait doubles,
-//! so it is about as long as the other controller has kept on.
+//! A write is a repetition if the object should show the same as after the last write of this kind. So news is never
+//! delayed. The wait doubles, so it is about as long as the other controller has kept on.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -12,15 +12,15 @@ use ironlb_model::{ObjectRef, Service, Snapshot, Timestamp, fnv};
 
 use crate::in_flight::Write;
 
-/// So many repetitions do not wait. Chosen: k3s ServiceLB clears a status about twice for each pod of a rolling update, and clients fail
-/// during a wait.
+/// So many repetitions do not wait. Chosen: k3s ServiceLB clears a status about twice for each pod of a rolling update,
+/// and clients fail during a wait.
 pub(super) const AT_ONCE: u32 = 20;
 /// The first wait. Chosen: much longer than a write, and too short for a user to mind.
 const FIRST: Duration = Duration::from_secs(5);
 /// The longest wait. Chosen: long enough for an administrator to notice, and it ends without an action by the user.
 const LONGEST: Duration = Duration::from_mins(10);
-/// A write is forgotten if no repetition follows within this time after its wait. Chosen: slower controllers cause no load, and a wait
-/// would only leave the Service without its address for longer.
+/// A write is forgotten if no repetition follows within this time after its wait. Chosen: slower controllers cause no
+/// load, and a wait would only leave the Service without its address for longer.
 const FORGET_AFTER: Duration = Duration::from_secs(20);
 
 /// The kind of a write that changes the addresses of a Service.
@@ -40,7 +40,8 @@ impl Aim {
         Self { kind, hash: fnv(format!("{wanted:?}").bytes()) }
     }
 
-    /// The Service should have these addresses. A Service that was created again has another uid, so its writes repeat none.
+    /// The Service should have these addresses. A Service that was created again has another uid, so its writes repeat
+    /// none.
     pub(crate) fn addresses(service: &Service, addresses: &[IpAddr]) -> Self {
         Self::new(ADDRESSES, &(&service.uid, addresses))
     }
@@ -75,7 +76,8 @@ impl Rewrites {
         repetitions == AT_ONCE + 1
     }
 
-    /// The time until which this write waits, if it does. `aim` takes microseconds, so it is called only if a write of the object waits.
+    /// The time until which this write waits, if it does. `aim` takes microseconds, so it is called only if a write of
+    /// the object waits.
     pub(super) fn not_before(&self, object: &ObjectRef, aim: impl Fn() -> Aim, now: Timestamp) -> Option<Timestamp> {
         let of_object = self.0.range((object.clone(), "")..).take_while(|((other, _), _)| other == object);
         of_object

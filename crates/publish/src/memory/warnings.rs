@@ -12,7 +12,8 @@ use crate::service::event;
 
 /// Chosen: the API server keeps an Event for an hour by default.
 const REPEAT: Duration = Duration::from_mins(50);
-/// At most this number of Events in one [`PERIOD`]. Chosen: thousands of such Services must not fill the queue of the other Events.
+/// At most this number of Events in one [`PERIOD`]. Chosen: thousands of such Services must not fill the queue of the
+/// other Events.
 const MAX_PER_PERIOD: usize = 20;
 const PERIOD: Duration = Duration::from_secs(1);
 

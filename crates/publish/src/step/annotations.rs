@@ -77,7 +77,8 @@ fn reconcile<const N: usize>(mut objects: [Object; N]) -> [Object; N] {
     objects
 }
 
-/// Served Services with each pair of other projects' annotations: new ones, and those from OpenELB or another load balancer.
+/// Served Services with each pair of other projects' annotations: new ones, and those from OpenELB or another load
+/// balancer.
 fn histories(request: Request, values: &[&'static str]) -> Vec<Object> {
     // Further annotations follow the same rules as MetalLB's two.
     let names = request.annotations().skip(1).take(3);
@@ -98,7 +99,8 @@ fn histories(request: Request, values: &[&'static str]) -> Vec<Object> {
     all
 }
 
-/// Each way to copy a value to the annotation `own`: beside or instead of the old one, with `kubectl apply` or `kubectl replace`.
+/// Each way to copy a value to the annotation `own`: beside or instead of the old one, with `kubectl apply` or
+/// `kubectl replace`.
 fn copies(before: &Object, own: &'static str) -> Vec<Object> {
     let mut all = Vec::new();
     for (name, value) in &before.annotations {
@@ -111,7 +113,8 @@ fn copies(before: &Object, own: &'static str) -> Vec<Object> {
             all.push(copy);
         }
     }
-    // Without the record, an overridden Eip counts. It can grant an address that the Service has requested in vain so far.
+    // Without the record, an overridden Eip counts. It can grant an address that the Service has requested in vain so
+    // far.
     let waits = before.stored.requested.iter().any(|address| !before.addresses().contains(address));
     if own == EIP && waits && !before.stored.record.overridden.is_empty() {
         return all;

@@ -52,7 +52,8 @@ fn conflict_causes_one_event_and_ends_by_itself() {
     // A new leader, or a restarted controller, does not send the Event again.
     memory = crate::testing::memory();
     assert_eq!(settle(&mut snapshot, &mut memory, 120).1, [""; 0]);
-    // The holder is deleted, and a new Service requests the address. It gets the address only after the host was silent for a minute.
+    // The holder is deleted, and a new Service requests the address. It gets the address only after the host was silent
+    // for a minute.
     snapshot.services.clear();
     snapshot.services.insert(ServiceId::new("n", "b"), Arc::new(service("n/b").requested(&["10.0.0.1"])));
     let (rest, _) = settle(&mut snapshot, &mut memory, 130);

@@ -1,7 +1,8 @@
 //! Eips are edited at random while Services hold addresses, and no address moves.
 //!
-//! A user splits, merges, renames, disables, deletes and creates Eips, in any order. The controller works between some of the edits.
-//! An address may move only after the user names another Eip on the Service, and then only once, into that Eip.
+//! A user splits, merges, renames, disables, deletes and creates Eips, in any order. The controller works between some
+//! of the edits. An address may move only after the user names another Eip on the Service, and then only once, into
+//! that Eip.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -222,7 +223,8 @@ fn run(view_change: ViewChange, ops: &[Op]) -> Result<(), String> {
     cluster.round()
 }
 
-/// Broken, the rule of earlier versions: the label shows which Eip the Service named. But the label follows the address.
+/// Broken, the rule of earlier versions: the label shows which Eip the Service named. But the label follows the
+/// address.
 fn using_the_label(snapshot: &mut Snapshot) {
     for service in snapshot.services.values_mut().filter(|service| service.eip_label.is_some()) {
         let service = Arc::make_mut(service);

@@ -1,9 +1,9 @@
 //! The controller with a model of the API server and a slow watch.
 //!
-//! Requests wait before they are sent. Answers are late or never arrive. The server carries out some requests after the controller gave up
-//! waiting for them. The leader changes, and the user changes objects all the time. The test checks each write that the server accepts: no
-//! two Services get one address against the rules, and an address moves only after a change by the user. In the end no write is left, and
-//! every status is correct.
+//! Requests wait before they are sent. Answers are late or never arrive. The server carries out some requests after the
+//! controller gave up waiting for them. The leader changes, and the user changes objects all the time. The test checks
+//! each write that the server accepts: no two Services get one address against the rules, and an address moves only
+//! after a change by the user. In the end no write is left, and every status is correct.
 
 use ironlb_model::IngressAddress;
 use proptest::prelude::*;
@@ -134,8 +134,8 @@ proptest! {
     }
 }
 
-/// The user requests another address and takes the request back, and the status is lost. The write for the request is still under way, when a
-/// new Service needs an address.
+/// The user requests another address and takes the request back, and the status is lost. The write for the request is
+/// still under way, when a new Service needs an address.
 #[test]
 fn lost_address_is_not_allocated_while_a_write_of_another_one_is_under_way() {
     let request = |requested| Op::Request { index: 4, requested };

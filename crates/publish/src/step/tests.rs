@@ -75,8 +75,8 @@ fn writes_are_returned_in_parts_with_the_most_urgent_first() {
     assert_eq!(ids(&first), want(0..1024).collect::<Vec<_>>());
     assert_eq!(first.next_wake, Some(seconds(1)), "more writes are due");
     all_written(&first, &mut memory, 2, seconds(2));
-    // An older Service is created late. A patch with an address comes before a patch with only conditions. Events wait until all patches
-    // are sent.
+    // An older Service is created late. A patch with an address comes before a patch with only conditions. Events wait
+    // until all patches are sent.
     let newcomer = service("n/late").created(0);
     snapshot.services.insert(newcomer.id.clone(), Arc::new(newcomer));
     let second = step(&snapshot, &mut memory, seconds(2));
@@ -368,7 +368,8 @@ fn services_that_share_by_the_rule_of_openelb_keep_the_address() {
     let pool = eip("a", "10.0.0.1-10.0.0.9");
     let adopted = |id: &str, at| service(id).created(at).holds(&["10.0.0.1"]).with(|s| s.has_openelb_finalizer = true);
     let both = [adopted("n/a", 1).requested(&["10.0.0.1"]), adopted("n/b", 2).requested(&["10.0.0.1"]).ports(&[443])];
-    // Today they could not share the address: one of them has not requested it, or the Eip does not let their namespaces share.
+    // Today they could not share the address: one of them has not requested it, or the Eip does not let their
+    // namespaces share.
     let strict = pool.clone().with(|e| e.sharing = Sharing::Namespace);
     let other_namespace = adopted("m/b", 2).requested(&["10.0.0.1"]).ports(&[443]);
     for (eip, first, second) in [
@@ -510,7 +511,8 @@ fn restored_service_waits_five_minutes_for_the_eip_of_its_address() {
     assert_eq!(held(&now), ips(&["10.0.1.5"]));
 }
 
-/// The Service names `first`, the user edits the Eips, and then the Service names `second`. Each round has a new leader.
+/// The Service names `first`, the user edits the Eips, and then the Service names `second`. Each round has a new
+/// leader.
 #[test]
 fn replace_keeps_the_addresses_and_a_second_edit_moves_them_as_apply_does() {
     let id = ServiceId::new("n", "s");

@@ -52,7 +52,8 @@ fn no_object_is_rewritten_without_end() {
                 .extend(settle(&mut now, &mut memory, seconds(at)).into_iter().filter(|step| !step.actions.is_empty()));
         }
         let writes = actions(&steps).filter(|action| !matches!(action, Action::Emit(_))).count();
-        // The first 21 writes do not wait. Each change of an address also changes the conditions, and the status of the Eip.
+        // The first 21 writes do not wait. Each change of an address also changes the conditions, and the status of the
+        // Eip.
         assert!((22..98).contains(&writes), "{what}: {writes} writes in an hour");
         // After the other controller has stopped, one more write ends it.
         undo(&mut now);

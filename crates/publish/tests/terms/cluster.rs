@@ -24,7 +24,8 @@ pub(super) struct Limits {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
     None,
-    /// A leader may be stopped between the check of its term and the sending of one write, and may send the write at any later time.
+    /// A leader may be stopped between the check of its term and the sending of one write, and may send the write at
+    /// any later time.
     FrozenBeforeSending,
     /// A new leader begins while the server can still carry out writes of the earlier leader.
     NoWait,
@@ -39,7 +40,8 @@ mod digest;
 /// The user's Services. All exist at the beginning.
 const NAMES: [&str; 2] = ["a", "b"];
 
-/// The time between two steps of the search. All time limits in [`Memory`] are shorter, so they have passed at the next step.
+/// The time between two steps of the search. All time limits in [`Memory`] are shorter, so they have passed at the next
+/// step.
 const TIME_BETWEEN_STEPS: Duration = Duration::from_secs(3600);
 
 /// A patch that `step` returned.
@@ -58,7 +60,8 @@ struct Request {
 struct LateWrite {
     patch: ServicePatch,
     made: WallTime,
-    /// True if the server can carry out the patch even after a new leader has waited: the sender is frozen, or does not check its term.
+    /// True if the server can carry out the patch even after a new leader has waited: the sender is frozen, or does not
+    /// check its term.
     outlives_wait: bool,
 }
 
@@ -160,8 +163,8 @@ impl Cluster {
     // --- the user ---
 
     fn create(&mut self, name: &str) {
-        // `step` serves a Service that requests the address first, even if the other one is older. Then `step` does not write the other
-        // one. So its version stays the same, and a frozen write to the other one can succeed.
+        // `step` serves a Service that requests the address first, even if the other one is older. Then `step` does not
+        // write the other one. So its version stays the same, and a frozen write to the other one can succeed.
         let requests = self.limits.fault == Fault::FrozenBeforeSending && name == NAMES[0];
         let service = service(&format!("n/{name}")).created(i64::from(self.clock));
         self.store(if requests { service.requested(&["192.0.2.1"]) } else { service });
@@ -210,7 +213,8 @@ impl Cluster {
         if after == *before {
             return Ok(WriteOutcome::Unchanged { version: before.version });
         }
-        // Another Service may get the address of a late write before the new leader sees that write. The leader takes the address back.
+        // Another Service may get the address of a late write before the new leader sees that write. The leader takes
+        // the address back.
         let is_excused = self.limits.fault == Fault::FrozenBeforeSending;
         let other = |address: IpAddr| {
             self.services.values().find(|o| o.id != before.id && o.addresses().any(|held| held == address))
@@ -351,8 +355,8 @@ impl Cluster {
         true
     }
 
-    /// The process is stopped after it decided this write, and before it sends the write. Its term ends meanwhile. Its other requests may
-    /// still succeed.
+    /// The process is stopped after it decided this write, and before it sends the write. Its term ends meanwhile. Its
+    /// other requests may still succeed.
     fn freeze(&mut self, which: usize) -> bool {
         let Some(leader) = &mut self.leader else { return false };
         if !leader.may_freeze || leader.requests[which].outcome.is_some() {

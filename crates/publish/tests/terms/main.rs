@@ -1,22 +1,23 @@
-//! Searches every interleaving of two controllers, the API server, the watch and the user, for a few changes of each. No two Services get
-//! one address, no Service loses its address, and no write of an earlier leader causes that.
+//! Searches every interleaving of two controllers, the API server, the watch and the user, for a few changes of each.
+//! No two Services get one address, no Service loses its address, and no write of an earlier leader causes that.
 //!
-//! The decisions are real: [`ironlb_publish::step`] with its memory. The terms of leadership follow these guarantees of the election:
+//! The decisions are real: [`ironlb_publish::step`] with its memory. The terms of leadership follow these guarantees of
+//! the election:
 //!
-//! - at most one leader may send requests at a time. When the next leader begins, no request of the earlier leader is in flight (searched
-//!   in `ironlb-k8s`, `election/search.rs`);
-//! - a new leader waits one more request time-out, so that the server carries out no given-up request either. Then it lists everything
-//!   again and begins with an empty memory;
+//! - at most one leader may send requests at a time. When the next leader begins, no request of the earlier leader is
+//!   in flight (searched in `ironlb-k8s`, `election/search.rs`);
+//! - a new leader waits one more request time-out, so that the server carries out no given-up request either. Then it
+//!   lists everything again and begins with an empty memory;
 //! - a leader that releases its Lease has the answers to all its requests, so the next leader does not wait.
 //!
-//! These events may happen in any order: the user creates or deletes a Service; the leader decides on its view; the watch shows one more
-//! change; a request reaches the server; its answer arrives or is lost; the leader gives up a request, and the server carries it out
-//! later or never; the leader lists again; the term ends without the leader's knowledge (killed, frozen, cut off) or in order; another
-//! term begins.
+//! These events may happen in any order: the user creates or deletes a Service; the leader decides on its view; the
+//! watch shows one more change; a request reaches the server; its answer arrives or is lost; the leader gives up a
+//! request, and the server carries it out later or never; the leader lists again; the term ends without the leader's
+//! knowledge (killed, frozen, cut off) or in order; another term begins.
 //!
-//! One case breaks the guarantees: a process is stopped between the check of its term and the sending, and continues much later. In a
-//! separate search each leader may do that once. Then two Services may show one address until the leader sees it. The test checks that
-//! the leader then takes the address back.
+//! One case breaks the guarantees: a process is stopped between the check of its term and the sending, and continues
+//! much later. In a separate search each leader may do that once. Then two Services may show one address until the
+//! leader sees it. The test checks that the leader then takes the address back.
 
 use std::collections::{BTreeSet, VecDeque};
 

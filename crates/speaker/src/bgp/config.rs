@@ -36,7 +36,8 @@ pub(crate) fn wanted(plan: &BgpPlan, node: Option<&Node>, passwords: Passwords<'
     let Ok(own) = &plan.own else { return Wanted::default() };
     let mut wanted = Wanted::default();
     for (name, spec) in &plan.sessions {
-        // On an unnumbered link, only an established session shows whether the peer accepts IPv6 next hops for IPv4 routes.
+        // On an unnumbered link, only an established session shows whether the peer accepts IPv6 next hops for IPv4
+        // routes.
         let negotiated = status.sessions.get(name).and_then(|status| status.negotiated.as_ref());
         let lacks_extended_next_hop = negotiated.is_some_and(|negotiated| !negotiated.extended_next_hop);
         match session(spec, own, node, passwords, lacks_extended_next_hop) {
@@ -123,9 +124,11 @@ pub(super) fn established(status: &SessionStatus) -> Option<Established> {
     Some(Established { local_address: status.local?.ip().to_canonical(), families, router })
 }
 
-/// The next hop for the family that the connection does not have. The driver finds the next hop for the other family itself.
+/// The next hop for the family that the connection does not have. The driver finds the next hop for the other family
+/// itself.
 ///
-/// On an unnumbered link, IPv4 routes also have the link-local address as next hop, unless the peer does not accept that.
+/// On an unnumbered link, IPv4 routes also have the link-local address as next hop, unless the peer does not accept
+/// that.
 fn own_addresses(peering: &Peering, node: Option<&Node>, lacks_extended_next_hop: bool) -> OwnAddresses {
     let mut ipv4 = None;
     let mut ipv6 = None;

@@ -1,7 +1,8 @@
 //! The facts about BGP sessions for the Speaker object. Pure.
 //!
-//! Two values are equal if no reader needs the difference. Counters change all the time, and a session that does not come up changes
-//! between four states. These changes are not written. So in a cluster without its routers, no speaker writes.
+//! Two values are equal if no reader needs the difference. Counters change all the time, and a session that does not
+//! come up changes between four states. These changes are not written. So in a cluster without its routers, no speaker
+//! writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};

@@ -14,7 +14,8 @@ use ironlb_telemetry::{Metric, Series};
 pub(crate) struct Sessions {
     pub(super) node: NodeName,
     pub(super) status: Arc<Status>,
-    /// The BgpPeers with which the node should have a session. `status` lacks those for which no session can be configured.
+    /// The BgpPeers with which the node should have a session. `status` lacks those for which no session can be
+    /// configured.
     pub(super) wanted: BTreeSet<String>,
 }
 
@@ -29,7 +30,8 @@ impl Sessions {
         self.wanted.iter().map(|peer| (peer, self.status.sessions.get(peer)))
     }
 
-    /// With OpenELB's labels. Several sessions have one address if it is link-local, and Prometheus refuses a series twice.
+    /// With OpenELB's labels. Several sessions have one address if it is link-local, and Prometheus refuses a series
+    /// twice.
     fn each_address(&self, series: &mut Series<'_>, value: Value) {
         let mut seen = BTreeSet::new();
         for session in self.status.sessions.values() {

@@ -24,7 +24,8 @@ pub(crate) struct BgpSessions {
     routes: BTreeMap<String, Arc<Routes>>,
     /// Sessions that are not configured, and why.
     unmet: BTreeMap<String, Unmet>,
-    /// The last status that [`BgpSessions::changed`] read. No other function may update it, or a change would not wake the caller.
+    /// The last status that [`BgpSessions::changed`] read. No other function may update it, or a change would not wake
+    /// the caller.
     seen: Arc<Status>,
 }
 
@@ -104,9 +105,11 @@ impl BgpSessions {
         BgpFacts::new(plan, &self.unmet, Arc::clone(&self.seen))
     }
 
-    /// Starts to end all sessions; the returned future completes that. The next [`BgpSessions::apply`] opens them again.
+    /// Starts to end all sessions; the returned future completes that. The next [`BgpSessions::apply`] opens them
+    /// again.
     pub(crate) fn leave(&mut self, leave: Leave) -> impl Future<Output = ()> + Send + use<> {
-        // The speaker's last report is valid until its Lease expires. Without this reason, `doctor` would blame the router.
+        // The speaker's last report is valid until its Lease expires. Without this reason, `doctor` would blame the
+        // router.
         self.unmet.extend(self.setup.sessions.keys().map(|name| (name.clone(), Unmet::Exited)));
         self.setup = Setup::default();
         self.routes.clear();

@@ -54,7 +54,8 @@ impl Routing {
         }
     }
 
-    /// Restores what has vanished. systemd-networkd deletes the rules of others, and an interface loses its routes when it goes down.
+    /// Restores what has vanished. systemd-networkd deletes the rules of others, and an interface loses its routes when
+    /// it goes down.
     pub(super) async fn check(&mut self) {
         if self.must_check {
             self.apply().await;
@@ -93,7 +94,8 @@ impl Routing {
 
     /// Removes all rules and routes, unless another speaker runs on this node.
     pub(super) async fn exit(mut self) {
-        // Linux gives up the shared lock before it tries the exclusive one. So of two speakers that exit together, one succeeds.
+        // Linux gives up the shared lock before it tries the exclusive one. So of two speakers that exit together, one
+        // succeeds.
         let exclusive_lock = self.speakers.as_ref().map(File::try_lock);
         if matches!(exclusive_lock, Some(Err(TryLockError::WouldBlock))) {
             return;

@@ -10,10 +10,12 @@ use ironlb_host::clock;
 use ironlb_model::{IpFamily, Rules, Timestamp};
 use ironlb_nftables::{Feature, LoadedTable, RECEIVED, SENT};
 
-/// The first and the longest wait before a refused table is tried again. Chosen: each attempt can make the kernel run `modprobe`.
+/// The first and the longest wait before a refused table is tried again. Chosen: each attempt can make the kernel run
+/// `modprobe`.
 const RETRIES: [Duration; 2] = [Duration::from_secs(1), Duration::from_mins(1)];
 
-/// Forwarding ends after this many checks in a row with a dropped probe. Chosen: the reload of a firewall resets no connection.
+/// Forwarding ends after this many checks in a row with a dropped probe. Chosen: the reload of a firewall resets no
+/// connection.
 const DROPPED_PROBES: u8 = 3;
 
 /// Forwarded packets, in both families.

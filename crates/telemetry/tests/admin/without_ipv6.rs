@@ -4,7 +4,8 @@ use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule,
 };
 
-/// Runs a test on a new thread that cannot open IPv6 sockets. The filter cannot be removed, so no other test may use that thread.
+/// Runs a test on a new thread that cannot open IPv6 sockets. The filter cannot be removed, so no other test may use
+/// that thread.
 pub(crate) fn run(test: impl Future<Output = ()> + Send + 'static) {
     let thread = std::thread::spawn(|| {
         refuse_ipv6_sockets().expect("a seccomp filter");

@@ -46,8 +46,8 @@ pub(super) fn read_graceful_restart(
     })
 }
 
-/// How long a peer keeps our routes, in seconds. Chosen: a kubelet restarts a speaker within a few seconds, or within 30 s if it
-/// must fetch the image.
+/// How long a peer keeps our routes, in seconds. Chosen: a kubelet restarts a speaker within a few seconds, or within
+/// 30 s if it must fetch the image.
 const DEFAULT_RESTART_TIME: u16 = 30;
 
 /// The AS number. As in OpenELB, 0 means none.

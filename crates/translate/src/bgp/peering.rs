@@ -30,7 +30,8 @@ const PASSWORD_KEY: &str = "password";
 /// Longest password in bytes: the kernel's limit for TCP MD5 (`TCP_MD5SIG_MAXKEYLEN`).
 const MAX_PASSWORD: usize = 80;
 
-/// Reads the spec. `None` if a session is impossible, or if it would lack a setting that the user relies on, such as a password.
+/// Reads the spec. `None` if a session is impossible, or if it would lack a setting that the user relies on, such as a
+/// password.
 pub(super) fn peering(spec: &api::BgpPeerSpec, problems: &mut Problems) -> Option<Peering> {
     let api::BgpPeerSpec {
         conf,

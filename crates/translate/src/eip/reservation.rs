@@ -10,7 +10,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use crate::problems::{Problems, non_blank};
 use crate::{address, selector};
 
-/// Reads the list. Also returns true if addresses cannot be read. Then the Eip allocates no address, because any address might be reserved.
+/// Reads the list. Also returns true if addresses cannot be read. Then the Eip allocates no address, because any
+/// address might be reserved.
 pub(super) fn read(given: &[api::Reservation], pool: &Pool, problems: &mut Problems) -> (Vec<Reservation>, bool) {
     let mut reserved = Reserved::default();
     let mut unreadable = false;

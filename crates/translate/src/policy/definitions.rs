@@ -181,8 +181,8 @@ fn members<T: Ord>(given: &[String], read: fn(&str) -> Result<T, String>) -> Res
     given.iter().map(|text| read(text)).collect()
 }
 
-/// `rt:65000:1` and `soo:65000:1` with an AS number of two octets (RFC 4360) or four (RFC 5668). `lb:65000:1250000` with the
-/// bandwidth in bytes per second.
+/// `rt:65000:1` and `soo:65000:1` with an AS number of two octets (RFC 4360) or four (RFC 5668). `lb:65000:1250000`
+/// with the bandwidth in bytes per second.
 fn ext_community(text: &str) -> Result<[u8; 8], String> {
     const EXAMPLES: &str = "rt:65000:1, soo:65000:1 or lb:65000:1250000";
     encode_ext_community(text)

@@ -38,15 +38,17 @@ pub(super) fn read(meta: &ObjectMeta, spec: &ServiceSpec, service: &mut Service,
     }
 }
 
-/// The annotations for this request. An empty one of OpenELB is kept and means "any", as in OpenELB since 0.6: otherwise the address of an
-/// adopted Service would change. Other empty ones are ignored, because charts write them for values that are not set.
+/// The annotations for this request. An empty one of OpenELB is kept and means "any", as in OpenELB since 0.6:
+/// otherwise the address of an adopted Service would change. Other empty ones are ignored, because charts write them
+/// for values that are not set.
 fn find_annotations(meta: &ObjectMeta, request: Request) -> Vec<Written<'_>> {
     let all =
         request.annotations().filter_map(|(source, name)| Some((source, metadata::annotation(meta, name)?.trim())));
     all.filter(|(source, text)| !text.is_empty() || source.is_read_by_openelb()).collect()
 }
 
-/// The annotations for this request, beginning with the one that takes precedence. Records the values for [`Record::overridden`].
+/// The annotations for this request, beginning with the one that takes precedence. Records the values for
+/// [`Record::overridden`].
 fn rank_annotations<'o>(
     meta: &'o ObjectMeta,
     request: Request,
@@ -90,7 +92,8 @@ fn agree(request: Request, winner: &str, other: &str) -> bool {
     other.is_empty() || winner == other
 }
 
-/// The field that takes precedence. Records the first one that disagrees with it, unless OpenELB accepted both without a warning.
+/// The field that takes precedence. Records the first one that disagrees with it, unless OpenELB accepted both without
+/// a warning.
 fn pick_winner<'o>(all: &[Written<'o>], request: Request, details: &mut RequestDetails) -> Option<Written<'o>> {
     let (&(source, text), others) = all.split_first()?;
     for &(other, other_text) in others {
@@ -150,8 +153,8 @@ fn ignore_old_requests(
         service.request_source = None;
     }
 
-    // `spec.loadBalancerIP` takes the place of the ignored request. Beside ironlb's annotation it moves no address, because
-    // OpenELB's annotation may have overridden it until now.
+    // `spec.loadBalancerIP` takes the place of the ignored request. Beside ironlb's annotation it moves no address,
+    // because OpenELB's annotation may have overridden it until now.
     if let Some(address) = in_spec
         && ignored.iter().any(|other| IpFamily::of(*other) == IpFamily::of(address))
         && !(source.is_own() && would_replace(address, service))

@@ -17,10 +17,11 @@ const CUTS: u32 = 10;
 /// How long the CPU cost is measured.
 const MEASURED: Duration = Duration::from_secs(5);
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Limit for the CPU time of one end, in percent of a core: 1,000 packets a second in each direction. Chosen: twice the value
-/// measured with both cores busy.
+/// Limit for the CPU time of one end, in percent of a core: 1,000 packets a second in each direction. Chosen: twice the
+/// value measured with both cores busy.
 const PROCESSOR_LIMIT: f64 = 8.0;
-/// A session is down after three intervals of 50 ms without a packet. The last packet came up to one interval before the cut.
+/// A session is down after three intervals of 50 ms without a packet. The last packet came up to one interval before
+/// the cut.
 const MEDIAN_LIMIT: Duration = Duration::from_millis(150);
 /// The limit with both cores busy. The switch and the threads need a few milliseconds more. Chosen.
 const P99_LIMIT: Duration = Duration::from_millis(175);

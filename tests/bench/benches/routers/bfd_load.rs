@@ -38,8 +38,8 @@ pub(crate) async fn hold(network: &Network) -> Result<bool> {
     };
     let flaps = || -> u64 { [&one, &two].iter().filter_map(|end| Some(end.seen("peer").last()?.status.downs)).sum() };
     let mut passed = true;
-    // The kernel drops packets from beyond the link. From the same link and with the right TTL, packets can fill the queue of the
-    // session. Half of a core remains for other work.
+    // The kernel drops packets from beyond the link. From the same link and with the right TTL, packets can fill the
+    // queue of the session. Half of a core remains for other work.
     for (ttl, place, limit) in [(64, "from another network", 5.0), (255, "from the same link", 70.0)] {
         up().await?;
         let (begun, cost, before) = (Instant::now(), processor_time()?, flaps());

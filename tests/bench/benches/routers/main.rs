@@ -1,5 +1,5 @@
-//! The cost of BGP and BFD in a network with Debian's BIRD and GoBGP: 100,000 routes compared with these two, the change of one
-//! route, and fifty BFD sessions.
+//! The cost of BGP and BFD in a network with Debian's BIRD and GoBGP: 100,000 routes compared with these two, the
+//! change of one route, and fifty BFD sessions.
 //!
 //! `cargo bench -p ironlb-bench --bench routers`, as root.
 

@@ -13,8 +13,8 @@ use crate::{plain, routes};
 
 /// A measured time plus a fifth.
 const LIMIT: Duration = Duration::from_millis(35);
-/// The limit for the longer of the two UPDATEs. It has no room for a second prefix: header 19, lengths 4, ORIGIN 4, AS_PATH 9,
-/// NEXT_HOP 7, MED 7, prefix 5.
+/// The limit for the longer of the two UPDATEs. It has no room for a second prefix: header 19, lengths 4, ORIGIN 4,
+/// AS_PATH 9, NEXT_HOP 7, MED 7, prefix 5.
 const BYTES: usize = 55;
 /// A /32 prefix needs 5 octets. Headers and attributes of full UPDATEs add a hundredth.
 const BYTES_PER_ROUTE: f64 = 5.1;

@@ -1,5 +1,5 @@
-//! 100,000 routes to one BIRD, from our driver, from GoBGP and from another BIRD: the time from the start of the session until
-//! the router has all routes, and the sender's memory.
+//! 100,000 routes to one BIRD, from our driver, from GoBGP and from another BIRD: the time from the start of the
+//! session until the router has all routes, and the sender's memory.
 
 use std::fs;
 use std::net::IpAddr;
@@ -22,11 +22,12 @@ const REPEATED: u32 = 5_000;
 /// Number of runs. The best run of each sender counts, because other programs can only add time.
 const ROUNDS: usize = 3;
 
-/// Limits of the ratio to GoBGP and to BIRD. Chosen: ironlb should not need more time than GoBGP. If BIRD is much faster, ironlb probably
-/// has a fault.
+/// Limits of the ratio to GoBGP and to BIRD. Chosen: ironlb should not need more time than GoBGP. If BIRD is much
+/// faster, ironlb probably has a fault.
 const TIME_LIMITS: [(Other, f64); 2] = [(Other::GoBgp, 1.0), (Other::Bird, 2.0)];
 const MEMORY_LIMITS: [(Other, f64); 2] = [(Other::GoBgp, 0.5), (Other::Bird, 2.0)];
-/// Memory in MiB that 10,000 routes may add to one session. Chosen: a twentieth of the speaker's limit for as many Services.
+/// Memory in MiB that 10,000 routes may add to one session. Chosen: a twentieth of the speaker's limit for as many
+/// Services.
 const MEMORY_LIMIT: f64 = 3.0;
 
 /// The other senders.
@@ -68,8 +69,8 @@ pub(crate) async fn compare(network: &Network) -> Result<bool> {
     let neighbour = || Neighbour { hold_time: 90, ..Neighbour::new(receiver.ipv4(), ASN[1]) };
     gobgp.start(RouterConfig::new(ASN[0]).neighbour(neighbour())).await?;
     let file = std::path::Path::new("/run/lab/routes.mrt");
-    // GoBGP 3.10's command ends before it has loaded the last hundreds of routes (measured). So the file ends with routes
-    // that GoBGP already has.
+    // GoBGP 3.10's command ends before it has loaded the last hundreds of routes (measured). So the file ends with
+    // routes that GoBGP already has.
     let all = prefixes(ROUTES).chain(prefixes(REPEATED));
     fs::write(file, mrt::dump(all, 65099, gobgp.ipv4())?)?;
     gobgp.run_command(&["mrt", "inject", "global", &file.display().to_string()]).await?;

@@ -34,7 +34,8 @@ const ANSWERS: usize = 98;
 /// The same if the flood has many MAC addresses, so that the kernel cannot drop it. Chosen: clients ask three times.
 const ANSWERS_WITHOUT_FILTER: usize = 50;
 
-/// Floods the speaker of the first node. The speaker of the second node is killed, and the last flood has its MAC address.
+/// Floods the speaker of the first node. The speaker of the second node is killed, and the last flood has its MAC
+/// address.
 pub(crate) async fn floods(site: &mut Site, vips: &[IpAddr]) -> Result<bool> {
     let vip = vips.iter().find_map(|vip| if let IpAddr::V4(vip) = vip { Some(*vip) } else { None });
     let vip = vip.context("an IPv4 vip")?;

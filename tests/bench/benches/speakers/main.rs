@@ -1,7 +1,7 @@
 //! How long clients wait when a node fails, and what a speaker costs.
 //!
-//! `cargo bench -p ironlb-bench --bench speakers`, as root. With names after `--`, only these parts run: `flood`, `power`, `killed`, `new`,
-//! `memory`, `busy`.
+//! `cargo bench -p ironlb-bench --bench speakers`, as root. With names after `--`, only these parts run: `flood`,
+//! `power`, `killed`, `new`, `memory`, `busy`.
 
 mod flood;
 
@@ -134,8 +134,8 @@ fn first_answer(site: &Site, vip: Ipv4Addr) -> Result<Duration> {
     Ok(begun.elapsed())
 }
 
-/// Kills speakers. Their nodes go on, so clients that know the node notice nothing. A kubelet starts the speaker again after a second. If it
-/// does not, another node takes the vip over.
+/// Kills speakers. Their nodes go on, so clients that know the node notice nothing. A kubelet starts the speaker again
+/// after a second. If it does not, another node takes the vip over.
 async fn killed_speakers(site: &mut Site, is_restarted: bool) -> Result<bool> {
     let vips = vips(site).await?;
     let vip =

@@ -96,8 +96,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Stops every kubelet and waits until all nodes are NotReady. The lab's node controller needs 5 min, so only `make soak`
-/// waits for the controller. Otherwise this function writes the condition.
+/// Stops every kubelet and waits until all nodes are NotReady. The lab's node controller needs 5 min, so only
+/// `make soak` waits for the controller. Otherwise this function writes the condition.
 async fn stop_kubelets(ns: &TestNamespace<'_>) -> Result<()> {
     let (site, is_soak) = (&ns.cluster().site, ns.cluster().scale.everything);
     for node in site.nodes() {

@@ -142,7 +142,8 @@ async fn once(
     keep_connections(ns, disruption == DrainKept).await?;
     let name = format!("{}-{}", disruption.name(), protection.name).replace([' ', ','], "-");
     let router_probes = RouterProbe::begin(ns, vip, &name).await?;
-    // BIRD keeps the routes of a session that restarts because of a connection collision. So next hops do not show that all sessions are up.
+    // BIRD keeps the routes of a session that restarts because of a connection collision. So next hops do not show that
+    // all sessions are up.
     fabric::established(ns, protection).await?;
     let sessions = sessions_before(ns, node).await?;
 

@@ -198,7 +198,8 @@ async fn is_reported(ns: &TestNamespace<'_>) -> Result<()> {
     Ok(())
 }
 
-/// `kubectl wait` ignores the conditions of an earlier generation, so the specs first change in a way that no condition shows.
+/// `kubectl wait` ignores the conditions of an earlier generation, so the specs first change in a way that no condition
+/// shows.
 async fn all_kinds_are_ready(ns: &TestNamespace<'_>) -> Result<()> {
     let eip = ns
         .kubectl(&[

@@ -299,8 +299,8 @@ async fn pods_on(ns: &TestNamespace<'_>, wanted: &[(&str, usize)]) -> Result<()>
 /// The aggregate of the Eip `many`.
 const AGGREGATE: &str = "172.22.10.0/24";
 
-/// One route for many vips. Packets to an unused address or port cross the LAN once. Without nftables, that needs the discard
-/// routes of `docs/bgp.md`, and the Eip reports missing ones. Processes on the nodes still reach the vips.
+/// One route for many vips. Packets to an unused address or port cross the LAN once. Without nftables, that needs the
+/// discard routes of `docs/bgp.md`, and the Eip reports missing ones. Processes on the nodes still reach the vips.
 async fn aggregate(ns: &TestNamespace<'_>, nodes: &[&str]) -> Result<()> {
     let site = &ns.cluster().site;
     pool(ns, "many", AGGREGATE, json!({"bgp": {"aggregationLength": 24}})).await?;

@@ -20,7 +20,8 @@ use crate::long_connection::BusyConnections;
 use crate::namespace::TestNamespace;
 use crate::{manifests, owner, release, web};
 
-/// How many more connections each vip gets before each event. Chosen: with three pods or next hops, some of the 20 use each.
+/// How many more connections each vip gets before each event. Chosen: with three pods or next hops, some of the 20 use
+/// each.
 const EACH: usize = 5;
 
 /// The clients of two dual-stack Services, one for each traffic policy.
@@ -28,7 +29,8 @@ struct Clients<'a> {
     ns: &'a TestNamespace<'a>,
     cluster_vips: [IpAddr; 2],
     local_vips: [IpAddr; 2],
-    /// The host of the long connections. They stay open, because a node takes a reused port for the connection that it remembers.
+    /// The host of the long connections. They stay open, because a node takes a reused port for the connection that it
+    /// remembers.
     host: Netns,
     open: BusyConnections,
     /// The host of the short connections, which reuse ports.
@@ -54,7 +56,8 @@ impl<'a> Clients<'a> {
         [self.cluster_vips, self.local_vips].concat()
     }
 
-    /// Opens more connections, and checks that all open ones work after the event. Failures of short connections are only printed.
+    /// Opens more connections, and checks that all open ones work after the event. Failures of short connections are
+    /// only printed.
     async fn survive(&mut self, name: &str, event: impl Future<Output = Result<()>>) -> Result<()> {
         for node in self.ns.cluster().site.nodes() {
             reports(self.ns, node.name(), |status| status.families.iter().flatten().eq(["IPv4", "IPv6"])).await?;
@@ -79,7 +82,8 @@ impl<'a> Clients<'a> {
         Ok(Probe::start_every(interval, &self.other_host, (vip, 80).into(), &log, patience)?)
     }
 
-    /// Checks that connections which no node knows get a RST, and that an IPv4 packet goes round the nodes at most once.
+    /// Checks that connections which no node knows get a RST, and that an IPv4 packet goes round the nodes at most
+    /// once.
     async fn unknown_are_reset(&self, name: &str, vips: &[IpAddr]) -> Result<()> {
         let cluster = self.ns.cluster();
         let mut capture = cluster.capture(&self.ns.record(&name.replace(' ', "-")))?;
@@ -113,8 +117,8 @@ impl<'a> Clients<'a> {
         release::wait_until_ready(cluster).await
     }
 
-    /// Waits for a series of 200 connections of which at most 5 % fail. Chance can only delay such a series. Without the rules, a third
-    /// fails in each.
+    /// Waits for a series of 200 connections of which at most 5 % fail. Chance can only delay such a series. Without
+    /// the rules, a third fails in each.
     async fn get_another_pod(&self, vip: IpAddr) -> Result<()> {
         wait_for(PATIENCE, &format!("repeated SYNs to {vip} to get another pod"), || async {
             let probe = self.probe("dead pod", vip, Duration::from_millis(20), Duration::from_secs(10))?;

@@ -1,4 +1,5 @@
-//! An owner hands over before it stops: its node shuts down, gets the exclude label, or is drained. Then all nodes are drained.
+//! An owner hands over before it stops: its node shuts down, gets the exclude label, or is drained. Then all nodes are
+//! drained.
 //!
 //! [`super::connections::layer2`] tests open connections.
 
@@ -61,8 +62,8 @@ async fn hands_over(ns: &TestNamespace<'_>, vip: Ipv4Addr, cause: HandOverCause)
     owner::stays_with(cluster, vip, new).await?;
     let recording = capture.look(Clone::clone)?;
     handover::check_planned(&recording, vip, owner::mac_of(old)?, owner::mac_of(new)?)?;
-    // A connection that began at the old owner can fail, because this client reuses ports: a node that remembers an earlier connection
-    // from the same port does not forward.
+    // A connection that began at the old owner can fail, because this client reuses ports: a node that remembers an
+    // earlier connection from the same port does not forward.
     let old = owner::mac_of(old)?;
     let began_at_old =
         |attempt: &Attempt| attempt.port.and_then(|port| recording.mac_of_connection(vip, port)) == Some(old);

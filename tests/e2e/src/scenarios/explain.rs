@@ -15,7 +15,8 @@ use crate::namespace::TestNamespace;
 use crate::release;
 use crate::runner::Scenario;
 
-/// A Service with an address, a waiting one, one of another load balancer, a missing one, and a user with few permissions.
+/// A Service with an address, a waiting one, one of another load balancer, a missing one, and a user with few
+/// permissions.
 pub const SCENARIO: Scenario = Scenario {
     name: "explain",
     shows: "kubectl ironlb explain shows which load balancer serves a Service, which Eips were tried, its address, and why no node announces it; kubectl ironlb status shows the whole cluster",
@@ -117,7 +118,8 @@ async fn status(ns: &TestNamespace<'_>, plugin: &Plugin<'_>, viewer: &str) -> Re
     ensure!(is_fresh && lease["lastsSeconds"] == 15, "the Lease of a leader that works: {lease}");
     let lacking = page["services"]["withoutAddress"].as_array().context("no list")?;
     ensure!(lacking.iter().any(|one| one["service"] == waits && one["reason"] == "NoFreeAddress"), "{page:#}");
-    // A user with few permissions gets a list of the missing permissions. Missing data must not look like missing objects.
+    // A user with few permissions gets a list of the missing permissions. Missing data must not look like missing
+    // objects.
     let part = plugin.call(&["status", "--kubeconfig", viewer]).await?;
     contains(&part, &["Controller\n  not known", "you lack the permission to list services in all namespaces"])?;
     ensure!(!part.contains("Eips\n"), "{part}");

@@ -43,7 +43,8 @@ async fn drained(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     ns.deploy_web(1).await?;
     let Some((pod, node)) = web::ready_pods(ns).await?.into_iter().next() else { bail!("no pod is ready") };
-    // The scheduler may learn late that the node is cordoned, and use the node for the replacement. So the node is drained again.
+    // The scheduler may learn late that the node is cordoned, and use the node for the replacement. So the node is
+    // drained again.
     let moved = wait_for(PATIENCE, &format!("the pod of {node} to be replaced elsewhere"), || async {
         site.drain(&node).await?;
         let pods = web::ready_pods(ns).await?;

@@ -1,4 +1,5 @@
-//! The commands of docs/migration-from-metallb.md. No program of MetalLB runs: the scenario writes the statuses as MetalLB does.
+//! The commands of docs/migration-from-metallb.md. No program of MetalLB runs: the scenario writes the statuses as
+//! MetalLB does.
 
 use std::path::PathBuf;
 
@@ -24,7 +25,8 @@ pub const SCENARIO: Scenario = Scenario {
     run: |ns| Box::pin(run(ns)),
 };
 
-/// Name, port, an annotation and the addresses of MetalLB's Services. Only `plain` would get the same address by chance.
+/// Name, port, an annotation and the addresses of MetalLB's Services. Only `plain` would get the same address by
+/// chance.
 const SERVICES: [(&str, u16, (&str, &str), &str); 6] = [
     ("plain", 80, ("example.org/team", "shop"), "192.168.0.40"),
     ("dual", 80, ("example.org/team", "shop"), "192.168.0.46,fd00::46"),

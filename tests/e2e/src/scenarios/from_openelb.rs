@@ -90,7 +90,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     guide.remove_rest().await
 }
 
-/// OpenELB is installed again. Controllers and speakers that start afterwards serve, and those of a new installation wait.
+/// OpenELB is installed again. Controllers and speakers that start afterwards serve, and those of a new installation
+/// wait.
 async fn openelb_returns(guide: &Guide<'_>) -> Result<()> {
     let (ns, cluster) = (guide.ns, guide.ns.cluster());
     cluster.site.kubectl(&[["--namespace", OPENELB].as_slice(), &EMPTY_OPENELB].concat()).await?;

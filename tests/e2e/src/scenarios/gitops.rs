@@ -110,8 +110,8 @@ impl Rendered {
     }
 }
 
-/// The API server may add defaults, but not to `matchConstraints` of an admission policy. An apply replaces this field as a whole, so
-/// Argo CD reports each default in it as a difference.
+/// The API server may add defaults, but not to `matchConstraints` of an admission policy. An apply replaces this field
+/// as a whole, so Argo CD reports each default in it as a difference.
 fn compare(path: &str, wanted: &Value, live: &Value, found: &mut Vec<String>) {
     match (wanted, live) {
         (Value::Object(fields), Value::Object(_)) if !path.ends_with(".matchConstraints") => {

@@ -80,7 +80,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     rollback(ns, vips[0]).await
 }
 
-/// A new speaker takes over on one node and is removed again. Then all other nodes are drained, so the old speaker must take the vip.
+/// A new speaker takes over on one node and is removed again. Then all other nodes are drained, so the old speaker must
+/// take the vip.
 async fn rollback(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
     let cluster = ns.cluster();
     let old = release::pods(cluster, "speaker").await?;
@@ -114,7 +115,8 @@ async fn rollback(ns: &TestNamespace<'_>, vip: Ipv4Addr) -> Result<()> {
     release::wait_until_ready(cluster).await
 }
 
-/// Asks for the vip by ARP until `ended` is disconnected. Returns the longest time from a request without an answer to the next answer.
+/// Asks for the vip by ARP until `ended` is disconnected. Returns the longest time from a request without an answer to
+/// the next answer.
 fn longest_unanswered(asker: &Netns, vip: Ipv4Addr, ended: &Receiver<()>) -> Result<Duration> {
     let one = ArpQuery { requests: 1, window: Duration::from_millis(10), linger: Duration::ZERO };
     let (mut longest, mut unanswered_since) = (Duration::ZERO, None);

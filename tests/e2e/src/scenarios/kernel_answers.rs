@@ -1,5 +1,5 @@
-//! kube-proxy runs in IPVS mode without `strictARP`: the kernel of each node answers for vips. And the kernel of a node drops
-//! packets of clients.
+//! kube-proxy runs in IPVS mode without `strictARP`: the kernel of each node answers for vips. And the kernel of a node
+//! drops packets of clients.
 
 use anyhow::Result;
 use ironlb_api::names::condition;
@@ -9,7 +9,8 @@ use crate::namespace::TestNamespace;
 use crate::owner;
 use crate::runner::Scenario;
 
-/// The lab's kernel may have no IPVS. So this test creates the interface that kube-proxy would create. `make test-kernel` uses real IPVS.
+/// The lab's kernel may have no IPVS. So this test creates the interface that kube-proxy would create.
+/// `make test-kernel` uses real IPVS.
 pub const SCENARIO: Scenario = Scenario {
     name: "kernel-answers",
     shows: "if the kernel of a node answers for a vip itself, or its rp_filter drops clients, the Speaker of this node says so, until that ends",

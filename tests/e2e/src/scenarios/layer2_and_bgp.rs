@@ -1,4 +1,5 @@
-//! The example with `bgp.enabled`: clients on the LAN and behind routers on the same LAN, while each protocol goes and comes back.
+//! The example with `bgp.enabled`: clients on the LAN and behind routers on the same LAN, while each protocol goes and
+//! comes back.
 
 use std::net::Ipv4Addr;
 

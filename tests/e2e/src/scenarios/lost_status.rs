@@ -62,7 +62,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     let eip = ns.prefixed("pool");
     ns.kubectl(&["delete", "eip", &eip]).await?;
     let competitor = row("a-new-one");
-    // The controller can see the new Service before the end of the Eip. So the Service first requests an address that the Eip does not have.
+    // The controller can see the new Service before the end of the Eip. So the Service first requests an address that
+    // the Eip does not have.
     row::apply_and_check(ns, &[competitor.clone().requests("192.0.2.1").waits("EipNotFound", &[])]).await?;
     row::apply_and_check(ns, &[competitor.clone().waits("EipNotFound", &[])]).await?;
     restore(ns, backup).await?;

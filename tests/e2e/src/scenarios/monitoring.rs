@@ -77,7 +77,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     }
 }
 
-/// Installs the operator's CRDs and the chart's objects. Returns the ServiceMonitor, the PrometheusRule and the dashboard's ConfigMap.
+/// Installs the operator's CRDs and the chart's objects. Returns the ServiceMonitor, the PrometheusRule and the
+/// dashboard's ConfigMap.
 async fn install(ns: &TestNamespace<'_>) -> Result<[Value; 3]> {
     let site = &ns.cluster().site;
     let programs = std::env::var_os("IRONLB_LAB_BIN").map(PathBuf::from).context("IRONLB_LAB_BIN")?;
@@ -99,7 +100,8 @@ async fn install(ns: &TestNamespace<'_>) -> Result<[Value; 3]> {
     ])
 }
 
-/// Waits until Prometheus scrapes exactly the pods of the release, has the numbers of this site, and has no pending alert.
+/// Waits until Prometheus scrapes exactly the pods of the release, has the numbers of this site, and has no pending
+/// alert.
 async fn wait_until_healthy(ns: &TestNamespace<'_>, prometheus: &Prometheus, vip: Ipv4Addr) -> Result<()> {
     let (cluster, eip) = (ns.cluster(), ns.name());
     release::wait_until_ready(cluster).await?;

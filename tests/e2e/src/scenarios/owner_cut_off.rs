@@ -1,5 +1,5 @@
-//! The owner reaches its clients and the other nodes, but not the API server. Then the switch drops all its frames. At last an owner
-//! with two interfaces loses the one for the cluster.
+//! The owner reaches its clients and the other nodes, but not the API server. Then the switch drops all its frames. At
+//! last an owner with two interfaces loses the one for the cluster.
 
 use anyhow::{Result, ensure};
 use ironlb_api::names::condition;
@@ -11,7 +11,8 @@ use crate::namespace::TestNamespace;
 use crate::runner::Scenario;
 use crate::{handover, manifests, owner, release, web};
 
-/// First the other speakers hear the owner, so no node takes the vip. Then the owner hears them, but they do not hear the owner.
+/// First the other speakers hear the owner, so no node takes the vip. Then the owner hears them, but they do not hear
+/// the owner.
 pub const SCENARIO: Scenario = Scenario {
     name: "owner-cut-off",
     shows: "an owner that cannot reach the API server keeps its vip, and no other node answers; an owner that receives frames and sends none loses its vip, and does not take it back; an owner without its interface for the cluster gives its vip to another node",

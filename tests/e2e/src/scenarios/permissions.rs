@@ -79,7 +79,8 @@ const SPEAKER_IN_ITS_NAMESPACE: [Permission; 3] = [
     ("", "secrets", "get", "ironlb-bgp ironlb-hello-key"),
 ];
 
-/// The most important permissions, also checked with kubectl: component, namespace, verb, resource, and the expected answer.
+/// The most important permissions, also checked with kubectl: component, namespace, verb, resource, and the expected
+/// answer.
 const QUESTIONS: [(&str, &str, &str, &str, bool); 10] = [
     ("controller", NAMESPACE, "patch", "services/status", true),
     ("controller", "default", "update", "services", false),
@@ -126,7 +127,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     speaker_token_is_limited(ns).await
 }
 
-/// The installed release has the policy, whose rules `crates/k8s/tests/real/controller_token.rs` tests. All requests are dry runs.
+/// The installed release has the policy, whose rules `crates/k8s/tests/real/controller_token.rs` tests. All requests
+/// are dry runs.
 async fn controller_token_is_limited(cluster: &TestCluster) -> Result<()> {
     let user = format!("--as={}", account(NAMESPACE, "ironlb-controller"));
     // The garbage collector would delete an object with this owner.

@@ -62,8 +62,8 @@ async fn run_without_api_server(ns: &TestNamespace<'_>) -> Result<()> {
     failover.from.power_on().await?;
     cluster.site.nodes_recovered().await?;
     release::wait_until_ready(cluster).await?;
-    // The kubelets of the other nodes report late after the outage. Kubernetes may declare their pods unready for a moment, and then no node
-    // answers for the vip.
+    // The kubelets of the other nodes report late after the outage. Kubernetes may declare their pods unready for a
+    // moment, and then no node answers for the vip.
     owner::of(cluster, vip).await.map(drop)
 }
 

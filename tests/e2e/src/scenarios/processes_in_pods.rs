@@ -66,8 +66,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     nothing_outside(&found)
 }
 
-/// Checks the permissions of a process in the kernel: user and capabilities, no new privileges, a filter for system calls,
-/// and a read-only root.
+/// Checks the permissions of a process in the kernel: user and capabilities, no new privileges, a filter for system
+/// calls, and a read-only root.
 fn check_permissions(pid: u32, container: &str) -> Result<()> {
     let (user, capabilities) = match container {
         "speaker" => (0, NET_ADMIN | NET_RAW | NET_BIND_SERVICE | SYS_NICE),

@@ -1,5 +1,5 @@
-//! The objects of the quick start in `docs/bgp.md`, with the configurations of FRR and BIRD in `docs/routers.md`. Only the address and the
-//! name of the router are replaced.
+//! The objects of the quick start in `docs/bgp.md`, with the configurations of FRR and BIRD in `docs/routers.md`. Only
+//! the address and the name of the router are replaced.
 
 use anyhow::{Context, Result, ensure};
 use ironlb_api::names::condition;

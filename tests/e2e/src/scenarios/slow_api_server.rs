@@ -1,7 +1,7 @@
 //! A slow API server, for longer than a leader may lead without a renewal.
 //!
-//! On a busy machine the leader may lose its Lease and take it again. `make bench` and `crates/k8s/src/leases/election/tests.rs` show that slow
-//! answers alone do not cause this.
+//! On a busy machine the leader may lose its Lease and take it again. `make bench` and
+//! `crates/k8s/src/leases/election/tests.rs` show that slow answers alone do not cause this.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -22,8 +22,8 @@ pub const SCENARIO: Scenario = Scenario {
     run: |ns| Box::pin(run(ns)),
 };
 
-/// The API server is stopped for [`SILENT`], then runs for [`ANSWERS`], alternately. Chosen: most requests take 1 to 2 s, half of the
-/// allowed time.
+/// The API server is stopped for [`SILENT`], then runs for [`ANSWERS`], alternately. Chosen: most requests take 1 to
+/// 2 s, half of the allowed time.
 const SILENT: Duration = Duration::from_millis(2000);
 const ANSWERS: Duration = Duration::from_millis(200);
 /// The minimum number of such cycles. Chosen: longer than a leader may lead without a renewal.

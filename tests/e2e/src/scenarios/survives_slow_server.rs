@@ -158,8 +158,8 @@ spec:
         (0..40).map(|n| format!("---\n{}", manifests::service(&format!("{group}-{n}"), ns.name(), ""))).collect()
     };
     let mut round = 0;
-    // The limit takes effect some time after its creation. Earlier Services get addresses. The API server always serves one request, so many
-    // Services come at once.
+    // The limit takes effect some time after its creation. Earlier Services get addresses. The API server always serves
+    // one request, so many Services come at once.
     let outcome = wait_for(PATIENCE, "a 429 in the metrics", || {
         round += 1;
         let throttled = services(&format!("throttled-{round}"));

@@ -56,8 +56,8 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
     changed_policy(ns, &require, &single).await
 }
 
-/// If a preferred family is missing, the condition only mentions that. If a required family is missing, the condition is an error. Both get
-/// addresses when an Eip exists.
+/// If a preferred family is missing, the condition only mentions that. If a required family is missing, the condition
+/// is an error. Both get addresses when an Eip exists.
 async fn later_family(ns: &TestNamespace<'_>) -> Result<()> {
     let later =
         |name: &str, policy: &str| row(name).in_namespace("later").eip(&ns.prefixed("later")).families(policy, &[]);

@@ -1,4 +1,5 @@
-//! ironlb and MetalLB in one cluster. ironlb recognises MetalLB by its DaemonSet. No pod of MetalLB runs, so only ironlb assigns addresses.
+//! ironlb and MetalLB in one cluster. ironlb recognises MetalLB by its DaemonSet. No pod of MetalLB runs, so only
+//! ironlb assigns addresses.
 
 use anyhow::Result;
 use serde_json::{Value, json};

@@ -1,4 +1,5 @@
-//! BGP with all four daemons at once. Each [`Row`] comes up and its routes are shown. Then the sessions affect each other.
+//! BGP with all four daemons at once. Each [`Row`] comes up and its routes are shown. Then the sessions affect each
+//! other.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -118,8 +119,8 @@ pub(crate) async fn come_up(network: &Network, report: &mut Report) -> Result<Sp
     Ok(speakers)
 }
 
-/// Checks that the session is established at both ends, that everything is negotiated, and that the router shows our routes with all
-/// attributes.
+/// Checks that the session is established at both ends, that everything is negotiated, and that the router shows our
+/// routes with all attributes.
 async fn is_up(speakers: &Speakers, router: &Router, row: Row) -> Result<()> {
     let name = session_name(router, row);
     let speaker = speakers.of(row)?;

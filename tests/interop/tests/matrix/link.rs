@@ -1,5 +1,5 @@
-//! Sessions that depend on a link: unnumbered, between link-local addresses, and over a broken link. Also whether a node has discard
-//! routes.
+//! Sessions that depend on a link: unnumbered, between link-local addresses, and over a broken link. Also whether a
+//! node has discard routes.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -38,8 +38,8 @@ fn routes() -> Result<Routes> {
     Ok(Routes::from([(key(V4)?, Arc::clone(&attributes)), (key(V6)?, attributes)]))
 }
 
-/// With FRR, configured only by the name of the interface: each end finds the link-local address of the other one. IPv4 routes have an
-/// IPv6 next hop (RFC 8950).
+/// With FRR, configured only by the name of the interface: each end finds the link-local address of the other one. IPv4
+/// routes have an IPv6 next hop (RFC 8950).
 pub(crate) async fn unnumbered(network: &Network) -> Result<()> {
     let frr = network.router(1);
     let mut described = RouterConfig::new(peer_as(frr));
@@ -102,8 +102,8 @@ pub(crate) async fn link_local(network: &Network) -> Result<()> {
     Ok(())
 }
 
-/// A node finds out whether its kernel would forward a router's packet. With only a default route it would. With any discard route of
-/// `docs/bgp.md` it would not.
+/// A node finds out whether its kernel would forward a router's packet. With only a default route it would. With any
+/// discard route of `docs/bgp.md` it would not.
 pub(crate) async fn discard_routes(network: &Network) -> Result<()> {
     let router = network.router(1);
     // Nodes forward packets.
@@ -150,8 +150,8 @@ pub(crate) async fn discard_routes(network: &Network) -> Result<()> {
     Ok(())
 }
 
-/// The cable of a host is unplugged. Its external session ends for that reason. The internal session stays, because it may use another
-/// route.
+/// The cable of a host is unplugged. Its external session ends for that reason. The internal session stays, because it
+/// may use another route.
 pub(crate) async fn lost(network: &Network) -> Result<()> {
     let [external, internal] = [network.router(2), network.router(1)];
     let neighbour = || Neighbour::new(Ipv4Addr::new(192, 168, 0, 1), OWN_AS);

@@ -1,7 +1,8 @@
-//! The matrix: tests of ironlb with FRR, BIRD, GoBGP and OpenBGPD of Debian. Each test reads the command line of the router.
+//! The matrix: tests of ironlb with FRR, BIRD, GoBGP and OpenBGPD of Debian. Each test reads the command line of the
+//! router.
 //!
-//! `cargo test --workspace --test matrix [-- TEXT]`, as root; `make test-interop` does that. All parts share one network inside one sandbox;
-//! each part prints its rows.
+//! `cargo test --workspace --test matrix [-- TEXT]`, as root; `make test-interop` does that. All parts share one
+//! network inside one sandbox; each part prints its rows.
 
 mod bfd;
 mod bgp;

@@ -1,4 +1,5 @@
-//! The rows of the matrix: the kinds of BGP sessions. Each has its own address, so each daemon needs to start only once.
+//! The rows of the matrix: the kinds of BGP sessions. Each has its own address, so each daemon needs to start only
+//! once.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::num::NonZeroU8;
@@ -50,7 +51,8 @@ pub(crate) enum Row {
     Internal,
     /// The session waits until BFD is up.
     Bfd,
-    /// The router keeps our routes of both families during our restart and after a NOTIFICATION. In a separate host, which restarts.
+    /// The router keeps our routes of both families during our restart and after a NOTIFICATION. In a separate host,
+    /// which restarts.
     Restart,
     /// The same with BFD, which must not end the routes during our restart.
     RestartBfd,
@@ -120,7 +122,8 @@ impl Row {
         match self {
             // OpenBGPD 7.7 does not know RFC 8950.
             Self::Ipv6NextHop => software != Software::OpenBgpd,
-            // OpenBGPD and GoBGP 3.10 have no BFD. Link-local addresses are tested only with daemons that the lab can configure for them.
+            // OpenBGPD and GoBGP 3.10 have no BFD. Link-local addresses are tested only with daemons that the lab can
+            // configure for them.
             Self::Bfd | Self::RestartBfd | Self::LinkLocal => matches!(software, Software::Frr | Software::Bird),
             _ => true,
         }
@@ -197,15 +200,17 @@ impl Row {
             Self::Md5 => Neighbour { password: Some(PASSWORD.to_owned()), ..plain },
             Self::RouterPassive => Neighbour { passive: true, ..plain },
             Self::Gtsm => Neighbour { ttl_security: true, ..plain },
-            // If FRR 8.4 loses a connection collision (RFC 4271 6.8) here, it requires that the next hop is directly connected. Then it
-            // uses none of our routes (docs/design/interop.md). So FRR is passive, which avoids the collision.
+            // If FRR 8.4 loses a connection collision (RFC 4271 6.8) here, it requires that the next hop is directly
+            // connected. Then it uses none of our routes (docs/design/interop.md). So FRR is passive, which avoids the
+            // collision.
             Self::Multihop => Neighbour { multihop: Some(3), passive: router.software() == Software::Frr, ..plain },
             Self::AddPath => Neighbour { add_path: true, ..plain },
             Self::Ipv6NextHop => Neighbour { extended_next_hop: true, ..plain },
             Self::Bfd => Neighbour { bfd: Some(Bfd::each(1000, 3)), ..plain },
             Self::Restart => Neighbour { graceful_restart: true, ..plain },
             Self::RestartBfd => {
-                // Without this option, BIRD 2.0 removes the routes when BFD goes down, even with AdminDown and during a graceful restart.
+                // Without this option, BIRD 2.0 removes the routes when BFD goes down, even with AdminDown and during a
+                // graceful restart.
                 let extra = if router.software() == Software::Bird { "bfd graceful;" } else { "" };
                 Neighbour { graceful_restart: true, bfd: Some(Bfd::each(1000, 3)), extra: extra.to_owned(), ..plain }
             }

@@ -69,7 +69,8 @@ async fn refresh(speakers: &Speakers, router: &Router) -> Result<()> {
         Software::GoBgp => anyhow::bail!("GoBGP never sends ROUTE-REFRESH"),
         Software::OpenBgpd => router.run_command(&["neighbor", &own, "refresh"]).await?,
     };
-    // The answer is between a begin mark and an end mark if the router supports them (RFC 7313). OpenBGPD is not configured for them.
+    // The answer is between a begin mark and an end mark if the router supports them (RFC 7313). OpenBGPD is not
+    // configured for them.
     let has_marks = before.negotiated.as_ref().is_some_and(|agreed| agreed.enhanced_route_refresh);
     ensure!(has_marks || router.software() == Software::OpenBgpd, "no marks: {before:?}");
     let marks = if has_marks { 2 } else { 0 };
@@ -203,7 +204,8 @@ async fn their_shutdown(speakers: &Speakers, router: &Router) -> Result<()> {
     speakers.of(row)?.reaches(&name, "back", PATIENCE, |status| status.state == State::Established).await.map(drop)
 }
 
-/// Our process restarts. The routers keep our routes meanwhile and mark them as stale, until they receive the routes again.
+/// Our process restarts. The routers keep our routes meanwhile and mark them as stale, until they receive the routes
+/// again.
 async fn restart(network: &Network, speakers: &mut Speakers, report: &mut Report) -> Result<()> {
     let routers = daemons(network);
     let mut all: Vec<(&Router, Row)> = routers.map(|router| (router, Row::Restart)).to_vec();
@@ -234,8 +236,8 @@ async fn restart(network: &Network, speakers: &mut Speakers, report: &mut Report
     Ok(())
 }
 
-/// If both ends support RFC 8538, the router keeps our routes after a Cease while the session restarts. After a hard reset, it removes
-/// the routes.
+/// If both ends support RFC 8538, the router keeps our routes after a Cease while the session restarts. After a hard
+/// reset, it removes the routes.
 async fn notification(speakers: &mut Speakers, routers: &[&Router], report: &mut Report) -> Result<()> {
     let row = Row::Restart;
     let knows = |router: &&&Router| {
@@ -248,8 +250,8 @@ async fn notification(speakers: &mut Speakers, routers: &[&Router], report: &mut
         ensure!(routers.iter().any(|router| router.software() == software), "{software:?} does not support RFC 8538");
     }
     let before: Vec<u64> = routers.iter().map(|router| flaps(speakers, router, row)).collect::<Result<_>>()?;
-    // A change in the OPEN message restarts the session. We do not connect and do not listen, until the test has checked the routes
-    // without a session.
+    // A change in the OPEN message restarts the session. We do not connect and do not listen, until the test has
+    // checked the routes without a session.
     speakers.listen(row, false)?;
     speakers.change(row, &routers, |session| {
         session.config.graceful_restart = RestartConfig::new(31, true);

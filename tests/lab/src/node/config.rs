@@ -105,7 +105,8 @@ fn kubelet(address: &Address, minor_version: u32) -> Result<String> {
         "makeIPTablesUtilChains": minor_version == 23,
         "volumePluginDir": "/var/lib/kubelet/volume-plugins",
     });
-    // Scenarios kill containers again and again. By default the delay before a restart grows to 5 min. 1.31 has no such setting.
+    // Scenarios kill containers again and again. By default the delay before a restart grows to 5 min. 1.31 has no such
+    // setting.
     if minor_version > 31 {
         config["featureGates"] = json!({"KubeletCrashLoopBackOffMax": true});
         config["crashLoopBackOff"] = json!({"maxContainerRestartPeriod": "2s"});

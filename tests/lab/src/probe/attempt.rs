@@ -139,10 +139,12 @@ async fn ask(target: SocketAddr, port: &mut Option<u16>) -> Result<Answer, Failu
     *port = Some(copy.local_addr()?.port()).filter(|port| *port != 0);
     drop(copy);
     let mut stream = connected?;
-    // The connection ends with a RST. After a FIN, the back end would remember it for 1 min and take a new SYN from the same port for a part
-    // of the old connection (RFC 7323 section 5.3). If that happens twice in a row, the kernel repeats the SYN only after 1 s.
+    // The connection ends with a RST. After a FIN, the back end would remember it for 1 min and take a new SYN from the
+    // same port for a part of the old connection (RFC 7323 section 5.3). If that happens twice in a row, the kernel
+    // repeats the SYN only after 1 s.
     stream.set_zero_linger()?;
-    // A server that still knows an old connection from this port makes the kernel repeat the SYN at once. Such a SYN was not lost.
+    // A server that still knows an old connection from this port makes the kernel repeat the SYN at once. Such a SYN
+    // was not lost.
     let elapsed = start.elapsed();
     if elapsed >= ONE_SYN && lost_syn::is_first_lost(stream.as_fd(), elapsed)? {
         return Err(Failure::SynLost);

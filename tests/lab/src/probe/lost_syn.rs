@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use super::ONE_SYN;
 
-/// True if the kernel repeated the SYN, and the answer is to a later SYN than the first. Ask before the first request on the connection.
-/// `elapsed` is the time since the first SYN.
+/// True if the kernel repeated the SYN, and the answer is to a later SYN than the first. Ask before the first request
+/// on the connection. `elapsed` is the time since the first SYN.
 ///
-/// The kernel measures the round trip from the SYN that was answered (RFC 7323 section 4), and knows when the answer arrived. So the time from
-/// the first SYN to the answered one is exact, however busy the machine is.
+/// The kernel measures the round trip from the SYN that was answered (RFC 7323 section 4), and knows when the answer
+/// arrived. So the time from the first SYN to the answered one is exact, however busy the machine is.
 ///
 /// # Errors
 /// If `connection` is not a TCP socket.

@@ -23,8 +23,8 @@ const DAEMONS: [&str; 3] = ["zebra", "bgpd", "bfdd"];
 /// FRR 9 and later have this daemon. Without it, zebra logs hundreds of errors per second.
 const MANAGEMENT: &str = "mgmtd";
 
-/// Runs a daemon without the directories of the machine and of other routers. `$0` is the router's directory, which gets the sockets.
-/// Only FRR 10 has `/var/lib/frr`.
+/// Runs a daemon without the directories of the machine and of other routers. `$0` is the router's directory, which
+/// gets the sockets. Only FRR 10 has `/var/lib/frr`.
 const WITH_OWN_DIRECTORIES: &str = r#"
 mkdir -p /run/frr
 mount --bind "$0" /run/frr
@@ -180,7 +180,8 @@ pub(super) fn set_owner(directory: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Fails if the daemon does not answer. A daemon accepts connections before it reads its configuration, and answers afterwards.
+/// Fails if the daemon does not answer. A daemon accepts connections before it reads its configuration, and answers
+/// afterwards.
 pub(super) async fn answers(directory: &Path, daemon: &str) -> Result<()> {
     let name = daemon.rsplit('/').next().unwrap_or(daemon);
     ask(directory, name, "show version").await?;

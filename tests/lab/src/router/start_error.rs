@@ -3,7 +3,8 @@
 use std::fmt;
 use std::process::ExitStatus;
 
-/// How many lines are shown from each end of a long log. The cause comes before a usage text, and after the messages of a start.
+/// How many lines are shown from each end of a long log. The cause comes before a usage text, and after the messages of
+/// a start.
 const LINES: usize = 3;
 
 /// A program of a router exited before it answered. The state of the cluster says nothing about this error.

@@ -58,7 +58,8 @@ pub(super) fn first_process() -> Result<()> {
     std::process::exit(code);
 }
 
-/// Reports through standard input that the site stays. Then closes the terminal and all pipes, so that their readers end.
+/// Reports through standard input that the site stays. Then closes the terminal and all pipes, so that their readers
+/// end.
 pub(super) fn report_kept() -> Result<()> {
     std::io::stdin().as_fd().try_clone_to_owned().map(fs::File::from)?.write_all(b"k")?;
     let null = fs::OpenOptions::new().read(true).write(true).open("/dev/null")?;

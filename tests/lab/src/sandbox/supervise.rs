@@ -91,7 +91,8 @@ fn this_command(role: &str) -> Result<Command> {
 
 /// Waits until the child closes its end of the pipe, which happens at its end. Returns its exit code.
 ///
-/// A byte on the pipe means that the site stays. Then this function calls `when_kept`, and a waiting command returns at once.
+/// A byte on the pipe means that the site stays. Then this function calls `when_kept`, and a waiting command returns at
+/// once.
 fn wait(child: &mut Child, mut pipe: PipeReader, when_kept: impl FnOnce() -> Result<()>) -> Result<i32> {
     let mut byte = [0];
     if pipe.read(&mut byte)? > 0 {

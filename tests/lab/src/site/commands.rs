@@ -44,8 +44,8 @@ impl Site {
         self.run(argv, String::new()).await
     }
 
-    /// Runs a shell script in a directory and returns its standard output. `kubectl` and `helm` use the site. The script
-    /// ends at the first command that fails.
+    /// Runs a shell script in a directory and returns its standard output. `kubectl` and `helm` use the site. The
+    /// script ends at the first command that fails.
     pub async fn shell(&self, directory: &Path, script: &str) -> Result<String> {
         let script = format!("cd '{}'\n{script}", directory.display());
         self.run(vec!["/bin/bash".to_owned(), "-euc".to_owned(), script], String::new()).await
@@ -82,7 +82,8 @@ impl Site {
                 Err(error) => eprintln!("--- the logs could not be copied: {error:#}"),
             }
         }
-        // The error of `Site::watch` has the cause then. Without etcd or the API server, each command below would delay it.
+        // The error of `Site::watch` has the cause then. Without etcd or the API server, each command below would delay
+        // it.
         if self.check().is_err() {
             return;
         }

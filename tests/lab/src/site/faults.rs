@@ -24,8 +24,8 @@ impl Site {
         lan::drop_frames(&format!("arp operation reply arp saddr ip {address}"))
     }
 
-    /// The switch drops the packets that nodes send to this address until [`Site::heal`], unless their source is that node. A hypervisor with
-    /// a source filter does the same.
+    /// The switch drops the packets that nodes send to this address until [`Site::heal`], unless their source is that
+    /// node. A hypervisor with a source filter does the same.
     pub fn filter_sources(&self, destination: IpAddr) -> Result<()> {
         for node in self.nodes() {
             let (ip, own) =

@@ -18,7 +18,8 @@ impl Site {
         format!("{host}b")
     }
 
-    /// Gives a node, client or router an interface on the second LAN. Remove the interface of a node before a power cut.
+    /// Gives a node, client or router an interface on the second LAN. Remove the interface of a node before a power
+    /// cut.
     ///
     /// # Errors
     /// The site has no such host, or the host has the interface already.

@@ -104,7 +104,8 @@ async fn api_server(site: &Site) -> Result<()> {
 }
 
 async fn drain(site: &Site) -> Result<()> {
-    // The scheduler may learn late that the node is cordoned, and use the node for a replacement. So the node is drained again.
+    // The scheduler may learn late that the node is cordoned, and use the node for a replacement. So the node is
+    // drained again.
     wait_for(PATIENCE, "the drained node to have no pods", || async {
         site.drain("n2").await?;
         let on_n2 = site.kubectl(&["get", "pods", "--field-selector=spec.nodeName=n2", "-o", "name"]).await?;

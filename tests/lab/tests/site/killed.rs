@@ -79,7 +79,8 @@ pub(crate) fn leaves_nothing() -> Result<()> {
     Ok(())
 }
 
-/// Starts two sites at the same moment, and kills their parent when the pods of both answer. Both sites must end and leave nothing.
+/// Starts two sites at the same moment, and kills their parent when the pods of both answer. Both sites must end and
+/// leave nothing.
 pub(crate) fn leaves_no_children() -> Result<()> {
     parts::run_part("nothing")?;
     let before = Machine::now()?;
@@ -199,12 +200,14 @@ impl Machine {
     }
 
     /// Waits until nothing new is on the machine. Only namespaces of the site count: other programs may create some.
-    /// The kernel gives the number of an ended namespace to the next one. So a namespace of another site does not count.
+    /// The kernel gives the number of an ended namespace to the next one. So a namespace of another site does not
+    /// count.
     fn wait_until_restored(&self, of_site: &BTreeSet<String>) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
         loop {
             let mut left = Self::now()?.without(self);
-            // The supervisor of another site belongs to no control group of that site, and has its pid namespace for children.
+            // The supervisor of another site belongs to no control group of that site, and has its pid namespace for
+            // children.
             let of_others = namespaces(|groups| groups.contains("ironlb-lab."))?;
             left.namespaces.retain(|namespace| of_site.contains(namespace) && !of_others.contains(namespace));
             if left == Self::default() {

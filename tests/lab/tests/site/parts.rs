@@ -47,8 +47,8 @@ pub(crate) fn run_inside(part: &str) -> Result<()> {
     })
 }
 
-/// Starts a site with routers, and then another site in the same sandbox. A site needs half a minute of CPU time to start, so each has many
-/// tests.
+/// Starts a site with routers, and then another site in the same sandbox. A site needs half a minute of CPU time to
+/// start, so each has many tests.
 async fn one_after_another(sandbox: &Sandbox) -> Result<()> {
     link_resolv_conf_into_run()?;
     let with_routers = async |site: &Site| {
@@ -110,7 +110,8 @@ fn nothing_is_left() -> Result<()> {
     }
 }
 
-/// Starts two sites in child processes at the same moment. Both use the same names and addresses. Ends when one of them ends.
+/// Starts two sites in child processes at the same moment. Both use the same names and addresses. Ends when one of them
+/// ends.
 fn side_by_side() -> Result<()> {
     let mut both = [start("child")?, start("child")?];
     loop {

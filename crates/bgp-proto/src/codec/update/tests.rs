@@ -33,8 +33,8 @@ fn prefix(text: &str) -> Prefix {
     text.parse().expect("a prefix")
 }
 
-/// A name, the session, the attribute that is changed or added, and the expected error: attribute, kind, and true if the routes count as
-/// withdrawn.
+/// A name, the session, the attribute that is changed or added, and the expected error: attribute, kind, and true if
+/// the routes count as withdrawn.
 type Row<'a> = (&'a str, UpdateContext, &'a [u8], Option<(u8, AttributeFault, bool)>);
 
 //= https://www.rfc-editor.org/rfc/rfc7606#section-3

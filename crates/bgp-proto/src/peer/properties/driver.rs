@@ -1,5 +1,5 @@
-//! Acts as the caller of one [`Peer`], and checks the invariants after each call. The property tests and the fuzz target share this file.
-//! Each of them makes its own inputs.
+//! Acts as the caller of one [`Peer`], and checks the invariants after each call. The property tests and the fuzz
+//! target share this file. Each of them makes its own inputs.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;

@@ -37,8 +37,8 @@ fn second_connection_of_peer_without_graceful_restart_is_closed() {
     assert!(test.take_outputs().contains(&Output::Notice(Notice::CollisionResolved { closed: new })));
 }
 
-/// ironlb sent its OPEN on both connections. The peer's OPEN arrives on one connection, then on the other. Returns true if the connection
-/// that ironlb opened stays.
+/// ironlb sent its OPEN on both connections. The peer's OPEN arrives on one connection, then on the other. Returns true
+/// if the connection that ironlb opened stays.
 fn collide(config: Config, open: &crate::codec::Open, ours_first: bool) -> (TestPeer, bool) {
     let mut test = TestPeer::started(config);
     let outgoing = test.last_connect().expect("connects");

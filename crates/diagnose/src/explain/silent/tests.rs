@@ -10,7 +10,8 @@ use crate::testing::*;
 use super::*;
 use ironlb_model::{DrainCause, EipName};
 
-/// Two nodes. n1 advertises the vip to `leaf1`. n2 also has a session with `leaf1`, but its report does not mention the vip.
+/// Two nodes. n1 advertises the vip to `leaf1`. n2 also has a session with `leaf1`, but its report does not mention the
+/// vip.
 fn site() -> Snapshot {
     let pool = eip("a", "10.0.0.1-10.0.0.9").with(|e| e.announcement = Announcement::Bgp);
     let mut site = snapshot(&[pool], &[service("n/s").holds(&["10.0.0.1"])]);

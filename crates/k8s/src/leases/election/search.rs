@@ -1,20 +1,22 @@
-//! Searches every interleaving of two candidates, the API server and the clock. No term begins while another term is valid, or while a
-//! request from another term is in flight.
+//! Searches every interleaving of two candidates, the API server and the clock. No term begins while another term is
+//! valid, or while a request from another term is in flight.
 //!
-//! A state has a Lease with a version, two candidates, requests in flight, and a clock of whole ticks. These events may happen in any
-//! order, at any time, or never: a candidate takes its next step; a request reaches the server; its answer reaches the candidate; a
-//! request times out at the candidate, and the server carries out that write later or never, as behind a proxy; a candidate stops; a tick
-//! passes. Because no event *must* happen, the search also covers a frozen candidate, a lost answer and a server that is down.
+//! A state has a Lease with a version, two candidates, requests in flight, and a clock of whole ticks. These events may
+//! happen in any order, at any time, or never: a candidate takes its next step; a request reaches the server; its
+//! answer reaches the candidate; a request times out at the candidate, and the server carries out that write later or
+//! never, as behind a proxy; a candidate stops; a tick passes. Because no event *must* happen, the search also covers a
+//! frozen candidate, a lost answer and a server that is down.
 //!
-//! Times are relative to now, and versions are stored by their order. So the number of states is finite, and the search visits all of
-//! them.
+//! Times are relative to now, and versions are stored by their order. So the number of states is finite, and the search
+//! visits all of them.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use super::*;
 
-/// Lengths in ticks, as short as the rule allows: renew deadline and request time-out together are shorter than the lease duration.
+/// Lengths in ticks, as short as the rule allows: renew deadline and request time-out together are shorter than the
+/// lease duration.
 const TIMING: Timing = Timing {
     lease_duration: Duration::from_millis(4),
     renew_deadline: Duration::from_millis(2),
@@ -53,8 +55,8 @@ struct Candidate {
     phase: Phase,
     /// A write that timed out at the candidate. The server may still carry it out.
     late: Option<LeaseUpdate>,
-    /// Until when a request that this candidate sent as leader may be in flight. The candidate sends its last one at the last possible
-    /// moment.
+    /// Until when a request that this candidate sent as leader may be in flight. The candidate sends its last one at
+    /// the last possible moment.
     works_until: Timestamp,
 }
 
@@ -76,7 +78,8 @@ fn leads_too_long(name: &str) -> Election {
     Election { renew_deadline: Duration::from_millis(5), ..correct(name) }
 }
 
-/// Leads as long as other candidates wait, less one tick. So its last request is in flight when another candidate begins to lead.
+/// Leads as long as other candidates wait, less one tick. So its last request is in flight when another candidate
+/// begins to lead.
 fn works_too_long(name: &str) -> Election {
     Election { renew_deadline: Duration::from_millis(4), ..correct(name) }
 }
@@ -331,7 +334,8 @@ impl Cluster {
 
 /// Visits all states. Returns their number, or the nearest state with two leaders.
 fn search(make: Make) -> Result<usize, Box<Cluster>> {
-    // A state is stored as a hash of 64 bits. Among a million states, two have the same hash with a chance of one in thirty million.
+    // A state is stored as a hash of 64 bits. Among a million states, two have the same hash with a chance of one in
+    // thirty million.
     let digest = |state: &Cluster| {
         let mut hasher = DefaultHasher::new();
         state.hash(&mut hasher);

@@ -57,8 +57,8 @@ fn missing_lease_is_created() {
     assert_eq!(election.term(at(1)), None, "not before the answer");
     election.on_written(at(2), &update, 1, ResourceVersion(1));
     assert_eq!(election.next(at(2)), Next::Wait(at(3)));
-    // The Lease may have been deleted while another candidate leads. That one renews within a retry period and gets an answer one
-    // time-out later.
+    // The Lease may have been deleted while another candidate leads. That one renews within a retry period and gets an
+    // answer one time-out later.
     for moment in [3, 5] {
         let renewal = wanted(election.next(at(moment)));
         election.on_written(at(moment), &renewal, 1, ResourceVersion(moment));
@@ -91,8 +91,8 @@ struct Waiting {
     found: Option<(Record, ResourceVersion)>,
 }
 
-/// True if two candidates lead at the same time. One of them leads, then its Lease is deleted, and the other one never saw the Lease.
-/// Each request succeeds and takes as long as a request may take.
+/// True if two candidates lead at the same time. One of them leads, then its Lease is deleted, and the other one never
+/// saw the Lease. Each request succeeds and takes as long as a request may take.
 fn two_lead_after_a_deletion(deleted: u64, started: u64, creation_wait: Duration) -> bool {
     let mut lease = None;
     let mut version = 0;

@@ -240,8 +240,8 @@ mod properties {
     use super::*;
     use crate::watch::kind::{EndpointsByService, SliceKey};
 
-    /// An event of a watch: an object belongs to a Service and has these nodes, or belongs to no Service, or is deleted. Or a list
-    /// replaces all objects.
+    /// An event of a watch: an object belongs to a Service and has these nodes, or belongs to no Service, or is
+    /// deleted. Or a list replaces all objects.
     #[derive(Debug, Clone)]
     enum Operation {
         Apply(u8, Option<(u8, Vec<u8>)>),

@@ -65,7 +65,8 @@ impl Cluster {
         }
     }
 
-    /// The speaker closes its connection. A router that does not answer delays that, or the speaker never learns of the end.
+    /// The speaker closes its connection. A router that does not answer delays that, or the speaker never learns of the
+    /// end.
     pub(super) fn close_session(&mut self, pid: Pid, keeps_routes: bool) {
         let (node, now) = (self.processes[pid].node, self.now);
         let is_connected = self.has_router && self.connects(self.lan_of_session(node), node, GATEWAY);

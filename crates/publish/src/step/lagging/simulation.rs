@@ -40,9 +40,11 @@ pub(super) struct Simulation {
     /// How often each address was allocated to each Service, and how many Events reported that.
     given: BTreeMap<(ServiceId, IpAddr), usize>,
     reported: BTreeMap<(ServiceId, IpAddr), usize>,
-    /// The addresses that each Service has ever requested. The controller may act on a request that the user removed a moment ago.
+    /// The addresses that each Service has ever requested. The controller may act on a request that the user removed a
+    /// moment ago.
     ever_requested: BTreeSet<(ServiceId, IpAddr)>,
-    /// The addresses of Services whose status was lost. An entry ends when another event may keep the Service from getting them back.
+    /// The addresses of Services whose status was lost. An entry ends when another event may keep the Service from
+    /// getting them back.
     lost: BTreeMap<ServiceId, Vec<IpAddr>>,
     /// The Services that have ever lost their status.
     statusless: BTreeSet<ServiceId>,
@@ -418,8 +420,8 @@ impl Simulation {
         if after == *before {
             return;
         }
-        // A Service certainly gets its address back only if an enabled Eip has the address, no other Service has or requests it, and the
-        // annotation records it.
+        // A Service certainly gets its address back only if an enabled Eip has the address, no other Service has or
+        // requests it, and the annotation records it.
         let others = || self.services.values().filter(|o| o.id != *id);
         let is_clear = |a: &IpAddr| {
             self.eips.values().any(|e| e.spans(*a) && !e.disabled)
@@ -494,8 +496,9 @@ impl Simulation {
                 return Err(format!("in the end {service:?}"));
             }
             let vips: Vec<IpAddr> = service.addresses().collect();
-            // Addresses that a disabled or shrunk Eip cannot allocate now stay recorded for later. So do those of a Service that has
-            // lost its status, because nothing shows then whether its owner or the settings have deselected it.
+            // Addresses that a disabled or shrunk Eip cannot allocate now stay recorded for later. So do those of a
+            // Service that has lost its status, because nothing shows then whether its owner or the settings have
+            // deselected it.
             let may_stay = vips.is_empty() && (is_ours || self.statusless.contains(&service.id));
             if !may_stay && !service.record.allocated().eq(vips.iter().copied()) {
                 return Err(format!("{} holds {vips:?} and remembers {:?}", service.id, service.record.addresses));
@@ -506,7 +509,8 @@ impl Simulation {
         }
         // With several Eips, the order of events decides which Eip shows an address.
         let Some(eip) = self.eips.get(&EipName::from("a")).filter(|_| self.eips.len() == 1) else { return Ok(()) };
-        // An address outside a shrunk Eip stays in the status only while the status lists it. A lost status may have ended that.
+        // An address outside a shrunk Eip stays in the status only while the status lists it. A lost status may have
+        // ended that.
         for (address, holders) in held.iter().filter(|(address, _)| eip.spans(**address)) {
             if eip.status.used.get(address).is_none_or(|shown| !shown.iter().eq(holders)) {
                 return Err(format!("{held:?} is shown as {:?}", eip.status.used));

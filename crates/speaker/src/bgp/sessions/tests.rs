@@ -139,7 +139,8 @@ fn path_to_this_node_comes_first() {
     assert_eq!(attributes.communities.len(), 1);
 }
 
-/// A node with a session also advertises paths to nodes that the BgpPeer does not select, if the peer accepts several paths.
+/// A node with a session also advertises paths to nodes that the BgpPeer does not select, if the peer accepts several
+/// paths.
 #[test]
 fn nodes_without_a_session_are_additional_paths() {
     let selects = Selector::labels([("edge".to_owned(), "yes".to_owned())].into());

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use crate::plan::{self, Action, Fault, Limit, Nic, Scope};
 
-/// Failures with less time between them are one outage. With one dead next hop of three, 30 connections in a row work once in 200 000 times.
+/// Failures with less time between them are one outage. With one dead next hop of three, 30 connections in a row work
+/// once in 200 000 times.
 pub(crate) const QUIET: Duration = Duration::from_secs(3);
 /// A fault is recorded when its command has ended, and connections that began earlier fail too.
 const EARLY: Duration = Duration::from_secs(5);
@@ -64,7 +65,8 @@ pub(crate) fn judge(faults: &[Fault], service: usize, is_graceful: bool, seen: &
         let text = format!("{length:.1} s from {:.0} s ({} of {all} failed)", first.as_secs_f32(), failures.len());
         let late = failures.iter().filter(|at| allowing(**at).next().is_none()).count();
         let is_upgraded = faults.iter().any(|fault| fault.kind.action.restarts_speaker() && fault.from <= first);
-        // With two of four pods cut off, all four SYNs of a client fail once in 16 times. Without another choice, half would fail.
+        // With two of four pods cut off, all four SYNs of a client fail once in 16 times. Without another choice, half
+        // would fail.
         let is_chance = cut_off_pods(faults, service, last) > 1 && failures.len() * 4 < all;
         if late >= TOO_MANY && !is_chance && !(is_bgp(service) && is_upgraded && last - first < plan::NEW_SESSION) {
             verdict.broken.push(format!("outage of {text}; {late} failed outside the limits"));
@@ -105,7 +107,8 @@ pub(crate) fn judge(faults: &[Fault], service: usize, is_graceful: bool, seen: &
     verdict
 }
 
-/// The number of faults so far that leave kube-proxy with an unreachable pod of this Service. Clients may then need to repeat a SYN.
+/// The number of faults so far that leave kube-proxy with an unreachable pod of this Service. Clients may then need to
+/// repeat a SYN.
 pub(crate) fn cut_off_pods(faults: &[Fault], service: usize, at: Duration) -> usize {
     let is_swapped = faults.iter().any(|fault| fault.kind.action == Action::SwapPolicies);
     let is_cluster = is_swapped || plan::SERVICES[service].ends_with("cluster");

@@ -1,12 +1,13 @@
 //! `make chaos` injects random faults into a site while clients connect, and checks three promises.
 //!
-//! Clients are served again within the limits in [`plan`]. While a controller can write, `Announced` follows what clients see within a
-//! minute. Open connections survive planned moves and upgrades, and hang only if their pod is gone.
+//! Clients are served again within the limits in [`plan`]. While a controller can write, `Announced` follows what
+//! clients see within a minute. Open connections survive planned moves and upgrades, and hang only if their pod is
+//! gone.
 //!
 //! A run has rounds of one to three faults. After each round, every node must announce again.
 //!
-//! The environment has the options: `MINUTES`, `SEED`, `ROUND` and `ONLY` (`tests/lab/README.md`). The seed decides the faults and their
-//! times. It does not decide what the site does.
+//! The environment has the options: `MINUTES`, `SEED`, `ROUND` and `ONLY` (`tests/lab/README.md`). The seed decides the
+//! faults and their times. It does not decide what the site does.
 
 mod judge;
 mod plan;
@@ -178,7 +179,8 @@ async fn round(
     Ok(broken.is_empty())
 }
 
-/// Prints how many long connections have failed, and returns the broken promises. A Service with a failure gets new connections.
+/// Prints how many long connections have failed, and returns the broken promises. A Service with a failure gets new
+/// connections.
 async fn check_connections(
     ns: &TestNamespace<'_>,
     all: &mut [BusyConnections; 4],

@@ -69,15 +69,19 @@ pub(crate) const OLD_OBJECTS: [Limit; 4] = [NO_API, NO_API, Limit::Unseen, Limit
 pub(crate) const AFTER_END: u64 = 30;
 /// kube-proxy asks a returned API server again after up to 1 min, and has old rules or none until then. In seconds.
 pub(crate) const KUBE_PROXY: u64 = 75;
-/// With graceful restart, a router keeps the routes of a speaker that has ended, also if its node fails next. In seconds.
+/// With graceful restart, a router keeps the routes of a speaker that has ended, also if its node fails next. In
+/// seconds.
 pub(crate) const RESTART_TIME: u64 = 30;
-/// An upgrade can reach a node at any later time. If no other node can serve, the router may have no route until the new session is up.
+/// An upgrade can reach a node at any later time. If no other node can serve, the router may have no route until the
+/// new session is up.
 pub(crate) const NEW_SESSION: Duration = Duration::from_secs(5);
 /// How long `Announced` may contradict the clients: the promised minute. The measurement begins up to 3 s late.
 pub(crate) const CONDITION: Duration = Duration::from_mins(1);
-/// The time after the last fault of a round until every node announces again. Most of it is for the retry delays of Kubernetes.
+/// The time after the last fault of a round until every node announces again. Most of it is for the retry delays of
+/// Kubernetes.
 pub(crate) const RECOVERY: Duration = Duration::from_secs(150);
-/// The time after a round until each open connection works or is reset. Linux repeats a segment after at most 120 s (`TCP_RTO_MAX`).
+/// The time after a round until each open connection works or is reset. Linux repeats a segment after at most 120 s
+/// (`TCP_RTO_MAX`).
 pub(crate) const HANG: Duration = Duration::from_secs(150);
 
 /// The Services, in the order of all arrays with four values.
@@ -175,7 +179,8 @@ pub(crate) struct Fault {
     pub(crate) to: Duration,
 }
 
-/// Chooses one to three faults with different actions. Of the faults of one node, node 2 gets only a cordon. So one node can always serve.
+/// Chooses one to three faults with different actions. Of the faults of one node, node 2 gets only a cordon. So one
+/// node can always serve.
 pub(crate) fn round(random: &mut Rng, kinds: &[&'static Kind]) -> Vec<Fault> {
     let mut faults: Vec<Fault> = Vec::new();
     let mut from = 0;

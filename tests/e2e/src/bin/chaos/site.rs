@@ -1,7 +1,7 @@
 //! The site: its objects, its clients, and the commands for each fault.
 //!
-//! Three nodes have a second NIC, for the client `c1` and the router. Each has a speaker and a pod of the `Local` Services. A fourth node has
-//! no speaker and no faults. The `Cluster` Services have a pod on all four nodes.
+//! Three nodes have a second NIC, for the client `c1` and the router. Each has a speaker and a pod of the `Local`
+//! Services. A fourth node has no speaker and no faults. The `Cluster` Services have a pod on all four nodes.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -28,7 +28,8 @@ use crate::plan::{Action, Nic, SERVICES};
 pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
 /// The time for an answer. Chosen: the client repeats its SYN often enough to get a pod that works.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
-/// The number of new long connections for each Service and round. Chosen: most rounds have one on each of three next hops.
+/// The number of new long connections for each Service and round. Chosen: most rounds have one on each of three next
+/// hops.
 const LONG: usize = 6;
 /// The last number of the router's addresses.
 const ROUTER: u8 = 241;
@@ -57,8 +58,8 @@ pub(crate) fn nodes(cluster: &TestCluster) -> &[Node] {
 /// Gives a node its second interface, and the route to the client behind the router.
 async fn prepare(site: &Site, node: &Node) -> Result<()> {
     site.add_interface(node.name())?;
-    // By default a node remembers a failed connection for 2 min. A later one from the same port would fail too, in another round.
-    // A time below `TIMEOUT` would do the work of the speaker's rules for repeated SYNs.
+    // By default a node remembers a failed connection for 2 min. A later one from the same port would fail too, in
+    // another round. A time below `TIMEOUT` would do the work of the speaker's rules for repeated SYNs.
     node.netns().run(|| std::fs::write("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent", "10"))??;
     let router = Site::second_address(ROUTER).to_string();
     node.netns().exec(&["ip", "route", "replace", "172.20.1.0/24", "via", &router]).await.map(drop)
@@ -156,7 +157,8 @@ fn client_of(cluster: &TestCluster, service: &str) -> Result<Netns> {
     if service.starts_with("bgp") { cluster.site.router(1).client() } else { Ok(cluster.site.netns(CLIENT)) }
 }
 
-/// Makes the client on the LAN ask by ARP again, as a new client does. A node's kernel serves old clients without a speaker.
+/// Makes the client on the LAN ask by ARP again, as a new client does. A node's kernel serves old clients without a
+/// speaker.
 pub(crate) async fn forget_neighbours(cluster: &TestCluster) -> Result<()> {
     cluster
         .site
@@ -173,7 +175,8 @@ pub(crate) async fn announced(ns: &TestNamespace<'_>, service: &str) -> Result<S
         .map_or_else(|| "missing".to_owned(), |found| format!("{} {}: {}", found.status, found.reason, found.message)))
 }
 
-/// Checks that no upgrade is in progress, all pods are ready, a controller leads, every node advertises, and every Service is announced.
+/// Checks that no upgrade is in progress, all pods are ready, a controller leads, every node advertises, and every
+/// Service is announced.
 pub(crate) async fn is_whole(ns: &TestNamespace<'_>) -> Result<()> {
     let cluster = ns.cluster();
     let speakers =

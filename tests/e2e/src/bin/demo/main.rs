@@ -29,7 +29,8 @@ use ironlb_lab::{Lifetime, Node, Sandbox, SiteSpec, Software, sandbox, visit, wa
 const EIP: &str = "layer2-pool";
 /// The number of connections that are counted by pod.
 const CONNECTIONS: usize = 100;
-/// How long the download continues after the drain. Chosen: without the client's ACKs, the pod would stop sending much earlier.
+/// How long the download continues after the drain. Chosen: without the client's ACKs, the pod would stop sending much
+/// earlier.
 const AFTER_DRAIN: Duration = Duration::from_secs(5);
 
 fn main() -> Result<ExitCode> {
@@ -266,7 +267,8 @@ async fn drained(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr) -
     kubectl(console, cluster, &["uncordon", old]).await
 }
 
-/// Reads `/stream` until the sender of `stopped` is dropped. Returns the time of each line. Fails if the connection ends earlier.
+/// Reads `/stream` until the sender of `stopped` is dropped. Returns the time of each line. Fails if the connection
+/// ends earlier.
 fn download(mut stream: TcpStream, stopped: &mpsc::Receiver<()>) -> Result<Vec<Instant>> {
     stream.set_read_timeout(Some(PATIENCE))?;
     stream.write_all(b"GET /stream HTTP/1.0\r\n\r\n")?;
@@ -319,7 +321,8 @@ async fn fail_over(console: &mut Console, ns: &TestNamespace<'_>, vip: Ipv4Addr,
     console.fact(&format!("the capture shows first {old}, then {new}, never both"));
     console.print(&format!("The Speaker objects. {} wrote its object before the power cut:", cut.from.name()));
     kubectl(console, cluster, &["get", "speakers", "-o", "wide"]).await?;
-    // After an outage of the API server, Kubernetes may declare all pods unready for a moment. Then the vip gets a new owner.
+    // After an outage of the API server, Kubernetes may declare all pods unready for a moment. Then the vip gets a new
+    // owner.
     power_back(console, cluster, vip, cut.from, Some(cut.to).filter(|_| !is_api_down)).await
 }
 

@@ -1,7 +1,8 @@
 //! A guest of QEMU that takes the place of a node.
 //!
-//! The node loses its power, and the guest starts with its addresses. The guest has no kubelet, because emulation is slow. kube-proxy and
-//! the speaker run there as plain processes. The speaker has the binary, the arguments and the permissions of its pod.
+//! The node loses its power, and the guest starts with its addresses. The guest has no kubelet, because emulation is
+//! slow. kube-proxy and the speaker run there as plain processes. The speaker has the binary, the arguments and the
+//! permissions of its pod.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};

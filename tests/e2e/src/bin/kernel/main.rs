@@ -1,7 +1,9 @@
-//! `make test-kernel` tests a node with Debian's kernel: kube-proxy in IPVS mode, the nftables rules, a bond, and VLANs.
+//! `make test-kernel` tests a node with Debian's kernel: kube-proxy in IPVS mode, the nftables rules, a bond, and
+//! VLANs.
 //!
-//! The kernel of a build machine may have none of them. So node 2 of a site is a [`guest`] of QEMU. Node 1 runs the controller, the back end
-//! and a second speaker. Emulation is slow, so the hellos are slow too, and no step checks a time.
+//! The kernel of a build machine may have none of them. So node 2 of a site is a [`guest`] of QEMU. Node 1 runs the
+//! controller, the back end and a second speaker. Emulation is slow, so the hellos are slow too, and no step checks a
+//! time.
 
 mod guest;
 
@@ -118,7 +120,8 @@ async fn ipvs(ns: &TestNamespace<'_>, guest: &Guest) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the guest has exactly the tables of these features, for both families. Its kernel must load the modules by itself.
+/// Waits until the guest has exactly the tables of these features, for both families. Its kernel must load the modules
+/// by itself.
 async fn tables(ns: &TestNamespace<'_>, guest: &Guest, features: &[&str]) -> Result<()> {
     wait_for(PATIENCE, &format!("the tables {features:?}"), || async {
         let tables = guest.run("nft list tables | grep ironlb-").await?;
@@ -131,7 +134,8 @@ async fn tables(ns: &TestNamespace<'_>, guest: &Guest, features: &[&str]) -> Res
     Ok(())
 }
 
-/// Moves the vips from the guest and back. So the guest first receives forwarded packets, and then forwards those of node 1.
+/// Moves the vips from the guest and back. So the guest first receives forwarded packets, and then forwards those of
+/// node 1.
 async fn connections(ns: &TestNamespace<'_>) -> Result<()> {
     let site = &ns.cluster().site;
     let (client, mut open) = (site.netns(CLIENT), BusyConnections::default());
@@ -156,7 +160,8 @@ async fn connections(ns: &TestNamespace<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Pulls the cable of the active interface. With `fail_over_mac=active`, the bond takes the MAC address of its other interface.
+/// Pulls the cable of the active interface. With `fail_over_mac=active`, the bond takes the MAC address of its other
+/// interface.
 async fn bond(ns: &TestNamespace<'_>, guest: &Guest, fail_over_mac: &str) -> Result<()> {
     connect(guest, Some(fail_over_mac)).await?;
     move_to_guest(ns).await?;
@@ -200,8 +205,8 @@ async fn gets_fast_hellos(guest: &Guest, interface: &str, mac: &str) -> Result<(
     Ok(())
 }
 
-/// The node has the VLANs 100 and 200 on `parent`, and not VLAN 300. The machine's kernel may have no VLANs, so their client is in the
-/// guest too. It has its own network namespace and interface, and its frames pass the switch.
+/// The node has the VLANs 100 and 200 on `parent`, and not VLAN 300. The machine's kernel may have no VLANs, so their
+/// client is in the guest too. It has its own network namespace and interface, and its frames pass the switch.
 async fn vlans(ns: &TestNamespace<'_>, guest: &Guest, parent: &str) -> Result<()> {
     let vlan = |ip: &str, parent: &str, id: u16, host: u8| {
         format!(
@@ -234,7 +239,8 @@ async fn vlans(ns: &TestNamespace<'_>, guest: &Guest, parent: &str) -> Result<()
 
     // Otherwise the client's kernel would ask for the vips again by itself.
     guest.run("ip -n client neighbour flush all").await?;
-    // An answer to a request from another VLAN would leave in the vip's VLAN. So the client listens on its interface, for all VLANs.
+    // An answer to a request from another VLAN would leave in the vip's VLAN. So the client listens on its interface,
+    // for all VLANs.
     for (vips, own) in [(VIPS, "eth2"), (TAGGED, "eth2.100")] {
         for vip in vips {
             for other in ["eth2", "eth2.100", "eth2.200", "eth2.300"].into_iter().filter(|other| *other != own) {
@@ -280,7 +286,8 @@ async fn hellos_in_vlan(ns: &TestNamespace<'_>, guest: &Guest) -> Result<()> {
     Ok(())
 }
 
-/// The client of the VLANs is the router of VLAN 100 here. It connects from addresses that the node's default gateway does not reach.
+/// The client of the VLANs is the router of VLAN 100 here. It connects from addresses that the node's default gateway
+/// does not reach.
 async fn return_path(ns: &TestNamespace<'_>, guest: &Guest, proxy: &str) -> Result<()> {
     serve(ns, "tagged", TAGGED).await?;
     wait_until_owned(ns, "n2", TAGGED).await?;
@@ -418,7 +425,8 @@ async fn client_sends_to(ns: &TestNamespace<'_>, mac: &str) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the client gets ten answers in a row from each of [`VIPS`]. The clients of other tests connect too often for the guest.
+/// Waits until the client gets ten answers in a row from each of [`VIPS`]. The clients of other tests connect too often
+/// for the guest.
 async fn clients_are_served(ns: &TestNamespace<'_>) -> Result<()> {
     let client = ns.cluster().site.netns(CLIENT);
     for vip in VIPS {
@@ -429,7 +437,8 @@ async fn clients_are_served(ns: &TestNamespace<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Waits until the Service is announced and no Speaker has a warning. Fails at once if a speaker took a node for a foreign host.
+/// Waits until the Service is announced and no Speaker has a warning. Fails at once if a speaker took a node for a
+/// foreign host.
 async fn nothing_is_reported(ns: &TestNamespace<'_>) -> Result<()> {
     for (node, status) in owner::speakers(ns.cluster()).await? {
         ensure!(status.conflicts.iter().flatten().next().is_none(), "{node} reports {:?}", status.conflicts);

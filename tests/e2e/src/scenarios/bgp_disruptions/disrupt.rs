@@ -55,8 +55,8 @@ pub(super) async fn disrupt(
             let pod = pods.iter().find(|(_, pod)| on_node(pod)).context("a speaker's pod")?.0;
             cluster.site.kubectl(&["--namespace", release::NAMESPACE, "delete", "pod", pod]).await?;
         }
-        // With 3 x 50 ms, routers detect the kill before the speaker is back. The slow BFD of the tests needs the same order: see
-        // "A restart within the detection time" in `docs/design/interop.md`.
+        // With 3 x 50 ms, routers detect the kill before the speaker is back. The slow BFD of the tests needs the same
+        // order: see "A restart within the detection time" in `docs/design/interop.md`.
         Kill if protection.bfd => {
             node.kubelet().freeze()?;
             let restart = async {

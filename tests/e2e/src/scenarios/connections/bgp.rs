@@ -17,7 +17,8 @@ use crate::runner::Scenario;
 use crate::scenarios::bgp_families::start_sessions;
 use crate::scenarios::bgp_routes::pool;
 
-/// IPv4 and IPv6, both traffic policies, and a pod on each of three nodes. Long connections pass BIRD, and short ones FRR.
+/// IPv4 and IPv6, both traffic policies, and a pod on each of three nodes. Long connections pass BIRD, and short ones
+/// FRR.
 pub const SCENARIO: Scenario = Scenario {
     name: "bgp-connections",
     shows: "open connections survive when a node leaves or joins the next hops, also behind a smaller MTU; unknown connections are reset; a dead node's pod costs a retry; unused ports and addresses are refused",
@@ -73,7 +74,8 @@ async fn download_behind_smaller_mtu(
     outcome.map(|()| all)
 }
 
-/// Nodes refuse an unused address of an aggregate, and route an excluded one to their gateway. `bgp-routes` counts the packets.
+/// Nodes refuse an unused address of an aggregate, and route an excluded one to their gateway. `bgp-routes` counts the
+/// packets.
 async fn aggregates(clients: &Clients<'_>) -> Result<()> {
     let ns = clients.ns;
     let (unused, excluded) = (["172.22.19.200", "fd22:19::c8"], ["172.22.19.201", "fd22:19::c9"]);

@@ -146,7 +146,8 @@ async fn deleted_pods(clients: &mut Clients<'_>) -> Result<()> {
     web::every_node_forwards(ns, 3).await
 }
 
-/// The switch drops forwarded packets. The simulation shows that already the first cordon keeps the vips, because that depends on time.
+/// The switch drops forwarded packets. The simulation shows that already the first cordon keeps the vips, because that
+/// depends on time.
 async fn source_filter(clients: &mut Clients<'_>) -> Result<()> {
     let (ns, vips) = (clients.ns, clients.vips());
     let site = &ns.cluster().site;
@@ -173,7 +174,8 @@ async fn source_filter(clients: &mut Clients<'_>) -> Result<()> {
     check_paths_until(ns, "n3", |blocked| blocked == 0).await
 }
 
-/// Cordons a node until all Speakers together report a wanted number of blocked paths. On a busy machine, a check can end without a result.
+/// Cordons a node until all Speakers together report a wanted number of blocked paths. On a busy machine, a check can
+/// end without a result.
 async fn check_paths_until(ns: &TestNamespace<'_>, node: &str, is_wanted: fn(usize) -> bool) -> Result<()> {
     wait_for(PATIENCE, "the result of the path checks", || async {
         ns.kubectl(&["cordon", node]).await?;
