@@ -460,8 +460,8 @@ impl Lan {
     fn run_self_test(&mut self) {
         let is_owner_running =
             self.members.tested().is_some_and(|owner| owner.is_heard_for(SHORTEST_WAIT, self.members.awake()));
-        if !is_owner_running {
-            // An owner that pauses during its test answers later. So the test begins again.
+        // An owner that pauses during its test answers later, and the probes of a silent node are more urgent.
+        if !is_owner_running || self.prober.has_probed_kernels() {
             self.prober.retain(Purpose::Test, |_| false);
             return;
         }

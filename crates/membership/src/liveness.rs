@@ -21,6 +21,14 @@ const CONTRADICTION_LASTS: Duration = Duration::from_millis(2500);
 /// Chosen: longer than a starved witness needs to repeat its report.
 const REPORT_LASTS: Duration = Duration::from_secs(3);
 
+/// The limits of the back-off after a false report. Chosen: the longest one outlasts the period of the broadcasts, so
+/// the reports end even if no unicast passes.
+const SHORTEST_BACKOFF: Duration = Duration::from_secs(1);
+const LONGEST_BACKOFF: Duration = Duration::from_secs(6);
+
+/// The back-off ends when the hellos have been on time for this long. Chosen: a bad link loses some in this time.
+const BACKOFF_ENDS_AFTER: Duration = Duration::from_secs(10);
+
 /// What this node knows about its own reliability as a single witness.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Confidence {
@@ -55,6 +63,8 @@ pub(crate) struct Liveness {
     /// True if the kernel of the node has answered since the last hello.
     pub(crate) has_kernel: bool,
     watch: Option<Watch>,
+    /// The shortest silence before a report. Each report and each objection is a broadcast.
+    backoff: Duration,
     /// The last report of each other node, by the hash of its name.
     reports: BTreeMap<u64, Duration>,
     /// Since when there are two witnesses.
@@ -66,7 +76,15 @@ impl Liveness {
     pub(crate) fn hear_hello(&mut self, now: Duration, timing: Timing, own_timing: Timing) {
         let watch = self.watch.map(|watch| Watch { since: watch.since, ..Watch::default() });
         let resumed_at = if self.is_late(now) { now } else { self.resumed_at };
-        *self = Self { timing, own_timing, hello_at: now, resumed_at, watch, ..Self::default() };
+        let backoff = if self.is_reported() {
+            (self.backoff * 2).clamp(SHORTEST_BACKOFF, LONGEST_BACKOFF)
+        } else if now < resumed_at + BACKOFF_ENDS_AFTER {
+            self.backoff
+        } else {
+            Duration::ZERO
+        };
+
+        *self = Self { timing, own_timing, hello_at: now, resumed_at, backoff, watch, ..Self::default() };
         self.hear_sign_of_life(now);
     }
 
@@ -208,11 +226,12 @@ impl Liveness {
     }
 
     fn report_at(&self) -> Duration {
-        if self.has_kernel {
+        let usual = if self.has_kernel {
             self.end_of(Timing::tolerated_silence)
         } else {
             self.end_of(Timing::silence).saturating_sub(OBJECTION_TIME)
-        }
+        };
+        usual.max(self.hello_at + self.backoff)
     }
 
     /// When a wait ends that began with the last hello, or with the watch.
@@ -290,7 +309,7 @@ mod tests {
         let unheard = Case { confidence: Confidence { is_heard: false, ..SURE }, ..TWO_NODES };
         for (name, case, dead_at, probes) in [
             ("two nodes", TWO_NODES, Some(300), 3),
-            ("no host is heard", Case { host_heard_from: None, ..TWO_NODES }, None, 23),
+            ("no host is heard", Case { host_heard_from: None, ..TWO_NODES }, None, 3),
             ("a host is heard later", Case { host_heard_from: Some(500), ..TWO_NODES }, Some(600), 6),
             ("the kernel answers", Case { kernel_answers_at: Some(201), ..TWO_NODES }, Some(2140), 1),
             ("two witnesses", Case { second_report_at: Some(262), ..THREE_NODES }, Some(302), 3),

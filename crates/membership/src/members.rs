@@ -13,7 +13,7 @@ use crate::io::Expected;
 use crate::liveness::Confidence;
 use crate::member::{Heard, Member, Receiver};
 use crate::notice::{ClaimCause, Notice};
-use crate::prober::Prober;
+use crate::prober::{KernelTarget, Prober};
 use crate::remark::{MemberId, Remark, RemarkKind};
 use crate::sender::Urgency;
 use crate::table::{MAX_CLAIMS, ReceivedTable};
@@ -270,6 +270,11 @@ impl Members {
                 self.suspects.insert(*id);
                 has_new_report = true;
             }
+        }
+
+        let late = self.watched().filter(|member| member.liveness.is_late(self.awake));
+        if let Some(member) = late.max_by_key(|member| member.liveness.has_kernel) {
+            prober.probe_if_quiet(KernelTarget { mac: member.mac, addresses: &member.addresses, gateways });
         }
         has_new_report
     }

@@ -28,6 +28,15 @@ const BETWEEN_PERIODIC_PROBES: Duration = Duration::from_millis(200);
 /// The same for a vip that another host uses. Chosen: a host that misses requests for less than 3 s keeps its address.
 const BETWEEN_CONFLICT_PROBES: Duration = Duration::from_secs(1);
 
+/// Further probes for silent nodes wait. Chosen: ARP inspection allows 15 frames a second, which includes the replies
+/// to four watchers. One death needs at most five.
+const KERNEL_PROBES_PER_SECOND: usize = 9;
+
+/// While hellos are missing, a node probes for any host after this time without a frame. Chosen: three attempts before
+/// it counts as deaf.
+const QUIET: Duration = Duration::from_millis(400);
+const BETWEEN_QUIET_PROBES: Duration = Duration::from_millis(200);
+
 /// A frame of any host in this time after a series still shows that this node could hear an answer.
 const LATE_ANSWERS: Duration = Duration::from_millis(50);
 
@@ -94,8 +103,6 @@ impl Series {
 pub(crate) struct KernelProbes {
     series: Series,
     began: Duration,
-    /// The next single probe, if no host is heard during or after this series.
-    retry_at: Duration,
     /// True if a probe got no answer in time.
     was_repeated: bool,
     /// True if another host was heard during this series, so this node is not cut off.
@@ -120,12 +127,6 @@ pub(crate) struct KernelTarget<'a> {
     pub(crate) gateways: &'a BTreeSet<IpAddr>,
 }
 
-impl KernelTarget<'_> {
-    fn probes(self) -> impl Iterator<Item = (IpAddr, MacAddr)> {
-        self.addresses.iter().map(move |address| (*address, self.mac))
-    }
-}
-
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Prober {
     now: Duration,
@@ -138,6 +139,8 @@ pub(crate) struct Prober {
     /// The number of probes for any host since one was heard, and the time of the last one.
     host_probes: u8,
     hosts_probed_at: Duration,
+    /// The times of the probes of [`Prober::probe_kernel`] in the last second.
+    kernel_probes: Vec<Duration>,
     outgoing: Probes,
 }
 
@@ -148,6 +151,7 @@ impl Prober {
 
     pub(crate) fn set_time(&mut self, now: Duration) {
         self.now = now;
+        self.kernel_probes.retain(|at| now < *at + Duration::from_secs(1));
     }
 
     /// Divides the periodic probes of the node among this number of LANs.
@@ -249,44 +253,61 @@ impl Prober {
         }
 
         if probes.is_host_heard && (has_answered || sent >= PROBES) {
-            // That kernel may be the only other host. Without its answers, this node would soon count as deaf.
-            if self.now < self.host_heard_at + DEAF / 2 {
-                return true;
-            }
-            probes.series.sent = 0;
-        } else if sent >= PROBES {
+            // This node may have been cut off since the series.
+            return self.now < self.host_heard_at + QUIET + BETWEEN_QUIET_PROBES;
+        }
+        if sent >= PROBES {
             // The fault may be at this node. The series begins again when a host is heard.
             if !has_heard {
-                self.retry_kernel_probe(probes, target);
                 return false;
             }
             probes.series.sent = 0;
         }
-        self.send_kernel_probe(probes, target);
-        false
-    }
-
-    fn retry_kernel_probe(&mut self, probes: &mut KernelProbes, target: KernelTarget<'_>) {
-        if self.now >= probes.retry_at {
-            probes.retry_at = self.now + BETWEEN_ROUNDS;
-            self.broadcast(target.gateways.iter().copied());
-            self.outgoing.extend(target.probes());
+        if self.kernel_probes.len() < KERNEL_PROBES_PER_SECOND {
+            self.send_kernel_probe(probes, target);
         }
+        false
     }
 
     fn send_kernel_probe(&mut self, probes: &mut KernelProbes, target: KernelTarget<'_>) {
         if probes.series.sent == 0 {
             probes.began = self.now;
-            probes.retry_at = self.now + DEAF / 2;
             probes.is_host_heard = self.host_heard_at >= self.now;
         } else {
             probes.was_repeated = true;
             if !probes.is_host_heard {
+                self.kernel_probes.push(self.now);
                 self.broadcast(target.gateways.iter().copied());
             }
         }
         probes.series.record_probe(self.now + BETWEEN_KERNEL_PROBES);
-        self.outgoing.extend(target.probes());
+        self.kernel_probes.push(self.now);
+        self.probe_node(target);
+    }
+
+    /// Probes the gateways and a silent node if no frame arrives. Without their answers, this node would count as deaf.
+    pub(crate) fn probe_if_quiet(&mut self, target: KernelTarget<'_>) {
+        let quiet = self.now.saturating_sub(self.host_heard_at);
+        let pause = if quiet < DEAF { BETWEEN_QUIET_PROBES } else { BETWEEN_ROUNDS };
+        if quiet < QUIET || self.now < self.hosts_probed_at + pause {
+            return;
+        }
+
+        // The first attempt is no broadcast, because the kernel of a paused speaker answers it.
+        if self.hosts_probed_at > self.host_heard_at {
+            self.broadcast(target.gateways.iter().copied());
+        }
+        self.probe_node(target);
+        self.hosts_probed_at = self.now;
+    }
+
+    fn probe_node(&mut self, target: KernelTarget<'_>) {
+        self.outgoing.extend(target.addresses.iter().map(|address| (*address, target.mac)));
+    }
+
+    /// True if a silent node was probed in the last second.
+    pub(crate) fn has_probed_kernels(&self) -> bool {
+        !self.kernel_probes.is_empty()
     }
 
     /// Begins or continues the series before a claim. Returns the answers at its end. `is_new`: no node has answered

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
 use crate::hostile::hear_each_other;
+use crate::traffic::{ARP_LIMIT, Kind};
 use crate::{
     FAILOVER, UNEVEN_FAILOVER, Verdict, WIRE, fail, judge, measure, nothing_moved, only_its_vips_moved, owner,
     power_cut_in, started, started_with,
@@ -19,6 +20,16 @@ fn with_spare_node(seed: u64, bug: Bug) -> Cluster {
     cluster
 }
 
+/// Storm control at 30 broadcasts a second leaves room for clients. A node with a bad link both probes and replies.
+fn causes_no_storm(cluster: &Cluster, seconds: usize) -> Verdict {
+    let to_all = cluster.traffic.at_bystander() / seconds;
+    let arp = cluster.traffic.peak_of_a_node(Kind::Arp);
+    if to_all > 25 || arp > 2 * ARP_LIMIT {
+        return fail(cluster, &format!("{to_all} to all, {arp} ARP frames of one node in a second"));
+    }
+    Ok(())
+}
+
 /// One node loses many frames, cannot send or receive, or does not hear one owner. It takes no vip.
 pub(crate) fn of_another_node(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = with_spare_node(seed, bug);
@@ -32,6 +43,7 @@ pub(crate) fn of_another_node(seed: u64, bug: Bug) -> Verdict {
     }
     cluster.log.push(format!("{:?}", cluster.network));
     cluster.run(40_000);
+    causes_no_storm(&cluster, 40)?;
 
     cluster.network = Default::default();
     cluster.run(6000);
@@ -84,7 +96,10 @@ pub(crate) fn without_unicast(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = started(seed, bug);
     let before = cluster.owners();
     cluster.network.drops_unicast = true;
-    cluster.run(8000);
+    cluster.run(20_000);
+    cluster.traffic = Default::default();
+    cluster.run(10_000);
+    causes_no_storm(&cluster, 10)?;
     judge(&mut cluster, 0.0, 0.0)?;
     nothing_moved(&cluster, &before)?;
 

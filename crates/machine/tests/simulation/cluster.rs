@@ -166,7 +166,7 @@ pub(crate) struct Node {
     /// The speaker with the lock, and the one that has asked for it.
     lock: Option<(Pid, Option<Pid>)>,
     kept: (HandOver, Vec<HelloKey>),
-    kept_snapshot: Option<Arc<Snapshot>>,
+    pub(crate) kept_snapshot: Option<Arc<Snapshot>>,
     /// The objects that its kubelet and kube-proxy know.
     pub(crate) view: Arc<Snapshot>,
     /// For how long the API server has not heard its kubelet, and its speaker.

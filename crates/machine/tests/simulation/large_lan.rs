@@ -4,16 +4,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::cluster::{Bug, Cluster, Fault};
+use crate::cluster::{Bug, CLUSTER, Cluster, Fault};
 use crate::hostile::hear_each_other;
-use crate::traffic::Kind;
+use crate::traffic::{ARP_LIMIT, Kind};
 use crate::{
     AFTER_PARTITION, FAILOVER, FIRST_HELLO, USUAL, WIRE, config, judge, measure, nothing_moved, only_its_vips_moved,
     owner,
 };
-
-/// The usual limit of ARP inspection on a port, in frames a second.
-const ARP_LIMIT: usize = 15;
 
 fn at_rest(nodes: u32, vips: u32, seed: u64) -> Cluster {
     let mut cluster = Cluster::new(nodes, vips, seed, Bug::None);
@@ -34,6 +31,10 @@ fn print_costs(cluster: &Cluster, event: &str) {
         cluster.traffic.peak_at_bystander(),
         cluster.traffic.peak_of_a_node(Kind::Arp),
     );
+}
+
+fn dead_port(node: u32, is_dead: bool) -> Fault {
+    Fault::Port { node, lan: CLUSTER, sends: !is_dead, receives: !is_dead }
 }
 
 fn frames_in_a_minute(cluster: &mut Cluster) -> usize {
@@ -85,9 +86,9 @@ fn a_few_survivors_take_all_vips() {
     for survivors in [1, 3] {
         let mut cluster = at_rest(20, 40, 1);
         (survivors..20).for_each(|node| cluster.fault(Fault::Power(node, false)));
-        cluster.run(6000);
+        cluster.run(16_000);
         print_costs(&cluster, &format!("{survivors} survive"));
-        judge(&mut cluster, 5000.0, FIRST_HELLO).unwrap();
+        judge(&mut cluster, 15_000.0, FIRST_HELLO).unwrap();
     }
 }
 
@@ -100,6 +101,7 @@ fn one_faulty_node_has_the_same_limits_on_a_lan_of_any_size() {
         for (event, fault, length, gap, double) in [
             ("a stall", stop, 400, 420.0, 0.0),
             ("a paused virtual machine", Fault::Pause, 3000, FAILOVER, FIRST_HELLO),
+            ("a dead port", dead_port, 3000, FAILOVER, FIRST_HELLO),
             ("a drain", Fault::Drain, 5000, 0.0, WIRE),
             ("a power cut and a boot", |node, is_off| Fault::Power(node, !is_off), 3000, FAILOVER, WIRE),
         ] {

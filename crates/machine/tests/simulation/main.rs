@@ -613,7 +613,7 @@ fn every_fault_in_the_speakers_is_found() {
         (Bug::ForgetsEarlierKeys, keys::replaced),
         (Bug::NeverProbes, new_vips),
         (Bug::NoFence, stopped),
-        (Bug::StopsLate, partition),
+        (Bug::StopsLate, paused),
         (Bug::IgnoresKernels, noise),
         (Bug::TrustsTheClock, noise),
         (Bug::AdoptsNothing, upgrade),

@@ -93,6 +93,8 @@ fn is_healthy(cluster: &Cluster, node: u32, lan: Lan) -> bool {
     let has_objects = cluster.reaches_api_server(node)
         || !cluster.has_api_server
             && cluster.node(node).view == cluster.site
+            // The speaker may have been down while the kubelet got the last change.
+            && cluster.node(node).kept_snapshot.as_ref().is_some_and(|kept| kept.endpoints == cluster.site.endpoints)
             && object.ready
             && object.drain.is_none()
             && !object.cordoned;

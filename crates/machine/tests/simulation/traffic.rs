@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+/// The usual limit of ARP inspection on a port, in frames a second.
+pub(crate) const ARP_LIMIT: usize = 15;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Hello,
