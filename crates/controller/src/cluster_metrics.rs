@@ -13,7 +13,7 @@ pub(crate) static CLUSTER: &[Metric<Overview>] = &[
     Metric::gauge(
         "ironlb_eip_addresses",
         &["eip", "family"],
-        "The size of an Eip: the addresses that it can give out, without excluded ones \
+        "The size of an Eip: the addresses that it can allocate, without excluded ones \
          and those of nodes and gateways.",
         |all, series| add_per_family(all, series, |one| real(one.size)),
     ),

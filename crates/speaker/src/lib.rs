@@ -8,8 +8,7 @@
 //! does not answer, the claims of the last speaker, and the lock between two speakers of one node during an upgrade
 //! (`node_lock.rs`).
 //!
-//! The speaker has no rule of election, ARP or BGP. It writes only its Speaker object, and its node's own key in the
-//! statuses of BgpConf and BgpPeers.
+//! The speaker has no rule of election, ARP or BGP. It writes only its own Speaker, SpeakerSummary and Lease.
 //!
 //! Start reading at [`run()`], then `machine_loop.rs`.
 

@@ -88,7 +88,7 @@ fn addresses(page: &Page<'_>) -> Vec<String> {
 
 fn vip(report: &VipReport) -> String {
     let vip = &report.vip;
-    let eip = vip.eip.as_ref().map_or("which is in no Eip".to_owned(), |eip| format!("from Eip {eip}"));
+    let eip = vip.eip.as_ref().map_or("which is not in any Eip".to_owned(), |eip| format!("from Eip {eip}"));
     let mut text = format!("{}, {eip}, {}", vip.address, if vip.is_new { "not yet written" } else { "held" });
     if let Some(first) = &vip.shared_with {
         text.push_str(&format!(", shared with Service {first}, which had it first"));

@@ -232,7 +232,8 @@ pub(super) fn looping_message(eip: &Eip, looping: &BTreeMap<Prefix, BTreeSet<&No
 
     let aggregates = named(of_eip.map(|(aggregate, _)| aggregate));
     let names = named(nodes.iter());
-    let nodes = if nodes.len() == 1 { format!("node {names}") } else { format!("{} nodes ({names})", nodes.len()) };
+    let nodes =
+        if nodes.len() == 1 { format!("node {names}") } else { format!("{} ({names})", counted(nodes.len(), "node")) };
     Some(format!(
         "{nodes} would send packets for unused addresses of {aggregates} back to a router, and these packets loop: \
          give each node a discard route for it, see docs/bgp.md"
