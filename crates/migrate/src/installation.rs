@@ -139,7 +139,7 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// Flags lose their dashes, and `--flag=value` becomes two words.
+/// Flags lose their dashes, and a flag with `=` becomes two words.
 fn command_line_words(container: &Value) -> Vec<&str> {
     let arguments = items(&container["command"]).chain(items(&container["args"])).filter_map(Value::as_str);
     arguments.flat_map(|argument| argument.trim_start_matches('-').splitn(2, '=')).collect()
