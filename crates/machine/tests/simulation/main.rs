@@ -615,7 +615,7 @@ fn every_fault_in_the_speakers_is_found() {
         (Bug::NoFence, stopped),
         (Bug::StopsLate, paused),
         (Bug::IgnoresKernels, noise),
-        (Bug::TrustsTheClock, noise),
+        (Bug::TrustsTheClock, starved),
         (Bug::AdoptsNothing, upgrade),
         (Bug::LeavesAtOnce, planned),
         (Bug::IgnoresHellos, power_cut),
