@@ -212,7 +212,8 @@ pub fn interfaces(snapshot: &Snapshot, is_installed: bool) -> Vec<(Severity, Str
         } else {
             // Only the speakers know the interfaces, and they cannot report before the installation.
             let severity = if is_installed { Severity::Error } else { Severity::Warning };
-            let text = format!("Eip {}: not checked yet: repeat the check when ironlb's speakers run", eip.name);
+            let text =
+                format!("Eip {}: not checked yet: repeat the check once ironlb's speakers are running", eip.name);
             lines.push((severity, text));
         }
     }
@@ -242,7 +243,7 @@ fn uncertain_interface(snapshot: &Snapshot, eip: &Eip) -> Option<(Severity, Stri
 
     let outside = Pool::new(eip.pool.ranges(), &subnets).first()?;
     let start = format!(
-        "Eip {}: {outside} is in no node's subnet, so only the interface with the InternalIP answers",
+        "Eip {}: {outside} is not in any node's subnet, so only the interface with the InternalIP answers",
         eip.name
     );
     for node in undecided {

@@ -17,7 +17,7 @@ use crate::shell::quoted;
 
 pub const USUAL_NAMESPACE: &str = "metallb-system";
 
-const NO_POOL: &str = "found no address pool of MetalLB";
+const NO_POOL: &str = "no MetalLB address pools found";
 
 /// The kinds that describe the installation, or that only report.
 const OTHER_KINDS: [&str; 6] =
@@ -89,13 +89,13 @@ pub fn how_to_find_pools(converted: &Converted, directories: &[&Path]) -> Option
 
 fn report_unknown_installation(installation: &Installation, pools: &[Pool<'_>], peers: &[Peer<'_>], notes: &Notes) {
     if !installation.is_seen && !pools.is_empty() {
-        let text = "MetalLB's speakers were not found, so values.yaml lacks their class and their nodes: pass their \
-            DaemonSet with -f, or the chart's values with --values";
+        let text = "MetalLB's speakers were not found, so values.yaml does not include their load balancer class or \
+            node selection: pass their DaemonSet with -f, or the chart's values with --values";
         notes.add(Level::Loss, None, text.to_owned());
     }
     if !peers.is_empty() && installation.mode != Some(Mode::Native) && installation.version.is_none() {
-        let text = "MetalLB's BGP defaults depend on its mode and version, which only the speakers' DaemonSet with an \
-            image tag shows: check holdTime, ebgpMultihop, sourceAddress, localAs and localPref";
+        let text = "MetalLB's BGP defaults depend on its mode and version, which can only be read from a speaker \
+            DaemonSet with a versioned image tag: check holdTime, ebgpMultihop, sourceAddress, localAs and localPref";
         notes.add(Level::Loss, None, text.to_owned());
     }
 }
@@ -106,7 +106,8 @@ fn find_namespace(pools: &[Pool<'_>], roots: &[Field<'_>], notes: &Notes) -> Str
     if let Some(namespace) = fields.find_map(|field| field.object.namespace.clone()) {
         return namespace;
     }
-    let text = "No object names MetalLB's namespace. If it is not metallb-system, correct otherLoadBalancerNamespaces";
+    let text = "No object specifies MetalLB's namespace. If it is not metallb-system, correct \
+        otherLoadBalancerNamespaces";
     notes.add(Level::Remark, None, text.to_owned());
     USUAL_NAMESPACE.to_owned()
 }
@@ -120,7 +121,7 @@ fn check_single_namespace(objects: &[Object], notes: &Notes) {
     for (other, root) in placed.filter(|(other, _)| *other != own) {
         root.report(
             Level::Error,
-            &format!("is in namespace {other}, and {place} in {own}: choose MetalLB's with --namespace"),
+            &format!("is in namespace {other}, but {place} is in {own}: select MetalLB's namespace with --namespace"),
         );
     }
 }
@@ -153,7 +154,8 @@ fn check_duplicate(root: &Field<'_>, earlier: &Field<'_>) {
     if root.object.content() != earlier.object.content() {
         let place = earlier.place().map_or_else(String::new, |(file, line)| format!(" in {file}:{line}"));
         root.error(&format!(
-            "differs from another one{place}: pass the files of one cluster, or the result of `kubectl kustomize`"
+            "conflicts with another definition{place}: pass the files for a single cluster, or the output of `kubectl \
+             kustomize`"
         ));
     }
 }
@@ -294,15 +296,14 @@ fn report_unused(root: &Field<'_>) {
         | "Community" => {
             let version = root.get("apiVersion");
             if !["v1alpha1", "v1beta1", "v1beta2"].iter().any(|known| *version.value == format!("metallb.io/{known}")) {
-                version
-                    .report_loss("this version of ironlb does not know it, and reads the fields as those of v1beta1");
+                version.report_loss("this version of ironlb does not recognize it, and reads the object as v1beta1");
             }
             for key in ["kind", "metadata", "status"] {
                 root.get(key).mark_as_read();
             }
             root.report_unknown_fields();
         }
-        _ => root.report_loss("this version of ironlb does not know the kind, so its effect is lost"),
+        _ => root.report_loss("this version of ironlb does not recognize the kind, so the object is not converted"),
     }
 }
 
@@ -328,7 +329,8 @@ fn convert_pools(
         }
 
         if let Some(other) = earlier.iter().find(|other| !other.span.intersection(&eip.span).is_empty()) {
-            let text = format!("overlaps pool {}, which MetalLB rejects: pass the files of one cluster", other.name);
+            let text =
+                format!("overlaps pool {}, which MetalLB rejects: pass the files for a single cluster", other.name);
             pool.spec.get("addresses").error(&text);
         } else if written.iter().any(|other: &Value| other["metadata"] == object["metadata"]) {
             pool.spec.error("another pool has the same name");
@@ -372,7 +374,7 @@ fn report_local_services(pool: &Pool<'_>, eip: &Eip, services: Option<&[Arc<Serv
     });
     match affected {
         Some(service) => {
-            pool.spec.report_loss(&format!("{TEXT}, as for {}: check that the routers accept it", service.id))
+            pool.spec.report_loss(&format!("{TEXT} (this affects {}): check that the routers accept it", service.id))
         }
         None => pool.spec.remark(TEXT),
     }
@@ -415,8 +417,8 @@ fn convert_peers(
         if let Some(other) = written.iter().find(|other| peers::need_one_session(&other["spec"], &object["spec"])) {
             let other = other["metadata"]["name"].as_str().unwrap_or_default();
             peer.spec.report_loss(&format!(
-                "{other} has the same neighbor, and a node has one session with it: only the name that sorts first is \
-                 used"
+                "{other} has the same neighbor, and a node can have only one session with it: only the peer whose name \
+                 sorts first is used"
             ));
         }
         written.push(object);
@@ -432,7 +434,10 @@ fn validate<O: serde::de::DeserializeOwned, T>(
 ) -> Option<T> {
     let (read, issues) = translate(&serde_json::from_value(object.clone()).ok()?);
     for issue in issues.iter().filter(|issue| issue.reason == IssueReason::InvalidField) {
-        source.report(Level::Error, &format!("gives {} an invalid {}: {}", issue.object, issue.field, issue.message));
+        source.report(
+            Level::Error,
+            &format!("converts to {} with an invalid {}: {}", issue.object, issue.field, issue.message),
+        );
     }
     Some(read)
 }

@@ -135,9 +135,7 @@ impl Search<'_> {
         } else if let Some(text) = value["data"]["config"].as_str().filter(|text| text.contains("address-pools")) {
             match parse(text) {
                 Ok(config) => self.add(OLD_CONFIG, &config, place, namespace),
-                Err(_) => {
-                    self.notes.add(Level::Error, place.clone(), format!("{kind} data.config: this is not valid YAML"))
-                }
+                Err(_) => self.notes.add(Level::Error, place.clone(), format!("{kind} data.config: invalid YAML")),
             }
         } else if value.get("address-pools").is_some() {
             self.add(OLD_CONFIG, value, place, None);
@@ -155,8 +153,8 @@ impl Search<'_> {
         } else if kind.is_empty() && !value.is_null() {
             let file = quoted(place.as_ref().map_or("", |(file, _)| file));
             let text = format!(
-                "skipped, because it is not a Kubernetes object. If it has the values of MetalLB's chart, add --values \
-                 {file}"
+                "skipped, because it is not a Kubernetes object. If it contains values for MetalLB's chart, add \
+                 --values {file}"
             );
             self.notes.add(Level::Loss, place.clone(), text);
         } else if !["CustomResourceDefinition", "ClusterServiceVersion"].contains(&kind) {
@@ -170,7 +168,8 @@ impl Search<'_> {
         // `helm get values -o yaml` prints null for a release with the defaults.
         let is_default = values.is_null() || values.as_object().is_some_and(serde_json::Map::is_empty);
         if !is_default && VALUE_KEYS.iter().all(|key| values.get(key).is_none()) {
-            let text = "has no known value of MetalLB's chart: pass the output of `helm template` with -f instead";
+            let text = "does not look like a values file for MetalLB's chart: pass the output of `helm template` with \
+                -f instead";
             self.notes.add(Level::Error, place.clone(), text.to_owned());
         }
 
@@ -183,7 +182,7 @@ impl Search<'_> {
 
     fn report_embedded(&self, value: &Value, place: &Place) {
         if value.to_string().contains("metallb.io/v1") {
-            self.notes.add(Level::Loss, place.clone(), format!("may contain objects of MetalLB: {USE_CLUSTER}"));
+            self.notes.add(Level::Loss, place.clone(), format!("may contain MetalLB objects: {USE_CLUSTER}"));
         }
     }
 
@@ -259,10 +258,10 @@ fn syntax_error(file: &str, document: &str, error: &serde_saphyr::Error) -> (u64
     let line = error.location().map_or(1, |location| location.line());
     // The parser's message may quote the text.
     if document.to_lowercase().contains("password") {
-        return (line, "this is not valid YAML".to_owned());
+        return (line, "invalid YAML".to_owned());
     }
     let message = error.to_string();
-    (line, format!("this is not valid YAML: {}", message.split(" at line ").next().unwrap_or_default()))
+    (line, format!("invalid YAML: {}", message.split(" at line ").next().unwrap_or_default()))
 }
 
 fn is_content(line: &str) -> bool {

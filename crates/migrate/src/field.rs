@@ -154,7 +154,7 @@ impl<'a> Field<'a> {
         match self.value {
             // YAML appends a line without a colon to the previous value. A later message could then show a password.
             Value::String(text) if text.split_whitespace().skip(1).any(|word| word.starts_with("password")) => {
-                self.error("continues with a password: check the colon and the indentation of the next line");
+                self.error("appears to include a password: check the colon and the indentation of the next line");
                 None
             }
             Value::String(text) if self.why_unrendered(text).is_none() => {
@@ -286,7 +286,7 @@ impl<'a> Field<'a> {
             if was_read {
                 child.report_unknown_fields();
             } else {
-                child.report_loss("this version of ironlb does not know the field, so its effect is lost");
+                child.report_loss("this version of ironlb does not recognize the field, so it is not converted");
             }
         }
     }

@@ -102,8 +102,8 @@ impl Installation {
 
         if serde_json::from_value(root.value.clone()).is_ok_and(|object| daemon_set(&object).is_none()) {
             root.remark(
-                "ironlb does not recognize this name and will not wait: stop MetalLB's controller before you apply the \
-                 Eips",
+                "ironlb does not recognize this name and will not wait for MetalLB: stop MetalLB's controller before \
+                 you apply the Eips",
             );
         }
     }
@@ -129,7 +129,10 @@ impl Installation {
 
         root.require_rendered(&json!([class, speaker]).to_string());
         if self.is_seen && (class != self.class || speaker != self.speaker) {
-            root.report_loss("overrides other settings of the speakers: check the class and the nodes in values.yaml");
+            root.report_loss(
+                "overrides speaker settings from another source: check the class and the node selection \
+                in values.yaml",
+            );
         }
         *self = Self { is_seen: true, class, mode: mode.or(self.mode), version: self.version, speaker };
     }

@@ -109,8 +109,8 @@ pub(crate) fn bfd(spec: &Field<'_>) -> Value {
     let echo = spec.get("echoMode");
     if echo.is_true() {
         echo.report_loss(
-            "ironlb sends no echo packets: only receiveInterval and transmitInterval decide how soon a failure is \
-             found",
+            "ironlb does not send echo packets: only receiveInterval and transmitInterval determine how quickly a \
+             failure is detected",
         );
     }
     let passive = spec.get("passiveMode");
@@ -176,7 +176,7 @@ pub(crate) fn bgp_peer(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
 /// `None` for a field that is set, and that MetalLB ignores in this mode.
 fn unless_frr_k8s(field: Field<'_>, mode: Option<Mode>) -> Option<Field<'_>> {
     if mode == Some(Mode::FrrK8s) && field.is_set() {
-        field.remark("left out, because it has no effect in MetalLB's mode frr-k8s");
+        field.remark("omitted, because it has no effect in MetalLB's frr-k8s mode");
         return None;
     }
     Some(field)
@@ -200,7 +200,7 @@ fn conf(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
 
     let vrf = spec.get("vrf");
     if vrf.is_set() {
-        vrf.report_loss("ironlb has no VRFs: the BgpPeer has conf.adminDown, so this router gets no routes");
+        vrf.report_loss("ironlb does not support VRFs: the BgpPeer sets conf.adminDown, so this router gets no routes");
         conf["adminDown"] = true.into();
     }
     let router_id = spec.get("routerID");
@@ -222,7 +222,7 @@ fn bfd_of(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
     let profile = peer.spec.get("bfdProfile");
     let Some(name) = profile.text() else { return Value::Null };
     let mut bfd = around.profiles.get(&name).cloned().unwrap_or_else(|| {
-        profile.report_loss("there is no such BFDProfile, so BFD has ironlb's default intervals");
+        profile.report_loss("there is no such BFDProfile, so BFD uses ironlb's default intervals");
         json!({"enabled": true})
     });
 
@@ -231,8 +231,8 @@ fn bfd_of(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
     } else if peer.is_internal() && peer.spec.get("interface").text().is_none() {
         // FRR decides by the node's subnets, which the input does not show.
         profile.report_loss(
-            "ironlb does not choose multihop BFD for an iBGP peer by itself: set bfd.multihop if the router is outside \
-             the nodes' subnets",
+            "ironlb does not enable multihop BFD for an iBGP peer automatically: set bfd.multihop if the router is \
+             outside the nodes' subnets",
         );
     }
     bfd
@@ -285,7 +285,8 @@ fn read_seconds(field: &Field<'_>) -> Option<i64> {
     };
     if duration.subsec_nanos() != 0 {
         field.report_loss(
-            "ironlb supports only whole seconds: the time is rounded down, and less than a second gives the default",
+            "ironlb supports only whole seconds: the duration is rounded down, and a value below one second falls back \
+             to the default",
         );
     }
     let seconds = duration.as_secs();

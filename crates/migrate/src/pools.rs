@@ -124,7 +124,10 @@ pub(crate) fn advertised<'p, 'a>(spec: &Field<'a>, pools: &'p mut [Pool<'a>]) ->
 fn read_nodes(spec: &Field<'_>) -> Vec<Selector> {
     let services = spec.get("serviceSelectors");
     if services.is_set() {
-        services.report_loss("ironlb announces all Services of an Eip, also those that these selectors leave out");
+        services.report_loss(
+            "ironlb announces all Services of an Eip, including those that these selectors do not \
+            match",
+        );
     }
     let nodes = selectors::read(&spec.get("nodeSelectors"));
     if nodes.is_empty() { vec![Selector::default()] } else { nodes }
@@ -257,13 +260,13 @@ fn set_namespaces(eip: &mut Value, allocation: &Field<'_>, cluster: Option<&Clus
             eip["disable"] = true.into();
         }
         let fix = if would_serve_all {
-            "the Eip gives no new address until you list the namespaces in it and remove `disable`"
+            "the Eip does not allocate addresses until you list the namespaces in it and remove `disable`"
         } else if cluster.is_some() {
             "the Eip lists the current namespaces, and you must add new ones to it"
         } else {
-            "namespaces that only the other selectors select get no address until you list them in the Eip"
+            "namespaces that match only the other selectors get no address until you list them in the Eip"
         };
-        field.report_loss(&format!("ironlb selects namespaces by one set of labels: {fix}"));
+        field.report_loss(&format!("ironlb selects namespaces by a single set of labels: {fix}"));
     }
 
     eip["namespaces"] = unless_empty(names);
@@ -277,8 +280,8 @@ fn service_selector(field: &Field<'_>) -> Value {
         return selectors::to_json_unless_empty(&union);
     }
     field.report_loss(
-        "ironlb has one serviceSelector: only Services of the first one get new addresses; give all these Services a \
-         common label",
+        "ironlb supports a single serviceSelector: only Services that match the first one get new addresses; give all \
+         these Services a common label",
     );
     selectors.first().map_or(Value::Null, selectors::to_json)
 }
@@ -327,7 +330,10 @@ fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
     } else {
         eip["bgp"]["enabled"] = true.into();
         if eip["nodeSelector"] != bgp_nodes {
-            let text = format!("Eip {} has one nodeSelector: the nodes for Layer 2 also advertise by BGP", pool.name);
+            let text = format!(
+                "Eip {} has a single nodeSelector: the nodes selected for Layer 2 also advertise by BGP",
+                pool.name
+            );
             main.spec.get("nodeSelectors").report_loss(&text);
         }
     }
@@ -372,7 +378,8 @@ fn interfaces(pool: &Pool<'_>) -> Vec<String> {
     if !open.is_empty() {
         for one in limited {
             if !open.iter().any(|other| includes(&other.nodes, &one.nodes)) {
-                let effect = "these nodes may answer on any interface, because another advertisement names none";
+                let effect = "these nodes may answer on any interface, because another advertisement does not restrict \
+                    the interfaces";
                 report_lost_interfaces(pool, one, effect);
             }
         }
@@ -421,7 +428,7 @@ fn routes(main: &Bgp<'_>, pool: &Pool<'_>, around: &Surroundings<'_>) -> Value {
             continue;
         }
         // The route stays, with the attributes of the main route.
-        let effect = "the peers of this advertisement get the value of another one";
+        let effect = "the peers of this advertisement get the value from another advertisement";
         if one.local_pref != local_pref {
             report_lost_route_field(pool, one, "localPref", effect);
         }
@@ -449,7 +456,7 @@ fn is_same_route(one: &Bgp<'_>, other: &Bgp<'_>) -> bool {
 }
 
 fn report_lost_route_field(pool: &Pool<'_>, advertisement: &Bgp<'_>, field: &str, effect: &str) {
-    let text = format!("Eip {} has one kind of route for all its peers: {effect}", pool.name);
+    let text = format!("Eip {} advertises the same routes to all its peers: {effect}", pool.name);
     advertisement.spec.get(field).report_loss(&text);
 }
 
@@ -459,7 +466,8 @@ fn peers_of_eip(pool: &Pool<'_>) -> BTreeSet<String> {
     for one in &pool.bgp {
         let of_these_nodes = pool.bgp.iter().filter(|other| includes(&other.nodes, &one.nodes));
         if united_peers(of_these_nodes) != peers {
-            let text = format!("Eip {} has one list of peers: these nodes also advertise to the others", pool.name);
+            let text =
+                format!("Eip {} has a single list of peers: these nodes also advertise to the other peers", pool.name);
             one.spec.get("peers").report_loss(&text);
         }
     }
@@ -501,7 +509,7 @@ pub(crate) fn name(field: &Field<'_>) -> String {
         return name;
     }
     field.report_loss(&format!(
-        "Kubernetes does not allow this name, so it is now {valid}: change the Services that name it"
+        "Kubernetes does not allow this name, so it is now {valid}: update the Services that refer to it"
     ));
     valid
 }

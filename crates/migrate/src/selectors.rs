@@ -96,12 +96,13 @@ pub(crate) fn for_nodes(selectors: &[Selector], nodes: &BTreeMap<String, Labels>
     }
     if let Some(by_hostname) = select_by_hostname(selectors, nodes) {
         field.report_loss(
-            "ironlb has one nodeSelector: it now lists the current nodes, and you must add new nodes to it",
+            "ironlb supports a single nodeSelector: it now lists the current nodes, and you must add new nodes to it",
         );
         return to_json(&by_hostname);
     }
     field.report_loss(
-        "ironlb has one nodeSelector: only the nodes of the first one announce; give all these nodes a common label",
+        "ironlb supports a single nodeSelector: only nodes that match the first one announce; give all these nodes a \
+         common label",
     );
     selectors.first().map_or(Value::Null, to_json)
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use ironlb_diagnose::escaped;
 
-pub(crate) const USE_CLUSTER: &str = "render it first, or leave out -f to read the cluster";
+pub(crate) const USE_CLUSTER: &str = "render it first, or omit -f to read from the cluster";
 
 /// The message for a text in this file, if the text has a template or a variable.
 pub(crate) fn unrendered(file: &str, text: &str) -> Option<String> {

@@ -99,7 +99,7 @@ fn advertisements_become_fields_of_the_eip() {
         (
             &["L2Advertisement l {nodeSelectors: [{matchLabels: {a: '1'}}, {matchLabels: {b: '1'}}]}"],
             "protocol: layer2, nodeSelector: {matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [a, b]}]}",
-            &["spec.nodeSelectors: ironlb has one"],
+            &["spec.nodeSelectors: ironlb supports a single"],
         ),
         (
             &[
@@ -258,7 +258,7 @@ fn restrictions_of_a_pool_also_hold_for_requests() {
         (
             "serviceAllocation: {namespaceSelectors: [{matchExpressions: [{key: z, operator: Exists}]}]}",
             "disable: true, priority: 1, serviceSelector: {}".into(),
-            &["gives no new address"],
+            &["does not allocate"],
         ),
         (
             "serviceAllocation: {serviceSelectors: [{matchLabels: {a: x}}, {matchLabels: {b: x}}]}",
@@ -394,7 +394,7 @@ fn nothing_is_dropped_silently() {
         ("BFDProfile f {echoMode: true}", "spec.echoMode"),
         ("BFDProfile f {passiveMode: true}", "spec.passiveMode"),
         (&PEER.replace('}', ", holdTime: 500ms}"), "spec.holdTime: ironlb supports only whole seconds"),
-        ("Novelty n {}", "does not know the kind"),
+        ("Novelty n {}", "does not recognize the kind"),
         ("FRRConfiguration own {}", "does not run FRR"),
         ("{kind: ConfigMap, metadata: {name: bgpextras}, data: {extras: metallb}}", "does not run FRR"),
         ("{apiVersion: metallb.io/v2, kind: Community, metadata: {name: c}}", "apiVersion"),
@@ -486,7 +486,7 @@ fn no_password_is_written_or_shown() {
 #[test]
 fn a_field_with_foreign_text_is_refused_and_not_quoted() {
     for (given, error) in [
-        ("interface: e1\n password s7357", "spec.interface: continues"),
+        ("interface: e1\n password s7357", "spec.interface: appears to include"),
         ("interface: e1, passwordSecret: {name: 'a\", \"b'}", "spec.passwordSecret.name: must be"),
     ] {
         let converted = of_lines(&[POOL, &format!("BGPPeer r {{myASN: 1, peerASN: 2, {given}}}")]);

@@ -85,7 +85,7 @@ fn an_aggregate_is_lost_for_a_service_with_the_policy_local() {
     use ironlb_model::TrafficPolicy as Policy;
     for (length, seen, loss) in [
         (24, None, Some("Local")),
-        (24, Some(("a/x 1 192.0.2.7 -", Policy::Local)), Some("as for a/x")),
+        (24, Some(("a/x 1 192.0.2.7 -", Policy::Local)), Some("affects a/x")),
         (24, Some(("a/x 1 192.0.2.7 -", Policy::Cluster)), None),
         (24, Some(("a/x 1 10.9.9.9 -", Policy::Local)), None),
         (32, None, None),

@@ -41,10 +41,10 @@ fn an_error_has_file_and_line() {
     for (text, error) in [
         (LONG.replace("10.0.1.0/24", "10.0.1.0/33"), "a.yaml:3: IPAddressPool p spec.addresses[1]: "),
         (LONG.replace("true", "maybe"), "a.yaml:3: IPAddressPool p spec.autoAssign: must be true or false"),
-        (LONG.replace("  addresses", "   addresses"), "a.yaml:9: this is not valid YAML"),
+        (LONG.replace("  addresses", "   addresses"), "a.yaml:9: invalid YAML"),
         (
             format!("{LONG}{}", LONG.replace("1.0", "2.0")),
-            "a.yaml:14: IPAddressPool p: differs from another one in a.yaml:3",
+            "a.yaml:14: IPAddressPool p: conflicts with another definition in a.yaml:3",
         ),
         (
             format!("{LONG}{}", LONG.replace("name: p", "name: q")),
@@ -52,10 +52,13 @@ fn an_error_has_file_and_line() {
         ),
         (OLD.to_owned(), "a.yaml:1: ConfigMap address-pools[0].protocol: must be layer2 or bgp"),
         (yaml(&[POOL, "BGPPeer r {myASN: 1, peerASN: 2}"]), "a.yaml:3: BGPPeer r spec.peerAddress: is missing"),
-        (yaml(&[POOL, &PEER.replace("10.0.0.1", "router")]), "a.yaml:3: BGPPeer r spec: gives BgpPeer r an invalid"),
+        (
+            yaml(&[POOL, &PEER.replace("10.0.0.1", "router")]),
+            "a.yaml:3: BGPPeer r spec: converts to BgpPeer r with an invalid",
+        ),
         (yaml(&[POOL, "BGPAdvertisement b {communities: [mine]}"]), "a.yaml:3: BGPAdvertisement b spec.communities[0]"),
         (format!("{LONG}...\nkind: Service"), "a.yaml:12: expected --- between two documents"),
-        ("kind: Service".to_owned(), "found no address pool"),
+        ("kind: Service".to_owned(), "no MetalLB address pools"),
     ] {
         assert_first(&of_files(&[("a.yaml", &text)], None), Level::Error, error);
     }
@@ -114,10 +117,10 @@ fn a_document_that_may_change_metallb_counts_as_lost() {
         (object("Application", ""), "`argocd app manifests 'metallb'`"),
         (object("ApplicationSet", ""), "`argocd app manifests APPLICATION`"),
         (object("Kustomization", "path: ./lb"), "`flux build kustomization 'metallb' -n 'cd' --path './lb'`"),
-        (object("Policy", "objects: [apiVersion: metallb.io/v1beta1]"), "may contain objects"),
+        (object("Policy", "objects: [apiVersion: metallb.io/v1beta1]"), "may contain MetalLB objects"),
         ("loadBalancerClass: c".to_owned(), "add --values 'metallb/b.yaml'"),
         ("{kind: BFDProfile, metadata: {name: f}}".to_owned(), "BFDProfile f apiVersion"),
-        (speaker("", "0.15.2", &["--ignore-exclude-lb"]), "overrides other settings"),
+        (speaker("", "0.15.2", &["--ignore-exclude-lb"]), "overrides speaker settings"),
     ] {
         let converted = beside_complete(("metallb/b.yaml", &text));
         assert_notes(&converted, Level::Loss, &[loss]);
@@ -175,7 +178,7 @@ fn objects_of_two_namespaces_are_not_mixed() {
     let own = in_namespace("lb", POOL);
     for other in [PEER, &speaker("", "0.15.2", &["--lb-class=c"])] {
         let converted = of_files(&[("a.yaml", &own), ("b.yaml", &in_namespace("shop", other))], None);
-        assert_first(&converted, Level::Error, "is in namespace shop, and a.yaml:1 in lb");
+        assert_first(&converted, Level::Error, "is in namespace shop, but a.yaml:1 is in lb");
     }
     let text = yaml(&[&in_namespace("a", PEER), POOL]);
     let notes = Notes::default();
