@@ -30,7 +30,7 @@ impl OtherService {
 
 impl fmt::Display for OtherService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.is_named { write!(f, "Service {}", self.id) } else { f.write_str("a Service of another namespace") }
+        if self.is_named { write!(f, "Service {}", self.id) } else { f.write_str("a Service in another namespace") }
     }
 }
 
@@ -244,8 +244,8 @@ impl RefusalCause {
     }
 }
 
-const ALLOW_NODE_ADDRESS: &str = "to use it on purpose, list it as a single address in spec.address of the Eip and set \
-    spec.allowNodeAddresses: true (docs/eip.md has the risks)";
+const ALLOW_NODE_ADDRESS: &str = "to use it anyway, list it as a single address in spec.address of the Eip and set \
+    spec.allowNodeAddresses: true (see docs/eip.md for the risks)";
 
 impl fmt::Display for RefusalCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -264,8 +264,9 @@ impl fmt::Display for RefusalCause {
             }
             Self::WaitingForEip { address } => write!(
                 f,
-                "this Service had {address} before its status was lost, and waits for up to {} minutes for an Eip with \
-                 this address; create the Eip, or remove annotation ironlb.io/allocation to get another address now",
+                "this Service had {address} before its status was lost, and is waiting up to {} minutes for an Eip \
+                 with this address; create the Eip, or remove annotation ironlb.io/allocation to get another address \
+                 now",
                 crate::overlay::RESTORE_WAIT.as_secs() / 60
             ),
             Self::EipDeleting { eip } => write!(f, "Eip {eip} is being deleted; name another Eip in annotation {EIP}"),
@@ -275,12 +276,12 @@ impl fmt::Display for RefusalCause {
             Self::EipUnreadable { eip } => write!(
                 f,
                 "spec.address, spec.exclude or spec.reservations of Eip {eip} has an error, so the Eip allocates no \
-                 addresses; the conditions of the Eip say what to correct"
+                 addresses; see the Eip's conditions for details"
             ),
             Self::EipNotForService { eip } => write!(
                 f,
                 "Eip {eip} has spec.enforceSelectors: true, and its namespaces or selectors do not match this Service; \
-                 change spec.namespaces, spec.namespaceSelector or spec.serviceSelector of the Eip, or use another Eip"
+                 change the Eip's spec.namespaces, spec.namespaceSelector or spec.serviceSelector, or use another Eip"
             ),
             Self::EipInOverlap { eip, first } => write!(
                 f,
@@ -299,21 +300,21 @@ impl fmt::Display for RefusalCause {
                     let nodes: Vec<String> = reporters.iter().map(|node| format!("node {node}")).collect();
                     write!(
                         f,
-                        "; some addresses are not allocated because of the report of {} (kubectl get speakers)",
+                        "; some addresses are reported as in use by {} (kubectl get speakers)",
                         nodes.join(", ")
                     )?;
                 }
-                f.write_str("; enlarge spec.address, or delete a Service that has one of the addresses")
+                f.write_str("; expand spec.address, or delete a Service that has one of the addresses")
             }
             Self::QuotaExceeded { eip, namespace, used, limit } => write!(
                 f,
-                "namespace {namespace} has {used} {} of Eip {eip}, and the Eip allows {limit}; delete a Service, share \
-                 an address, or raise spec.quota.addressesPerNamespace of the Eip",
+                "namespace {namespace} has {used} {} from Eip {eip}, which allows {limit}; delete a Service, share an \
+                 address, or raise the Eip's spec.quota.addressesPerNamespace",
                 if *used == 1 { "address" } else { "addresses" },
             ),
             Self::WrongFamily { eip, family } => write!(
                 f,
-                "Eip {eip} has no {family} address; add some to its spec.address, or name another Eip in annotation \
+                "Eip {eip} has no {family} address; add a range to its spec.address, or name another Eip in annotation \
                  {EIP}"
             ),
             Self::RequestUnreadable { text } => write!(
@@ -323,19 +324,19 @@ impl fmt::Display for RefusalCause {
             ),
             Self::RequestWrongFamily { address } => write!(
                 f,
-                "the requested address {address} is {}, which this Service does not have; change spec.ipFamilies and \
-                 spec.ipFamilyPolicy, or request another address",
+                "the requested address {address} is {}, but this Service does not use that family; change \
+                 spec.ipFamilies and spec.ipFamilyPolicy, or request another address",
                 IpFamily::of(*address)
             ),
             Self::RequestOutsideEip { address, eip } => write!(
                 f,
-                "the requested address {address} is not in Eip {eip}; request an address of this Eip, or name another \
-                 Eip in annotation {EIP}"
+                "the requested address {address} is not in Eip {eip}; request an address from this Eip, or name \
+                 another Eip in annotation {EIP}"
             ),
             Self::RequestOutsideEveryEip { address } => write!(
                 f,
-                "the requested address {address} is not in any Eip; request another address, or add this one to \
-                 spec.address of an Eip"
+                "the requested address {address} is not in any Eip; request another address, or add this one to an \
+                 Eip's spec.address"
             ),
             Self::RequestExcluded { address, eip } => write!(
                 f,
@@ -360,8 +361,8 @@ impl fmt::Display for RefusalCause {
             Self::InConflict { address, eip, mac, node } => write!(
                 f,
                 "a host outside the cluster with MAC address {mac} uses the requested address {address} of Eip {eip}, \
-                 as node {node} reports; give that host another address, and this Service gets the address five \
-                 minutes later, or request another address"
+                 according to node {node}; request another address, or change that host's address and wait five \
+                 minutes"
             ),
             Self::RequestTaken { address, by, port: Some(port) } => write!(
                 f,
@@ -381,8 +382,8 @@ impl fmt::Display for RefusalCause {
             ),
             Self::SharingForbidden { address, by, sharing: Sharing::Namespace } => write!(
                 f,
-                "{by} has the requested address {address}, and the Eip lets only Services of one namespace share; \
-                 request another address, or set spec.sharing of the Eip to Cluster"
+                "{by} has the requested address {address}, and the Eip allows sharing only within a namespace; request \
+                 another address, or set the Eip's spec.sharing to Cluster"
             ),
             Self::SharingForbidden { address, by, .. } => write!(
                 f,
@@ -400,19 +401,19 @@ impl fmt::Display for RefusalCause {
             ),
             Self::HeldByOther { address, by: Some(other), .. } if other.product == Product::ServiceLb => write!(
                 f,
-                "the status has {address}, and {other} serves this Service, so ironlb does not change or announce the \
-                 address; {}",
+                "the status lists {address}, and {other} serves this Service, so ironlb does not change or announce \
+                 the address; {}",
                 other.product.limit()
             ),
             Self::HeldByOther { address, by: Some(other), .. } => write!(
                 f,
-                "the status has {address}, and {other} serves this Service, so ironlb does not change or announce the \
-                 address; to hand it over from {}, follow the migration guide",
+                "the status lists {address}, and {other} serves this Service, so ironlb does not change or announce \
+                 the address; to take it over from {}, follow the migration guide",
                 other.product.name()
             ),
             Self::HeldByOther { service, address, by: None } => write!(
                 f,
-                "the status has {address}, which ironlb did not allocate and no Eip can allocate; to keep it, add it \
+                "the status lists {address}, which ironlb did not allocate and no Eip can allocate; to keep it, add it \
                  to an Eip (the address of a node also needs spec.allowNodeAddresses); to get a new address after the \
                  other load balancer is gone, run `{}`",
                 cleanup_command(service)
@@ -420,42 +421,42 @@ impl fmt::Display for RefusalCause {
             Self::OtherLoadBalancer { other, class } => {
                 write!(
                     f,
-                    "{other} serves this Service as well, so ironlb gives it no new address; {}",
+                    "{other} serves this Service as well, so ironlb does not assign it a new address; {}",
                     other.product.fix(class)
                 )
             }
             Self::OpenElbRunning { what } => write!(
                 f,
-                "OpenELB is still in this cluster, so ironlb only observes; remove {} (docs/migration-from-openelb.md \
-                 says how), and ironlb takes the addresses over as they are",
+                "OpenELB is still in this cluster, so ironlb only observes; remove {} (see \
+                 docs/migration-from-openelb.md), and ironlb will take over the addresses unchanged",
                 what.join(", ")
             ),
             Self::OpenElbAfterTakeOver { what } => write!(
                 f,
-                "ironlb found OpenELB after it had taken over, so ironlb still announces all addresses, but gives no \
-                 new one to a Service with annotation {OPT_IN}: openelb; remove {}, or uninstall ironlb to go back \
-                 (docs/migration-from-openelb.md says how)",
+                "OpenELB was found after the migration, so ironlb still announces all addresses, but does not assign \
+                 new ones to Services with annotation {OPT_IN}: openelb; remove {}, or uninstall ironlb to roll back \
+                 (see docs/migration-from-openelb.md)",
                 what.join(", ")
             ),
             Self::StatusContended { by: Some(by) } => write!(
                 f,
-                "{by} keeps changing the status back, so ironlb waits for up to ten minutes before it writes the \
-                 address again; let only one of the two serve this Service"
+                "{by} keeps reverting the status, so ironlb waits up to ten minutes before writing the address again; \
+                 make sure that only one controller serves this Service"
             ),
             Self::StatusContended { by: None } => f.write_str(
-                "another controller keeps clearing the status, so ironlb waits for up to ten minutes before it writes \
-                 the address again; stop that controller (often that of a former load balancer; the audit log of the \
-                 API server has its name), and restart ironlb's controller to end the wait",
+                "another controller keeps clearing the status, so ironlb waits up to ten minutes before writing the \
+                 address again; stop that controller (often left over from a previous load balancer; the API server's \
+                 audit log shows its name), and restart ironlb's controller to reset the backoff",
             ),
             Self::NoLongerSelected { class: None, opt_in: OptIn::Mistaken } => write!(
                 f,
-                "annotation {OPT_IN} is not exactly {OPT_IN_IRONLB}, and the Service keeps its address; set the \
+                "annotation {OPT_IN} is not exactly {OPT_IN_IRONLB}, but the Service keeps its address; set the \
                  annotation to {OPT_IN_IRONLB}, or to none to release the address"
             ),
             Self::NoLongerSelected { class, .. } => write!(
                 f,
-                "ironlb's settings no longer select this Service, and it keeps its address; {}, or hand the Service to \
-                 another load balancer (docs/other-load-balancers.md says how)",
+                "ironlb's settings no longer select this Service, but it keeps its address; {}, or hand the Service to \
+                 another load balancer (see docs/other-load-balancers.md)",
                 class.as_ref().map_or_else(
                     || "set the chart value serviceSelection to all".to_owned(),
                     |class| format!("add {class} to the chart value loadBalancerClass")
@@ -463,58 +464,59 @@ impl fmt::Display for RefusalCause {
             ),
             Self::PoolMissing { address } => write!(
                 f,
-                "{address} is no longer in any Eip, and this Service keeps it; if clients need it, create an Eip with \
+                "{address} is no longer in any Eip, but this Service keeps it; if clients need it, create an Eip with \
                  the address, because a speaker that restarts forgets the old Eip's settings, such as its interface \
                  and gateways"
             ),
             Self::HeldOutsideEip { address, eip } => {
-                write!(f, "{address} is no longer in spec.address of Eip {eip}, and this Service keeps it")
+                write!(f, "{address} is no longer in spec.address of Eip {eip}, but this Service keeps it")
             }
             Self::HeldExcluded { address, eip } => {
-                write!(f, "Eip {eip} excludes {address}, and this Service keeps it")
+                write!(f, "Eip {eip} excludes {address}, but this Service keeps it")
             }
             Self::HeldInConflict { address, mac } => write!(
                 f,
-                "a host outside the cluster with MAC address {mac} also uses {address}, and this Service keeps it"
+                "a host outside the cluster with MAC address {mac} also uses {address}, but this Service keeps it"
             ),
             Self::HeldInUse { address, by } if by.is_node() => write!(
                 f,
-                "{address} is {by}, and the Service keeps the address; request another address, or {ALLOW_NODE_ADDRESS}"
+                "{address} is {by}, but the Service keeps the address; request another address, or \
+                 {ALLOW_NODE_ADDRESS}"
             ),
             Self::HeldInUse { address, by } => write!(
                 f,
-                "{address} is {by}, so clients may not reach this Service, and the Service keeps the address; request \
-                 another address"
+                "{address} is {by}, so clients may not reach this Service, which keeps the address; request another \
+                 address"
             ),
             Self::HeldInOtherEip { address, eip, named } => write!(
                 f,
-                "{address} is in {}, but this Service names Eip {named}, and the Service keeps the address; to move \
-                 it, remove annotation {EIP} and then set it again, without a request for this address and not with \
-                 kubectl replace; to keep it, name the Eip that has it",
+                "{address} is in {}, but this Service names Eip {named}; the Service keeps the address; to move it, \
+                 remove annotation {EIP} and any request for this address, then set the annotation again (do not use \
+                 kubectl replace); to keep it, name the Eip that contains it",
                 eip.as_ref().map_or_else(|| "no Eip".to_owned(), |eip| format!("Eip {eip}"))
             ),
             Self::HeldAgainstReservation { address, eip, index } => write!(
                 f,
-                "{address} is reserved for other Services in Eip {eip} (spec.reservations[{index}]), and this Service \
+                "{address} is reserved for other Services in Eip {eip} (spec.reservations[{index}]), but this Service \
                  keeps it; request another address to release it"
             ),
             Self::HeldByOlderRule { address, requested } => write!(
                 f,
-                "OpenELB 0.5 gave {address}, because spec.loadBalancerIP requests it, and this Service keeps it; the \
-                 annotation requests {requested}: remove one of the two requests"
+                "this Service keeps {address}, which OpenELB 0.5 assigned from spec.loadBalancerIP, but the annotation \
+                 requests {requested}; remove one of the two requests"
             ),
             Self::RequestIgnored { by, requested } => write!(
                 f,
-                "{by} requests {}, but the Service had another address before ironlb read this annotation, and keeps \
-                 it; correct the annotation, or to move the Service, remove each annotation with this request and then \
-                 set it again, but not with kubectl replace",
+                "{by} requests {}, but the Service keeps the address that it had before ironlb read this annotation; \
+                 correct the annotation, or move the Service by removing every annotation with this request and then \
+                 adding it again (do not use kubectl replace)",
                 requested.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
             ),
             Self::RequestsDisagree { counts, ignored } => {
                 write!(
                     f,
-                    "{counts} takes precedence, and {ignored} requests something else; remove the ignored request to \
-                     keep the address, or remove the other one to apply it"
+                    "{counts} takes precedence over {ignored}, which requests something else; remove the ignored \
+                     request to keep the address, or remove the other one to apply it"
                 )
             }
             Self::SharedClash { address, with, port: Some(port) } => write!(
@@ -530,14 +532,14 @@ impl fmt::Display for RefusalCause {
             ),
             Self::SharedByOlderRule { address, with } => write!(
                 f,
-                "{with} also has {address}, and the current rules would not allow this; both keep the address: give \
-                 both Services the same annotation {SHARING_KEY} and let spec.sharing of the Eip allow them to share, \
-                 or request another address"
+                "{with} also has {address}, which the current rules would not allow, but both keep the address; give \
+                 both Services the same annotation {SHARING_KEY} and allow sharing in the Eip's spec.sharing, or \
+                 request another address"
             ),
             Self::VipInExternalIps { address, by } => write!(
                 f,
-                "{by} lists {address} in spec.externalIPs, so it may get the traffic of this Service; remove the \
-                 entry, or ask an administrator, for whom ironlb explain names that Service"
+                "{by} lists {address} in spec.externalIPs, so it may receive this Service's traffic; remove the entry, \
+                 or ask an administrator to find that Service with ironlb explain"
             ),
             Self::ExternalIpTaken { address, by } => write!(
                 f,
@@ -570,7 +572,7 @@ impl fmt::Display for PortText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(port, other) = self;
         if !other.is_named {
-            return f.write_str("one of the ports of this Service");
+            return f.write_str("one of this Service's ports");
         }
         let transport = match port.transport {
             Transport::Tcp => "TCP",

@@ -51,8 +51,8 @@ impl fmt::Display for User {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Node(node) => write!(f, "the address of node {node}"),
-            Self::Interface { node, interface } => write!(f, "an address of interface {interface} of node {node}"),
-            Self::OtherInterface(node) => write!(f, "an address of an interface of node {node}"),
+            Self::Interface { node, interface } => write!(f, "an address of interface {interface} on node {node}"),
+            Self::OtherInterface(node) => write!(f, "an address of an interface on node {node}"),
             Self::Gateway(node) => write!(f, "the default gateway of node {node}"),
             Self::EipGateway(eip) => write!(f, "in spec.gateways of Eip {eip}"),
             Self::Router(peer) => write!(f, "the address of the router in BgpPeer {peer}"),
@@ -60,9 +60,9 @@ impl fmt::Display for User {
             // The Service may belong to another tenant.
             Self::Service(_) => f.write_str("in spec.clusterIPs or spec.externalIPs of a Service"),
             Self::SubnetEnd { subnet, node } => {
-                write!(f, "the first or last address of subnet {subnet} of node {node}")
+                write!(f, "the first or last address of subnet {subnet} on node {node}")
             }
-            Self::NoHost => f.write_str("an address that no host in the network can have"),
+            Self::NoHost => f.write_str("not a routable unicast address"),
         }
     }
 }

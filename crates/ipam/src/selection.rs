@@ -50,18 +50,17 @@ pub fn how_to_opt_in(service: &Service, why: NotOurs, snapshot: &Snapshot) -> Op
     match why {
         NotOurs::OtherAnnotation if service.opt_in == OptIn::Mistaken => Some(format!(
             "annotation {OPT_IN} is not exactly {OPT_IN_IRONLB}; set it to {OPT_IN_IRONLB}, and if the Service has \
-             annotations of Porter, rename them to {EIP} and {PROTOCOL}"
+             Porter annotations, rename them to {EIP} and {PROTOCOL}"
         )),
         NotOurs::NotAnnotated if asks_for_an_eip(service, snapshot) => Some(format!(
-            "it has no annotation {OPT_IN}; set that to {OPT_IN_IRONLB}, or serve all Services with the chart value \
-             serviceSelection: all"
+            "it has no annotation {OPT_IN}; set the annotation to {OPT_IN_IRONLB}, or serve all Services with the \
+             chart value serviceSelection: all"
         )),
         NotOurs::OtherClass => {
             let class = service.load_balancer_class.as_deref()?.to_ascii_lowercase();
             let own = snapshot.settings.first_class();
-            (class.contains("ironlb") || class.contains("openelb")).then(|| {
-                format!("its spec.loadBalancerClass is not {own}; delete the Service, and create it with this class")
-            })
+            (class.contains("ironlb") || class.contains("openelb"))
+                .then(|| format!("its spec.loadBalancerClass is not {own}; recreate the Service with this class"))
         }
         NotOurs::Deleting | NotOurs::NotLoadBalancer | NotOurs::OtherAnnotation | NotOurs::NotAnnotated => None,
     }

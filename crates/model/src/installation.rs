@@ -116,7 +116,7 @@ impl Missing {
 
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let problem = if self.is_forbidden { "you lack the permission to" } else { "cannot" };
+        let problem = if self.is_forbidden { "you do not have permission to" } else { "cannot" };
         write!(f, "{problem} {} ({})", self.part.permission(), self.error)
     }
 }
@@ -155,20 +155,19 @@ impl Part {
             Self::SpeakerSummaries => "list speakersummaries.ironlb.io",
             Self::Endpoints => "list endpointslices.discovery.k8s.io in the Service's namespace",
             Self::OpenElb => {
-                "list deployments.apps, daemonsets.apps, \
-                 validatingwebhookconfigurations.admissionregistration.k8s.io and \
-                 mutatingwebhookconfigurations.admissionregistration.k8s.io in all namespaces, and get configmaps \
-                 ironlb-take-over in the namespace ironlb runs in"
+                "list deployments.apps, daemonsets.apps, validatingwebhookconfigurations.admissionregistration.k8s.io \
+                 and mutatingwebhookconfigurations.admissionregistration.k8s.io in all namespaces, and get configmaps \
+                 ironlb-take-over in ironlb's namespace"
             }
             Self::OtherLoadBalancers => {
                 "list daemonsets.apps and leases.coordination.k8s.io in all namespaces, and read Cilium's configuration"
             }
             Self::BgpConfs => "list bgpconfs.network.kubesphere.io",
             Self::BgpPeers => "list bgppeers.network.kubesphere.io",
-            Self::SpeakerSet => "get daemonsets.apps ironlb-speaker in the namespace ironlb runs in",
-            Self::Pods => "list pods in the namespace ironlb runs in",
-            Self::Leader => "get leases.coordination.k8s.io ironlb-controller in the namespace ironlb runs in",
-            Self::Controller => "get deployments.apps ironlb-controller in the namespace ironlb runs in",
+            Self::SpeakerSet => "get daemonsets.apps ironlb-speaker in ironlb's namespace",
+            Self::Pods => "list pods in ironlb's namespace",
+            Self::Leader => "get leases.coordination.k8s.io ironlb-controller in ironlb's namespace",
+            Self::Controller => "get deployments.apps ironlb-controller in ironlb's namespace",
         }
     }
 }

@@ -60,8 +60,8 @@ impl Product {
             return format!("{limit}, because ServiceLB overwrites the address of every Service");
         }
         format!(
-            "create ironlb's Services again with spec.loadBalancerClass: {class}, or remove {name}, \
-             or limit {name} to a class: {limit}"
+            "recreate ironlb's Services with spec.loadBalancerClass: {class}, or remove {name}, or limit {name} to a \
+             class: {limit}"
         )
     }
 }

@@ -315,7 +315,7 @@ fn the_newest_error_of_a_session_chooses_its_hint() {
         ("BadPeerAs", "spec.conf.peerAs"),
         ("BadRouterId", "spec.routerId"),
         ("ConnectionRefused", "start BGP"),
-        ("HoldTimerExpired", "load of the router"),
+        ("HoldTimerExpired", "logs and load"),
         ("SpeakerExited", "next speaker pod"),
     ] {
         let session =

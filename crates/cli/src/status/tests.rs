@@ -165,7 +165,7 @@ fn parts_that_may_not_be_read_are_left_out() {
     let text = render(&Snapshot::default(), &running(2), None, &all).to_string();
     assert!(text.contains("the leader is not known"), "{text}");
     assert!(["Speakers\n", "Eips\n", "Services that"].iter().all(|heading| !text.contains(heading)), "{text}");
-    assert!(text.contains("you lack the permission to list services in all namespaces"), "{text}");
+    assert!(text.contains("you do not have permission to list services in all namespaces"), "{text}");
     let absent = Running { controller: None, ..running(0) };
     assert!(
         render(&Snapshot::default(), &absent, None, &[])

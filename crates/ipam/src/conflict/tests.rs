@@ -139,7 +139,9 @@ fn refused_request_moves_no_service_and_names_the_host() {
     assert_eq!(vips(&plan, "n/b"), ips(&["10.0.0.2"]));
     let said = plan.verdict(&ServiceId::new("n", "b")).unwrap().unmet[0].to_string();
     assert!(
-        said.contains("MAC address 02:00:00:00:00:ee uses the requested address 10.0.0.1 of Eip a, as node n1 reports"),
+        said.contains(
+            "MAC address 02:00:00:00:00:ee uses the requested address 10.0.0.1 of Eip a, according to node n1"
+        ),
         "{said}"
     );
 }

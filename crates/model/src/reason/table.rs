@@ -62,11 +62,11 @@ macro_rules! reasons {
 // exceptions.
 reasons! {
     "The installation" {
-        Forbidden: Unknown, "You lack permissions, so some checks did not run.",
-            "Ask for these permissions, or run the command in the controller with `kubectl exec`.", "command-line.md";
+        Forbidden: Unknown, "You are missing permissions, so some checks did not run.",
+            "Ask for these permissions, or run the command in the controller pod with `kubectl exec`.", "command-line.md";
         RequestFailed: Unknown, "Requests to the API server failed, so some checks did not run.",
-            "Check that the API server works. If `kubectl` works and the command fails in a pod, pods cannot reach the \
-             API server: check the network plugin, the firewall of the nodes, and NetworkPolicies.",
+            "Check that the API server is healthy. If `kubectl` works but the command fails in a pod, pods cannot \
+             reach the API server: check the network plugin, the node firewalls, and NetworkPolicies.",
             "troubleshooting.md#pods-cannot-reach-the-api-server";
         CrdMissing: Error, "Some ironlb CRDs are not installed. Deleting a CRD also deletes its objects.",
             "Run `helm upgrade` with your values, or apply `ironlb.yaml` again. Then recreate your Eips and BGP \
@@ -76,42 +76,41 @@ reasons! {
             "Label ironlb's namespace with `pod-security.kubernetes.io/enforce=privileged`.";
         ControllerNotReady: Error, "Controllers are missing. Without a leader, no Service gets an address and \
              conditions are out of date.",
-            "Check the pods of the Deployment `ironlb-controller` and their logs, and that their nodes reach the API \
-             server.",
+            "Check the pods of the Deployment `ironlb-controller` and their logs, and that their nodes can reach the \
+             API server.",
             "troubleshooting.md#the-pods-do-not-start";
         PodNotReady: Error, "ironlb pods are missing, not ready, or not upgraded yet.",
-            "Read the Events of the pod and of its DaemonSet or Deployment with `kubectl describe`, and the log of the \
-             pod.",
+            "Read the Events of the pod and of its DaemonSet or Deployment with `kubectl describe`, and check the \
+             pod's logs.",
             "troubleshooting.md#the-pods-do-not-start";
         OOMKilled: Warning, "ironlb pods ran out of memory.",
             "Raise or remove the memory limit in the chart values `controller.resources` and `speaker.resources`.";
-        OpenElbRunning: Error, "OpenELB is in the cluster. Before the migration ironlb only observes. After it, \
-             Services with OpenELB's annotation get no new address.",
-            "Remove the objects that the message names.",
+        OpenElbRunning: Error, "OpenELB is in the cluster. Before the migration ironlb only observes. After the \
+             migration, Services with OpenELB's annotation do not get new addresses.",
+            "Remove the objects listed in the message.",
             "migration-from-openelb.md";
         OtherLoadBalancer: Error, "Another load balancer also serves the Service, or has written its address.",
-            "Let only one load balancer serve the Service, as the message says.", "other-load-balancers.md";
+            "Follow the message so that only one load balancer serves the Service.", "other-load-balancers.md";
         OtherLoadBalancerFound: Warning, "Another load balancer serves Services without a class, so ironlb would not \
              assign addresses to them.",
-            "Let only one load balancer serve each Service, as the message says.",
+            "Follow the message so that only one load balancer serves each Service.",
             "other-load-balancers.md";
         StatusNotWritten: Error, "The controller has not written the status of the object.",
             "Wait a few seconds. If the message names an admission policy or a webhook, configure it to allow the \
-             write. Otherwise read the Events of the object and the log of the leader.";
-        WritesReverted: Error, "Another controller keeps reverting what ironlb writes, so ironlb writes less and less \
-             often.",
+             write. Otherwise check the object's Events and the leader's logs.";
+        WritesReverted: Error, "Another controller keeps reverting what ironlb writes, so ironlb is backing off.",
             "Stop that controller, or configure it to ignore the status and ironlb's label and annotation. Restart \
              ironlb's controller to reset the backoff.",
             "troubleshooting.md#another-controller-reverts-writes";
-        Unrecognized: Error, "A later version of ironlb reports a reason that this version does not know.",
-            "Do what the message says, or use the `ironlb` binary of that version.";
+        Unrecognized: Error, "A newer version of ironlb reports a reason that this version does not recognize.",
+            "Follow the instructions in the message, or use the `ironlb` binary of that version.";
     }
     "Fields of objects" {
-        Ready: Info, "The object is valid, and works.", "";
+        Ready: Info, "The object is valid and working.", "";
         InvalidField: Error, "A field has an invalid value, or ironlb cannot read the object.",
-            "Correct the field as the message says.";
+            "Correct the field as described in the message.";
         FieldIgnored: Warning, "A field, an annotation or the whole object has no effect.",
-            "Correct or remove it as the message says.";
+            "Correct or remove it as described in the message.";
         StatusTruncated: Warning, "The status lists only some addresses, because its size is limited. Its counters are \
              exact.",
             "No action is needed if clients can reach the addresses. This is normal in a large cluster.",
@@ -120,12 +119,12 @@ reasons! {
     "Nodes" {
         NodeNotReady: Error, "The node that could announce the address is not Ready, or has the condition \
              `NetworkUnavailable`.",
-            "Start the node. If it runs, check its connection to the API server, and the pod of its network plugin. If \
-             the machine no longer exists, delete the Node.";
-        SpeakerNotReady: Error, "No speaker reports for the node. It is starting, has exited, or cannot reach the API \
-             server.",
-            "Check the pod of the DaemonSet `ironlb-speaker` on the node and its log, and that the node runs and \
-             reaches the API server. If the node should have no speaker, run `kubectl delete speaker NODE`.",
+            "Start the node. If it is running, check its connection to the API server, and the pod of its network \
+             plugin. If the machine no longer exists, delete the Node.";
+        SpeakerNotReady: Error, "The node's speaker is not reporting. It is starting, has exited, or cannot reach the \
+             API server.",
+            "Check the pod of the DaemonSet `ironlb-speaker` on the node and its log, and that the node is running and \
+             can reach the API server. If the node should have no speaker, run `kubectl delete speaker NODE`.",
             "troubleshooting.md#speakers";
         ApiServerUnreachable: Error, "A speaker cannot reach the API server, so it serves its addresses from cached \
              objects.",
@@ -140,11 +139,11 @@ reasons! {
             "Correct `spec.nodeSelector` of the Eip, or the labels of a node.";
         NodeExcluded: Warning, "The node announces nothing, or only what no other node can. This includes Services \
              with `externalTrafficPolicy: Local`.",
-            "If the node should announce, change its labels or the chart values that the message names.";
+            "If the node should announce, change its labels or the chart values listed in the message.";
         NodeDrained: Warning, "The node is drained, so it hands over each address that another node can announce.",
             "After the maintenance, remove the annotation `ironlb.io/drain` or the taint from the Node.";
         RebootNotSafe: Warning, "A cordoned or drained node still owns addresses or serves open connections.",
-            "Before you reboot the node, do what the message says.", "connections.md#before-you-reboot-a-node";
+            "Before you reboot the node, follow the instructions in the message.", "connections.md#before-you-reboot-a-node";
         OtherNodePreferred: Info, "This node does not announce the address, because another node does.", "";
         InterfaceNotFound: Error, "The node has no interface on which it can answer for the address.",
             "Set `spec.interface` of the Eip to an interface that `kubectl get speakers -o yaml` lists. Or remove the \
@@ -167,20 +166,20 @@ reasons! {
             "Run kube-proxy in nftables or iptables mode. Or remove the address from the Eip, and give the Service \
              another one.",
             "eip.md#use-an-address-of-a-node";
-        AsymmetricRouting: Warning, "The node drops packets of clients in some networks, or sends the replies on \
+        AsymmetricRouting: Warning, "The node drops packets from clients in some networks, or sends the replies on \
              another interface.",
-            "If you have such clients, do what the message says. For clients behind a router, also set `spec.gateways` \
-             of the Eip.",
+            "If you have such clients, follow the instructions in the message. For clients behind a router, also set \
+             `spec.gateways` of the Eip.",
             "layer2.md#addresses-on-a-second-network";
-        GatewayUnusable: Warning, "The node announces the addresses of an Eip, but may not serve clients through the \
-             router in its `spec.gateways`.",
-            "Correct the gateway or the node as the message says.",
+        GatewayUnusable: Warning, "The node announces the addresses of an Eip, but might be unable to serve clients \
+             through the router in its `spec.gateways`.",
+            "Correct the gateway or the node as described in the message.",
             "return-path.md#requirements";
         NftablesRulesMissing: Warning, "The node announces its addresses, but lacks connection draining, SYN retry or \
              ping.",
-            "Do what the message says. This is normal without kube-proxy.",
+            "Follow the instructions in the message. This is normal without kube-proxy.",
             "connections.md";
-        MissingHellos: Error, "The hellos (heartbeats) of other speakers do not arrive, so a failover is slow.",
+        MissingHellos: Error, "Hellos (heartbeats) from other speakers are not arriving, so failover is slow.",
             "Allow unicast and broadcast traffic to UDP port 1021 between the nodes.", "high-availability.md";
         SpeakerNotHeard: Warning, "A speaker does not receive hellos from all speakers in its subnet.",
             "If these nodes are on one LAN, check their links, and allow unicast and broadcast traffic to UDP port \
@@ -188,9 +187,9 @@ reasons! {
         UnstableHellos: Error, "Speakers keep losing contact with each other, probably because a link drops frames.",
             "Find the node that all reports have in common. Annotate it with `ironlb.io/drain=true`, and check its \
              cable, interface and switch port.";
-        MissingHelloKey: Error, "The speaker has no key for its hellos, so a failover in Layer 2 is slow.",
-            "Read the log of the controller, which creates the Secret `ironlb-hello-key`. Delete this Secret if it is \
-             invalid.",
+        MissingHelloKey: Error, "The speaker has no key for its hellos, so Layer 2 failover is slow.",
+            "Check the logs of the controller, which creates the Secret `ironlb-hello-key`. Delete this Secret if it \
+             is invalid.",
             "security.md#the-key-for-hellos";
     }
     "BGP" {
@@ -201,7 +200,7 @@ reasons! {
             "bgp.md";
         NoBgpPeer: Error, "No node has a BgpPeer for these routes.",
             "For addresses on the LAN of the nodes, set `spec.protocol: layer2` in the Eip, because the default is \
-             `bgp`. For BGP, create a BgpPeer, and check its `spec.nodeSelector` and `spec.bgp.peers` of the Eip.",
+             `bgp`. For BGP, create a BgpPeer, and check its `spec.nodeSelector` and the Eip's `spec.bgp.peers`.",
             "bgp.md";
         DuplicateNeighbor: Error, "Two BgpPeers have the same neighbor on one node.",
             "Delete one of them, or change their `spec.nodeSelector` to select different nodes.";
@@ -225,8 +224,8 @@ reasons! {
              BgpPeer. A router with TTL security (GTSM) needs `spec.ttlSecurity`.",
             "troubleshooting.md#bgp-has-no-session-or-no-route";
         BgpSessionFlapping: Warning, "A BGP session went down in the last ten minutes, and is up again.",
-            "`ironlb bgp` shows how often. If it repeats, check the link, the log and load of the router, and the \
-             timers of BGP and BFD.";
+            "`ironlb bgp` shows how often. If it keeps happening, check the link, the router's logs and load, and the \
+             BGP and BFD timers.";
         BfdDown: Error, "A BFD session is down.",
             "Enable BFD for each node on the router, and allow UDP port 3784 in both directions (4784 for multihop).";
         AddressFamilyNotEnabled: Error, "No session carries routes of this address family.",
@@ -244,8 +243,8 @@ reasons! {
         BfdDisabled: Warning, "Without BFD, a router sends connections to a dead node until the hold timer expires.",
             "Set `spec.bfd.enabled: true` in the BgpPeer, and enable BFD on the router. Or lower \
              `spec.timers.config.holdTime` to 9 seconds.";
-        GracefulRestartDisabled: Warning, "Without graceful restart, each restart of a speaker changes the routes, and \
-             open connections can break.",
+        GracefulRestartDisabled: Warning, "Without graceful restart, each speaker restart changes the routes, and open \
+             connections can break.",
             "Set `spec.gracefulRestart.enabled: true` in the BgpConf or the BgpPeer, and enable graceful restart on \
              the router.";
         BgpPeerDisabled: Warning, "The BgpPeer is administratively down.",
@@ -253,7 +252,7 @@ reasons! {
         BgpListenFailed: Warning, "Routers cannot connect to the node. Sessions that the node opens still work.",
             "Set a different `spec.listenPort` in the BgpConf and on the routers, or -1 to disable listening.";
         AffinityBehindEcmp: Warning, "`sessionAffinity: ClientIP` applies to each node separately, and routers spread \
-             the connections of a client over the nodes.",
+             a client's connections across the nodes.",
             "Configure the routers to hash only by addresses, not by ports. Or give the Service an address in Layer 2.",
             "bgp.md#session-affinity";
         PlaintextPassword: Warning, "Anyone who can read the BgpPeer can read its password.",
@@ -267,7 +266,8 @@ reasons! {
         EipOverlap: Error, "Two Eips have the same addresses, and only the older one allocates them.",
             "Remove the addresses from `spec.address` of one of them.";
         EipExhausted: Warning, "The Eip has no free address.",
-            "Add addresses to `spec.address`. Another Eip can also serve new Services, but the warning then stays.";
+            "Add addresses to `spec.address`. Another Eip can also serve new Services, but that does not clear the \
+             warning.";
         AddressConflict: Error, "A host outside the cluster uses the address.",
             "Find the host by its MAC address and give it another address; the conflict clears within five minutes. Or \
              leave the address to the host: move each Service that has it with the command in its message, and exclude \
@@ -275,7 +275,7 @@ reasons! {
             "eip.md#an-address-that-another-host-uses";
         AddressOutsideSubnet: Warning, "The Layer 2 address is not in the subnet of any node, so clients need a route \
              to it.",
-            "If clients do not reach it, use a range in a subnet of the nodes for `spec.address` of the Eip, and move \
+            "If clients cannot reach it, use a range in a subnet of the nodes for `spec.address` of the Eip, and move \
              each Service that then shows `AddressNotInEip`. For a second network, set `spec.interface`, or give the \
              router a route to this LAN.",
             "eip.md#change-the-range";
@@ -287,19 +287,20 @@ reasons! {
         Released: Info, "The Service no longer has the address. Only Events have this reason.", "";
         Shared: Info, "The Service shares its address with another Service.", "";
         OptInAnnotation: Info, "The condition `ironlb.io/OptedIn` records the annotation `lb.kubesphere.io/v1alpha1`, \
-             so that ironlb notices its change.",
+             so that ironlb can detect when it changes.",
             "";
         NotServed: Error, "The Service seems to be meant for ironlb, but its class or annotation does not select \
              ironlb.",
-            "Correct the class or the annotation as the message says, or set the chart value `serviceSelection: all`.",
+            "Correct the class or the annotation as described in the message, or set the chart value \
+             `serviceSelection: all`.",
             "concepts.md#which-services-ironlb-serves";
         ServiceIgnored: Warning, "ironlb does not serve the Service, and no other load balancer seems to.",
-            "If ironlb should serve it, do what the message says. Otherwise check its own load balancer.",
+            "If ironlb should serve it, follow the instructions in the message. Otherwise check the load balancer that \
+             should serve it.",
             "concepts.md#which-services-ironlb-serves";
         DeletionBlocked: Warning, "The Service is being deleted, and is waiting for a finalizer. ironlb does not set \
              finalizers.",
-            "Check the controller that has set the finalizer. If that controller is gone, run the command in the \
-             message.";
+            "Check the controller that set the finalizer. If that controller is gone, run the command in the message.";
         NoLongerSelected: Warning, "The chart values no longer select the Service, or its opt-in annotation is \
              misspelled. It keeps its address, but similar new Services get none.",
             "Correct `serviceSelection`, `loadBalancerClass` or the annotation, or hand the Service to another load \
@@ -313,12 +314,12 @@ reasons! {
             "Create the Eip, or correct the annotation.";
         EipUnavailable: Error, "The Eip does not allocate new addresses, because it is disabled, is being deleted, has \
              an invalid field, or has no usable address.",
-            "Correct the Eip as its conditions say, or use another Eip.";
-        WaitingForEip: Error, "The Service was restored from a backup, and waits up to five minutes for an Eip with \
-             its old address.",
+            "Correct the Eip as described in its conditions, or use another Eip.";
+        WaitingForEip: Error, "The Service was restored from a backup, and is waiting up to five minutes for an Eip \
+             with its old address.",
             "Create the Eip. To get another address now, remove the annotation `ironlb.io/allocation`.",
             "eip.md#restoring-a-backup";
-        NoFreeAddress: Error, "The Eips of the Service have no free address.",
+        NoFreeAddress: Error, "The Eips that the Service can use have no free addresses.",
             "Add addresses to `spec.address` of the Eip, add an Eip, or delete a Service.";
         QuotaExceeded: Error, "The namespace has reached its quota of addresses in the Eip.",
             "Delete a Service, share an address, or raise `spec.quota` of the Eip.";
@@ -327,20 +328,20 @@ reasons! {
             "Request another address, or add this one to the Eip.";
         InfrastructureAddress: Error, "The cluster or its network uses the address, for example for a node or a \
              gateway.",
-            "Request another address. To use the address of a node on purpose, set `spec.allowNodeAddresses` in the \
-             Eip.",
+            "Request another address. To use a node's address intentionally, set `spec.allowNodeAddresses` in the Eip.",
             "eip.md#addresses-that-no-service-gets";
         AddressReserved: Error, "The requested address is reserved for another Service.",
             "Request another address, or change `spec.reservations` of the Eip.",
             "eip.md#reservations-an-address-outlives-its-service";
         AddressTaken: Error, "Another Service has the requested address, and the two cannot share it.",
-            "Do what the message says. To free the address instead, request another one for the Service that has it.",
+            "Follow the instructions in the message. To free the address instead, request another one for the Service \
+             that has it.",
             "eip.md#sharing-an-address";
         PortConflict: Error, "Two Services have the same address, and the same port or different traffic policies.",
             "Change the port or `externalTrafficPolicy`, or request another address.", "eip.md#sharing-an-address";
-        ExternalIpConflict: Error, "One Service lists the address of another in `spec.externalIPs`, and may get its \
-             traffic.",
-            "Remove the entry. `ironlb explain` names both Services to an administrator.",
+        ExternalIpConflict: Error, "One Service lists the address of another in `spec.externalIPs`, and may receive \
+             its traffic.",
+            "Remove the entry. An administrator can find both Services with `ironlb explain`.",
             "eip.md#addresses-in-externalips";
         AddressNotInEip: Warning, "The Service keeps an address that is no longer in `spec.address` of an Eip, or is \
              excluded.",
@@ -354,7 +355,7 @@ reasons! {
              Eip. Or request another address.",
             "eip.md#sharing-an-address";
         RequestIgnored: Warning, "The Service keeps its address, although one of its fields requests something else.",
-            "Correct or remove the field as the message says.", "eip.md";
+            "Correct or remove the field as described in the message.", "eip.md";
         ConflictingRequests: Warning, "OpenELB 0.5 assigned the address in `spec.loadBalancerIP`, and the annotation \
              requests another one.",
             "Remove one of the two requests.",
@@ -367,14 +368,14 @@ reasons! {
         OnNode: Info, "A node has the address itself, so ironlb does not announce it.",
             "",
             "eip.md#use-an-address-of-a-node";
-        External: Info, "The Eip only allocates, and other software or a static route announces the address.",
+        External: Info, "The Eip only allocates the address. Other software or a static route makes it reachable.",
             "",
             "eip.md#allocate-without-announcing";
         NotYetAnnounced: Error, "No node has reported yet that it announces the address.",
             "Wait a few seconds. If the problem persists, run `ironlb explain service NAMESPACE/NAME`.";
         NotAnnounced: Error, "No node announces the address, and the speakers do not report why.",
             "Run `ironlb explain service NAMESPACE/NAME`.";
-        NoEndpoints: Error, "No pod of the Service can accept connections.",
+        NoEndpoints: Error, "None of the Service's pods can accept connections.",
             "Check that the selector matches pods, that they are ready, and that they have an address of this IP \
              family. If the nodes serve the address without pods, annotate all its Services with \
              `ironlb.io/announce: Always`.";
@@ -383,8 +384,8 @@ reasons! {
             "Run a pod on such a node, or set the policy to `Cluster`. `ironlb explain` lists the nodes.",
             "concepts.md#traffic-policy";
         NoArpReply: Error, "A node answers for the address, but other nodes get no ARP or NDP reply.",
-            "Check the network between the nodes. On Wi-Fi, set the interface to promiscuous mode. Turn off the \
-             anti-spoofing of a hypervisor or cloud for these addresses. On a switch, exempt them from Dynamic ARP \
+            "Check the network between the nodes. On Wi-Fi, set the interface to promiscuous mode. On a hypervisor or \
+             in a cloud, turn off anti-spoofing for these addresses. On a switch, exempt them from Dynamic ARP \
              Inspection.",
             "troubleshooting.md#the-address-gets-no-answer";
         MultipleResponders: Error, "Several hosts answer for the address, so clients may reach the wrong one.",
@@ -393,7 +394,7 @@ reasons! {
              kube-proxy.";
         RebalanceSuggested: Warning, "An address is not on its preferred node, or one node answers for far more \
              addresses than the others.",
-            "Run `kubectl ironlb rebalance` to see the moves, and add `--yes` to make them.",
+            "Run `kubectl ironlb rebalance` to preview the moves, and add `--yes` to apply them.",
             "layer2.md#spread-the-addresses-again";
     }
     "The connection test of doctor" {
@@ -404,14 +405,14 @@ reasons! {
         ServiceUnreachable: Error, "Packets seem to reach a node, but no pod accepts the connection.",
             "Check that the pods listen on the `targetPort`, and that no NetworkPolicy or firewall blocks the port.",
             "troubleshooting.md#no-client-reaches-the-address";
-        ConnectionNotVerified: Unknown, "A connection got no answer, but this machine may not be meant to reach the \
-             address.",
+        ConnectionNotVerified: Unknown, "A connection attempt got no response, but this machine may not be meant to \
+             reach the address.",
             "If this machine is a client, check the causes in the message. Otherwise run `ironlb doctor` on a client, \
              or use `--no-connect`.";
         BgpClientInNodeSubnet: Warning, "A client in the nodes' subnet reaches BGP addresses through the router, \
              although it could reach the nodes directly.",
-            "First turn off ICMP redirects on the router, then put the router into `spec.gateways` of the Eip. Or put \
-             clients into another subnet.",
+            "First turn off ICMP redirects on the router, then add the router to the Eip's `spec.gateways`. Or move \
+             the clients to another subnet.",
             "routers.md#clients-in-the-subnet-of-the-nodes";
     }
 }

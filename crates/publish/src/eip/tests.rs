@@ -363,7 +363,7 @@ fn eip_shows_how_many_addresses_it_gives_out() {
     let message = |kind: &str| shown.conditions.iter().find(|c| c.kind == kind).unwrap().message.clone();
     assert!(message("EipExhausted").starts_with("1 of 1 IPv4 address in use"), "{}", message("EipExhausted"));
     let left_out =
-        "no Service gets 192.168.0.0 (the first or last address of subnet 192.168.0.0/24 of node n1) and 2 more";
+        "no Service gets 192.168.0.0 (the first or last address of subnet 192.168.0.0/24 on node n1) and 2 more";
     assert!(message("Ready").ends_with(left_out), "{}", message("Ready"));
 }
 

@@ -267,7 +267,7 @@ fn controller_pauses_after_many_reversals_of_a_status() {
         write,
         ironlb_model::ConditionWrite::Set { condition, .. } if condition.kind == ADDRESS_ASSIGNED
             && condition.reason == "WritesReverted"
-            && condition.message.starts_with("other-lb keeps changing the status back")
+            && condition.message.starts_with("other-lb keeps reverting the status")
     )));
     assert!(step.next_wake.is_some());
 

@@ -184,7 +184,7 @@ fn vip_in_external_ips_of_another_service_causes_one_event() {
     let listed = snapshot(&[pool()], &[holder, lister.clone()]);
     let (patch, events) = patch_of(&listed).unwrap();
     let [event] = &events[..] else { panic!("{events:?}") };
-    assert!(event.starts_with("Warning ExternalIpConflict: a Service of another namespace lists 10.0.0.1"), "{event}");
+    assert!(event.starts_with("Warning ExternalIpConflict: a Service in another namespace lists 10.0.0.1"), "{event}");
     assert_eq!(patch.ingress, None);
     assert_eq!(patch_of(&snapshot(&[pool()], &[after(&listed), lister])), None);
 }

@@ -551,7 +551,7 @@ fn replace_keeps_the_addresses_and_a_second_edit_moves_them_as_apply_does() {
             assert_eq!(edited(&mut now, second), held, "{first:?}, {edit:?}, {second:?}");
             if applied != held {
                 let message = &now.services[&id].condition(ironlb_model::ADDRESS_ASSIGNED).unwrap().message;
-                assert!(message.contains("and then set it again"), "{message}");
+                assert!(message.contains("then set the annotation again"), "{message}");
                 edited(&mut now, "");
                 assert_eq!(edited(&mut now, second), applied, "{first:?}, {edit:?}, {second:?}");
                 moved += 1;

@@ -77,9 +77,9 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         &[
             "yes: annotation lb.kubesphere.io/v1alpha1 is openelb",
             &format!("{vip}, as its status shows"),
-            "you lack the permission to list services in all namespaces",
-            "you lack the permission to list eips.network.kubesphere.io",
-            "you lack the permission to list speakers.ironlb.io",
+            "you do not have permission to list services in all namespaces",
+            "you do not have permission to list eips.network.kubesphere.io",
+            "you do not have permission to list speakers.ironlb.io",
         ],
     )?;
     ensure!(!part.contains("NoFreeAddress") && !part.contains("NoMatchingEip"), "a decision without the Eips:\n{part}");
@@ -121,7 +121,7 @@ async fn status(ns: &TestNamespace<'_>, plugin: &Plugin<'_>, viewer: &str) -> Re
     // A user with few permissions gets a list of the missing permissions. Missing data must not look like missing
     // objects.
     let part = plugin.call(&["status", "--kubeconfig", viewer]).await?;
-    contains(&part, &["Controller\n  not known", "you lack the permission to list services in all namespaces"])?;
+    contains(&part, &["Controller\n  not known", "you do not have permission to list services in all namespaces"])?;
     ensure!(!part.contains("Eips\n"), "{part}");
     Ok(())
 }

@@ -101,7 +101,7 @@ async fn shown(ns: &TestNamespace<'_>, eip: &str) -> Result<()> {
         ensure!(described.contains(text), "kubectl describe service does not show {text:?}:\n{described}");
     }
     let described = ns.kubectl(&["describe", "service", "refused"]).await?;
-    for text in ["NoFreeAddress", "2 of 2 in use", "enlarge spec.address"] {
+    for text in ["NoFreeAddress", "2 of 2 in use", "expand spec.address"] {
         ensure!(described.contains(text), "kubectl describe service does not show {text:?}:\n{described}");
     }
     let described = ns.kubectl(&["describe", "eip", eip]).await?;

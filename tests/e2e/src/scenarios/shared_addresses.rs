@@ -23,7 +23,7 @@ const NEVER: &str = "10.203.2.1";
 /// The first address of the Eip with `sharing: Cluster`. Its Service did not request it.
 const AUTOMATIC: &str = "10.203.0.0";
 /// The words for a Service in a namespace that the reader may not see.
-const HIDDEN: &str = "a Service of another namespace";
+const HIDDEN: &str = "a Service in another namespace";
 
 fn asks(name: &str, address: &str, transport: &str, port: u16) -> Row {
     row(name).requests(address).port(transport, port)
@@ -58,7 +58,7 @@ async fn run(ns: &TestNamespace<'_>) -> Result<()> {
         asks("neighbour", NAMESPACE, "TCP", 443).has(NAMESPACE, "Shared", &["shared-addresses/namesake"]),
         asks("other-namespace", NAMESPACE, "TCP", 443)
             .in_namespace("other")
-            .waits("AddressTaken", &[NAMESPACE, HIDDEN, "one namespace"]),
+            .waits("AddressTaken", &[NAMESPACE, HIDDEN, "within a namespace"]),
         asks("one-sided", AUTOMATIC, "TCP", 443)
             .waits("AddressTaken", &[AUTOMATIC, "shared-addresses/automatic", "both Services"]),
         asks("other-namespace-2", AUTOMATIC, "TCP", 443)
@@ -104,7 +104,7 @@ async fn no_other_namespace_is_named(ns: &TestNamespace<'_>) -> Result<()> {
             for message in messages.filter_map(|object| object["message"].as_str()) {
                 ensure!(
                     !message.contains("shared-addresses/"),
-                    "a message names a Service of another namespace: {message}"
+                    "a message names a Service in another namespace: {message}"
                 );
             }
         }
