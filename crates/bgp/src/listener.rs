@@ -133,7 +133,7 @@ async fn accept_until_error(
             connection = listener.accept() => match connection {
                 // If the queue is full, the connection closes and the peer tries again.
                 Ok((stream, _)) => drop(accepted.try_send(stream)),
-                Err(error) if is_of_connection(&error) => {}
+                Err(error) if is_connection_error(&error) => {}
                 Err(error) if is_out_of_resources(&error) => {
                     warn!(%error, "cannot accept a connection; trying again");
                     tokio::time::sleep(OUT_OF_DESCRIPTORS).await;
@@ -149,7 +149,7 @@ fn is_out_of_resources(error: &io::Error) -> bool {
 }
 
 /// True if the error concerns only this connection, not the listening socket (accept(2), "Error handling").
-fn is_of_connection(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     use ErrorKind::{
         ConnectionAborted, ConnectionReset, HostUnreachable, Interrupted, NetworkDown, NetworkUnreachable,
     };

@@ -157,7 +157,7 @@ impl Task {
         if self.setup.admin_down.is_none() {
             self.input(Input::Start);
         }
-        self.report.own(self.own_addresses());
+        self.report.set_own_addresses(self.own_addresses());
     }
 
     fn input(&mut self, input: Input) {
@@ -171,7 +171,7 @@ impl Task {
             self.bfd = bfd_state;
             self.input(Input::Bfd(bfd_state));
         }
-        self.report.bfd(wanted.bfd.map(|(_, status)| status));
+        self.report.set_bfd_status(wanted.bfd.map(|(_, status)| status));
 
         self.configure(wanted.setup);
 
@@ -205,7 +205,7 @@ impl Task {
             // Close the connection of the old configuration before the state machine opens a new one.
             self.handle_outputs();
         }
-        self.report.own(self.own_addresses());
+        self.report.set_own_addresses(self.own_addresses());
 
         match (&before.admin_down, &self.setup.admin_down) {
             (None, Some(text)) => {
@@ -241,7 +241,7 @@ impl Task {
         if machine != *self.peer.config() {
             self.input(Input::Configure(Box::new(machine)));
         }
-        self.report.path(path, self.own_addresses());
+        self.report.set_path(path, self.own_addresses());
     }
 
     fn accept(&mut self, stream: TcpStream) {
@@ -282,7 +282,7 @@ impl Task {
                 self.input(Input::Connected(id));
             }
             Err(error) => {
-                self.report.cannot_connect(&error);
+                self.report.on_connect_error(&error);
                 self.input(Input::Closed(id));
             }
         }
@@ -298,7 +298,7 @@ impl Task {
             }
             // The transport options have changed meanwhile, so this connection is dropped.
             Ok(_) => {}
-            Err(error) => self.report.cannot_accept(&error),
+            Err(error) => self.report.on_accept_error(&error),
         }
     }
 
@@ -317,7 +317,7 @@ impl Task {
             let _ = self.found.send((self.report.name(), path.remote));
         }
         if self.established.is_none() {
-            self.report.connected();
+            self.report.on_connected();
             self.use_path(&path);
         }
 
@@ -378,7 +378,7 @@ impl Task {
         }
 
         self.send_routes();
-        self.report.numbers(&self.peer);
+        self.report.publish_if_due(&self.peer);
     }
 
     fn receive(&mut self, mode: ReadMode) {
@@ -404,7 +404,7 @@ impl Task {
         // The state machine may have closed this connection meanwhile.
         let Some(connection) = self.remove_connection(id) else { return };
         drop(connection);
-        self.report.lost(error.as_ref());
+        self.report.on_connection_lost(error.as_ref());
         self.input(Input::Closed(id));
     }
 
@@ -479,17 +479,17 @@ impl Task {
                 Output::Connect(id) => self.start_connect(id),
                 Output::Write(id, bytes) => self.queue_bytes(id, &bytes),
                 Output::Close(id) => self.close_connection(id),
-                Output::State { from, to } => self.report.state(from, to),
+                Output::State { from, to } => self.report.on_state_change(from, to),
                 Output::Up(negotiated) => self.on_established(&negotiated),
-                Output::Down(down) => self.report.down(&down),
-                Output::Notice(notice) => self.report.notice(&notice),
+                Output::Down(down) => self.report.on_down(&down),
+                Output::Notice(notice) => self.report.log_notice(&notice),
             }
         }
     }
 
     fn start_connect(&mut self, id: ConnectionId) {
         let connector = Connector::of(&self.setup);
-        self.report.attempt(connector.address());
+        self.report.on_connect_attempt(connector.address());
         let job = self.jobs.spawn(async move { JobResult::Connected(id, connector.connect().await) });
         self.connecting.insert(id, job);
     }
@@ -513,7 +513,7 @@ impl Task {
             let path = connection.path.clone();
             self.use_path(&path);
         }
-        self.report.up(negotiated, self.peer.established_at());
+        self.report.on_up(negotiated, self.peer.established_at());
     }
 
     async fn wait(&mut self, inputs: &mut SessionInputs) -> Wakeup {

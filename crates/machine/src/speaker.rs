@@ -158,7 +158,7 @@ impl Speaker {
             Input::Hello { interface, payload } => self.hear_hello(interface, payload),
             Input::Unsent(interface) => {
                 if let Some(lan) = self.lans.get_mut(interface) {
-                    lan.note_unsent();
+                    lan.on_send_failure();
                 }
             }
             Input::AnswerFailed => self.answer_again_at = Some(self.now + RETRY),
@@ -258,7 +258,7 @@ impl Speaker {
     }
 
     fn set_snapshot(&mut self, snapshot: Arc<Snapshot>) {
-        self.announce_again(&snapshot);
+        self.correct_wrong_answers(&snapshot);
         self.snapshot = Some(snapshot);
         self.forget_removed_nodes();
         self.choose_keys();

@@ -202,8 +202,8 @@ impl Lan {
     }
 
     /// The last hello was not sent, so it does not allow this node to answer.
-    pub fn note_unsent(&mut self) {
-        self.sender.note_unsent();
+    pub fn on_send_failure(&mut self) {
+        self.sender.on_send_failure();
     }
 
     /// Offers all vips. When other nodes have claimed them, or after 2 s, a hello says that this speaker leaves.
@@ -309,7 +309,7 @@ impl Lan {
 impl Lan {
     fn advance_time(&mut self, now: Timestamp) {
         let ran = now.since(self.now).min(self.sleep + LONGEST_DELAY);
-        let has_changed = self.members.pass(ran);
+        let has_changed = self.members.advance_time(ran);
         if has_changed {
             self.outputs.push_back(Output::Changed);
         }

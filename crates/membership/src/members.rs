@@ -98,7 +98,7 @@ impl Members {
     }
 
     /// This process has run for some time. Returns true if the start ends now.
-    pub(crate) fn pass(&mut self, time: Duration) -> bool {
+    pub(crate) fn advance_time(&mut self, time: Duration) -> bool {
         let was_starting = self.is_starting();
         self.awake += time;
         was_starting && !self.is_starting()
@@ -167,10 +167,10 @@ impl Members {
             self.retain(|member| !member.is_gone);
         }
         // An interface that is created again has another index.
-        if self.of(node).count() >= MAX_INTERFACES {
+        if self.interfaces_of(node).count() >= MAX_INTERFACES {
             self.retain(|member| !member.is_gone || member.node != *node);
         }
-        self.all.len() < MAX_MEMBERS && self.of(node).count() < MAX_INTERFACES
+        self.all.len() < MAX_MEMBERS && self.interfaces_of(node).count() < MAX_INTERFACES
     }
 
     /// Forgets the speakers for which `is_kept` is false. Returns true if there were any.
@@ -426,7 +426,7 @@ impl Members {
 
     /// The interface of `node` that was heard last. Another one may not exist any more.
     fn last_interface_of(&self, node: &NodeName) -> Option<&Member> {
-        self.of(node).filter(|member| member.sequence > 0).min_by_key(|member| member.silent(self.awake))
+        self.interfaces_of(node).filter(|member| member.sequence > 0).min_by_key(|member| member.silent(self.awake))
     }
 
     /// The nodes whose speakers are alive, except those that only other nodes hear.
@@ -456,17 +456,17 @@ impl Members {
 
     /// True if the speaker of `node` was heard, and is not dead.
     fn is_alive(&self, node: &NodeName) -> bool {
-        self.of(node).any(|member| !member.is_gone)
+        self.interfaces_of(node).any(|member| !member.is_gone)
     }
 
     /// True if no expected hello of `node` is missing.
     pub(crate) fn is_heard(&self, node: &NodeName) -> bool {
-        self.of(node).any(|member| !member.is_silent(self.awake))
+        self.interfaces_of(node).any(|member| !member.is_silent(self.awake))
     }
 
     /// True if a hello of `node` has arrived since this time, and all its claims are known.
     pub(crate) fn has_confirmed_claims(&self, node: &NodeName, since: Duration) -> bool {
-        self.of(node).any(|member| member.liveness.hello_at >= since && !member.is_incomplete(self.awake))
+        self.interfaces_of(node).any(|member| member.liveness.hello_at >= since && !member.is_incomplete(self.awake))
     }
 
     /// True if this node waits for parts of some table.
@@ -484,7 +484,7 @@ impl Members {
 
     /// True if `node` offers this vip and still answers for it. No node may own the vip.
     pub(crate) fn offers(&self, node: &NodeName, vip: IpAddr) -> bool {
-        self.of(node).any(|member| self.answers(member) && member.table.claims.contains_key(&vip))
+        self.interfaces_of(node).any(|member| self.answers(member) && member.table.claims.contains_key(&vip))
     }
 
     /// The offered claims on this vip of all nodes whose hellos arrive. Call it only for vips without an owner.
@@ -499,19 +499,19 @@ impl Members {
 
     /// True if the hellos of `node` say that it hears no host.
     pub(crate) fn is_deaf_node(&self, node: &NodeName) -> bool {
-        self.is_heard(node) && !self.of(node).any(Member::is_ready)
+        self.is_heard(node) && !self.interfaces_of(node).any(Member::is_ready)
     }
 
     /// Why `node` does not own this vip any more. `is_offered`: the node did not withdraw the vip.
     pub(crate) fn cause(&self, node: NodeName, vip: IpAddr, is_offered: bool) -> ClaimCause {
         if self.is_alive(&node) {
             let offers = |member: &Member| !member.is_ready() || member.table.claims.contains_key(&vip);
-            if is_offered || self.of(&node).any(offers) {
+            if is_offered || self.interfaces_of(&node).any(offers) {
                 ClaimCause::HandedOver(node)
             } else {
                 ClaimCause::Withdrawn(node)
             }
-        } else if self.of(&node).any(|member| member.has_left) {
+        } else if self.interfaces_of(&node).any(|member| member.has_left) {
             ClaimCause::Ended(node)
         } else {
             ClaimCause::Dead(node)
@@ -526,7 +526,7 @@ impl Members {
         self.expected.iter().filter(|other| other.is_alive)
     }
 
-    fn of<'m>(&'m self, node: &NodeName) -> impl Iterator<Item = &'m Member> + use<'m> {
+    fn interfaces_of<'m>(&'m self, node: &NodeName) -> impl Iterator<Item = &'m Member> + use<'m> {
         let first = MemberId::new(node, 0);
         self.all.range(first..=MemberId { interface: u32::MAX, ..first }).map(|(_, member)| member)
     }
@@ -567,7 +567,7 @@ mod tests {
         // The limit must not last longer than these speakers.
         let mut prober = Prober::default();
         while members.awake() < Duration::from_secs(15) {
-            members.pass(Duration::from_millis(20));
+            members.advance_time(Duration::from_millis(20));
             prober.set_time(members.awake());
             prober.hear_any();
             members.review(&BTreeSet::new(), &mut prober);

@@ -141,7 +141,7 @@ impl Sender {
         Some(now.since(expired.at))
     }
 
-    pub(crate) fn note_unsent(&mut self) {
+    pub(crate) fn on_send_failure(&mut self) {
         self.last = self.before;
     }
 

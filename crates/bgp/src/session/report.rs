@@ -73,8 +73,8 @@ impl Report {
         self.is_stopped = true;
     }
 
-    pub(super) fn state(&mut self, from: State, to: State) {
-        // While a peer is not reachable, ironlb retries every few seconds. The first error is logged by `trouble`, so
+    pub(super) fn on_state_change(&mut self, from: State, to: State) {
+        // While a peer is not reachable, ironlb retries every few seconds. The first error is logged by `set_trouble`, so
         // these changes need no log line.
         if from.max(to) < State::OpenSent {
             debug!(peer = &*self.name, state = to.category(), from = from.category(), "session state changed");
@@ -87,7 +87,7 @@ impl Report {
         self.is_urgent = true;
     }
 
-    pub(super) fn up(&mut self, negotiated: &Arc<Negotiated>, at: Option<Timestamp>) {
+    pub(super) fn on_up(&mut self, negotiated: &Arc<Negotiated>, at: Option<Timestamp>) {
         let families: Vec<_> = negotiated.families.keys().map(|family| family.afi_safi_name()).collect();
         let hold_time = negotiated.hold_time.unwrap_or_default();
         info!(
@@ -108,9 +108,9 @@ impl Report {
         self.is_urgent = true;
     }
 
-    pub(super) fn down(&mut self, down: &Down) {
+    pub(super) fn on_down(&mut self, down: &Down) {
         let retry_in = down.retry_at.map(|at| at.since(now()));
-        // While a peer is not reachable, each attempt ends here. `trouble` has already logged the error.
+        // While a peer is not reachable, each attempt ends here. `set_trouble` has already logged the error.
         if down.was_up || down.sent.is_some() || self.status.trouble.is_none() {
             info!(
                 peer = &*self.name,
@@ -137,7 +137,7 @@ impl Report {
         self.is_urgent = true;
     }
 
-    pub(super) fn notice(&self, notice: &Notice) {
+    pub(super) fn log_notice(&self, notice: &Notice) {
         let peer = &*self.name;
         match notice {
             Notice::EndOfRibSent(family) => {
@@ -167,11 +167,11 @@ impl Report {
         }
     }
 
-    pub(super) fn cannot_connect(&mut self, error: &ConnectError) {
-        self.cannot_connect_at(error, now());
+    pub(super) fn on_connect_error(&mut self, error: &ConnectError) {
+        self.record_connect_error(error, now());
     }
 
-    fn cannot_connect_at(&mut self, error: &ConnectError, now: Timestamp) {
+    fn record_connect_error(&mut self, error: &ConnectError, now: Timestamp) {
         if error.is_unreachable() {
             self.unreachable = Some((error.to_string(), now));
         }
@@ -179,12 +179,12 @@ impl Report {
             self.status.trouble.as_ref() == Some(message) && now.since(*at) < UNREACHABLE_KEPT
         });
         if !(error.is_silence() && is_kept) {
-            self.trouble(error);
+            self.set_trouble(error);
             self.status.is_refused = error.is_refused();
         }
     }
 
-    pub(super) fn trouble(&mut self, error: &dyn fmt::Display) {
+    pub(super) fn set_trouble(&mut self, error: &dyn fmt::Display) {
         self.status.is_refused = false;
         let message = error.to_string();
         if self.logged.as_ref() != Some(&message) {
@@ -197,23 +197,23 @@ impl Report {
         }
     }
 
-    pub(super) fn cannot_accept(&mut self, error: &std::io::Error) {
-        self.trouble(&format_args!("cannot use an incoming connection from the peer: {error}"));
+    pub(super) fn on_accept_error(&mut self, error: &std::io::Error) {
+        self.set_trouble(&format_args!("cannot use an incoming connection from the peer: {error}"));
     }
 
-    pub(super) fn lost(&mut self, error: Option<&std::io::Error>) {
+    pub(super) fn on_connection_lost(&mut self, error: Option<&std::io::Error>) {
         if self.status.state == State::Established {
             return;
         }
         match error {
-            Some(error) => self.trouble(&format_args!("the connection to the peer was lost: {error}")),
-            None => self.trouble(
+            Some(error) => self.set_trouble(&format_args!("the connection to the peer was lost: {error}")),
+            None => self.set_trouble(
                 &"the peer accepted the connection and closed it; check that the router has this node as a neighbor",
             ),
         }
     }
 
-    pub(super) fn attempt(&mut self, address: Option<SocketAddr>) {
+    pub(super) fn on_connect_attempt(&mut self, address: Option<SocketAddr>) {
         let Some(address) = address else { return };
         if self.status.remote.is_none_or(|remote| remote.ip() != address.ip()) {
             self.status.remote = Some(address);
@@ -221,24 +221,24 @@ impl Report {
         }
     }
 
-    pub(super) fn connected(&mut self) {
+    pub(super) fn on_connected(&mut self) {
         self.is_urgent |= self.status.trouble.take().is_some();
     }
 
-    pub(super) fn path(&mut self, path: &ConnectionPath, own: OwnAddresses) {
+    pub(super) fn set_path(&mut self, path: &ConnectionPath, own: OwnAddresses) {
         self.status.local = Some(path.local);
         self.status.remote = Some(path.remote);
         self.status.interface.clone_from(&path.interface);
-        self.own(own);
+        self.set_own_addresses(own);
         self.is_urgent = true;
     }
 
-    pub(super) fn own(&mut self, own: OwnAddresses) {
+    pub(super) fn set_own_addresses(&mut self, own: OwnAddresses) {
         self.is_urgent |= self.status.own != own;
         self.status.own = own;
     }
 
-    pub(super) fn bfd(&mut self, status: Option<bfd::Status>) {
+    pub(super) fn set_bfd_status(&mut self, status: Option<bfd::Status>) {
         self.is_urgent |= self.status.bfd != status;
         self.status.bfd = status;
     }
@@ -248,7 +248,7 @@ impl Report {
         self.is_stale.then(|| self.updated_at + wait)
     }
 
-    pub(super) fn numbers(&mut self, peer: &Peer) {
+    pub(super) fn publish_if_due(&mut self, peer: &Peer) {
         let counters = peer.counters();
         let has_pending = !peer.rib_out().is_drained();
         self.is_stale |= counters != self.counted || has_pending != self.had_pending;
@@ -320,7 +320,7 @@ mod tests {
         let silence = || ConnectError::Silent { peer, wait: Duration::from_millis(700), is_signed: false };
         let failed = |kind: ErrorKind| ConnectError::Connect { peer, error: Error::from(kind) };
         let mut trouble_after = |error: ConnectError, seconds| {
-            report.cannot_connect_at(&error, at(seconds));
+            report.record_connect_error(&error, at(seconds));
             report.status.trouble.clone().unwrap_or_default()
         };
         assert!(trouble_after(silence(), 0).contains("has not answered"));

@@ -96,7 +96,7 @@ impl Speaker {
 
     /// Announces the vips of this node for which other nodes have found a wrong answer. This corrects hosts with a
     /// wrong MAC address.
-    pub(super) fn announce_again(&mut self, snapshot: &Snapshot) {
+    pub(super) fn correct_wrong_answers(&mut self, snapshot: &Snapshot) {
         let withheld = snapshot.speakers.values().flat_map(|report| &report.withheld);
         let wrong = withheld.filter(|withheld| withheld.is_failed_probe()).map(|withheld| withheld.vip);
         let wrong: BTreeSet<IpAddr> = wrong.collect();

@@ -57,7 +57,7 @@ fn a_hello_that_was_not_sent_does_not_allow_to_answer() {
     assert_eq!(lan.valid_until(), Some(at(1250)));
     lan.handle_timeout(at(1100));
     assert_eq!(sent(&mut lan).len(), 1);
-    lan.note_unsent();
+    lan.on_send_failure();
     assert_eq!(lan.valid_until(), Some(at(1250)));
 }
 
