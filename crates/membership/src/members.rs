@@ -47,6 +47,26 @@ pub(crate) struct Review {
     pub(crate) urgency: Urgency,
 }
 
+/// The state of a speaker that its next hello overwrites.
+#[derive(Debug, Clone, Copy)]
+struct BeforeHello {
+    news: u64,
+    was_gone: bool,
+    was_reported: bool,
+    had_lost_frames: bool,
+}
+
+impl BeforeHello {
+    fn of(member: &Member) -> Self {
+        Self {
+            news: member.news,
+            was_gone: member.is_gone,
+            was_reported: member.liveness.is_reported(),
+            had_lost_frames: member.liveness.has_lost_frames(),
+        }
+    }
+}
+
 /// The other speakers on a LAN, by their hellos and by their Speaker objects.
 #[derive(Debug, Clone, Default)]
 pub struct Members {
@@ -109,46 +129,58 @@ impl Members {
         if !self.make_room(id, &hello.node) {
             return (Heard::Nothing, None);
         }
-        let Self { timing, awake, .. } = *self;
-        // In both cases this node has been away, and not the sender.
-        let was_asked = self.is_starting() || hello.is_reply();
         let member = self.all.entry(id).or_insert_with(|| Member::new(hello, self.started));
-        let was_gone = member.is_gone;
-        let has_news = hello.news != member.news;
-        let has_missed_report = member.liveness.is_reported() && !has_news;
-        let has_lost_frames = member.liveness.has_lost_frames();
-
+        let before = BeforeHello::of(member);
         let other_claims = self.claims.saturating_sub(member.table.len());
-        let has_room = other_claims < MAX_CLAIMS;
-        let heard =
-            member.hear(hello, Receiver { id: self.circle.own, sequence: own_sequence, timing, awake, has_room });
+
+        let receiver = Receiver {
+            id: self.circle.own,
+            sequence: own_sequence,
+            timing: self.timing,
+            awake: self.awake,
+            has_room: other_claims < MAX_CLAIMS,
+        };
+        let heard = member.hear(hello, receiver);
         if matches!(heard, Heard::Nothing | Heard::Old) {
             return (heard, None);
         }
+
         self.claims = other_claims + member.table.len();
         if heard == Heard::Change {
-            self.next_choice_at = awake;
+            self.next_choice_at = self.awake;
         }
-        if has_lost_frames {
-            self.loses_frames_until = awake + LOSS_COUNTS_FOR;
+        if before.had_lost_frames {
+            self.loses_frames_until = self.awake + LOSS_COUNTS_FOR;
         }
+        (heard, self.update_circle(id, hello, before))
+    }
 
+    /// Updates the watchers and the remarks after a new hello. Returns a notice if the speaker came or left.
+    fn update_circle(&mut self, id: MemberId, hello: &Hello, before: BeforeHello) -> Option<Notice> {
+        let member = self.all.get(&id)?;
         if member.is_gone {
-            if was_gone {
-                return (heard, None);
+            if before.was_gone {
+                return None;
             }
             self.circle.remove_watcher(id);
-            self.circle.add_change(member.remark(RemarkKind::Dead), awake);
-            return (heard, Some(Notice::Left { node: hello.node.clone() }));
+            self.circle.add_change(member.remark(RemarkKind::Dead), self.awake);
+            return Some(Notice::Left { node: hello.node.clone() });
         }
-        self.has_new_watcher |= self.circle.update_watcher(id, hello, awake + timing.tolerated_silence());
+
+        self.has_new_watcher |= self.circle.update_watcher(id, hello, self.awake + self.timing.tolerated_silence());
+        let has_news = hello.news != before.news;
         if has_news {
-            self.circle.add_change(member.remark(RemarkKind::Changed), awake);
+            self.circle.add_change(member.remark(RemarkKind::Changed), self.awake);
         }
-        if has_missed_report || was_gone && !was_asked {
-            self.circle.add_change(member.remark(RemarkKind::Returned), awake);
+
+        // A speaker that has heard a report about itself objects with news.
+        let has_missed_report = before.was_reported && !has_news;
+        let was_this_node_away = self.is_starting() || hello.is_reply();
+        let was_sender_away = before.was_gone && !was_this_node_away;
+        if has_missed_report || was_sender_away {
+            self.circle.add_change(member.remark(RemarkKind::Returned), self.awake);
         }
-        (heard, was_gone.then(|| Notice::Joined { node: hello.node.clone() }))
+        before.was_gone.then(|| Notice::Joined { node: hello.node.clone() })
     }
 
     /// Forgets dead speakers if a limit is reached. Returns true if this speaker can be stored.

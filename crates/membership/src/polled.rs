@@ -29,7 +29,6 @@ pub(crate) struct Polled {
 impl Polled {
     /// Continues the probes. Returns the vips for which no node answers. They are not polled any longer.
     pub(crate) fn find_free(&mut self, prober: &mut Prober) -> Vec<IpAddr> {
-        let now = prober.now();
         let mut free = Vec::new();
         loop {
             if self.current.is_none_or(|vip| !self.vips.contains_key(&vip)) {
@@ -42,18 +41,26 @@ impl Polled {
             self.current = None;
 
             if let Some(owner) = answers.nodes.first() {
-                self.vips.insert(vip, (now, Some(*owner)));
+                self.vips.insert(vip, (prober.now(), Some(*owner)));
                 self.silent = None;
-            } else if let Some((_, owner)) = self.vips.remove(&vip) {
-                free.push(vip);
-                let (_, since) = *self.silent.get_or_insert((owner, now));
-                // One silent vip may have been withdrawn, and a node that hears no host may be cut off. Otherwise the
-                // owner is dead.
-                if now >= since + BETWEEN_ROUNDS && prober.host_heard_at() > since {
-                    free.extend(self.vips.extract_if(.., |_, (_, other)| *other == owner).map(|(vip, _)| vip));
-                }
+            } else {
+                free.extend(self.release_unanswered(vip, prober));
             }
         }
+    }
+
+    /// Stops polling a vip that got no answer, and all other vips of its owner if that node is dead. Returns them.
+    fn release_unanswered(&mut self, vip: IpAddr, prober: &Prober) -> Vec<IpAddr> {
+        let Some((_, owner)) = self.vips.remove(&vip) else { return Vec::new() };
+        let mut released = vec![vip];
+
+        // One silent vip may have been withdrawn, and a node that hears no host may be cut off.
+        let (_, since) = *self.silent.get_or_insert((owner, prober.now()));
+        let is_owner_dead = prober.now() >= since + BETWEEN_ROUNDS && prober.host_heard_at() > since;
+        if is_owner_dead {
+            released.extend(self.vips.extract_if(.., |_, (_, other)| *other == owner).map(|(vip, _)| vip));
+        }
+        released
     }
 
     /// The vip with the oldest answer: of a silent owner, or else in turn of the next owner and of all.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ironlb_announce::{Announcements, WithholdCause};
 use ironlb_membership::{ClaimCause, Election, Hello, Lan, Link, Notice, Output as LanOutput};
-use ironlb_model::{Interface, InterfaceName, MacAddr, NodeName, Prefix, Snapshot, Taken};
+use ironlb_model::{Candidacy, Interface, InterfaceName, MacAddr, NodeName, Prefix, Snapshot, Taken};
 
 use super::{Life, Speaker};
 use crate::{Event, HandOver, Output};
@@ -161,44 +161,51 @@ impl Speaker {
 
     /// Passes a decision to the LANs.
     pub(super) fn elect(&mut self, snapshot: &Snapshot, decided: &Announcements) {
-        let Announcements { layer2, withheld, new, interfaces, candidacies, .. } = decided;
-        for interface in interfaces {
+        for interface in &decided.interfaces {
             self.add_lan(interface);
         }
         self.expect_others(snapshot);
 
-        let mut elected: BTreeMap<&InterfaceName, BTreeMap<IpAddr, _>> = BTreeMap::new();
-        for (vip, (interface, candidacy)) in candidacies {
-            elected.entry(interface).or_default().insert(*vip, *candidacy);
+        let mut claimable: BTreeMap<&InterfaceName, BTreeMap<IpAddr, Candidacy>> = BTreeMap::new();
+        for (vip, (interface, candidacy)) in &decided.candidacies {
+            if self.lans.get(interface).is_some_and(|lan| self.may_claim(*vip, lan, decided)) {
+                claimable.entry(interface).or_default().insert(*vip, *candidacy);
+            }
         }
 
-        let exists = |vip: IpAddr| layer2.contains_key(&vip) || withheld.contains_key(&vip);
-        let lans = self.lans.len();
-        let waits_for_rules = self.waits_for_rules();
+        let exists = |vip: IpAddr| decided.layer2.contains_key(&vip) || decided.withheld.contains_key(&vip);
+        let lan_count = self.lans.len();
         for (interface, lan) in &mut self.lans {
-            let mut candidacies = elected.remove(interface).unwrap_or_default();
-            candidacies.retain(|vip, _| {
-                if lan.owners().is_own(*vip) {
-                    return true;
-                }
-                // The last owner answers until kube-proxy on this node serves the vip. A new vip has no owner.
-                let needs_proxy = self.memory.waits_for_kube_proxy(*vip) && !new.contains(vip);
-                let needs_rules = waits_for_rules && lan.is_answered_by_other(*vip);
-                !needs_proxy && !needs_rules
-            });
-            // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the
-            // vip free.
-            if lan.members().lack_hellos() {
-                candidacies.retain(|vip, _| !matches!(withheld.get(vip), Some(WithholdCause::NoLocalEndpoint { .. })));
-            }
-
-            let new = new.iter().filter(|vip| candidacies.contains_key(vip)).copied().collect();
-            let in_conflict = decided.in_conflict.get(interface).cloned().unwrap_or_default();
-            let is_needed = interfaces.contains(interface);
-            lan.elect(self.now, Election { candidacies, new, in_conflict, is_needed, lans }, exists);
+            let candidacies = claimable.remove(interface).unwrap_or_default();
+            let election = Election {
+                new: decided.new.iter().filter(|vip| candidacies.contains_key(vip)).copied().collect(),
+                candidacies,
+                in_conflict: decided.in_conflict.get(interface).cloned().unwrap_or_default(),
+                is_needed: decided.interfaces.contains(interface),
+                lans: lan_count,
+            };
+            lan.elect(self.now, election, exists);
         }
 
         self.defended.retain(|vip, _| exists(*vip));
+    }
+
+    /// True if this node may keep or take a vip for which it is a candidate.
+    fn may_claim(&self, vip: IpAddr, lan: &Lan, decided: &Announcements) -> bool {
+        // Without hellos no node hears an offer. So an owner without an endpoint stops, and the next one finds the vip
+        // free.
+        let lacks_endpoint = matches!(decided.withheld.get(&vip), Some(WithholdCause::NoLocalEndpoint { .. }));
+        if lacks_endpoint && lan.members().lack_hellos() {
+            return false;
+        }
+        if lan.owners().is_own(vip) {
+            return true;
+        }
+
+        // The last owner answers until kube-proxy on this node serves the vip. A new vip has no owner.
+        let needs_proxy = self.memory.waits_for_kube_proxy(vip) && !decided.new.contains(&vip);
+        let needs_rules = self.waits_for_rules() && lan.is_answered_by_other(vip);
+        !needs_proxy && !needs_rules
     }
 
     /// Takes the outputs of all LANs.
