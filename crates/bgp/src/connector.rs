@@ -23,7 +23,7 @@ pub(crate) enum ConnectError {
     NoRouter(String),
     #[error("cannot connect from {0}: {1}")]
     Source(IpAddr, io::Error),
-    #[error("TCP MD5 cannot be used: {0}")]
+    #[error("cannot enable TCP MD5: {0}")]
     Signature(io::Error),
     #[error("{peer} {}", describe(.error))]
     Connect { peer: SocketAddr, error: io::Error },
@@ -52,13 +52,13 @@ fn password_hint(is_signed: bool) -> &'static str {
 fn describe(error: &io::Error) -> String {
     match error.kind() {
         ErrorKind::ConnectionRefused => {
-            "refuses the connection: BGP does not run there, or it does not accept this node".to_owned()
+            "refused the connection: BGP is not running there, or it does not accept this node".to_owned()
         }
         ErrorKind::NetworkUnreachable => "cannot be reached: there is no route to it".to_owned(),
         ErrorKind::HostUnreachable => {
             "cannot be reached: it does not answer on its link, or a router reports it as unreachable".to_owned()
         }
-        ErrorKind::ConnectionReset => "resets the connection".to_owned(),
+        ErrorKind::ConnectionReset => "reset the connection".to_owned(),
         ErrorKind::TimedOut => "does not answer".to_owned(),
         _ => format!("cannot be contacted: {error}"),
     }

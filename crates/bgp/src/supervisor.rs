@@ -106,23 +106,8 @@ async fn run(
     let mut interface_watcher = JoinSet::new();
     interface_watcher.spawn(count_changes(changes));
 
-    let mut supervisor = Supervisor {
-        seed,
-        restarted,
-        current: Setup::default(),
-        running: BTreeMap::new(),
-        closing: BTreeMap::new(),
-        routes: BTreeMap::new(),
-        tasks: JoinSet::new(),
-        listeners: Listeners::new(accepted, Arc::clone(&shared)),
-        bfd: BfdSessions::new(seed_of("bfd", seed)),
-        outputs: SessionOutputs { shared: Arc::clone(&shared), found },
-        addresses: addresses.clone(),
-        refusal_logged_at: None,
-        unlogged_refusals: 0,
-        shared,
-    };
-
+    let outputs = SessionOutputs { shared, found };
+    let mut supervisor = Supervisor::new(seed, restarted, addresses.clone(), accepted, outputs);
     loop {
         tokio::select! {
             command = commands.recv() => match command {
@@ -157,6 +142,31 @@ fn reason_to_end(before: &Session, after: Option<&Session>) -> Option<Stop> {
 }
 
 impl Supervisor {
+    fn new(
+        seed: u64,
+        restarted: bool,
+        addresses: watch::Receiver<u64>,
+        accepted: mpsc::Sender<TcpStream>,
+        outputs: SessionOutputs,
+    ) -> Self {
+        Self {
+            shared: Arc::clone(&outputs.shared),
+            seed,
+            restarted,
+            current: Setup::default(),
+            running: BTreeMap::new(),
+            closing: BTreeMap::new(),
+            routes: BTreeMap::new(),
+            tasks: JoinSet::new(),
+            listeners: Listeners::new(accepted, Arc::clone(&outputs.shared)),
+            bfd: BfdSessions::new(seed_of("bfd", seed)),
+            outputs,
+            addresses,
+            refusal_logged_at: None,
+            unlogged_refusals: 0,
+        }
+    }
+
     fn configure(&mut self, setup: Setup) {
         if setup == self.current {
             return;
@@ -330,7 +340,7 @@ impl Supervisor {
             peer = name,
             error,
             retry_in = ?RESTART_DELAY,
-            "a bug in ironlb ended the task of this session; restarting it"
+            "session task failed because of a bug in ironlb; restarting it"
         );
         self.restart_session(&name, setup);
     }
@@ -341,7 +351,8 @@ impl Supervisor {
         self.start_session(name, Arc::new(setup), RESTART_DELAY, restarted);
         self.shared.update(|status| match status.sessions.get_mut(name) {
             Some(session) => {
-                session.trouble = Some("a bug in ironlb ended the session; ironlb restarts it".to_owned());
+                session.trouble =
+                    Some("the session failed because of a bug in ironlb and is being restarted".to_owned());
                 true
             }
             None => false,

@@ -65,7 +65,7 @@ mod tests {
     #[test]
     fn claims_are_read_as_they_were_written() {
         let text = "eth0 192.0.2.1 7\neth0 2001:db8::1 1\neth1 192.0.2.2 4294967295\n\
-                    192.0.2.1 since 1700000000 node n1 did not answer any more\n192.0.2.2 since 1700000001 \n";
+                    192.0.2.1 since 1700000000 node n1 stopped responding\n192.0.2.2 since 1700000001 \n";
         let found = HandOver::parse(text);
         assert_eq!((found.claims.len(), found.taken.len(), found.encode().as_str()), (2, 2, text));
         let unknown = "eth0 192.0.2.1\neth0 x 1\neth0 192.0.2.1 -1\neth0 192.0.2.1 1 1\n192.0.2.1 since x y\n\n";

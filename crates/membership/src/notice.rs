@@ -29,8 +29,8 @@ impl fmt::Display for ClaimCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::New => write!(f, "no node answered for it"),
-            Self::Dead(node) => write!(f, "node {node} did not answer any more"),
-            Self::Ended(node) => write!(f, "the speaker of node {node} exited"),
+            Self::Dead(node) => write!(f, "node {node} stopped responding"),
+            Self::Ended(node) => write!(f, "the speaker on node {node} exited"),
             Self::HandedOver(node) => write!(f, "node {node} handed it over"),
             Self::Withdrawn(node) => write!(f, "node {node} withdrew it"),
             Self::Replaced(node) => write!(f, "node {node} could not reach the API server"),

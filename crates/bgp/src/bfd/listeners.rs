@@ -193,7 +193,7 @@ impl Listener {
                 };
 
                 if self.trouble.as_deref() != Some(message.as_str()) {
-                    warn!(family = family.name(), port, "{message}; trying again each second");
+                    warn!(family = family.name(), port, "{message}; retrying every second");
                 }
                 self.trouble = Some(message.into());
                 self.retry_at = Some(now + RETRY);

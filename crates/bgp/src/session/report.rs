@@ -330,7 +330,7 @@ mod tests {
         assert!(trouble_after(silence(), 499).contains("cannot be reached"));
         assert!(trouble_after(silence(), 500).contains("has not answered"), "the last unreachable error is too old");
         assert!(trouble_after(failed(ErrorKind::HostUnreachable), 600).contains("cannot be reached"));
-        assert!(trouble_after(failed(ErrorKind::ConnectionRefused), 601).contains("refuses"), "the peer has answered");
+        assert!(trouble_after(failed(ErrorKind::ConnectionRefused), 601).contains("refused"), "the peer has answered");
         assert!(trouble_after(silence(), 602).contains("has not answered"));
     }
 }

@@ -67,7 +67,7 @@ impl BfdSessions {
             if let Some(change) = changes.recv().await {
                 return change;
             }
-            error!("a bug in ironlb ended the BFD thread; starting it again at the next change");
+            error!("BFD thread failed because of a bug in ironlb; restarting it at the next change");
             self.forget();
         }
         std::future::pending().await

@@ -73,7 +73,7 @@ async fn invalid_password_is_reported_and_never_ignored() {
     let mut pair = Pair::new(11, |_, _| {});
     pair.is_up().await;
     pair.change(0, password(&"x".repeat(81)));
-    pair.fails_with("TCP MD5 cannot be used").await;
+    pair.fails_with("cannot enable TCP MD5").await;
     pair.change(0, |session| session.password = None);
     pair.is_up().await;
 }

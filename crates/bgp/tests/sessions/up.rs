@@ -107,7 +107,7 @@ async fn lost_session_connects_again() {
     bgp.advertise("peer", routes(1));
     for times in 0..3 {
         let refused = until_session(&bgp, "peer", "a refused connection", |session| {
-            session.trouble.as_ref().is_some_and(|error| error.contains("refuses the connection"))
+            session.trouble.as_ref().is_some_and(|error| error.contains("refused the connection"))
                 && session.last_down.as_ref().is_some_and(|down| down.reason == DownReason::ConnectFailed)
         });
         // Failed attempts do not replace the reason of the last end.

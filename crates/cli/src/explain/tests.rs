@@ -130,8 +130,7 @@ const HELD: &str = "loadBalancer: {ingress: [{ip: 10.0.0.1}]}, conditions: [{typ
 
 #[test]
 fn served_and_announced() {
-    let owned =
-        "{vip: 10.0.0.1, interface: eth0, since: '2026-01-02T03:04:05Z', cause: node n3 did not answer any more}";
+    let owned = "{vip: 10.0.0.1, interface: eth0, since: '2026-01-02T03:04:05Z', cause: node n3 stopped responding}";
     let answers = speaker("n1", owned, "");
     let elsewhere = "{vip: 10.0.0.1, reason: OtherNodePreferred, message: node n1 owns it}";
     let cluster = objects(&[

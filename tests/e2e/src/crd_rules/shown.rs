@@ -85,7 +85,7 @@ async fn speaker_columns(server: &Server, report: &mut Report) -> anyhow::Result
         interface: Some("eth0".to_owned()),
         service: Some("default/web".to_owned()),
         since: serde_json::from_value(json!("2026-01-02T03:04:05Z"))?,
-        cause: Some("node n2 did not answer any more".to_owned()),
+        cause: Some("node n2 stopped responding".to_owned()),
     };
     let status = SpeakerStatus {
         version: Some("0.1.0".to_owned()),
