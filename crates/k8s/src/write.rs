@@ -169,8 +169,13 @@ impl Writer {
         let value = if vips.is_empty() { Value::Null } else { text.into() };
         let patch = serde_json::json!({"metadata": {"annotations": {annotation::TAKES: value}}});
         let nodes: Api<PartialObjectMeta<Node>> = Api::all(self.client.clone());
-        let answer = nodes.patch_metadata(node.as_str(), &PatchParams::default(), &Patch::Merge(patch)).await;
-        answer.map(drop).map_err(|error| described(&of_error(&error)))
+        let params = PatchParams::default();
+        let patch = Patch::Merge(patch);
+
+        match outcome_of(REQUEST_TIMEOUT, None, nodes.patch_metadata(node.as_str(), &params, &patch)).await {
+            Outcome::Written { .. } | Outcome::Unchanged { .. } => Ok(()),
+            failure => Err(described(&failure)),
+        }
     }
 
     pub async fn delete_speaker(&self, node: &NodeName) -> Outcome {
