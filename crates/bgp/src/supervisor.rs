@@ -346,6 +346,8 @@ impl Supervisor {
     }
 
     fn restart_session(&mut self, name: &str, setup: Session) {
+        let Some(failed) = self.running.remove(name) else { return };
+
         // With graceful restart, the peer may still have the routes of the ended task.
         let restarted = true;
         self.start_session(name, Arc::new(setup), RESTART_DELAY, restarted);
@@ -358,9 +360,11 @@ impl Supervisor {
             None => false,
         });
 
-        // BFD reports only changes. It starts again, so that the new task learns its state.
-        self.bfd.forget();
-        self.update_keys_and_bfd();
+        // BFD keeps running and reports only changes, so the new task gets the last state.
+        self.set_bfd(name, failed.wanted.borrow().bfd.clone());
+        if let Some(running) = self.running.get_mut(name) {
+            running.found = failed.found;
+        }
     }
 
     async fn leave(mut self, how: Leave) {
@@ -389,5 +393,39 @@ impl Supervisor {
         self.bfd.admin_down().await;
         // This closes the BFD sockets, so that the next process can open them.
         self.bfd.forget();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use ironlb_bgp_proto::{Config, RouterId};
+    use ironlb_model::{Asn, Neighbor};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn session_that_restarts_after_a_bug_keeps_its_router_and_bfd_state() {
+        let outputs = SessionOutputs { shared: Arc::new(SharedStatus::new()), found: mpsc::unbounded_channel().0 };
+        let mut supervisor = Supervisor::new(1, false, watch::channel(0).1, mpsc::channel(1).0, outputs);
+        let asn = Asn::new(65001).unwrap();
+        let config = Config::new(asn, asn, RouterId::new(Ipv4Addr::LOCALHOST).unwrap());
+        let session = Session::new(config, Neighbor::Interface("lo".into()));
+        supervisor.configure(Setup { sessions: [("router".to_owned(), session)].into(), ..Setup::default() });
+
+        let router = "[fe80::1%1]:179".parse().unwrap();
+        let bfd = Some((BfdState::Up, bfd::Status::default()));
+        supervisor.on_router_found("router", router);
+        supervisor.set_bfd("router", bfd.clone());
+
+        supervisor.tasks.abort_all();
+        let ended = supervisor.tasks.join_next_with_id().await.unwrap();
+        supervisor.on_task_ended(ended);
+
+        assert_eq!(supervisor.tasks.len(), 1);
+        let restarted = &supervisor.running["router"];
+        assert_eq!(restarted.wanted.borrow().bfd, bfd);
+        assert_eq!(restarted.found, Some(router));
     }
 }
