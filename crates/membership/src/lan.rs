@@ -413,7 +413,10 @@ impl Lan {
 
     fn restart_silence(&mut self) {
         self.members.restart_silence();
-        self.prober.restart_silence();
+        // A deaf node has old claims and cannot yield. If they became valid again, the new owners would yield instead.
+        if self.sender.published_state() != Some(State::Deaf) {
+            self.prober.restart_silence();
+        }
     }
 
     fn compare_claims(&mut self) {

@@ -122,6 +122,11 @@ impl Sender {
         }
     }
 
+    /// The state in the latest news.
+    pub(crate) fn published_state(&self) -> Option<State> {
+        self.published.map(|published| published.state)
+    }
+
     /// True if this speaker has asked all others for their claims since its hello with this number.
     pub(crate) fn has_requested_since(&self, sequence: u64) -> bool {
         sequence <= self.request.saturating_add(REQUEST_COVERS)

@@ -52,6 +52,32 @@ pub(crate) fn of_another_node(seed: u64, bug: Bug) -> Verdict {
     hear_each_other(&cluster)
 }
 
+/// An owner receives nothing, so it never hears that other nodes take its vips. Then it pauses, or its link flaps.
+pub(crate) fn deaf_owner_returns(seed: u64, bug: Bug) -> Verdict {
+    let mut cluster = started(seed, bug);
+    let node = owner(&mut cluster);
+    cluster.network.deafen(node, true);
+    cluster.run(4000);
+    let before = cluster.owners();
+    measure(&mut cluster);
+
+    if cluster.random.one_in(2) {
+        cluster.fault(Fault::Stop(node, true));
+        cluster.fault_after(4000, Fault::Stop(node, false));
+    } else {
+        cluster.fault(Fault::Cable(node, CLUSTER, false));
+        let down_for = cluster.random.one_of(&[100, 4000]);
+        cluster.fault_after(down_for, Fault::Cable(node, CLUSTER, true));
+    }
+    cluster.run(8000);
+    judge(&mut cluster, 0.0, 0.0)?;
+
+    cluster.network.deafen(node, false);
+    cluster.run(4000);
+    nothing_moved(&cluster, &before)?;
+    hear_each_other(&cluster)
+}
+
 /// A speaker starts while an owner pauses, or while a switch drops all broadcasts to half of the nodes.
 pub(crate) fn start_without_replies(seed: u64, bug: Bug) -> Verdict {
     let mut cluster = with_spare_node(seed, bug);

@@ -552,9 +552,10 @@ fn config() -> ProptestConfig {
 
 type Scenario = fn(u64, Bug) -> Verdict;
 
-const SCENARIOS: [(&str, Scenario); 37] = [
+const SCENARIOS: [(&str, Scenario); 38] = [
     ("bad link of another node", bad_links::of_another_node),
     ("start without replies", bad_links::start_without_replies),
+    ("deaf owner returns", bad_links::deaf_owner_returns),
     ("storm control", bad_links::storm_control),
     ("without unicast", bad_links::without_unicast),
     ("new MAC address", bad_links::new_mac_address),
