@@ -145,6 +145,7 @@ impl<'a> Allocation<'a> {
     /// An address that Services with the same sharing key hold, if the Service would get it by a request.
     fn allocate_shared(&self, service: &'a Service, need: &Need) -> Option<AllocationResult> {
         let mut held = self.taken.with_key_of(service, need.family);
+        // The address that the Service held before comes first.
         held.sort_by_key(|address| need.remembered != Some(*address));
         held.retain(|address| !need.replaces.contains(address));
         held.into_iter().map(|address| self.allocate_address(service, need, address)).find(Result::is_ok)

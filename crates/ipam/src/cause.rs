@@ -63,7 +63,15 @@ pub enum RefusalCause {
     /// `reserved` counts the reserved addresses, held or not. The numbers change only with the Eips: thousands of
     /// Services may wait, and each Service gets an Event when the message changes. `reporters` are nodes whose Speakers
     /// report addresses of the Eips as used.
-    EipFull { eips: Vec<EipName>, used: u128, total: u128, reserved: u128, in_conflict: bool, reporters: Vec<NodeName> },
+    EipFull {
+        eips: Vec<EipName>,
+        used: u128,
+        total: u128,
+        reserved: u128,
+        /// True if a host outside the cluster uses an address that would otherwise be free.
+        in_conflict: bool,
+        reporters: Vec<NodeName>,
+    },
     /// The namespace has as many addresses of the Eip as `spec.quota` allows.
     QuotaExceeded { eip: EipName, namespace: NamespaceName, used: u64, limit: u64 },
     /// The Eip has no address of this family.

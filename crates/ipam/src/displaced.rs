@@ -50,7 +50,7 @@ pub(crate) fn advise(allocation: Allocation<'_>, services: &mut [ServiceVerdict]
     for index in displaced {
         let entry = &mut services[*index];
         let Some(service) = snapshot.services.get(&entry.service.id) else { continue };
-        entry.verdict.advice = suggestions.advice(service, &entry.verdict.vips);
+        entry.verdict.advice = suggestions.make_advice(service, &entry.verdict.vips);
     }
 }
 
@@ -64,10 +64,10 @@ struct Suggestions<'a> {
 
 impl<'a> Suggestions<'a> {
     /// `None` if this plan already replaces the displaced addresses.
-    fn advice(&mut self, service: &'a Service, vips: &[Vip]) -> Option<String> {
+    fn make_advice(&mut self, service: &'a Service, vips: &[Vip]) -> Option<String> {
         let Allocation { pools, overlay, .. } = self.allocation;
         let mut replacements = BTreeMap::new();
-        let mut lacking = None;
+        let mut exhausted_family = None;
         for vip in vips.iter().filter(|vip| !vip.is_new) {
             let eip = pools.eip_of(vip.address, &service.id);
             if cause(vip.address, eip, pools, overlay).is_none() {
@@ -77,14 +77,14 @@ impl<'a> Suggestions<'a> {
             if let Some(new) = self.suggest(service, vip.address, eip) {
                 replacements.insert(family, new.to_string());
             } else {
-                lacking = Some(family);
+                exhausted_family = Some(family);
             }
         }
 
         if !replacements.is_empty() {
             return Some(format!("to get a new address, run `{}`", request_command(service, replacements)));
         }
-        let family = lacking?;
+        let family = exhausted_family?;
         let command = request_command(service, [(family, "ADDRESS".to_owned())].into());
         Some(format!("to get a new address, add a free one to an Eip that this Service can use, and run `{command}`"))
     }
@@ -98,7 +98,7 @@ impl<'a> Suggestions<'a> {
         candidates.extend(self.by_old_address.get(&old));
         candidates.extend(self.allocation.preferred_addresses(service, &need));
         for eip in present.into_iter().chain(offered) {
-            candidates.extend(self.highest_free(eip, need.family));
+            candidates.extend(self.advance_to_highest_free(eip, need.family));
         }
         candidates.retain(|address| !self.allocation.overlay.conflicts.contains_key(address));
 
@@ -109,7 +109,7 @@ impl<'a> Suggestions<'a> {
     }
 
     /// New Services get the lowest address. So the highest one stays free, and the condition rarely changes.
-    fn highest_free(&mut self, eip: EipIndex, family: IpFamily) -> Option<IpAddr> {
+    fn advance_to_highest_free(&mut self, eip: EipIndex, family: IpFamily) -> Option<IpAddr> {
         let pool = self.allocation.reserved.open(self.allocation.pools, eip);
         let start = self.next.get(&(eip, family)).copied().unwrap_or(pool.last())?;
 

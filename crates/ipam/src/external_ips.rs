@@ -21,31 +21,19 @@ pub(crate) fn add_notes(services: &mut [ServiceVerdict], listing: &[usize], pool
 
     let mut first_lister_of_vip: BTreeMap<IpAddr, usize> = BTreeMap::new();
     for &lister in listing {
-        let ServiceVerdict { service, verdict } = &services[lister];
-        let mut taken = None;
-        let mut unannounced = None;
-        for &address in &service.external_ips {
-            if verdict.addresses().any(|own| own == address) {
-                continue;
-            }
-            if let Some(&holder) = holders.get(&address).and_then(|holders| holders.first()) {
-                first_lister_of_vip.entry(address).or_insert(lister);
-                if taken.is_none() {
-                    let by = OtherService::new(services[holder].service.id.clone(), service);
-                    taken = Some(RefusalCause::ExternalIpTaken { address, by });
-                }
-            } else if unannounced.is_none()
-                && service.requested.is_empty()
-                && let Some(eip) = pools.spanning(address)
-            {
-                unannounced = Some(RefusalCause::ExternalIpNotAnnounced { address, eip: pools.eip(eip).name.clone() });
-            }
+        for address in foreign_entries(&services[lister]).filter(|address| holders.contains_key(address)) {
+            first_lister_of_vip.entry(address).or_insert(lister);
         }
-        if verdict.ours.is_ok() {
-            services[lister].verdict.notes.extend([taken, unannounced].into_iter().flatten());
+
+        if services[lister].verdict.ours.is_ok() {
+            let taken = find_taken_entry(&services[lister], services, &holders);
+            let unannounced = find_unannounced_entry(&services[lister], &holders, pools);
+            services[lister].verdict.notes.extend(taken);
+            services[lister].verdict.notes.extend(unannounced);
         }
     }
 
+    // The holders of a listed vip get a note, too.
     for (address, lister) in first_lister_of_vip {
         for &holder in &holders[&address] {
             let by = OtherService::new(services[lister].service.id.clone(), &services[holder].service);
@@ -54,9 +42,37 @@ pub(crate) fn add_notes(services: &mut [ServiceVerdict], listing: &[usize], pool
     }
 }
 
+/// The entries that are not vips of the Service itself.
+fn foreign_entries(lister: &ServiceVerdict) -> impl Iterator<Item = IpAddr> {
+    lister.service.external_ips.iter().copied().filter(|address| lister.verdict.addresses().all(|own| own != *address))
+}
+
+/// The note about the first entry that is the vip of another Service.
+fn find_taken_entry(lister: &ServiceVerdict, services: &[ServiceVerdict], holders: &Holders) -> Option<RefusalCause> {
+    let address = foreign_entries(lister).find(|address| holders.contains_key(address))?;
+    let holder = *holders[&address].first()?;
+    let by = OtherService::new(services[holder].service.id.clone(), &lister.service);
+    Some(RefusalCause::ExternalIpTaken { address, by })
+}
+
+/// The note about the first entry that the user may have meant as a request: an address of an Eip without a holder.
+fn find_unannounced_entry(lister: &ServiceVerdict, holders: &Holders, pools: &Pools<'_>) -> Option<RefusalCause> {
+    if !lister.service.requested.is_empty() {
+        return None;
+    }
+    for address in foreign_entries(lister).filter(|address| !holders.contains_key(address)) {
+        if let Some(eip) = pools.spanning(address) {
+            return Some(RefusalCause::ExternalIpNotAnnounced { address, eip: pools.eip(eip).name.clone() });
+        }
+    }
+    None
+}
+
 /// For each vip: the positions of its Services.
-fn holders_by_address(services: &[ServiceVerdict]) -> BTreeMap<IpAddr, Vec<usize>> {
-    let mut holders: BTreeMap<IpAddr, Vec<usize>> = BTreeMap::new();
+type Holders = BTreeMap<IpAddr, Vec<usize>>;
+
+fn holders_by_address(services: &[ServiceVerdict]) -> Holders {
+    let mut holders = Holders::new();
     for (position, entry) in services.iter().enumerate() {
         for address in entry.verdict.addresses() {
             holders.entry(address).or_default().push(position);

@@ -101,53 +101,13 @@ pub(crate) struct InUse {
 impl InUse {
     /// Reads the snapshot, except the statuses of Services.
     pub(crate) fn new(snapshot: &Snapshot, pools: &Pools<'_>) -> Self {
-        let mut certain = Users { users: BTreeMap::new(), pools };
-        // These uses do not count for an address that a Service holds. A load balancer may have bound a vip on an
-        // interface, and the address in `can_reach` may be any on the LAN.
-        let mut uncertain = Users { users: BTreeMap::new(), pools };
-
-        for node in snapshot.nodes.values() {
-            for address in node.all_addresses() {
-                certain.add(address, || User::Node(node.name.clone()));
-            }
-        }
-        for peer in snapshot.bgp_peers.values() {
-            if let Some(Neighbor::Address(address)) = peer.peering.as_ref().map(|peering| &peering.neighbor) {
-                certain.add(*address, || User::Router(peer.name.clone()));
-            }
-        }
-        for eip in snapshot.eips.values() {
-            for gateway in &eip.gateways {
-                certain.add(*gateway, || User::EipGateway(eip.name.clone()));
-            }
-            // If the Eip has only this address, the address is a vip.
-            if let InterfaceChoice::CanReach(address) = &eip.interface
-                && eip.span.size() > 1
-            {
-                uncertain.add(*address, || User::CanReach(eip.name.clone()));
-            }
-        }
-        add_reported(snapshot, &mut certain, &mut uncertain);
-
-        for service in snapshot.services.values() {
-            for address in &service.cluster_addresses {
-                uncertain.add(*address, || User::Service(service.id.clone()));
-            }
-        }
-        for (address, service) in blocking_external_ips(snapshot, pools) {
-            uncertain.add(address, || User::Service(service.id.clone()));
-        }
-
-        let mut users = certain.users;
-        let mut uncertain = uncertain.users;
-        if !uncertain.is_empty() {
-            for address in snapshot.services.values().flat_map(|service| service.addresses()) {
-                uncertain.remove(&address);
-            }
-        }
-        for (address, user) in uncertain {
-            users.entry(address).or_insert(user);
-        }
+        let mut users = Users { certain: BTreeMap::new(), uncertain: BTreeMap::new(), pools };
+        users.add_nodes(snapshot);
+        users.add_routers(snapshot);
+        users.add_reported(snapshot);
+        users.add_subnet_ends(snapshot);
+        users.add_services(snapshot);
+        let users = users.merge(snapshot);
 
         let no_host = NO_HOST.iter().filter_map(|(first, last)| AddressRange::new(*first, *last));
         let ranges: Vec<AddressRange> = users.keys().copied().map(AddressRange::single).chain(no_host).collect();
@@ -180,57 +140,141 @@ impl InUse {
 
 /// Addresses with their users. The first user of an address takes precedence.
 struct Users<'f> {
-    users: BTreeMap<IpAddr, User>,
+    certain: BTreeMap<IpAddr, User>,
+    /// These uses do not apply to an address that a Service holds. A load balancer may have bound a vip on an
+    /// interface, and the address in `can_reach` may be any on the LAN.
+    uncertain: BTreeMap<IpAddr, User>,
     pools: &'f Pools<'f>,
 }
 
 impl Users<'_> {
-    fn add(&mut self, address: IpAddr, user: impl FnOnce() -> User) {
-        let Some(eip) = self.pools.spanning(address) else { return };
-        let user = user();
-        let is_allowed = user.is_node() && self.pools.eip(eip).node_addresses.contains(&address);
-        if !is_allowed {
-            self.users.entry(address).or_insert(user);
+    fn add_nodes(&mut self, snapshot: &Snapshot) {
+        for node in snapshot.nodes.values() {
+            for address in node.all_addresses() {
+                self.add_certain(address, || User::Node(node.name.clone()));
+            }
         }
     }
-}
 
-/// Adds what the speakers report: gateways, addresses of interfaces, and both ends of the subnets of the nodes.
-fn add_reported(snapshot: &Snapshot, certain: &mut Users<'_>, uncertain: &mut Users<'_>) {
-    let mut first_address_in: BTreeMap<Prefix, IpAddr> = BTreeMap::new();
-    let mut lans: BTreeMap<Prefix, &NodeName> = BTreeMap::new();
-    for (name, report) in &snapshot.speakers {
-        let Some(node) = snapshot.nodes.get(name) else { continue };
-        for gateway in &report.gateways {
-            certain.add(*gateway, || User::Gateway(node.name.clone()));
-        }
-        for address in &report.other_addresses {
-            uncertain.add(*address, || User::OtherInterface(node.name.clone()));
-        }
-
-        // kube-proxy in IPVS mode binds the vips on an interface that has no subnet.
-        for interface in report.interfaces.iter().filter(|interface| interface.prefixes.iter().any(is_subnet)) {
-            for prefix in &interface.prefixes {
-                let user = || User::Interface { node: node.name.clone(), interface: interface.name.clone() };
-                uncertain.add(prefix.addr(), user);
+    /// Adds the routers that BgpPeers and Eips name.
+    fn add_routers(&mut self, snapshot: &Snapshot) {
+        for peer in snapshot.bgp_peers.values() {
+            if let Some(Neighbor::Address(address)) = peer.peering.as_ref().map(|peering| &peering.neighbor) {
+                self.add_certain(*address, || User::Router(peer.name.clone()));
             }
-            for prefix in interface.prefixes.iter().filter(|prefix| is_subnet(prefix)) {
-                // A subnet with the address of a Node object, or with two nodes, is a LAN. Others are bridges for the
-                // pods of one node.
-                let is_of_node = node.all_addresses().any(|address| address == prefix.addr());
-                let first = *first_address_in.entry(prefix.trunc()).or_insert(prefix.addr());
-                if is_of_node || first != prefix.addr() {
-                    lans.entry(prefix.trunc()).or_insert(&node.name);
+        }
+
+        for eip in snapshot.eips.values() {
+            for gateway in &eip.gateways {
+                self.add_certain(*gateway, || User::EipGateway(eip.name.clone()));
+            }
+            // If the Eip has only this address, the address is a vip.
+            if let InterfaceChoice::CanReach(address) = &eip.interface
+                && eip.span.size() > 1
+            {
+                self.add_uncertain(*address, || User::CanReach(eip.name.clone()));
+            }
+        }
+    }
+
+    /// Adds the gateways and the interface addresses that the speakers report.
+    fn add_reported(&mut self, snapshot: &Snapshot) {
+        for (name, report) in &snapshot.speakers {
+            let Some(node) = snapshot.nodes.get(name) else { continue };
+            for gateway in &report.gateways {
+                self.add_certain(*gateway, || User::Gateway(node.name.clone()));
+            }
+            for address in &report.other_addresses {
+                self.add_uncertain(*address, || User::OtherInterface(node.name.clone()));
+            }
+
+            // kube-proxy in IPVS mode binds the vips on an interface that has no subnet.
+            for interface in report.interfaces.iter().filter(|interface| interface.prefixes.iter().any(is_subnet)) {
+                for prefix in &interface.prefixes {
+                    let user = || User::Interface { node: node.name.clone(), interface: interface.name.clone() };
+                    self.add_uncertain(prefix.addr(), user);
                 }
             }
         }
     }
 
-    for (subnet, node) in lans {
-        for end in reserved_ends(subnet) {
-            certain.add(end, || User::SubnetEnd { subnet, node: node.clone() });
+    fn add_subnet_ends(&mut self, snapshot: &Snapshot) {
+        for (subnet, node) in find_lans(snapshot) {
+            for end in reserved_ends(subnet) {
+                self.add_certain(end, || User::SubnetEnd { subnet, node: node.clone() });
+            }
         }
     }
+
+    fn add_services(&mut self, snapshot: &Snapshot) {
+        for service in snapshot.services.values() {
+            for address in &service.cluster_addresses {
+                self.add_uncertain(*address, || User::Service(service.id.clone()));
+            }
+        }
+        for (address, service) in blocking_external_ips(snapshot, self.pools) {
+            self.add_uncertain(address, || User::Service(service.id.clone()));
+        }
+    }
+
+    fn add_certain(&mut self, address: IpAddr, user: impl FnOnce() -> User) {
+        if let Some(user) = self.blocking_user(address, user) {
+            self.certain.entry(address).or_insert(user);
+        }
+    }
+
+    fn add_uncertain(&mut self, address: IpAddr, user: impl FnOnce() -> User) {
+        if let Some(user) = self.blocking_user(address, user) {
+            self.uncertain.entry(address).or_insert(user);
+        }
+    }
+
+    /// `None` if no Eip has the address, or if its Eip allows this use. `user` is lazy, because most addresses are in
+    /// no Eip.
+    fn blocking_user(&self, address: IpAddr, user: impl FnOnce() -> User) -> Option<User> {
+        let eip = self.pools.spanning(address)?;
+        let user = user();
+        let is_allowed = user.is_node() && self.pools.eip(eip).node_addresses.contains(&address);
+        if is_allowed { None } else { Some(user) }
+    }
+
+    /// The certain users, and the uncertain users of the addresses that no Service holds.
+    fn merge(mut self, snapshot: &Snapshot) -> BTreeMap<IpAddr, User> {
+        // In the usual case, this saves a pass over all Services.
+        if self.uncertain.is_empty() {
+            return self.certain;
+        }
+
+        for address in snapshot.services.values().flat_map(|service| service.addresses()) {
+            self.uncertain.remove(&address);
+        }
+        for (address, user) in self.uncertain {
+            self.certain.entry(address).or_insert(user);
+        }
+        self.certain
+    }
+}
+
+/// The reported subnets that are LANs, each with one of its nodes.
+///
+/// A subnet with the address of a Node object, or with two nodes, is a LAN. Others are bridges for the pods of one
+/// node.
+fn find_lans(snapshot: &Snapshot) -> BTreeMap<Prefix, &NodeName> {
+    let mut first_address_in: BTreeMap<Prefix, IpAddr> = BTreeMap::new();
+    let mut lans = BTreeMap::new();
+    for (name, report) in &snapshot.speakers {
+        let Some(node) = snapshot.nodes.get(name) else { continue };
+        let prefixes = report.interfaces.iter().flat_map(|interface| &interface.prefixes);
+        for prefix in prefixes.filter(|prefix| is_subnet(prefix)) {
+            let subnet = prefix.trunc();
+            let address = prefix.addr();
+            let first_address = *first_address_in.entry(subnet).or_insert(address);
+            if address != first_address || node.all_addresses().any(|own| own == address) {
+                lans.entry(subnet).or_insert(&node.name);
+            }
+        }
+    }
+    lans
 }
 
 /// See [`User::SubnetEnd`].
@@ -250,14 +294,7 @@ fn reserved_ends(subnet: Prefix) -> Vec<IpAddr> {
 /// kube-proxy sends traffic for such an address to the Service that lists it. But each tenant can list any address, so
 /// an entry blocks only an address that its namespace could also get.
 fn blocking_external_ips<'a>(snapshot: &'a Snapshot, pools: &Pools<'_>) -> Vec<(IpAddr, &'a Service)> {
-    let mut entries = Vec::new();
-    for service in snapshot.services.values() {
-        for &address in &service.external_ips {
-            if let Some(index) = pools.spanning(address) {
-                entries.push((address, service.as_ref(), index));
-            }
-        }
-    }
+    let entries = external_ips_in_eips(snapshot, pools);
     if entries.is_empty() {
         return Vec::new();
     }
@@ -272,6 +309,7 @@ fn blocking_external_ips<'a>(snapshot: &'a Snapshot, pools: &Pools<'_>) -> Vec<(
             continue;
         }
 
+        // A namespace blocks no more addresses than it could hold.
         if let Some(quota) = eip.addresses_per_namespace {
             let blocked = by_namespace.entry((index, namespace)).or_default();
             let has_room = u64::try_from(blocked.len()).is_ok_and(|count| count < quota);
@@ -283,6 +321,18 @@ fn blocking_external_ips<'a>(snapshot: &'a Snapshot, pools: &Pools<'_>) -> Vec<(
         blocking.push((address, service));
     }
     blocking
+}
+
+fn external_ips_in_eips<'a>(snapshot: &'a Snapshot, pools: &Pools<'_>) -> Vec<(IpAddr, &'a Service, EipIndex)> {
+    let mut entries = Vec::new();
+    for service in snapshot.services.values() {
+        for &address in &service.external_ips {
+            if let Some(index) = pools.spanning(address) {
+                entries.push((address, service.as_ref(), index));
+            }
+        }
+    }
+    entries
 }
 
 /// True if a Service of the namespace could get this free address of the Eip, apart from the quota.

@@ -125,33 +125,12 @@ pub(crate) fn draft<'s>(service: &'s Service, view: &View<'_>) -> Draft<'s> {
 
     if only_observes {
         draft.verdict.unmet.push(RefusalCause::OpenElbRunning { what: view.snapshot.openelb.clone() });
-    } else if let Some(by) = view.overlay.contended.get(&service.id) {
-        draft.refuse(RefusalCause::StatusContended { by: by.clone() }, view);
-    } else if draft.verdict.vips.is_empty()
-        && let Some(foreign) = service.addresses().next()
-    {
-        // The status has only addresses that ironlb does not keep. A host name of another controller does not matter.
-        let by = view.snapshot.also_served_by(service).cloned();
-        draft.verdict.unmet.push(RefusalCause::HeldByOther { service: service.id.clone(), address: foreign, by });
-    } else if let Some(text) = &service.requested_unreadable {
-        draft.apply_sharing_rules(view);
-        draft.refuse(RefusalCause::RequestUnreadable { text: text.clone() }, view);
     } else {
-        draft.apply_sharing_rules(view);
-        draft.release_other_families();
-        draft.add_notes_on_eips(view);
-        draft.add_note_on_older_rule();
-        draft.add_needs(view);
+        draft.plan_changes(view);
     }
 
     draft.add_notes_on_ignored_requests();
-    let (_, is_selected) = view.snapshot.settings.judge(service);
-    if !is_selected {
-        draft.verdict.notes.push(RefusalCause::NoLongerSelected {
-            class: service.load_balancer_class.clone(),
-            opt_in: service.opt_in,
-        });
-    }
+    draft.add_note_if_unselected(view);
     draft
 }
 
@@ -174,6 +153,35 @@ impl Draft<'_> {
 
         let eip = eip.map(|index| view.pools.eip(index).name.clone());
         self.verdict.vips.push(Vip { address, eip, is_new: false, is_restored: false, shared_with: None });
+    }
+
+    /// Decides which of its held addresses the Service releases, and which addresses it needs.
+    fn plan_changes(&mut self, view: &View<'_>) {
+        let service = self.service;
+        if let Some(by) = view.overlay.contended.get(&service.id) {
+            self.refuse(RefusalCause::StatusContended { by: by.clone() }, view);
+            return;
+        }
+
+        // The status has only addresses that ironlb does not keep. A host name of another controller does not matter.
+        if self.verdict.vips.is_empty()
+            && let Some(foreign) = service.addresses().next()
+        {
+            let by = view.snapshot.also_served_by(service).cloned();
+            self.verdict.unmet.push(RefusalCause::HeldByOther { service: service.id.clone(), address: foreign, by });
+            return;
+        }
+
+        self.apply_sharing_rules(view);
+        if let Some(text) = &service.requested_unreadable {
+            self.refuse(RefusalCause::RequestUnreadable { text: text.clone() }, view);
+            return;
+        }
+
+        self.release_other_families();
+        self.add_notes_on_eips(view);
+        self.add_note_on_older_rule();
+        self.add_needs(view);
     }
 
     /// Records which Services share the addresses of this one. Releases an address that two leaders gave out at the
@@ -210,6 +218,7 @@ impl Draft<'_> {
             self.service.requested.iter().partition(|requested| families.contains(&IpFamily::of(**requested)));
         if let Some(address) = other_family.first().copied() {
             let reason = RefusalCause::RequestWrongFamily { address };
+            // If no request can be served, the Service does not get another address instead.
             if served.is_empty() {
                 self.verdict.unmet.push(reason);
                 return;
@@ -219,7 +228,7 @@ impl Draft<'_> {
         }
 
         for family in families.iter().copied() {
-            if let Some(need) = self.need(family, view) {
+            if let Some(need) = self.find_need(family, view) {
                 self.needs.push(need);
             }
         }
@@ -227,29 +236,35 @@ impl Draft<'_> {
 
     /// The Service gets no new address. It still gets back the addresses that it held before its status was lost.
     fn refuse(&mut self, reason: RefusalCause, view: &View<'_>) {
-        let needs = wanted_families(self.service).iter().filter_map(|family| self.need(*family, view));
+        let needs = wanted_families(self.service).iter().filter_map(|family| self.find_need(*family, view));
         let lost = needs.filter(|need| need.remembered.is_some());
         self.needs = lost.map(|need| Need { outcome: Some(Err(reason.clone())), ..need }).collect();
         self.verdict.unmet.push(reason);
     }
 
     /// `None` if the Service keeps its address of this family.
-    fn need(&self, family: IpFamily, view: &View<'_>) -> Option<Need> {
+    fn find_need(&self, family: IpFamily, view: &View<'_>) -> Option<Need> {
         let service = self.service;
-        let held = || self.verdict.addresses().filter(move |address| IpFamily::of(*address) == family);
-        let has_one = held().next().is_some();
         let requested = service.requested.iter().copied().find(|address| IpFamily::of(*address) == family);
-        let replaces: Vec<IpAddr> = match requested {
-            Some(requested) if held().any(|address| address == requested) => return None,
-            Some(_) if held().any(|address| is_held_by_older_rule(service, address)) => return None,
-            Some(_) => held().collect(),
-            None => held().filter(|address| self.verdict.outdated.contains(address)).collect(),
-        };
-        if requested.is_none() && replaces.is_empty() && has_one {
+
+        let mut has_address = false;
+        let mut replaces = Vec::new();
+        for held in self.verdict.addresses().filter(|address| IpFamily::of(*address) == family) {
+            has_address = true;
+            if let Some(requested) = requested {
+                if held == requested || is_held_by_older_rule(service, held) {
+                    return None;
+                }
+                replaces.push(held);
+            } else if self.verdict.outdated.contains(&held) {
+                replaces.push(held);
+            }
+        }
+        if has_address && replaces.is_empty() {
             return None;
         }
 
-        let remembered = if has_one { None } else { self.remembered(family, view) };
+        let remembered = if has_address { None } else { self.remembered_address(family, view) };
         // While another load balancer also serves the Service, it gets no new address. An address that it held before
         // its status was lost is not new.
         let outcome = other_server(service, view.snapshot).map(Err);
@@ -264,6 +279,14 @@ impl Draft<'_> {
         let family = IpFamily::of(address);
         if let Some(requested) = self.service.requested.iter().find(|requested| IpFamily::of(**requested) == family) {
             self.verdict.notes.insert(0, RefusalCause::HeldByOlderRule { address, requested: *requested });
+        }
+    }
+
+    fn add_note_if_unselected(&mut self, view: &View<'_>) {
+        let (_, is_selected) = view.snapshot.settings.judge(self.service);
+        if !is_selected {
+            let class = self.service.load_balancer_class.clone();
+            self.verdict.notes.push(RefusalCause::NoLongerSelected { class, opt_in: self.service.opt_in });
         }
     }
 
@@ -333,7 +356,7 @@ impl Draft<'_> {
     /// OpenELB.
     ///
     /// The address of another load balancer applies only after the removal of that load balancer.
-    fn remembered(&self, family: IpFamily, view: &View<'_>) -> Option<IpAddr> {
+    fn remembered_address(&self, family: IpFamily, view: &View<'_>) -> Option<IpAddr> {
         let service = self.service;
         let is_usable = |address: &IpAddr| IpFamily::of(*address) == family && !self.verdict.released.contains(address);
 

@@ -173,11 +173,11 @@ impl<'a> Precedence<'a> {
     /// True if no Eip has this recorded address, and the Service would get it back from a new Eip. If an Eip that the
     /// Service names is missing, the Service waits for that one without a limit.
     pub(crate) fn lacks_eip_of(&self, service: &Service, address: IpAddr) -> bool {
-        self.pools.spanning(address).is_none()
-            && service.record.all().any(|recorded| recorded == address)
-            && self
-                .named(service)
-                .is_ok_and(|named| named.is_empty() || has_changed_eip(service, address) == Some(false))
+        if self.pools.spanning(address).is_some() || service.record.all().all(|recorded| recorded != address) {
+            return false;
+        }
+        let Ok(named) = self.named(service) else { return false };
+        named.is_empty() || has_changed_eip(service, address) == Some(false)
     }
 
     pub(crate) fn name(&self, eip: EipIndex) -> EipName {

@@ -56,15 +56,19 @@ impl<'a> Quotas<'a> {
         let namespace = &service.id.namespace;
         let none = BTreeSet::new();
         let held = namespaces.get(namespace).unwrap_or(&none);
+        // A shared address counts once.
         if address.is_some_and(|address| held.contains(&address)) {
             return Ok(());
         }
 
         // The namespace keeps an address that another of its Services shares.
-        let is_released = |address: &&IpAddr| {
-            held.contains(*address) && taken.others(**address, service).all(|other| other.id.namespace != *namespace)
-        };
-        let released = replaces.iter().filter(is_released).count();
+        let mut released = 0;
+        for &old in replaces {
+            if held.contains(&old) && taken.others(old, service).all(|other| other.id.namespace != *namespace) {
+                released += 1;
+            }
+        }
+
         let used = u64::try_from(held.len().saturating_sub(released)).unwrap_or(u64::MAX);
         if used < limit {
             return Ok(());

@@ -125,80 +125,99 @@ pub(crate) fn sharing_state(
     }
     let eip = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
 
-    // One other holder of each kind.
-    let mut first: Option<&Service> = None;
-    let mut tolerated: Option<&Service> = None;
-    let mut pending: Option<&Service> = None;
-    let mut clash: Option<(&Service, Option<Clash>)> = None;
+    let mut others = OtherHolders::default();
     for other in taken.compared(address, service) {
-        if !shows(other, address) {
-            // The address was allocated to the other Service, whose status does not show it yet. A Service that joined
-            // on purpose must keep its reason until then. With `Assigned` on both, one of them would lose the address
-            // later.
-            pending = pending.or(Some(other));
+        if !has_in_status(other, address) {
+            others.pending.get_or_insert(other);
             continue;
         }
         if check_ours(other, settings).is_err() {
-            clash = clash.or(Some((other, None)));
+            others.clashing.get_or_insert((other, None));
             continue;
         }
 
-        let between = Clash::between(service, other);
+        let clash = Clash::between(service, other);
         // If the Eip was deleted, the holders keep the address.
         let consents =
             eip.is_none_or(|eip| lets_share(eip.sharing, service, other) && both_consent(service, other, address));
-        if must_release(service, other, address, between, consents) {
+        if must_release(service, other, address, clash, consents) {
             return SharingState::MustRelease;
         }
-        if must_release(other, service, address, between, consents) {
+        if must_release(other, service, address, clash, consents) {
             continue;
         }
 
+        others.add_staying(other, clash, consents);
+    }
+    others.state_of(service)
+}
+
+/// One other holder of each kind.
+#[derive(Default)]
+struct OtherHolders<'a> {
+    /// The holder that comes first among those that keep the address.
+    first: Option<&'a Service>,
+    /// A holder that shares without consent, or against the rule of the Eip.
+    tolerated: Option<&'a Service>,
+    /// A holder whose status does not show the address yet.
+    pending: Option<&'a Service>,
+    /// A holder that cannot share. The clash is `None` if ironlb does not serve it.
+    clashing: Option<(&'a Service, Option<Clash>)>,
+}
+
+impl<'a> OtherHolders<'a> {
+    /// Adds a Service of ours that keeps the address.
+    fn add_staying(&mut self, other: &'a Service, clash: Option<Clash>, consents: bool) {
         if !consents {
-            tolerated = tolerated.or(Some(other));
+            self.tolerated.get_or_insert(other);
         }
-        if between.is_some() {
-            clash = clash.or(Some((other, between)));
+        if clash.is_some() {
+            self.clashing.get_or_insert((other, clash));
         }
-        if first.is_none_or(|first| comes_first(other, first)) {
-            first = Some(other);
+        if self.first.is_none_or(|first| comes_first(other, first)) {
+            self.first = Some(other);
         }
     }
 
-    if let Some((with, clash)) = clash {
-        return SharingState::Clashes { with: with.id.clone(), clash };
-    }
-    if let Some(with) = tolerated {
-        return SharingState::Tolerated { with: with.id.clone() };
-    }
-    if let Some(with) = first.filter(|first| comes_first(first, service)) {
-        return SharingState::Shares { with: with.id.clone() };
-    }
-    let has_joined = has_reason(service, Reason::Shared) || has_reason(service, Reason::SharingNotAllowed);
-    match pending {
-        Some(with) if has_joined => SharingState::Shares { with: with.id.clone() },
-        _ => SharingState::First,
+    fn state_of(&self, service: &Service) -> SharingState {
+        if let Some((with, clash)) = self.clashing {
+            return SharingState::Clashes { with: with.id.clone(), clash };
+        }
+        if let Some(with) = self.tolerated {
+            return SharingState::Tolerated { with: with.id.clone() };
+        }
+        if let Some(with) = self.first.filter(|first| comes_first(first, service)) {
+            return SharingState::Shares { with: with.id.clone() };
+        }
+
+        // A Service that joined on purpose must keep its reason until the other status shows the address. With
+        // `Assigned` on both, one of them would lose the address later.
+        let has_joined = has_reason(service, Reason::Shared) || has_reason(service, Reason::SharingNotAllowed);
+        match self.pending {
+            Some(with) if has_joined => SharingState::Shares { with: with.id.clone() },
+            _ => SharingState::First,
+        }
     }
 }
 
 /// True if two leaders allocated the address to both Services and this one got it later, or if it was allocated only to
 /// the other one. If the two may share the address, both keep it.
-fn must_release(service: &Service, other: &Service, address: IpAddr, between: Option<Clash>, consents: bool) -> bool {
+fn must_release(service: &Service, other: &Service, address: IpAddr, clash: Option<Clash>, consents: bool) -> bool {
     if service.was_allocated(address) != other.was_allocated(address) {
         // Both may have the address from another load balancer. Then ironlb has only recorded it on one of them so far,
         // or the owner of that one has written the record.
         let is_inherited = service.record.inherited.contains(&address) || have_same_key(service, other);
-        return between.is_some() && other.was_allocated(address) && !is_inherited;
+        return clash.is_some() && other.was_allocated(address) && !is_inherited;
     }
 
-    let may_share = between.is_none() && consents;
+    let may_share = clash.is_none() && consents;
     has_reason_assigned(service)
         && has_reason_assigned(other)
         && !may_share
         && other.compare_allocation_time(service) == Ordering::Less
 }
 
-fn shows(service: &Service, address: IpAddr) -> bool {
+fn has_in_status(service: &Service, address: IpAddr) -> bool {
     service.addresses().any(|held| held == address)
 }
 

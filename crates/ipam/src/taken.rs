@@ -51,8 +51,25 @@ impl<'a> Holders<'a> {
 
 impl<'a> Taken<'a> {
     pub(crate) fn new(snapshot: &'a Snapshot, overlay: &Overlay, pools: &AllocatablePools<'_>) -> Self {
-        let shown = snapshot.services.values().flat_map(|service| service.addresses().map(|a| (a, service.as_ref())));
-        let mut shown: Vec<(IpAddr, &Service)> = shown.collect();
+        let mut taken = Self::from_statuses(snapshot);
+        taken.conflicts = enforced_conflicts(overlay, pools);
+        taken.blocked = taken.conflicts.clone();
+
+        for (id, addresses) in &overlay.written {
+            // A deleted Service holds no address.
+            let Some(service) = snapshot.services.get(id) else { continue };
+            for address in addresses {
+                taken.add(*address, service);
+            }
+        }
+        taken
+    }
+
+    fn from_statuses(snapshot: &'a Snapshot) -> Self {
+        let mut shown: Vec<(IpAddr, &Service)> = Vec::new();
+        for service in snapshot.services.values() {
+            shown.extend(service.addresses().map(|address| (address, service.as_ref())));
+        }
         let keyed = shown.iter().flat_map(|(address, holder)| keyed_entries(*address, holder)).collect();
 
         // A stable sort keeps the holders of one address in the order of their names.
@@ -69,19 +86,9 @@ impl<'a> Taken<'a> {
             holders.push((address, of_address));
         }
 
-        let conflicts = enforced_conflicts(overlay, pools);
-        let blocked = conflicts.clone();
         // A map is built much faster from a sorted list than by single inserts.
-        let mut taken = Self { settings, holders: BTreeMap::from_iter(holders), shared, keyed, blocked, conflicts };
-
-        for (id, addresses) in &overlay.written {
-            // A deleted Service holds no address.
-            let Some(service) = snapshot.services.get(id) else { continue };
-            for address in addresses {
-                taken.add(*address, service);
-            }
-        }
-        taken
+        let holders = BTreeMap::from_iter(holders);
+        Self { settings, holders, shared, keyed, blocked: BTreeSet::new(), conflicts: BTreeSet::new() }
     }
 
     /// Keeps this address from Services that accept any address.
@@ -293,32 +300,31 @@ fn free_from(
     avoid_buggy: bool,
 ) -> Option<IpAddr> {
     let from = from?;
+    let below = pool.ranges().partition_point(|range| range.last() < from);
+    let mut ranges = pool.ranges().iter().skip(below).filter(|range| range.family() == family);
+    ranges.find_map(|range| lowest_free_between(range.first().max(from), range.last(), taken, avoid_buggy))
+}
+
+/// Searches the gap before each held address, and then the rest up to and including `last`.
+fn lowest_free_between(first: IpAddr, last: IpAddr, taken: &Taken<'_>, avoid_buggy: bool) -> Option<IpAddr> {
     let is_allocatable = |address: &IpAddr| !((avoid_buggy && is_buggy(*address)) || taken.is_blocked(*address));
 
-    let skip = pool.ranges().partition_point(|r| r.last() < from);
-    for range in pool.ranges().iter().skip(skip).filter(|r| r.family() == family) {
-        // Searches the gap before each held address, and then the rest of the range.
-        let first = range.first().max(from);
-        let mut candidate = Some(first);
-        for (held, _) in taken.holders.range(first..=range.last()) {
-            // Usually the held addresses follow each other, so this condition is false and the loop is fast.
-            if candidate != Some(*held) {
-                let gap = std::iter::successors(candidate, |address| successor(*address));
-                let free = gap.take_while(|address| address < held).find(is_allocatable);
-                if free.is_some() {
-                    return free;
-                }
-            }
-            candidate = successor(*held);
+    let mut gap_start = first;
+    for (&held, _) in taken.holders.range(first..=last) {
+        // Usually the held addresses follow each other, so there is no gap and the loop is fast.
+        if gap_start != held
+            && let Some(free) = addresses_from(gap_start).take_while(|address| *address < held).find(is_allocatable)
+        {
+            return Some(free);
         }
-
-        let rest = std::iter::successors(candidate, |address| successor(*address));
-        let free = rest.take_while(|address| range.contains(*address)).find(is_allocatable);
-        if free.is_some() {
-            return free;
-        }
+        gap_start = successor(held)?;
     }
-    None
+
+    addresses_from(gap_start).take_while(|address| *address <= last).find(is_allocatable)
+}
+
+fn addresses_from(first: IpAddr) -> impl Iterator<Item = IpAddr> {
+    std::iter::successors(Some(first), |address| successor(*address))
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ pub fn trace(snapshot: &Snapshot, overlay: &Overlay, id: &ServiceId) -> (Plan, V
     };
 
     let families = if verdict.ours.is_ok() { wanted_families(service) } else { &[] };
-    let searches = families.iter().map(|family| trace.search(*family, verdict)).collect();
+    let searches = families.iter().map(|family| trace.take_search(*family, verdict)).collect();
     (plan, searches)
 }
 
@@ -122,21 +122,14 @@ impl Observer for Trace<'_> {
             return;
         }
 
-        let is_shared =
-            pass != Pass::Requested && outcome.as_ref().is_ok_and(|(address, _)| !allocation.taken.is_free(*address));
-        let reports = match (pass, need.requested) {
-            (Pass::Requested, Some(address)) => report_request(allocation, service, need.family, address, outcome),
-            (Pass::Any, _) if !is_shared => report_search(allocation, service, need),
+        let sought = find_sought(allocation, need, pass, outcome);
+        let reports = match sought {
+            Sought::Requested(address) => report_request(allocation, service, need.family, address, outcome),
+            Sought::Any if pass == Pass::Any => report_search(allocation, service, need),
             _ => report_without_search(allocation, service, need.family, outcome),
         };
-        let sought = match (pass, outcome) {
-            (_, Ok((address, _))) if is_shared => Sought::Shared(*address),
-            (Pass::Requested, _) => need.requested.map_or(Sought::Any, Sought::Requested),
-            (Pass::Remembered, _) => need.remembered.map_or(Sought::Any, Sought::Remembered),
-            (Pass::Reserved, Ok((address, _))) => Sought::Reserved(*address),
-            _ => Sought::Any,
-        };
 
+        // These two passes come after the last attempt to restore a remembered address.
         let is_restored = outcome.as_ref().is_ok_and(|(address, _)| need.remembered == Some(*address));
         let is_lost = matches!(pass, Pass::Reserved | Pass::Any) && !is_restored;
         let lost = if is_lost { lost_address(allocation, service, need) } else { None };
@@ -155,7 +148,8 @@ impl Observer for Trace<'_> {
 }
 
 impl Trace<'_> {
-    fn search(&mut self, family: IpFamily, verdict: &Verdict) -> AddressSearch {
+    /// The recorded search. For a family that needed none, it shows which Eips have the held addresses.
+    fn take_search(&mut self, family: IpFamily, verdict: &Verdict) -> AddressSearch {
         if let Some(search) = self.settled.remove(&family) {
             return search;
         }
@@ -169,6 +163,18 @@ impl Trace<'_> {
             }
         }
         AddressSearch { family, sought: Sought::Nothing, lost: None, eips, outcome: None }
+    }
+}
+
+/// The kind of address that this pass looked for.
+fn find_sought(allocation: &Allocation<'_>, need: &Need, pass: Pass, outcome: &AllocationResult) -> Sought {
+    match (pass, outcome) {
+        (Pass::Requested, _) => need.requested.map_or(Sought::Any, Sought::Requested),
+        // The Service has not taken the address yet, so another Service holds it.
+        (_, Ok((address, _))) if !allocation.taken.is_free(*address) => Sought::Shared(*address),
+        (Pass::Remembered, _) => need.remembered.map_or(Sought::Any, Sought::Remembered),
+        (Pass::Reserved, Ok((address, _))) => Sought::Reserved(*address),
+        _ => Sought::Any,
     }
 }
 
@@ -218,14 +224,20 @@ fn eips_in_order<'a>(allocation: &mut Allocation<'a>, service: &'a Service) -> V
     order
 }
 
+/// The first kind of offer with an Eip that can serve the Service. No later kind is tried.
+fn first_usable_offer<'a>(allocation: &mut Allocation<'a>, service: &'a Service, family: IpFamily) -> Option<Offer> {
+    for (offer, eips) in allocation.precedence.offers(service).ok()? {
+        if eips.iter().any(|eip| allocation.precedence.may_serve(*eip, service, family).is_ok()) {
+            return Some(offer);
+        }
+    }
+    None
+}
+
 /// The search for any address.
 fn report_search<'a>(allocation: &mut Allocation<'a>, service: &'a Service, need: &Need) -> Vec<EipReport> {
     let family = need.family;
-    // The first kind of offer with an Eip that can serve the Service.
-    let mut offers = allocation.precedence.offers(service).into_iter().flatten();
-    let tried =
-        offers.find(|(_, eips)| eips.iter().any(|eip| allocation.precedence.may_serve(*eip, service, family).is_ok()));
-    let tried = tried.map(|(offer, _)| offer);
+    let tried = first_usable_offer(allocation, service, family);
 
     let mut has_given = false;
     report_all(allocation, service, family, |allocation, eip, offer| {
