@@ -83,10 +83,11 @@ mod tests {
     #[test]
     fn names_that_ironlb_reads_back_never_change() {
         let of_eips = "EipOverlap AddressConflict";
-        let of_services = "Assigned Shared SharingNotAllowed ConflictingRequests AddressNotInEip WritesReverted WaitingForEip OnNode External Layer2AndBgp \
-                           NoLongerSelected RequestIgnored ReservationHeld ExternalIpConflict";
-        let of_speakers = "NoArpReply MultipleResponders PortConflict ApiServerUnreachable BgpNotConfigured NoBgpPeer BgpSessionDown \
-                           AddressFamilyNotEnabled RejectedByPolicy NodeNotSelected NodeNotOnSubnet InterfaceNotFound";
+        let of_services = "Assigned Shared SharingNotAllowed ConflictingRequests AddressNotInEip WritesReverted \
+            WaitingForEip OnNode External Layer2AndBgp NoLongerSelected RequestIgnored ReservationHeld \
+            ExternalIpConflict";
+        let of_speakers = "NoArpReply MultipleResponders PortConflict ApiServerUnreachable BgpNotConfigured NoBgpPeer \
+            BgpSessionDown AddressFamilyNotEnabled RejectedByPolicy NodeNotSelected NodeNotOnSubnet InterfaceNotFound";
         for name in [of_eips, of_services, of_speakers].into_iter().flat_map(str::split_whitespace) {
             assert_eq!(Reason::named(name).name(), name);
         }

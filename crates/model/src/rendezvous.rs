@@ -4,7 +4,8 @@
 //!
 //! ```text
 //! fnv(bytes)    = FNV-1a, 64 bit: h = 0xcbf29ce484222325; for each byte b: h = (h XOR b) * 0x00000100000001b3 mod 2^64
-//! mix(z)        = z ^= z >> 30; z *= 0xbf58476d1ce4e5b9; z ^= z >> 27; z *= 0x94d049bb133111eb; z ^= z >> 31   (mod 2^64)
+//! mix(z)        = z ^= z >> 30; z *= 0xbf58476d1ce4e5b9; z ^= z >> 27; z *= 0x94d049bb133111eb; z ^= z >> 31
+//!                 (all mod 2^64)
 //! node key      = mix(fnv(the node's name in UTF-8))
 //! vip key       = mix(fnv(0x04 and 4 octets, or 0x06 and 16 octets, network order))
 //! score         = mix(node key XOR vip key)

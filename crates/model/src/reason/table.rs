@@ -14,7 +14,9 @@ pub enum Severity {
 }
 
 macro_rules! reasons {
-    ($($chapter:literal { $($name:ident: $severity:ident, $summary:literal, $fix:literal $(, $page:literal)?;)* })*) => {
+    ($($chapter:literal {
+        $($name:ident: $severity:ident, $summary:literal, $fix:literal $(, $page:literal)?;)*
+    })*) => {
         /// Why an object is in its state.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Reason {
@@ -63,7 +65,8 @@ macro_rules! reasons {
 reasons! {
     "The installation" {
         Forbidden: Unknown, "You are missing permissions, so some checks did not run.",
-            "Ask for these permissions, or run the command in the controller pod with `kubectl exec`.", "command-line.md";
+            "Ask for these permissions, or run the command in the controller pod with `kubectl exec`.",
+            "command-line.md";
         RequestFailed: Unknown, "Requests to the API server failed, so some checks did not run.",
             "Check that the API server is healthy. If `kubectl` works but the command fails in a pod, pods cannot \
              reach the API server: check the network plugin, the node firewalls, and NetworkPolicies.",
@@ -143,7 +146,8 @@ reasons! {
         NodeDrained: Warning, "The node is drained, so it hands over each address that another node can announce.",
             "After the maintenance, remove the annotation `ironlb.io/drain` or the taint from the Node.";
         RebootNotSafe: Warning, "A cordoned or drained node still owns addresses or serves open connections.",
-            "Before you reboot the node, follow the instructions in the message.", "connections.md#before-you-reboot-a-node";
+            "Before you reboot the node, follow the instructions in the message.",
+            "connections.md#before-you-reboot-a-node";
         OtherNodePreferred: Info, "This node does not announce the address, because another node does.", "";
         InterfaceNotFound: Error, "The node has no interface on which it can answer for the address.",
             "Set `spec.interface` of the Eip to an interface that `kubectl get speakers -o yaml` lists. Or remove the \
