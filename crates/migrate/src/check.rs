@@ -247,8 +247,7 @@ fn uncertain_interface(snapshot: &Snapshot, eip: &Eip) -> Option<(Severity, Stri
         eip.name
     );
     for node in undecided {
-        let mut names: Vec<&str> = interfaces_with_carrier(snapshot, node).map(|nic| nic.name.as_str()).collect();
-        names.retain(|name| !INTERNAL.iter().any(|prefix| name.starts_with(prefix)));
+        let names = client_facing_interfaces(snapshot, node);
         // The clients may be on the other interface.
         if names.len() > 1 {
             let text = format!("{start}, but node {} has {}: set spec.interface", node.name, names.join(", "));
@@ -258,6 +257,11 @@ fn uncertain_interface(snapshot: &Snapshot, eip: &Eip) -> Option<(Severity, Stri
 
     // Speakers do not report an interface without an address.
     Some((Severity::Warning, format!("{start}: set spec.interface if clients use an interface without an address")))
+}
+
+fn client_facing_interfaces<'a>(snapshot: &'a Snapshot, node: &'a Node) -> Vec<&'a str> {
+    let names = interfaces_with_carrier(snapshot, node).map(|nic| nic.name.as_str());
+    names.filter(|name| !INTERNAL.iter().any(|prefix| name.starts_with(prefix))).collect()
 }
 
 fn interfaces_with_carrier<'a>(snapshot: &'a Snapshot, node: &Node) -> impl Iterator<Item = &'a ReportedInterface> {
@@ -309,10 +313,11 @@ fn with_sharing<'a>(
 /// Takes from the conversion what the cluster does not have yet.
 pub fn suppose(snapshot: &mut Snapshot, converted: &Converted, has_settings: bool) {
     if snapshot.eips.is_empty() {
-        let eips = converted.objects.iter().filter(|object| object["kind"] == "Eip");
-        let eips = eips.filter_map(|object| serde_json::from_value(object.clone()).ok());
-        snapshot.eips =
-            eips.map(|eip| ironlb_translate::eip(&eip).0).map(|eip| (eip.name.clone(), Arc::new(eip))).collect();
+        for object in converted.objects.iter().filter(|object| object["kind"] == "Eip") {
+            let Ok(object) = serde_json::from_value(object.clone()) else { continue };
+            let (eip, _) = ironlb_translate::eip(&object);
+            snapshot.eips.insert(eip.name.clone(), Arc::new(eip));
+        }
     }
 
     if !has_settings && let Some(class) = &converted.class {

@@ -324,14 +324,13 @@ fn convert_pools(
     for pool in pools.iter().filter(|pool| !pool.addresses.is_empty()) {
         let mut object = object("Eip", &pool.name, pools::eip(pool, &around));
         let eip = validate(&object, &pool.spec, ironlb_translate::eip).unwrap_or_default();
+        // If the Services were not read, any address may be shared.
         if shared.as_ref().is_none_or(|shared| shared.iter().any(|address| eip.spans(*address))) {
             object["spec"]["sharing"] = "Cluster".into();
         }
 
         if let Some(other) = earlier.iter().find(|other| !other.span.intersection(&eip.span).is_empty()) {
-            let text =
-                format!("overlaps pool {}, which MetalLB rejects: pass the files for a single cluster", other.name);
-            pool.spec.get("addresses").error(&text);
+            report_overlap(pool, other);
         } else if written.iter().any(|other: &Value| other["metadata"] == object["metadata"]) {
             pool.spec.error("another pool has the same name");
         }
@@ -342,6 +341,11 @@ fn convert_pools(
         written.push(object);
     }
     written
+}
+
+fn report_overlap(pool: &Pool<'_>, other: &Eip) {
+    let text = format!("overlaps pool {}, which MetalLB rejects: pass the files for a single cluster", other.name);
+    pool.spec.get("addresses").error(&text);
 }
 
 /// Reports aggregates that exceed the pool, and single addresses, which may belong to a node.
@@ -414,16 +418,20 @@ fn convert_peers(
         if !object["spec"]["conf"]["peerAs"].is_null() && peers::neighbor(&object["spec"]).is_some() {
             validate(&object, &peer.spec, ironlb_translate::bgp_peer);
         }
-        if let Some(other) = written.iter().find(|other| peers::need_one_session(&other["spec"], &object["spec"])) {
-            let other = other["metadata"]["name"].as_str().unwrap_or_default();
-            peer.spec.report_loss(&format!(
-                "{other} has the same neighbor, and a node can have only one session with it: only the peer whose name \
-                 sorts first is used"
-            ));
-        }
+        report_duplicate_neighbor(peer, &object, &written);
         written.push(object);
     }
     written
+}
+
+fn report_duplicate_neighbor(peer: &Peer<'_>, object: &Value, earlier: &[Value]) {
+    if let Some(other) = earlier.iter().find(|other| peers::need_one_session(&other["spec"], &object["spec"])) {
+        let other = other["metadata"]["name"].as_str().unwrap_or_default();
+        peer.spec.report_loss(&format!(
+            "{other} has the same neighbor, and a node can have only one session with it: only the peer whose name \
+             sorts first is used"
+        ));
+    }
 }
 
 /// Reads a new object as ironlb will, and reports its mistakes as errors of its source.

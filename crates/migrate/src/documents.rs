@@ -243,9 +243,14 @@ fn parse(text: &str) -> Result<Value, serde_saphyr::Error> {
 
 /// The line and the message for a document that is not YAML.
 fn syntax_error(file: &str, document: &str, error: &serde_saphyr::Error) -> (u64, String) {
-    let mut lines = (1..).zip(document.lines()).filter(|(_, line)| is_content(line) && line.contains(['{', '%']));
-    if let Some(found) = lines.find_map(|(number, line)| Some((number, unrendered(file, line)?))) {
-        return found;
+    // A template is rarely valid YAML, and needs other advice.
+    for (number, line) in (1..).zip(document.lines()) {
+        if is_content(line)
+            && line.contains(['{', '%'])
+            && let Some(message) = unrendered(file, line)
+        {
+            return (number, message);
+        }
     }
 
     // `...` ends a document. If the text before it is valid, the error is that a second document follows.

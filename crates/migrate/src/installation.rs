@@ -78,14 +78,15 @@ impl Installation {
 
         let class = root.value["loadBalancerClass"].as_str();
         let ignores_label = speaker["ignoreExcludeLB"] == true;
-        self.set_speakers(root, class, mode_of_chart(root.value), speaker, ignores_label);
+        self.set_speakers(root, class, speaker_values(speaker, ignores_label));
+        self.mode = mode_of_chart(root.value).or(self.mode);
     }
 
     fn read_operator_object(&mut self, root: &Field<'_>) {
         let spec = &root.value["spec"];
         let pod = json!({"nodeSelector": spec["nodeSelector"], "affinity": spec["speakerConfig"]["affinity"]});
-        let mode = spec["bgpBackend"].as_str().map(parse_mode);
-        self.set_speakers(root, spec["loadBalancerClass"].as_str(), mode, &pod, false);
+        self.set_speakers(root, spec["loadBalancerClass"].as_str(), speaker_values(&pod, false));
+        self.mode = spec["bgpBackend"].as_str().map(parse_mode).or(self.mode);
     }
 
     fn read_daemon_set(&mut self, root: &Field<'_>) {
@@ -94,12 +95,14 @@ impl Installation {
         let class = word_after("lb-class", &words);
         let ignores_label =
             words.contains(&"ignore-exclude-lb") && word_after("ignore-exclude-lb", &words) != Some("false");
-        let bgp_type = items(&speaker["env"]).find(|variable| variable["name"] == "METALLB_BGP_TYPE");
-        let mode = parse_mode(bgp_type.and_then(|variable| variable["value"].as_str()).unwrap_or_default());
+        let pod = &root.value["spec"]["template"]["spec"];
+        self.set_speakers(root, class, speaker_values(pod, ignores_label));
 
-        self.set_speakers(root, class, Some(mode), &root.value["spec"]["template"]["spec"], ignores_label);
+        let bgp_type = items(&speaker["env"]).find(|variable| variable["name"] == "METALLB_BGP_TYPE");
+        self.mode = Some(parse_mode(bgp_type.and_then(|variable| variable["value"].as_str()).unwrap_or_default()));
         self.version = speaker["image"].as_str().and_then(version_of_image);
 
+        // ironlb's controller finds MetalLB with the same function.
         if serde_json::from_value(root.value.clone()).is_ok_and(|object| daemon_set(&object).is_none()) {
             root.remark(
                 "ironlb does not recognize this name and will not wait for MetalLB: stop MetalLB's controller before \
@@ -108,25 +111,8 @@ impl Installation {
         }
     }
 
-    fn set_speakers(
-        &mut self,
-        root: &Field<'_>,
-        class: Option<&str>,
-        mode: Option<Mode>,
-        pod: &Value,
-        ignores_label: bool,
-    ) {
+    fn set_speakers(&mut self, root: &Field<'_>, class: Option<&str>, speaker: Value) {
         let class = class.filter(|class| !class.is_empty()).map(str::to_owned);
-        let mut speaker = Value::Null;
-        for key in ["nodeSelector", "affinity"] {
-            if pod[key].as_object().is_some_and(|map| map.keys().any(|key| !key.ends_with("kubernetes.io/os"))) {
-                speaker[key] = pod[key].clone();
-            }
-        }
-        if ignores_label {
-            speaker["excludeLabel"] = "ignore".into();
-        }
-
         root.require_rendered(&json!([class, speaker]).to_string());
         if self.is_seen && (class != self.class || speaker != self.speaker) {
             root.report_loss(
@@ -134,8 +120,25 @@ impl Installation {
                 in values.yaml",
             );
         }
-        *self = Self { is_seen: true, class, mode: mode.or(self.mode), version: self.version, speaker };
+
+        self.is_seen = true;
+        self.class = class;
+        self.speaker = speaker;
     }
+}
+
+/// The values of ironlb's chart that select the same nodes as this pod spec. A selector for only the OS is left out.
+fn speaker_values(pod: &Value, ignores_exclude_label: bool) -> Value {
+    let mut speaker = Value::Null;
+    for key in ["nodeSelector", "affinity"] {
+        if pod[key].as_object().is_some_and(|map| map.keys().any(|key| !key.ends_with("kubernetes.io/os"))) {
+            speaker[key] = pod[key].clone();
+        }
+    }
+    if ignores_exclude_label {
+        speaker["excludeLabel"] = "ignore".into();
+    }
+    speaker
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {

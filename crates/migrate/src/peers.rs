@@ -187,6 +187,7 @@ fn conf(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
     let spec = &peer.spec;
     let interface = spec.get("interface").text();
     let address = spec.get("peerAddress");
+    // An unnumbered peer has an interface instead of an address.
     let address = if interface.is_none() { address.required() } else { address };
     let mut conf = json!({"neighborAddress": address.text(), "neighborInterface": interface});
 
@@ -208,9 +209,9 @@ fn conf(peer: &Peer<'_>, around: &Surroundings<'_>) -> Value {
         router_id.report_loss("each node uses its own IPv4 address as its BGP identifier");
     }
 
-    let local_as = unless_frr_k8s(spec.get("localASN"), around.installation.mode)
-        .and_then(|field| field.number())
-        .or(peer.my_asn());
+    let local_as_field = unless_frr_k8s(spec.get("localASN"), around.installation.mode);
+    let local_as = local_as_field.and_then(|field| field.number()).or(peer.my_asn());
+    // The BgpConf already has the AS number of the first peer.
     if local_as != around.asn {
         conf["localAs"] = json!(local_as);
     }

@@ -235,21 +235,8 @@ fn set_namespaces(eip: &mut Value, allocation: &Field<'_>, cluster: Option<&Clus
         return;
     }
 
-    let mut labels = None;
-    let mut others = Vec::new();
-    for selector in &selectors {
-        let as_labels: Option<BTreeMap<_, _>> = selector.expressions.iter().map(selectors::label).collect();
-        if let [one] = selector.expressions.as_slice()
-            && one.key == "kubernetes.io/metadata.name"
-            && one.operator == Operator::In
-        {
-            names.extend(one.values.iter().cloned());
-        } else if labels.is_none() && as_labels.is_some() {
-            labels = as_labels;
-        } else {
-            others.push(selector.clone());
-        }
-    }
+    let NamespaceSelectors { listed, labels, others } = split_namespace_selectors(&selectors);
+    names.extend(listed);
 
     if !others.is_empty() {
         if let Some(cluster) = cluster {
@@ -271,6 +258,35 @@ fn set_namespaces(eip: &mut Value, allocation: &Field<'_>, cluster: Option<&Clus
 
     eip["namespaces"] = unless_empty(names);
     eip["namespaceSelector"] = json!(labels);
+}
+
+/// MetalLB's namespace selectors, by the field of an Eip that can express them.
+#[derive(Default)]
+struct NamespaceSelectors<'a> {
+    /// For `namespaces`: from the selectors that only list names.
+    listed: Vec<String>,
+    /// For `namespaceSelector`: the first other selector that only requires labels.
+    labels: Option<BTreeMap<&'a String, &'a String>>,
+    /// An Eip cannot express these.
+    others: Vec<Selector>,
+}
+
+fn split_namespace_selectors(selectors: &[Selector]) -> NamespaceSelectors<'_> {
+    let mut split = NamespaceSelectors::default();
+    for selector in selectors {
+        let as_labels: Option<BTreeMap<_, _>> = selector.expressions.iter().map(selectors::label).collect();
+        if let [only] = selector.expressions.as_slice()
+            && only.key == "kubernetes.io/metadata.name"
+            && only.operator == Operator::In
+        {
+            split.listed.extend(only.values.iter().cloned());
+        } else if split.labels.is_none() && as_labels.is_some() {
+            split.labels = as_labels;
+        } else {
+            split.others.push(selector.clone());
+        }
+    }
+    split
 }
 
 /// Null for all Services.
@@ -303,9 +319,7 @@ fn set_layer2(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
 
 /// Call this after [`set_layer2`], whose nodes take precedence.
 fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
-    // The shortest prefix is the one that other networks get. Routes to single addresses beside it often have
-    // `no-advertise`.
-    let Some(main) = pool.bgp.iter().min_by_key(|one| one.lengths.map(|length| length.unwrap_or(u32::MAX))) else {
+    let Some(main) = main_advertisement(pool) else {
         if pool.layer2.is_empty() {
             pool.spec.report_missing(
                 "no advertisement names this pool, so ironlb only allocates its addresses (bgp.enabled is false)",
@@ -317,6 +331,7 @@ fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
 
     if !around.has_peers {
         main.spec.report_missing("there is no BGP peer, so no router gets these routes");
+        // Layer 2 alone serves such a pool.
         if !pool.layer2.is_empty() {
             return;
         }
@@ -337,6 +352,12 @@ fn set_bgp(eip: &mut Value, pool: &Pool<'_>, around: &Surroundings<'_>) {
             main.spec.get("nodeSelectors").report_loss(&text);
         }
     }
+}
+
+/// The advertisement with the shortest prefix, which other networks get. Routes to single addresses beside it often
+/// have `no-advertise`.
+fn main_advertisement<'p, 'a>(pool: &'p Pool<'a>) -> Option<&'p Bgp<'a>> {
+    pool.bgp.iter().min_by_key(|one| one.lengths.map(|length| length.unwrap_or(u32::MAX)))
 }
 
 /// The preferences of all advertisements, with the highest weight first. Null if there are none.
@@ -376,6 +397,7 @@ fn preferred_nodes(pool: &Pool<'_>) -> Value {
 fn interfaces(pool: &Pool<'_>) -> Vec<String> {
     let (open, limited): (Vec<_>, Vec<_>) = pool.layer2.iter().partition(|one| one.interfaces.is_empty());
     if !open.is_empty() {
+        // Nothing changes for the nodes that an open advertisement selects, too.
         for one in limited {
             if !open.iter().any(|other| includes(&other.nodes, &one.nodes)) {
                 let effect = "these nodes may answer on any interface, because another advertisement does not restrict \

@@ -16,7 +16,8 @@ pub const VALUES: &str = "values.yaml";
 pub const OBJECTS: &str = "ironlb.yaml";
 pub const SECRETS: &str = "secrets.sh";
 
-const SCRIPT: &str = r#"# Copies the BGP passwords into Secrets in ironlb's namespace, and shows none of them. Run it while MetalLB's objects exist:
+const SCRIPT: &str = r#"# Copies the BGP passwords into Secrets in ironlb's namespace, and shows none of them.
+# Run it while MetalLB's objects exist:
 #     bash secrets.sh [NAMESPACE]
 set -euo pipefail
 namespace=${1:-ironlb-system}
@@ -26,7 +27,8 @@ store() {
   local password
   password=$(tr -d '\n')
   [ -n "$password" ] || { echo "found no password for Secret $1" >&2; exit 1; }
-  printf '{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "%s"}, "data": {"password": "%s"}}' "$1" "$password" |
+  printf '{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "%s"}, "data": {"password": "%s"}}' \
+    "$1" "$password" |
     kubectl -n "$namespace" apply --server-side -f -
 }
 
