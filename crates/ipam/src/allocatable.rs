@@ -15,7 +15,7 @@ pub(crate) type Reported = BTreeMap<NodeName, Vec<IpAddr>>;
 
 /// The nodes with their addresses. The node with the most addresses comes first, because a false report that empties an
 /// Eip has many.
-pub(crate) fn most_first(reported: &Reported) -> Vec<(&NodeName, &Vec<IpAddr>)> {
+pub(crate) fn nodes_by_address_count(reported: &Reported) -> Vec<(&NodeName, &Vec<IpAddr>)> {
     let mut nodes: Vec<_> = reported.iter().collect();
     nodes.sort_by_key(|(_, addresses)| Reverse(addresses.len()));
     nodes

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_model::{EipIndex, IpFamily, NodeName, Reason, Service, Snapshot};
 
-use crate::allocatable::{AllocatablePools, most_first};
+use crate::allocatable::{AllocatablePools, nodes_by_address_count};
 use crate::cause::{OtherService, RefusalCause};
 use crate::keep::{Need, Pass};
 use crate::overlay::{AddressConflict, Overlay};
@@ -24,7 +24,7 @@ pub(crate) type AllocationResult = Result<(IpAddr, EipIndex), RefusalCause>;
 /// Records how a plan is made, for `ironlb explain`. An observer does not change the plan.
 pub(crate) trait Observer {
     /// A need was settled in this pass. The address is not taken yet.
-    fn settled<'a>(
+    fn on_settled<'a>(
         &mut self,
         allocation: &mut Allocation<'a>,
         service: &'a Service,
@@ -34,12 +34,12 @@ pub(crate) trait Observer {
     );
 
     /// All needs are settled, and the addresses are taken.
-    fn ended(&mut self, allocation: &mut Allocation<'_>);
+    fn on_end(&mut self, allocation: &mut Allocation<'_>);
 }
 
 impl Observer for () {
-    fn settled<'a>(&mut self, _: &mut Allocation<'a>, _: &'a Service, _: &Need, _: Pass, _: &AllocationResult) {}
-    fn ended(&mut self, _: &mut Allocation<'_>) {}
+    fn on_settled<'a>(&mut self, _: &mut Allocation<'a>, _: &'a Service, _: &Need, _: Pass, _: &AllocationResult) {}
+    fn on_end(&mut self, _: &mut Allocation<'_>) {}
 }
 
 /// The state of one planning run.
@@ -138,7 +138,7 @@ impl<'a> Allocation<'a> {
     /// The refusal if a holder of the requested address waits for the address of this Service.
     fn detect_swap(&self, service: &Service, need: &Need, address: IpAddr) -> Option<RefusalCause> {
         let held = *need.replaces.first()?;
-        let other = self.taken.compared(address, service).find(|other| other.requested.contains(&held))?;
+        let other = self.taken.holders_to_compare(address, service).find(|other| other.requested.contains(&held))?;
         Some(RefusalCause::RequestsSwapped { address, held, by: OtherService::new(other.id.clone(), service) })
     }
 
@@ -171,7 +171,7 @@ impl<'a> Allocation<'a> {
             self.check_conflict(address, eip)?;
         }
         self.check_address(service, address, eip, &need.replaces)?;
-        sharing::may_join(service, address, self.pools.eip(eip).sharing, &self.taken, &self.snapshot.settings)?;
+        sharing::check_join(service, address, self.pools.eip(eip).sharing, &self.taken, &self.snapshot.settings)?;
         Ok((address, eip))
     }
 
@@ -300,7 +300,7 @@ impl<'a> Allocation<'a> {
             return Ok(address);
         }
 
-        let (used, total) = self.cursor.used(part, pool, family, avoid_buggy, &self.taken);
+        let (used, total) = self.cursor.count_used_cached(part, pool, family, avoid_buggy, &self.taken);
         let reserved = self.pools.pool(eip).size_of(family).saturating_sub(pool.size_of(family));
         let Blockers { in_conflict, reporters } = self.cached_blockers(eip, family);
         let eips = vec![self.precedence.name(eip)];
@@ -320,7 +320,8 @@ impl<'a> Allocation<'a> {
             reported.entry(conflict.node.clone()).or_default().push(address);
         }
 
-        let reporters = most_first(&reported).into_iter().take(MAX_REPORTERS).map(|(node, _)| node.clone()).collect();
+        let reporters =
+            nodes_by_address_count(&reported).into_iter().take(MAX_REPORTERS).map(|(node, _)| node.clone()).collect();
         let blockers = Blockers { in_conflict, reporters };
         self.blockers.insert((eip, family), blockers.clone());
         blockers

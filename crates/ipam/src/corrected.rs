@@ -11,7 +11,7 @@ use ironlb_model::{AddressRange, Eip, EipIndex, InterfaceChoice, ObjectRef, Pool
 
 use crate::allocation::Allocation;
 use crate::cause::RefusalCause;
-use crate::keep::{Need, other_server};
+use crate::keep::{Need, refusal_if_served_by_other};
 use crate::sharers::has_reason;
 use crate::verdict::{ServiceVerdict, Verdict};
 
@@ -173,7 +173,7 @@ fn may_move(service: &Service, snapshot: &Snapshot) -> bool {
     let has_ignored_request = service.details.as_ref().is_some_and(|details| details.ignored.is_some());
     service.requested.is_empty()
         && !has_ignored_request
-        && other_server(service, snapshot).is_none()
+        && refusal_if_served_by_other(service, snapshot).is_none()
         && WAS_IN_EIP.iter().any(|reason| has_reason(service, *reason))
 }
 

@@ -267,7 +267,7 @@ impl Draft<'_> {
         let remembered = if has_address { None } else { self.remembered_address(family, view) };
         // While another load balancer also serves the Service, it gets no new address. An address that it held before
         // its status was lost is not new.
-        let outcome = other_server(service, view.snapshot).map(Err);
+        let outcome = refusal_if_served_by_other(service, view.snapshot).map(Err);
         Some(Need { family, requested, remembered, replaces, outcome })
     }
 
@@ -377,7 +377,7 @@ impl Draft<'_> {
 
 /// The refusal for a Service that another load balancer serves, too. OpenELB goes by the annotation and ignores the
 /// class.
-pub(crate) fn other_server(service: &Service, snapshot: &Snapshot) -> Option<RefusalCause> {
+pub(crate) fn refusal_if_served_by_other(service: &Service, snapshot: &Snapshot) -> Option<RefusalCause> {
     if service.opt_in == OptIn::OpenElb && !snapshot.late_openelb.is_empty() {
         return Some(RefusalCause::OpenElbAfterTakeOver { what: snapshot.late_openelb.clone() });
     }

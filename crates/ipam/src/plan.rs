@@ -67,7 +67,7 @@ pub(crate) fn observed_plan(snapshot: &Snapshot, overlay: &Overlay, observer: &m
     drafts.run_pass(Pass::Any, Allocation::allocate_any, &mut allocation, observer);
 
     external_ips::add_notes(&mut drafts.services, &drafts.with_external_ips, &pools);
-    observer.ended(&mut allocation);
+    observer.on_end(&mut allocation);
     displaced::advise(allocation, &mut drafts.services, &drafts.with_displaced);
     Plan { services: drafts.services }
 }
@@ -125,7 +125,7 @@ impl<'a> Drafts<'a> {
             let verdict = &mut self.services[*index].verdict;
             for need in needs.iter_mut().filter(|need| need.is_open(pass)) {
                 let Some(outcome) = allocate(allocation, service, need) else { continue };
-                observer.settled(allocation, service, need, pass, &outcome);
+                observer.on_settled(allocation, service, need, pass, &outcome);
                 if let Ok((address, eip)) = outcome {
                     verdict.vips.push(allocation.take(service, address, eip, need));
                 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ironlb_model::{AddressRange, Announcement, EipIndex, EipName, IpFamily, NamespaceName, OptIn, Service, Snapshot};
 
-use crate::allocatable::{AllocatablePools, most_first};
+use crate::allocatable::{AllocatablePools, nodes_by_address_count};
 use crate::binding::{by_priority, is_bound, matches_namespace, matches_service};
 use crate::cause::RefusalCause;
 use crate::in_use::User;
@@ -70,7 +70,7 @@ impl<'a> Precedence<'a> {
             if offered.is_empty() {
                 continue;
             }
-            match self.usable(offered, service, family) {
+            match self.keep_usable(offered, service, family) {
                 Ok(usable) => return Ok(usable),
                 // The first Eip in the order is the one that the user expects, so its reason is reported.
                 Err(reason) => refused = refused.or(Some(reason)),
@@ -202,7 +202,7 @@ impl<'a> Precedence<'a> {
     }
 
     /// The Eips in this list that can serve this Service. Error with the first reason if none can.
-    fn usable(
+    fn keep_usable(
         &self,
         mut eips: Vec<EipIndex>,
         service: &Service,
@@ -210,7 +210,7 @@ impl<'a> Precedence<'a> {
     ) -> Result<Vec<EipIndex>, RefusalCause> {
         let mut refused = None;
         eips.retain(|eip| {
-            let Err(reason) = self.may_serve(*eip, service, family) else { return true };
+            let Err(reason) = self.check_usable(*eip, service, family) else { return true };
             refused.get_or_insert(reason);
             false
         });
@@ -226,11 +226,16 @@ impl<'a> Precedence<'a> {
     pub(crate) fn serves_reservation(&self, index: EipIndex, service: &Service, family: IpFamily) -> bool {
         let name = self.pools.eip(index).name.as_str();
         let is_named = names(service).next().is_none() || names(service).any(|named| named == name);
-        is_named && self.may_serve(index, service, family).is_ok()
+        is_named && self.check_usable(index, service, family).is_ok()
     }
 
     /// Error if this Eip can never allocate an address of this family to this Service. A full Eip is not an error.
-    pub(crate) fn may_serve(&self, index: EipIndex, service: &Service, family: IpFamily) -> Result<(), RefusalCause> {
+    pub(crate) fn check_usable(
+        &self,
+        index: EipIndex,
+        service: &Service,
+        family: IpFamily,
+    ) -> Result<(), RefusalCause> {
         self.check_available(index, service)?;
         self.check_family(index, family)
     }
@@ -275,7 +280,7 @@ impl<'a> Precedence<'a> {
     /// An address of the Eip that no Service can get. One from a report comes first, because the report may be false.
     fn example_in_use(&self, index: EipIndex, family: IpFamily) -> Option<IpAddr> {
         if let Some(reported) = self.pools.reported(index, family)
-            && let Some((_, addresses)) = most_first(reported).first()
+            && let Some((_, addresses)) = nodes_by_address_count(reported).first()
         {
             return addresses.first().copied();
         }

@@ -56,14 +56,14 @@ fn both_consent(a: &Service, b: &Service, address: IpAddr) -> bool {
 }
 
 /// Error if this Service may not join the Services that hold the address.
-pub(crate) fn may_join(
+pub(crate) fn check_join(
     service: &Service,
     address: IpAddr,
     sharing: Sharing,
     taken: &Taken<'_>,
     settings: &Settings,
 ) -> Result<(), RefusalCause> {
-    for holder in taken.compared(address, service) {
+    for holder in taken.holders_to_compare(address, service) {
         let by = || OtherService::new(holder.id.clone(), service);
         if check_ours(holder, settings).is_err() {
             return Err(RefusalCause::RequestTaken { address, by: by(), port: None });
@@ -126,7 +126,7 @@ pub(crate) fn sharing_state(
     let eip = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
 
     let mut others = OtherHolders::default();
-    for other in taken.compared(address, service) {
+    for other in taken.holders_to_compare(address, service) {
         if !has_in_status(other, address) {
             others.pending.get_or_insert(other);
             continue;

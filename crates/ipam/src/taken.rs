@@ -142,7 +142,7 @@ impl<'a> Taken<'a> {
     }
 
     /// The other holders that decide whether this Service can share the address. See [`Sharers`].
-    pub(crate) fn compared<'t>(
+    pub(crate) fn holders_to_compare<'t>(
         &'t self,
         address: IpAddr,
         service: &'t Service,
@@ -279,7 +279,7 @@ impl FreeCursor {
     }
 
     /// The number of used and of all addresses of this family in a full part. They are counted once.
-    pub(crate) fn used(
+    pub(crate) fn count_used_cached(
         &mut self,
         part: PoolPart,
         pool: &Pool,

@@ -110,7 +110,7 @@ struct Trace<'s> {
 }
 
 impl Observer for Trace<'_> {
-    fn settled<'a>(
+    fn on_settled<'a>(
         &mut self,
         allocation: &mut Allocation<'a>,
         service: &'a Service,
@@ -138,7 +138,7 @@ impl Observer for Trace<'_> {
         self.settled.insert(need.family, AddressSearch { family: need.family, sought, lost, eips: reports, outcome });
     }
 
-    fn ended(&mut self, allocation: &mut Allocation<'_>) {
+    fn on_end(&mut self, allocation: &mut Allocation<'_>) {
         let Some(service) = allocation.snapshot.services.get(self.id) else { return };
         for family in [IpFamily::V4, IpFamily::V6] {
             let reports = report_all(allocation, service, family, |_, _, _| EipFinding::NotAsked);
@@ -227,7 +227,7 @@ fn eips_in_order<'a>(allocation: &mut Allocation<'a>, service: &'a Service) -> V
 /// The first kind of offer with an Eip that can serve the Service. No later kind is tried.
 fn first_usable_offer<'a>(allocation: &mut Allocation<'a>, service: &'a Service, family: IpFamily) -> Option<Offer> {
     for (offer, eips) in allocation.precedence.offers(service).ok()? {
-        if eips.iter().any(|eip| allocation.precedence.may_serve(*eip, service, family).is_ok()) {
+        if eips.iter().any(|eip| allocation.precedence.check_usable(*eip, service, family).is_ok()) {
             return Some(offer);
         }
     }
@@ -247,7 +247,7 @@ fn report_search<'a>(allocation: &mut Allocation<'a>, service: &'a Service, need
         if let Some(first) = tried.filter(|first| *first < offer) {
             return EipFinding::AfterOffer(first);
         }
-        if let Err(reason) = allocation.precedence.may_serve(eip, service, family) {
+        if let Err(reason) = allocation.precedence.check_usable(eip, service, family) {
             return EipFinding::Refused(reason);
         }
         if has_given {

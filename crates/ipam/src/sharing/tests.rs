@@ -155,7 +155,7 @@ fn service_is_compared_with_few_holders_however_many_share_its_address() {
     let holders = crowd(2000);
     let snapshot = snapshot(&[eip("a", "10.0.0.1-10.0.0.9")], &holders);
     let taken = Taken::new(&snapshot, &Overlay::default(), &AllocatablePools::new(&snapshot));
-    assert!(holders.iter().all(|holder| taken.compared(ip("10.0.0.1"), holder).count() <= COMPARED));
+    assert!(holders.iter().all(|holder| taken.holders_to_compare(ip("10.0.0.1"), holder).count() <= COMPARED));
     // No holder loses the address, and all agree on the first one.
     let first = ServiceId::new("n", "s2000");
     for entry in planned(&snapshot).services {
