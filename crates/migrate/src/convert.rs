@@ -17,8 +17,6 @@ use crate::shell::quoted;
 
 pub const USUAL_NAMESPACE: &str = "metallb-system";
 
-const NO_POOL: &str = "no MetalLB address pools found";
-
 /// The kinds that describe the installation, or that only report.
 const OTHER_KINDS: [&str; 6] =
     [VALUES, "MetalLB", "DaemonSet", "ServiceL2Status", "ServiceBGPStatus", "ConfigurationState"];
@@ -35,6 +33,8 @@ pub struct Converted {
     pub passwords: BTreeMap<String, Password>,
     /// Errors come first. With an error, the other fields are not to be used.
     pub notes: Vec<Note>,
+    /// True if the input has no pool, and no other error that could explain this.
+    lacks_pools: bool,
 }
 
 /// Converts the objects of one installation of MetalLB.
@@ -57,8 +57,9 @@ pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> 
     for root in &roots {
         report_unused(root);
     }
-    if pools.is_empty() && notes.sorted().iter().all(|note| note.level != Level::Error) {
-        notes.add(Level::Error, None, NO_POOL.to_owned());
+    let lacks_pools = pools.is_empty() && notes.sorted().iter().all(|note| note.level != Level::Error);
+    if lacks_pools {
+        notes.add(Level::Error, None, "no MetalLB address pools found".to_owned());
     }
     if cluster.is_none_or(|cluster| cluster.services.is_none()) {
         let text = "The Services were not read, so each Eip has `sharing: Cluster`. Remove it if no two namespaces \
@@ -68,14 +69,22 @@ pub fn convert(objects: &[Object], cluster: Option<&Cluster>, notes: &Notes) -> 
 
     let namespace = find_namespace(&pools, &roots, notes);
     let values = chart_values(&installation, &namespace, &passwords);
-    Converted { namespace, class: installation.class, values, objects: written, passwords, notes: notes.sorted() }
+    Converted {
+        namespace,
+        class: installation.class,
+        values,
+        objects: written,
+        passwords,
+        notes: notes.sorted(),
+        lacks_pools,
+    }
 }
 
 /// What to run next if these directories had no pool. `None` for any other result, because other errors have their own
 /// advice.
 #[must_use]
 pub fn how_to_find_pools(converted: &Converted, directories: &[&Path]) -> Option<String> {
-    if directories.is_empty() || converted.notes.iter().all(|note| note.text != NO_POOL) {
+    if directories.is_empty() || !converted.lacks_pools {
         return None;
     }
     let directories: Vec<String> = directories.iter().map(|path| quoted(&path.to_string_lossy())).collect();
