@@ -70,38 +70,62 @@ fn spec(converted: &Converted, kind: &str, name: &str) -> Value {
 }
 
 /// Asserts that each error and loss contains its text, and that there is no other.
-fn assert_notes(converted: &Converted, level: Level, wanted: &[&str]) {
+fn assert_notes(name: &str, converted: &Converted, level: Level, wanted: &[&str]) {
     let notes: Vec<_> = converted.notes.iter().filter(|note| note.level != Level::Remark).collect();
     let fit = notes.iter().zip(wanted).all(|(note, text)| note.level == level && note.to_string().contains(text));
-    assert!(fit && notes.len() == wanted.len(), "wanted {level:?} {wanted:?}, got {notes:#?}");
+    assert!(fit && notes.len() == wanted.len(), "{name}: wanted {level:?} {wanted:?}, got {notes:#?}");
 }
 
 #[test]
 fn advertisements_become_fields_of_the_eip() {
-    let table: &[(&[&str], &str, &[&str])] = &[
-        (&["L2Advertisement l null"], "protocol: layer2", &[]),
-        (&[], "protocol: bgp, bgp: {enabled: false}", &[]),
-        (&["L2Advertisement l {ipAddressPools: [other]}"], "protocol: bgp, bgp: {enabled: false}", &[]),
+    let table: &[(&str, &[&str], &str, &[&str])] = &[
+        ("Layer 2", &["L2Advertisement l null"], "protocol: layer2", &[]),
+        ("no advertisement", &[], "protocol: bgp, bgp: {enabled: false}", &[]),
         (
+            "another pool by name",
+            &["L2Advertisement l {ipAddressPools: [other]}"],
+            "protocol: bgp, bgp: {enabled: false}",
+            &[],
+        ),
+        (
+            "another pool by label",
             &["L2Advertisement l {ipAddressPoolSelectors: [{matchLabels: {is: q}}]}"],
             "protocol: bgp, bgp: {enabled: false}",
             &[],
         ),
-        (&["L2Advertisement l {ipAddressPoolSelectors: [{matchLabels: {is: p}}]}"], "protocol: layer2", &[]),
-        (&["L2Advertisement l {}", "BGPAdvertisement b {}"], "protocol: layer2", &[]),
-        (&["L2Advertisement l {}", "BGPAdvertisement b {}", PEER], "protocol: layer2, bgp: {enabled: true}", &[]),
-        (&["L2Advertisement l {interfaces: [e0]}", "L2Advertisement m {}"], "protocol: layer2", &[]),
         (
+            "this pool by label",
+            &["L2Advertisement l {ipAddressPoolSelectors: [{matchLabels: {is: p}}]}"],
+            "protocol: layer2",
+            &[],
+        ),
+        ("both protocols without a peer", &["L2Advertisement l {}", "BGPAdvertisement b {}"], "protocol: layer2", &[]),
+        (
+            "both protocols",
+            &["L2Advertisement l {}", "BGPAdvertisement b {}", PEER],
+            "protocol: layer2, bgp: {enabled: true}",
+            &[],
+        ),
+        (
+            "one advertisement allows all interfaces",
+            &["L2Advertisement l {interfaces: [e0]}", "L2Advertisement m {}"],
+            "protocol: layer2",
+            &[],
+        ),
+        (
+            "node selectors with one label",
             &["L2Advertisement l {interfaces: [e0], nodeSelectors: [{matchLabels: {r: x}}, {matchLabels: {r: z}}]}"],
             "protocol: layer2, layer2: {interfaces: [e0]}, nodeSelector: {matchExpressions: [{key: r, operator: In, values: [x, z]}]}",
             &[],
         ),
         (
+            "node selectors with two labels",
             &["L2Advertisement l {nodeSelectors: [{matchLabels: {a: '1'}}, {matchLabels: {b: '1'}}]}"],
             "protocol: layer2, nodeSelector: {matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [a, b]}]}",
             &["spec.nodeSelectors: ironlb supports a single"],
         ),
         (
+            "different interfaces",
             &[
                 "L2Advertisement l {interfaces: [e0], nodeSelectors: [{matchLabels: {a: x}}]}",
                 "L2Advertisement m {interfaces: [e1]}",
@@ -110,28 +134,33 @@ fn advertisements_become_fields_of_the_eip() {
             &["m spec.interfaces"],
         ),
         (
+            "different nodes for BGP",
             &["L2Advertisement l {}", "BGPAdvertisement b {nodeSelectors: [{matchLabels: {a: x}}]}", PEER],
             "protocol: layer2, bgp: {enabled: true}",
             &["b spec.nodeSelectors"],
         ),
         (
+            "Service selectors",
             &["L2Advertisement l {serviceSelectors: [{matchLabels: {a: x}}]}"],
             "protocol: layer2",
             &["spec.serviceSelectors"],
         ),
         (
+            "disjoint preferences",
             &["L2Advertisement l {preferredNodeSelectors: [{weight: 1, preference: {matchLabels: {a: x}}}, \
                {weight: 9, preference: {matchLabels: {a: z}}}]}"],
             "protocol: layer2, layer2: {preferredNodeSelectors: [{matchLabels: {a: z}}, {matchLabels: {a: x}}]}",
             &[],
         ),
         (
+            "overlapping preferences",
             &["L2Advertisement l {preferredNodeSelectors: [{weight: 9, preference: {matchLabels: {a: x}}}, \
                {weight: 1, preference: {matchLabels: {b: x}}}]}"],
             "protocol: layer2, layer2: {preferredNodeSelectors: [{matchLabels: {a: x}}, {matchLabels: {b: x}}]}",
             &["spec.preferredNodeSelectors"],
         ),
         (
+            "all route attributes",
             &[
                 "BGPAdvertisement b {aggregationLength: 25, aggregationLengthV6: 128, localPref: 7, communities: [big, '1:2'], peers: [r]}",
                 "Community c {communities: [{name: big, value: 'large:1:2:3'}]}",
@@ -140,58 +169,68 @@ fn advertisements_become_fields_of_the_eip() {
             &[],
         ),
         (
+            "peers are merged",
             &["BGPAdvertisement b {peers: [r]}", "BGPAdvertisement c {peers: [s]}"],
             "protocol: bgp, bgp: {peers: [r, s]}",
             &[],
         ),
         (
+            "communities are merged",
             &["BGPAdvertisement b {communities: ['1:1']}", "BGPAdvertisement c {communities: ['2:2']}"],
             "protocol: bgp, bgp: {communities: ['1:1', '2:2']}",
             &[],
         ),
         (
+            "localPref differs by peer",
             &["BGPAdvertisement b {peers: [r], localPref: 1}", "BGPAdvertisement c {peers: [s], localPref: 2}"],
             "protocol: bgp, bgp: {peers: [r, s], localPref: 1}",
             &["c spec.localPref"],
         ),
         (
+            "host routes beside an aggregate",
             &["BGPAdvertisement b {communities: ['65535:65282']}", "BGPAdvertisement c {aggregationLength: 24}"],
             "protocol: bgp, bgp: {aggregationLength: 24}",
             &["b spec.aggregationLength"],
         ),
         (
+            "aggregate larger than the pool",
             &["BGPAdvertisement b {aggregationLength: 23}"],
             "protocol: bgp, bgp: {aggregationLength: 23}",
             &["outside the pool"],
         ),
     ];
-    for (lines, fields, losses) in table {
+    for (row, lines, fields, losses) in table {
         let converted = of_lines(&[&[POOL], *lines].concat());
-        assert_eq!(spec(&converted, "Eip", "p"), parsed(&format!("{{address: 192.0.2.0/24, {fields}}}")), "{lines:?}");
-        assert_notes(&converted, Level::Loss, losses);
+        assert_eq!(spec(&converted, "Eip", "p"), parsed(&format!("{{address: 192.0.2.0/24, {fields}}}")), "{row}");
+        assert_notes(row, &converted, Level::Loss, losses);
     }
 }
 
 #[test]
 fn a_merge_of_advertisements_names_each_change() {
-    let table: &[(&str, &[&str], &[&str])] = &[
-        ("L2", &["interfaces: [e0, e1]"], &["only one of e0, e1"]),
-        ("L2", &["interfaces: [e0]", "interfaces: [e1]"], &["only one of e0, e1"]),
-        ("L2", &["interfaces: [e0], X", "interfaces: [e0], Z"], &[]),
-        ("L2", &["interfaces: [e0], X", "Z"], &["any interface"]),
-        ("BGP", &["peers: [r], X", "peers: [s], X", "peers: [r], Z"], &["a2 spec.peers"]),
-        ("BGP", &["peers: [r], X", "peers: [s], X", "peers: [r, s], Z"], &[]),
-        ("BGP", &["peers: [r]", "X"], &["a0 spec.peers"]),
-        ("BGP", &["peers: [r], X", ""], &[]),
+    let table: &[(&str, &str, &[&str], &[&str])] = &[
+        ("two interfaces in one list", "L2", &["interfaces: [e0, e1]"], &["only one of e0, e1"]),
+        ("two lists of interfaces", "L2", &["interfaces: [e0]", "interfaces: [e1]"], &["only one of e0, e1"]),
+        ("one interface on all nodes", "L2", &["interfaces: [e0], X", "interfaces: [e0], Z"], &[]),
+        ("other nodes allow all interfaces", "L2", &["interfaces: [e0], X", "Z"], &["any interface"]),
+        (
+            "some nodes have fewer peers",
+            "BGP",
+            &["peers: [r], X", "peers: [s], X", "peers: [r], Z"],
+            &["a2 spec.peers"],
+        ),
+        ("all nodes have both peers", "BGP", &["peers: [r], X", "peers: [s], X", "peers: [r, s], Z"], &[]),
+        ("some nodes have all peers", "BGP", &["peers: [r]", "X"], &["a0 spec.peers"]),
+        ("all nodes have all peers", "BGP", &["peers: [r], X", ""], &[]),
     ];
-    for (kind, specs, losses) in table {
+    for (row, kind, specs, losses) in table {
         let line = |(number, spec): (usize, &&str)| {
             let spec = spec.replace('X', "nodeSelectors: [matchLabels: {a: x}]");
             format!("{kind}Advertisement a{number} {{{}}}", spec.replace('Z', "nodeSelectors: [matchLabels: {a: z}]"))
         };
         let lines: Vec<String> = specs.iter().enumerate().map(line).collect();
         let lines: Vec<&str> = lines.iter().map(String::as_str).chain([POOL]).collect();
-        assert_notes(&of_lines(&lines), Level::Loss, losses);
+        assert_notes(row, &of_lines(&lines), Level::Loss, losses);
     }
 }
 
@@ -205,24 +244,25 @@ fn bfd_to_an_internal_peer_that_may_be_distant_is_named() {
         ("peerASN: 1, peerAddress: 10.0.0.1", None),
     ] {
         let (peer, frr) = (format!("BGPPeer r {{myASN: 1, {given}}}"), speaker("frr", "0.15.2", &[]));
-        assert_notes(&of_lines(&[POOL, "BFDProfile f {}", &peer, &frr]), Level::Loss, loss.as_slice());
+        assert_notes(given, &of_lines(&[POOL, "BFDProfile f {}", &peer, &frr]), Level::Loss, loss.as_slice());
     }
 }
 
 #[test]
 fn without_the_version_no_peer_gets_a_second_family_by_a_guess() {
-    let table: &[(&str, &[&str])] = &[
-        ("", &["r spec: this peer gets only", "mode and version"]),
+    let table: &[(&str, &str, &[&str])] = &[
+        ("unknown version", "", &["r spec: this peer gets only", "mode and version"]),
         (
+            "another peer proves the version",
             "BGPPeer s {myASN: 1, peerASN: 2, peerAddress: 10.0.0.2, dualStackAddressFamily: true}",
             &["mode and version"],
         ),
     ];
-    for (other, losses) in table {
+    for (row, other, losses) in table {
         let pool = "IPAddressPool p {addresses: [192.0.2.0/24, 'fd00::/120']}";
         let converted = of_lines(&[pool, "BGPAdvertisement b {}", PEER, other, &speaker("frr", "main", &[])]);
-        assert_eq!(spec(&converted, "BgpPeer", "r")["afiSafis"], Value::Null);
-        assert_notes(&converted, Level::Loss, losses);
+        assert_eq!(spec(&converted, "BgpPeer", "r")["afiSafis"], Value::Null, "{row}");
+        assert_notes(row, &converted, Level::Loss, losses);
     }
 }
 
@@ -271,7 +311,7 @@ fn restrictions_of_a_pool_also_hold_for_requests() {
         let converted = of_lines(&[&pool, "L2Advertisement l {}"]);
         let wanted = format!("{{address: '10.0.0.1-10.0.0.9,fd00::/120', protocol: layer2, {fields}}}");
         assert_eq!(spec(&converted, "Eip", "p"), parsed(&wanted), "{given}");
-        assert_notes(&converted, Level::Loss, losses);
+        assert_notes(given, &converted, Level::Loss, losses);
     }
 }
 
@@ -340,7 +380,7 @@ fn peers_keep_the_defaults_of_their_mode() {
         let wanted = format!("{{conf: {{neighborAddress: 10.0.0.1, peerAs: 2}}, {}}}", fields.join(", "));
         assert_eq!(spec(&converted, "BgpPeer", "r"), parsed(&wanted), "{mode} {version} {given}");
         assert_eq!(spec(&converted, "BgpConf", "default"), json!({"as": 1, "listenPort": -1}));
-        assert_notes(&converted, Level::Loss, losses);
+        assert_notes(&format!("{mode} {version} {given}"), &converted, Level::Loss, losses);
     }
 }
 
@@ -359,22 +399,22 @@ fn a_peer_gets_no_session_that_metallb_did_not_have() {
     for (given, conf, losses) in table {
         let converted = of_lines(&[POOL, PEER, &format!("BGPPeer s {{{given}}}")]);
         assert_eq!(spec(&converted, "BgpPeer", "s")["conf"], parsed(&format!("{{{conf}}}")), "{given}");
-        assert_notes(&converted, Level::Loss, losses);
+        assert_notes(given, &converted, Level::Loss, losses);
     }
 }
 
 #[test]
 fn two_peers_with_one_neighbor_need_different_nodes() {
     let on = |node: &str| format!(", nodeSelectors: [{{matchLabels: {{{node}: '1'}}}}]}}");
-    let table: &[(&str, &str, &[&str])] = &[
-        ("}", ", peerPort: 1790}", &["BGPPeer s spec: r has the same neighbor"]),
-        (&on("a"), "}", &["same neighbor"]),
-        (&on("a"), &on("a"), &["same neighbor"]),
-        (&on("a"), &on("b"), &[]),
+    let table: &[(&str, &str, &str, &[&str])] = &[
+        ("only the port differs", "}", ", peerPort: 1790}", &["BGPPeer s spec: r has the same neighbor"]),
+        ("one selects all nodes", &on("a"), "}", &["same neighbor"]),
+        ("same nodes", &on("a"), &on("a"), &["same neighbor"]),
+        ("different nodes", &on("a"), &on("b"), &[]),
     ];
-    for (first, second, losses) in table {
+    for (row, first, second, losses) in table {
         let second = PEER.replace(" r ", " s ").replace('}', second);
-        assert_notes(&of_lines(&[POOL, &PEER.replace('}', first), &second]), Level::Loss, losses);
+        assert_notes(row, &of_lines(&[POOL, &PEER.replace('}', first), &second]), Level::Loss, losses);
     }
 }
 
@@ -403,7 +443,7 @@ fn nothing_is_dropped_silently() {
             "l interfaces",
         ),
     ] {
-        assert_notes(&of_lines(&[POOL, line]), Level::Loss, &[loss]);
+        assert_notes(line, &of_lines(&[POOL, line]), Level::Loss, &[loss]);
     }
 }
 
@@ -429,7 +469,7 @@ address-pools:
         let cluster = Cluster { services: Some(Vec::new()), ..Cluster::default() };
         let old = of_files(&[(file, &holder.to_string()), ("b.yaml", &speaker("", "0.12.1", &[]))], Some(&cluster));
         assert_eq!(old.objects, new.objects);
-        assert_notes(&old, Level::Loss, &[]);
+        assert_notes(file, &old, Level::Loss, &[]);
     }
     let old = of_lines(&[
         "AddressPool lan {protocol: layer2, addresses: [10.0.1.0/24], autoAssign: false, avoidBuggyIPs: true}",
@@ -437,7 +477,7 @@ address-pools:
     assert_eq!(old.objects, new.objects[..1]);
     let renamed = of_lines(&["{address-pools: [{name: My_Pool, protocol: bgp, addresses: [10.0.1.0/24]}]}"]);
     assert_eq!(spec(&renamed, "Eip", "my-pool"), json!({"address": "10.0.1.0/24", "protocol": "bgp"}));
-    assert_notes(&renamed, Level::Loss, &["it is now my-pool"]);
+    assert_notes("invalid name", &renamed, Level::Loss, &["it is now my-pool"]);
 }
 
 #[test]
@@ -451,7 +491,7 @@ fn values_select_the_services_and_nodes_of_metallb() {
     ] {
         let mut values = of_lines(&[POOL, line]).values;
         assert_eq!(values.as_object_mut().unwrap().remove("otherLoadBalancerNamespaces").unwrap()[0], "metallb-system");
-        assert_eq!(values, parsed(wanted));
+        assert_eq!(values, parsed(wanted), "{line}");
     }
 }
 

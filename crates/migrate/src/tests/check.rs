@@ -34,11 +34,14 @@ fn snapshot(lines: &[&str], seen: &[&str], services: &[&str]) -> Snapshot {
     snapshot
 }
 
-fn assert_rows(rows: &[Row], wanted: &[&str]) {
+fn assert_rows(name: &str, rows: &[Row], wanted: &[&str]) {
     let fits = |(row, wanted): (&Row, &&str)| {
         row.result.starts_with(wanted) && (row.severity == Severity::Error) == wanted.starts_with(char::is_uppercase)
     };
-    assert!(rows.len() == wanted.len() && rows.iter().zip(wanted).all(fits), "wanted {wanted:?}, got {rows:#?}");
+    assert!(
+        rows.len() == wanted.len() && rows.iter().zip(wanted).all(fits),
+        "{name}: wanted {wanted:?}, got {rows:#?}"
+    );
 }
 
 #[test]
@@ -60,35 +63,46 @@ fn new_services_get_addresses_in_the_order_of_metallb() {
 fn before_the_migration_each_change_is_named() {
     const SHARED: [&str; 2] = ["a/x 1 192.0.2.1 192.0.2.1", "b/x 2 192.0.2.1 192.0.2.1"];
     const KEYED: [&str; 2] = ["a/x 1 192.0.2.1 key", "b/x 2 192.0.2.1 key"];
-    let table: &[(&[&str], &[&str], &[&str])] = &[
-        (&KEYED, &KEYED, &["same, shared by 2", "same, shared by 2"]),
-        (&[], &["a/x 1 192.0.2.7 -", "a/y 1 - -", "a/z 1 - 10.9.9.9"], &["same", "gets a new", "still has no"]),
-        (&[], &["a/x 1 10.9.9.9 -"], &["ADDRESS CHANGES"]),
-        (&[], &["a/x 1 192.0.2.7 10.9.9.9"], &["AT RISK"]),
-        (&SHARED, &SHARED, &["SHARING CHANGES", "SHARING CHANGES"]),
-        (&[], &[SHARED[0], "a/y 2 - 192.0.2.1"], &["SHARING CHANGES: a/y joins 192.0.2.1", "gets a new"]),
-        (&[], &KEYED, &["SHARING CHANGES", "SHARING CHANGES"]),
+    type Texts<'a> = &'a [&'a str];
+    let table: &[(&str, Texts<'_>, Texts<'_>, Texts<'_>)] = &[
+        ("shared by key", &KEYED, &KEYED, &["same, shared by 2", "same, shared by 2"]),
+        (
+            "held, pending and refused",
+            &[],
+            &["a/x 1 192.0.2.7 -", "a/y 1 - -", "a/z 1 - 10.9.9.9"],
+            &["same", "gets a new", "still has no"],
+        ),
+        ("address outside the pool", &[], &["a/x 1 10.9.9.9 -"], &["ADDRESS CHANGES"]),
+        ("request outside the pool", &[], &["a/x 1 192.0.2.7 10.9.9.9"], &["AT RISK"]),
+        ("shared across namespaces without a key", &SHARED, &SHARED, &["SHARING CHANGES", "SHARING CHANGES"]),
+        (
+            "a pending Service joins",
+            &[],
+            &[SHARED[0], "a/y 2 - 192.0.2.1"],
+            &["SHARING CHANGES: a/y joins 192.0.2.1", "gets a new"],
+        ),
+        ("sharing began after the conversion", &[], &KEYED, &["SHARING CHANGES", "SHARING CHANGES"]),
     ];
-    for (seen, services, wanted) in table {
+    for (row, seen, services, wanted) in table {
         let mut snapshot = snapshot(&[POOL], seen, services);
         let metallb = OtherLoadBalancer { product: Product::MetalLb, object: String::new(), serves_classless: true };
         snapshot.other_load_balancers.push(metallb);
         let record = Record::default().renewed(&snapshot, None);
-        assert_rows(&before(&record, snapshot.clone()), wanted);
+        assert_rows(row, &before(&record, snapshot.clone()), wanted);
         snapshot.settings.service_selection = ironlb_model::ServiceSelection::Annotated;
-        assert_rows(&before(&record, snapshot), &vec!["NOT SERVED"; wanted.len()]);
+        assert_rows(row, &before(&record, snapshot), &vec!["NOT SERVED"; wanted.len()]);
     }
 }
 
 #[test]
 fn an_aggregate_is_lost_for_a_service_with_the_policy_local() {
     use ironlb_model::TrafficPolicy as Policy;
-    for (length, seen, loss) in [
-        (24, None, Some("Local")),
-        (24, Some(("a/x 1 192.0.2.7 -", Policy::Local)), Some("affects a/x")),
-        (24, Some(("a/x 1 192.0.2.7 -", Policy::Cluster)), None),
-        (24, Some(("a/x 1 10.9.9.9 -", Policy::Local)), None),
-        (32, None, None),
+    for (row, length, seen, loss) in [
+        ("Services not read", 24, None, Some("Local")),
+        ("policy Local", 24, Some(("a/x 1 192.0.2.7 -", Policy::Local)), Some("affects a/x")),
+        ("policy Cluster", 24, Some(("a/x 1 192.0.2.7 -", Policy::Cluster)), None),
+        ("another pool", 24, Some(("a/x 1 10.9.9.9 -", Policy::Local)), None),
+        ("no aggregate", 32, None, None),
     ] {
         let services = seen.map(|(line, traffic_policy)| {
             vec![Arc::new(Service { traffic_policy, ..Arc::unwrap_or_clone(service(&line)) })]
@@ -96,7 +110,7 @@ fn an_aggregate_is_lost_for_a_service_with_the_policy_local() {
         let routed = format!("BGPAdvertisement b {{aggregationLength: {length}}}");
         let text = yaml(&[POOL, PEER, &routed, &speaker("", "0.15.2", &[])]);
         let converted = of_files(&[("a.yaml", &text)], Some(&Cluster { services, ..Cluster::default() }));
-        assert_notes(&converted, Level::Loss, loss.as_slice());
+        assert_notes(row, &converted, Level::Loss, loss.as_slice());
     }
 }
 
@@ -105,7 +119,7 @@ fn the_record_survives_a_cleared_status() {
     let record = Record::default().renewed(&snapshot(&[POOL], &[], &["a/x 1 192.0.2.7 -"]), None);
     let cleared = snapshot(&[POOL], &[], &["a/x 1 - -"]);
     assert_eq!(Record::parse(&record.renewed(&cleared, None).text()), Ok(record.clone()));
-    assert_rows(&before(&record, cleared), &["ADDRESS CHANGES"]);
+    assert_rows("cleared status", &before(&record, cleared), &["ADDRESS CHANGES"]);
     assert_eq!(Record::parse("# x\na/x nothing"), Err(2));
 }
 
@@ -114,30 +128,30 @@ fn after_the_migration_each_address_must_be_the_same_and_announced() {
     let record = Record::parse("a/x 192.0.2.7").unwrap();
     let answers = json!({"owned": [{"vip": "192.0.2.7", "interface": "e0"}]});
     let withholds = |reason| json!({"withheld": [{"vip": "192.0.2.7", "reason": reason, "message": "m"}]});
-    for (service, status, wanted) in [
-        ("a/x 1 192.0.2.7 -", json!({"layer2": answers}), "same, announced"),
-        ("a/x 1 192.0.2.7 -", json!({}), "NOT ANNOUNCED"),
-        ("a/x 1 192.0.2.7 -", withholds("NoEndpoints"), "same, no announcement"),
-        ("a/x 1 192.0.2.8 -", json!({"layer2": answers}), "ADDRESS CHANGED"),
-        ("a/x 1 - -", json!({}), "ADDRESS CHANGED"),
-        ("a/y 1 192.0.2.7 -", json!({"layer2": answers}), "GONE"),
+    for (row, service, status, wanted) in [
+        ("announced", "a/x 1 192.0.2.7 -", json!({"layer2": answers}), "same, announced"),
+        ("no report", "a/x 1 192.0.2.7 -", json!({}), "NOT ANNOUNCED"),
+        ("no endpoints", "a/x 1 192.0.2.7 -", withholds("NoEndpoints"), "same, no announcement"),
+        ("another address", "a/x 1 192.0.2.8 -", json!({"layer2": answers}), "ADDRESS CHANGED"),
+        ("no address", "a/x 1 - -", json!({}), "ADDRESS CHANGED"),
+        ("deleted", "a/y 1 192.0.2.7 -", json!({"layer2": answers}), "GONE"),
     ] {
         let snapshot = with_speaker(snapshot(&[POOL, "L2Advertisement l {}"], &[], &[service]), status);
-        assert_rows(&after(&record, &snapshot), &[wanted]);
+        assert_rows(row, &after(&record, &snapshot), &[wanted]);
     }
     let joined = ["a/x 1 192.0.2.7 192.0.2.7", "a/new 2 192.0.2.7 192.0.2.7"];
     let snapshot =
         with_speaker(snapshot(&[POOL, "L2Advertisement l {}"], &joined, &joined), json!({"layer2": answers}));
-    assert_rows(&after(&record, &snapshot), &["SHARING CHANGED: a/new joins"]);
+    assert_rows("a new Service joins", &after(&record, &snapshot), &["SHARING CHANGED: a/new joins"]);
 }
 
 #[test]
 fn after_the_migration_each_router_must_have_a_session() {
     let record = Record::parse("a/x 192.0.2.7").unwrap();
-    for (peers, is_off, wanted) in [
-        ("r, s", false, "NOT ANNOUNCED: no node has a session with BgpPeer s"),
-        ("r, s", true, "same, announced"),
-        ("r", false, "same, announced"),
+    for (row, peers, is_off, wanted) in [
+        ("session down", "r, s", false, "NOT ANNOUNCED: no node has a session with BgpPeer s"),
+        ("peer disabled", "r, s", true, "same, announced"),
+        ("peer not used", "r", false, "same, announced"),
     ] {
         let routed = format!("BGPAdvertisement b {{peers: [{peers}]}}");
         let mut snapshot = snapshot(&[POOL, "L2Advertisement l {}", &routed, PEER], &[], &["a/x 1 192.0.2.7 -"]);
@@ -150,7 +164,7 @@ fn after_the_migration_each_router_must_have_a_session() {
             "layer2": {"owned": [{"vip": "192.0.2.7", "interface": "e0"}]},
             "bgp": {"advertised": ["192.0.2.7"], "sessions": [{"peer": "r", "state": "ESTABLISHED"}, {"peer": "s"}]},
         });
-        assert_rows(&after(&record, &with_speaker(snapshot, status)), &[wanted]);
+        assert_rows(row, &after(&record, &with_speaker(snapshot, status)), &[wanted]);
     }
 }
 

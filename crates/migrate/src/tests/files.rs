@@ -80,7 +80,7 @@ fn other_objects_do_no_harm() {
     ] {
         let converted = beside_complete(("b.yaml", other));
         assert_eq!((&converted.objects, &converted.values), (&alone.objects, &alone.values), "{other}");
-        assert_notes(&converted, Level::Loss, &[]);
+        assert_notes(other, &converted, Level::Loss, &[]);
     }
 }
 
@@ -123,7 +123,7 @@ fn a_document_that_may_change_metallb_counts_as_lost() {
         (speaker("", "0.15.2", &["--ignore-exclude-lb"]), "overrides speaker settings"),
     ] {
         let converted = beside_complete(("metallb/b.yaml", &text));
-        assert_notes(&converted, Level::Loss, &[loss]);
+        assert_notes(&text, &converted, Level::Loss, &[loss]);
         assert_eq!(converted.class, None, "{text}");
     }
 }
@@ -133,7 +133,7 @@ fn a_named_values_file_gives_class_and_nodes() {
     const OWN: &str = "{loadBalancerClass: c, speaker: {nodeSelector: {a: x}}}";
     for values in [OWN, &format!("metallb: {OWN}")] {
         let converted = of_files(&[("a.yaml", &yaml(&[POOL, "L2Advertisement l {}"])), ("named.yaml", values)], None);
-        assert_notes(&converted, Level::Loss, &[]);
+        assert_notes(values, &converted, Level::Loss, &[]);
         assert_eq!((converted.class.as_deref(), &converted.values["speaker"]), (Some("c"), &parsed(OWN)["speaker"]));
     }
 }
@@ -142,20 +142,20 @@ fn a_named_values_file_gives_class_and_nodes() {
 fn nothing_is_lost_only_if_the_files_show_speakers_and_announcements() {
     const ROUTED: &str = "BGPAdvertisement b {}";
     let frr = speaker("frr", "0.15.2", &[]);
-    let table: &[(&[&str], &str, &[&str])] = &[
-        (&[&frr, ROUTED, PEER], "", &[]),
-        (&["L2Advertisement l {}"], "null", &[]),
-        (&["L2Advertisement l {}"], "", &["speakers were not found"]),
-        (&["L2Advertisement l {}"], "speaker: {extraArgs: [--lb-class=c]}", &["`helm template`"]),
-        (&[ROUTED, PEER], "{}", &["mode and version"]),
-        (&[&frr], "", &["no advertisement names this pool"]),
-        (&[&frr, ROUTED], "", &["there is no BGP peer"]),
-        (&[&frr, "BGPAdvertisement b {peers: [s]}", PEER], "", &["there is no peer s"]),
-        (&[&frr, "L2Advertisement l {ipAddressPools: [p, q]}"], "", &["there is no pool q"]),
+    let table: &[(&str, &[&str], &str, &[&str])] = &[
+        ("complete", &[&frr, ROUTED, PEER], "", &[]),
+        ("default values", &["L2Advertisement l {}"], "null", &[]),
+        ("no speakers", &["L2Advertisement l {}"], "", &["speakers were not found"]),
+        ("extra arguments", &["L2Advertisement l {}"], "speaker: {extraArgs: [--lb-class=c]}", &["`helm template`"]),
+        ("BGP without a DaemonSet", &[ROUTED, PEER], "{}", &["mode and version"]),
+        ("no advertisement", &[&frr], "", &["no advertisement names this pool"]),
+        ("no peer", &[&frr, ROUTED], "", &["there is no BGP peer"]),
+        ("unknown peer", &[&frr, "BGPAdvertisement b {peers: [s]}", PEER], "", &["there is no peer s"]),
+        ("unknown pool", &[&frr, "L2Advertisement l {ipAddressPools: [p, q]}"], "", &["there is no pool q"]),
     ];
-    for (lines, values, losses) in table {
+    for (row, lines, values, losses) in table {
         let text = yaml(&[&[POOL], *lines].concat());
-        assert_notes(&of_files(&[("a.yaml", &text), ("named.yaml", values)], None), Level::Loss, losses);
+        assert_notes(row, &of_files(&[("a.yaml", &text), ("named.yaml", values)], None), Level::Loss, losses);
     }
 }
 
@@ -163,7 +163,11 @@ fn nothing_is_lost_only_if_the_files_show_speakers_and_announcements() {
 fn a_single_address_may_be_on_a_node() {
     for (range, is_single) in [("192.0.2.1/32", true), ("fd00::1/128", true), ("fd00::/32", false)] {
         let converted = of_lines(&[&format!("IPAddressPool p {{addresses: ['{range}']}}"), "L2Advertisement l {}"]);
-        assert_eq!(converted.notes.iter().any(|note| note.to_string().contains("allowNodeAddresses")), is_single);
+        assert_eq!(
+            converted.notes.iter().any(|note| note.to_string().contains("allowNodeAddresses")),
+            is_single,
+            "{range}"
+        );
     }
 }
 
