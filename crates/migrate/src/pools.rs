@@ -410,8 +410,11 @@ fn interfaces(pool: &Pool<'_>) -> Vec<String> {
 
     let mut names = Vec::new();
     for one in limited {
-        let new: Vec<String> = one.interfaces.iter().filter(|name| !names.contains(*name)).cloned().collect();
-        names.extend(new);
+        for name in &one.interfaces {
+            if !names.contains(name) {
+                names.push(name.clone());
+            }
+        }
         if names.len() > 1 {
             let effect = format!(
                 "a node answers on only one of {}: the first in the address's subnet, or else the first that is up",

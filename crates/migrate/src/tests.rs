@@ -210,6 +210,7 @@ fn advertisements_become_fields_of_the_eip() {
 fn a_merge_of_advertisements_names_each_change() {
     let table: &[(&str, &str, &[&str], &[&str])] = &[
         ("two interfaces in one list", "L2", &["interfaces: [e0, e1]"], &["only one of e0, e1"]),
+        ("one interface listed twice", "L2", &["interfaces: [e0, e0]"], &[]),
         ("two lists of interfaces", "L2", &["interfaces: [e0]", "interfaces: [e1]"], &["only one of e0, e1"]),
         ("one interface on all nodes", "L2", &["interfaces: [e0], X", "interfaces: [e0], Z"], &[]),
         ("other nodes allow all interfaces", "L2", &["interfaces: [e0], X", "Z"], &["any interface"]),
