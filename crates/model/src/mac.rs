@@ -55,7 +55,11 @@ impl FromStr for MacAddr {
         let mut octets = [0; 6];
         let mut parts = text.split(':');
         for octet in &mut octets {
-            let part = parts.next().filter(|p| p.len() == 2).ok_or(NotAMacAddr)?;
+            let part = parts.next().ok_or(NotAMacAddr)?;
+            // `from_str_radix` alone would accept a sign.
+            if part.len() != 2 || !part.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+                return Err(NotAMacAddr);
+            }
             *octet = u8::from_str_radix(part, 16).map_err(|_| NotAMacAddr)?;
         }
 
@@ -75,8 +79,15 @@ mod tests {
         for text in ["02:42:ac:11:00:02", "ff:ff:ff:ff:ff:ff"] {
             assert_eq!(text.parse::<MacAddr>().map(|m| m.to_string()), Ok(text.to_owned()));
         }
-        for text in ["", "02:42", "02:42:ac:11:00:02:03", "0g:42:ac:11:00:02", "2:42:ac:11:00:02", "+2:42:ac:11:00:02:"]
-        {
+        for text in [
+            "",
+            "02:42",
+            "02:42:ac:11:00:02:03",
+            "0g:42:ac:11:00:02",
+            "2:42:ac:11:00:02",
+            "02:42:ac:11:00:02:",
+            "+2:42:ac:11:00:02",
+        ] {
             assert_eq!(text.parse::<MacAddr>(), Err(NotAMacAddr), "{text}");
         }
     }
