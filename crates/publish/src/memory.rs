@@ -108,10 +108,10 @@ impl Memory {
             }
             // The next round would find the same write due, so it has to wait.
             WriteOutcome::Unchanged { .. } => {
-                self.schedule_retry(&object, &write, "the write changed nothing".to_owned(), None, now)
+                self.schedule_retry(&object, &write, "the update had no effect".to_owned(), None, now)
             }
             WriteOutcome::Conflict => {
-                self.schedule_retry(&object, &write, "the object had changed".to_owned(), Some(write.sent), now)
+                self.schedule_retry(&object, &write, "the object has been modified".to_owned(), Some(write.sent), now)
             }
             // The write was not carried out, and the object is not the reason.
             WriteOutcome::Refused { code: WriteOutcome::TOO_MANY_REQUESTS, .. } | WriteOutcome::Unreachable { .. } => {}
@@ -120,7 +120,7 @@ impl Memory {
                 self.schedule_retry(&object, &write, message, None, now);
             }
             WriteOutcome::Unknown { .. } => {
-                self.schedule_retry(&object, &write, "no answer".to_owned(), None, now);
+                self.schedule_retry(&object, &write, "no response from the API server".to_owned(), None, now);
                 self.in_flight.unanswered.insert(object.clone(), write.clone());
                 // No other Service may get the addresses meanwhile. Other writes are repeated if they are still due.
                 if matches!(object, ObjectRef::Service(_)) {
@@ -299,9 +299,9 @@ impl Memory {
     }
 
     fn report_rewrites(&mut self, object: &ObjectRef, write: &Write) {
-        let message = "another controller keeps undoing the label, annotation or status that ironlb writes, \
-                       so ironlb writes them less and less often; let that controller ignore the status, \
-                       label eip.openelb.kubesphere.io/v1alpha2 and annotation ironlb.io/allocation";
+        let message = "another controller keeps reverting the label, annotation or status that ironlb writes, so \
+                       ironlb is backing off; configure that controller to ignore the status, the label \
+                       eip.openelb.kubesphere.io/v1alpha2 and the annotation ironlb.io/allocation";
         self.warn_owner(object, write, Reason::WritesReverted, message.to_owned());
     }
 
@@ -310,7 +310,7 @@ impl Memory {
     fn report_refusal(&mut self, object: &ObjectRef, write: &Write, message: &str) {
         let is_known = self.retries.get(object).is_some_and(|retry| retry.message == message);
         if !is_known {
-            let message = format!("the status could not be written, and ironlb will retry: {message}");
+            let message = format!("failed to update the status, will retry: {message}");
             self.warn_owner(object, write, Reason::StatusNotWritten, message);
         }
     }

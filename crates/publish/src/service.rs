@@ -119,7 +119,7 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
     for address in &verdict.released {
         let mut message = format!("released address {address}");
         if verdict.corrected.contains(address) {
-            message.push_str(", because it is in no subnet of a node, and the range of its Eip was corrected");
+            message.push_str(", because it is not in any node's subnet and the range of its Eip was corrected");
         }
         events.push(event(service, EventType::Normal, Reason::Released, message));
     }
