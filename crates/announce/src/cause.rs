@@ -147,7 +147,8 @@ impl fmt::Display for WithholdCause {
         match self {
             Self::OpenElbRunning { workload } => write!(
                 f,
-                "OpenELB still runs ({workload}), so ironlb only observes; remove OpenELB to hand its addresses over"
+                "OpenELB is still running ({workload}), so ironlb only observes; remove OpenELB so that ironlb can \
+                 take over its addresses"
             ),
             Self::NoPool => f.write_str("no Eip contains this address; create one that does"),
             Self::NodeAddress { node } => {
@@ -159,7 +160,7 @@ impl fmt::Display for WithholdCause {
             }
             Self::InConflict { host } => write!(
                 f,
-                "host {host} outside the cluster uses this address; give the host another one, or request another \
+                "host {host} outside the cluster uses this address; change the host's address, or request another \
                  address for the Service"
             ),
             Self::BgpNotConfigured => f.write_str(
@@ -167,13 +168,13 @@ impl fmt::Display for WithholdCause {
             ),
             Self::PolicyUnreadable { config_map } => write!(
                 f,
-                "the BgpConf names ConfigMap {config_map} as its policy, and no route is advertised until it can be \
-                 read; see kubectl describe bgpconf default"
+                "cannot read the BGP policy in ConfigMap {config_map}, so no routes are advertised; see kubectl \
+                 describe bgpconf default"
             ),
             Self::NoBgpPeer { eip } => write!(
                 f,
-                "no BgpPeer to which Eip {eip} may be advertised selects this node; see spec.nodeSelector of the \
-                 BgpPeers and spec.bgp.peers of the Eip"
+                "no BgpPeer allowed by Eip {eip} selects this node; check spec.nodeSelector of the BgpPeers and \
+                 spec.bgp.peers of the Eip"
             ),
             Self::NoSession { peers } => {
                 write!(f, "no session is established with {}; see kubectl describe bgppeer", peers.join(", "))
@@ -186,29 +187,29 @@ impl fmt::Display for WithholdCause {
             ),
             Self::RejectedByPolicy { peers } => write!(
                 f,
-                "the policy that spec.policy of the BgpConf names rejects the route to {}; change the policy",
+                "the BGP policy (spec.policy of the BgpConf) rejects the route to {}; change the policy",
                 peers.join(", ")
             ),
             Self::OthersPreferred => f.write_str(
-                "this node is cordoned, NotReady, without network or excluded from load balancing, and other nodes \
+                "this node is cordoned, NotReady, NetworkUnavailable or excluded from load balancing, and other nodes \
                  advertise this address",
             ),
             Self::NodeBooting => f.write_str(
-                "this node has just booted, and other nodes advertise this address; it waits for the health check of \
-                 kube-proxy and for speaker.bootDelay",
+                "this node has just booted, and other nodes advertise this address; waiting for the kube-proxy health \
+                 check and speaker.bootDelay",
             ),
             // A condition of each Service with this address shows the message. One owner may not know the Services of
             // another: name none.
             Self::NoEndpoints { family, .. } => write!(
                 f,
-                "no {family} endpoint behind this address can take a connection; check that the pods are ready and \
+                "no {family} endpoint behind this address can accept connections; check that the pods are ready and \
                  have an {family} address"
             ),
-            Self::SpeakerNotReady => f.write_str("the speaker of this node is not ready yet"),
+            Self::SpeakerNotReady => f.write_str("the speaker on this node is not ready yet"),
             Self::NodeMissing => f.write_str("there is no Node object for this node"),
             Self::ExcludedByLabel => f.write_str(
-                "the node has label node.kubernetes.io/exclude-from-external-load-balancers and --exclude-label is \
-                 strict",
+                "the node has the label node.kubernetes.io/exclude-from-external-load-balancers, and --exclude-label \
+                 is strict",
             ),
             Self::NodeNotSelected { eip } => write!(f, "the nodeSelector of Eip {eip} does not match this node"),
             Self::InterfaceMissing { wanted } => {
@@ -218,43 +219,42 @@ impl fmt::Display for WithholdCause {
             Self::InterfaceDown { interface } => write!(f, "interface {interface} is down or has no carrier"),
             Self::InterfaceUnsuitable { interface } => write!(
                 f,
-                "interface {interface} is the loopback, a tunnel, or a port of a bridge or bond; name the bridge or \
+                "interface {interface} is a loopback, a tunnel, or a port of a bridge or bond; specify the bridge or \
                  bond instead"
             ),
             Self::CannotReach { target } => write!(
                 f,
-                "no network interface of this node leads to {target}; correct the address in spec.interface, or remove \
-                 spec.interface"
+                "no network interface on this node can reach {target}; correct the address in spec.interface, or \
+                 remove spec.interface"
             ),
             Self::NoSubnet => f.write_str(
-                "no interface of this node has a subnet with this address or the node's own address; name one in \
+                "no interface on this node is in the subnet of this address or has the node's IP address; set \
                  spec.interface",
             ),
             Self::NoLocalEndpoint { .. } => {
-                f.write_str("externalTrafficPolicy is Local, and no endpoint on this node can take a connection")
+                f.write_str("externalTrafficPolicy is Local, and no endpoint on this node can accept connections")
             }
             Self::KubeProxyNotReady { .. } => f.write_str(
-                "kube-proxy on this node does not serve the Service yet; this node announces the address as soon as it \
-                 does, or after 2 s",
+                "waiting up to 2 s for kube-proxy on this node to serve the Service before announcing the address",
             ),
             Self::NetworkUnavailable => f.write_str(
-                "the node has condition or taint NetworkUnavailable and another node can announce this address; see \
-                 the network plugin's pod on the node",
+                "the node has the NetworkUnavailable condition or taint, and another node can announce this address; \
+                 check the network plugin's pod on the node",
             ),
             Self::NoCarrier => f.write_str(
-                "the interface with the InternalIP of this node, or of each node with an endpoint, has lost its \
-                 carrier; check the cable",
+                "the InternalIP interface has no carrier on this node, or on every node with an endpoint; check the \
+                 cable",
             ),
             Self::NotOnSubnet => f.write_str(
-                "only other nodes are on the subnet of this address; one of them must run and have a carrier there, \
-                 and with externalTrafficPolicy Local an endpoint",
+                "only other nodes are on the subnet of this address; one of them must be running with its link up, and \
+                 must have an endpoint if externalTrafficPolicy is Local",
             ),
             Self::Draining { cause } => {
                 let cause = match cause {
                     DrainCause::Annotation => "annotation ironlb.io/drain",
                     DrainCause::OutOfService => "taint node.kubernetes.io/out-of-service",
                     DrainCause::ToBeDeleted => "taint ToBeDeletedByClusterAutoscaler",
-                    DrainCause::Shutdown => "it is being shut down",
+                    DrainCause::Shutdown => "shutting down",
                 };
                 write!(f, "this node is drained ({cause}), and another node can announce this address")
             }
@@ -262,25 +262,26 @@ impl fmt::Display for WithholdCause {
             Self::OwnerCutOff { node } => write!(
                 f,
                 "node {node} still answers for this address, but cannot reach the API server and may forward \
-                 connections to old pods; restore its connection"
+                 connections to stale endpoints; restore its connection"
             ),
             Self::ElectedElsewhere { node } => write!(f, "node {node} is elected to announce this address"),
             Self::NotAnswered => f.write_str(
-                "no host answered three probes of this node for the address; the usual causes are Wi-Fi, the \
-                 anti-spoofing of a hypervisor or cloud, and ARP inspection on a switch",
+                "no host answered three probes for the address from this node; common causes are Wi-Fi, anti-spoofing \
+                 in a hypervisor or cloud, and ARP inspection on a switch",
             ),
             Self::SeveralAnswer { hosts } => {
                 let hosts: Vec<String> = hosts.iter().map(MacAddr::to_string).collect();
                 write!(
                     f,
-                    "several hosts answer for the address ({}), so clients may reach the wrong one; find the others by \
-                     their MAC addresses",
+                    "several hosts answer for the address ({}), so clients may reach the wrong one; identify the \
+                     conflicting hosts by their MAC addresses",
                     hosts.join(", ")
                 )
             }
             Self::PortClash { service, older, port } => write!(
                 f,
-                "not announced for Service {service}: Service {older} got the address first, and both have port {}",
+                "not announced for Service {service}: Service {older} was assigned the address first, and both use \
+                 port {}",
                 port.number
             ),
         }

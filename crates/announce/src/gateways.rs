@@ -215,22 +215,24 @@ impl fmt::Display for GatewayProblem {
             Self::OtherInterface { of_gateway, of_vip } => {
                 write!(
                     f,
-                    "it is on {of_gateway}, but the node answers on {of_vip}; put the router's address on {of_vip} \
-                     into spec.gateways"
+                    "it is on {of_gateway}, but the node answers on {of_vip}; use the router's address on {of_vip} \
+                     in spec.gateways"
                 )
             }
-            Self::TooMany => write!(f, "a node can use {} gateways of one IP family; use fewer", ReturnPath::MAX),
+            Self::TooMany => {
+                write!(f, "a node supports at most {} gateways per IP family; use fewer gateways", ReturnPath::MAX)
+            }
             Self::NoAnswer => f.write_str(
-                "it does not answer the ARP or NDP requests of this node; check spec.gateways, the router, and the \
-                 VLAN of the node's switch port (some routers answer only nodes with an address in their subnet)",
+                "it does not answer ARP or NDP requests from this node; check spec.gateways, the router, and the VLAN \
+                 of the node's switch port (some routers answer only nodes with an address in their subnet)",
             ),
             Self::SourceValidMark => f.write_str(
-                "src_valid_mark is 1, so rp_filter drops the replies of pods; set net.ipv4.conf.all.src_valid_mark to \
-                 0, or if a VPN needs it, set rp_filter to 0 for all, default and the interfaces of the pod network",
+                "src_valid_mark is 1, so rp_filter drops replies from pods; set net.ipv4.conf.all.src_valid_mark to 0 \
+                 or, if a VPN needs it, set rp_filter to 0 for all, default and the pod network interfaces",
             ),
             Self::NoDefaultRoute => f.write_str(
-                "the node has no default route of this IP family, so rp_filter drops clients, and pods in the host \
-                 network cannot reply; add one",
+                "the node has no default route for this IP family, so rp_filter drops client traffic, and hostNetwork \
+                 pods cannot reply; add a default route",
             ),
             Self::NoRules(why) => f.write_str(why),
             Self::Filter(filter) => filter.fmt(f),

@@ -148,7 +148,7 @@ impl fmt::Display for BadReturnPath {
                 write!(
                     f,
                     "rp_filter is {mode} on {interface}, and the route to {from} uses another interface, so the kernel \
-                     drops packets of clients there; if you have such clients, set {fix}"
+                     drops packets from clients there; if you have such clients, set {fix}"
                 )
             }
             Self::NoRouteBack { interface, client, other } => {
@@ -156,7 +156,7 @@ impl fmt::Display for BadReturnPath {
                 write!(
                     f,
                     "packets for {client} arrive on {interface}, but replies to clients in the network of this address \
-                     {way}; if these clients get no connection, give {interface} an address in this network, or add a \
+                     {way}; if these clients cannot connect, give {interface} an address in this network, or add a \
                      route to the network on {interface}"
                 )
             }

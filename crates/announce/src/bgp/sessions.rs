@@ -83,7 +83,7 @@ impl fmt::Display for NoSession {
             Self::SameNeighbor { peer } => {
                 write!(
                     f,
-                    "BgpPeer {peer} has the session with this neighbor; delete one of the two, or make them select \
+                    "BgpPeer {peer} already uses this neighbor; delete one of the two BgpPeers, or make them select \
                      different nodes"
                 )
             }
@@ -91,7 +91,8 @@ impl fmt::Display for NoSession {
                 let names: Vec<String> = families.iter().map(ToString::to_string).collect();
                 write!(
                     f,
-                    "the BgpPeer has {}, but spec.families of the BgpConf does not; change one of the two",
+                    "the BgpPeer enables {}, but spec.families of the BgpConf does not; enable the same address family \
+                     in both",
                     names.join(" and ")
                 )
             }
@@ -105,8 +106,8 @@ impl fmt::Display for NoSession {
             ),
             Self::WaitingForTakeOver { address } => write!(
                 f,
-                "another load balancer still serves {address}, and a router accepts only one session from a node; \
-                 remove that load balancer"
+                "another load balancer still serves {address}, and a router accepts only one session per node; remove \
+                 that load balancer"
             ),
         }
     }

@@ -220,8 +220,9 @@ fn bgp_peer_without_possible_session_has_a_reason() {
     assert_eq!(reported(0), ("leaf", None, ""));
     let (peer, reason, message) = reported(1);
     assert_eq!((peer, reason), ("leaf-again", Some("DuplicateNeighbor")));
-    assert!(message.starts_with("BgpPeer leaf has the session with this neighbor"), "{message}");
-    let message = "the BgpPeer has IPv6, but spec.families of the BgpConf does not; change one of the two";
+    assert!(message.starts_with("BgpPeer leaf already uses this neighbor"), "{message}");
+    let message =
+        "the BgpPeer enables IPv6, but spec.families of the BgpConf does not; enable the same address family in both";
     assert_eq!(reported(2), ("six", Some("AddressFamilyNotEnabled"), message));
     assert_eq!(sessions[1].state.as_deref(), Some("IDLE"));
 }
