@@ -12,6 +12,7 @@ mod as_path;
 mod discovery;
 mod identity;
 mod policy;
+mod refusal;
 mod routers;
 mod routes;
 mod sent;
@@ -29,7 +30,7 @@ use crate::{LocalView, Memory, WithholdCause};
 pub(crate) use advertised::VipRoute;
 pub(crate) use advertised::advertised;
 pub use identity::BgpIdentity;
-use sessions::RefusedPeer;
+use refusal::RefusedPeer;
 pub use sessions::SessionSpec;
 
 /// Before this node withdraws a vip that other nodes advertise too, it advertises the vip for this time with

@@ -5,29 +5,18 @@ use std::net::IpAddr;
 
 use ironlb_model::{InterfaceName, IpFamily, Neighbor, Node, Peering, Prefix};
 
-use super::sessions::{NoSession, SessionSpec};
+use super::refusal::NoSession;
 use crate::LocalView;
 
-/// The spec of a BgpPeer with the addresses of this node. `running` is its session, if that is established.
+/// The spec of a BgpPeer with the addresses of this node. `in_use` has the addresses of its established session.
 ///
 /// Fails if this node has no such gateway or source address.
 pub(super) fn resolve(
     requested: &Peering,
     node: &Node,
     view: &LocalView,
-    running: Option<&SessionSpec>,
+    in_use: Option<&Peering>,
 ) -> Result<Peering, NoSession> {
-    // After a user has changed these fields, the old addresses no longer apply.
-    let in_use = match running {
-        Some(session)
-            if session.requested == requested.neighbor
-                && session.peering.source_interface == requested.source_interface =>
-        {
-            Some(&session.peering)
-        }
-        _ => None,
-    };
-
     let mut resolved = requested.clone();
     if let Neighbor::DefaultGateway { family, interface } = &requested.neighbor {
         let found = gateways(*family, interface.as_ref(), view);

@@ -1,17 +1,17 @@
 //! The BGP sessions that this node should have.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use ironlb_model::{
-    Asn, BgpPeer, FamilySettings, GracefulRestart, InterfaceName, IpFamily, LocalBgpConfig, Neighbor, NodeName,
-    Peering, Reason, RouterIdentity, Snapshot,
+    Asn, FamilySettings, GracefulRestart, IpFamily, LocalBgpConfig, Neighbor, NodeName, Peering, RouterIdentity,
+    Snapshot,
 };
 
 use super::discovery;
 use super::identity::{BgpIdentity, default_conf};
+use super::refusal::{NoSession, RefusedPeer};
 use crate::{LocalView, Memory};
 
 /// A session: a BgpPeer that selects this node, completed from the BgpConf.
@@ -40,79 +40,6 @@ impl SessionSpec {
     }
 }
 
-/// A BgpPeer that selects this node but gets no session.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RefusedPeer {
-    /// Its `peering` is never `None`.
-    pub peer: Arc<BgpPeer>,
-    pub local_asn: Asn,
-    pub reason: NoSession,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NoSession {
-    /// Another BgpPeer has the session with this neighbor. A node has one session with each neighbor.
-    SameNeighbor { peer: String },
-    /// The BgpPeer and the BgpConf have no family in common.
-    NoCommonFamily { families: Vec<IpFamily> },
-    /// Another load balancer still advertises this address of an Eip, and ironlb has nothing to advertise.
-    WaitingForTakeOver { address: IpAddr },
-    /// The default route of this node has no such next hop.
-    NoDefaultGateway { requested: Neighbor },
-    /// The source interface is missing, or has no address of the router's family.
-    NoSourceAddress { interface: InterfaceName, family: IpFamily },
-}
-
-impl NoSession {
-    /// The row of this case in the table of reasons.
-    #[must_use]
-    pub fn reason(&self) -> Reason {
-        match self {
-            Self::SameNeighbor { .. } => Reason::DuplicateNeighbor,
-            Self::NoCommonFamily { .. } => Reason::AddressFamilyNotEnabled,
-            Self::WaitingForTakeOver { .. } => Reason::OtherLoadBalancer,
-            Self::NoDefaultGateway { .. } => Reason::NoDefaultGateway,
-            Self::NoSourceAddress { .. } => Reason::NoSourceAddress,
-        }
-    }
-}
-
-impl fmt::Display for NoSession {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::SameNeighbor { peer } => {
-                write!(
-                    f,
-                    "BgpPeer {peer} already uses this neighbor; delete one of the two BgpPeers, or make them select \
-                     different nodes"
-                )
-            }
-            Self::NoCommonFamily { families } => {
-                let names: Vec<String> = families.iter().map(ToString::to_string).collect();
-                write!(
-                    f,
-                    "the BgpPeer enables {}, but spec.families of the BgpConf does not; enable the same address family \
-                     in both",
-                    names.join(" and ")
-                )
-            }
-            Self::NoDefaultGateway { requested } => {
-                write!(f, "the node has no {requested}; add a default route, or change spec.conf.neighborDiscovery")
-            }
-            Self::NoSourceAddress { interface, family } => write!(
-                f,
-                "the node has no interface {interface} with an {family} address; add one, or change \
-                 spec.sourceInterface"
-            ),
-            Self::WaitingForTakeOver { address } => write!(
-                f,
-                "another load balancer still serves {address}, and a router accepts only one session per node; remove \
-                 that load balancer"
-            ),
-        }
-    }
-}
-
 /// The sessions, and the BgpPeers that select this node but get no session, by name. If two BgpPeers have one neighbor,
 /// the name that sorts first gets the session. While ironlb waits for the take-over of the address `awaited`, no
 /// BgpPeer gets one.
@@ -133,11 +60,11 @@ pub(super) fn sessions(
         let Some(peering) = peer.peering.as_ref().filter(|peering| peering.selects(node)) else { continue };
         let local_asn = peering.local_asn.unwrap_or(own.asn);
         let last = memory.sessions.get(name);
-        let running = if view.established.contains_key(name) { last } else { None };
+        let in_use = if view.established.contains_key(name) { addresses_in_use(last, peering) } else { None };
         let families = common_families(peering, conf);
 
         // Discovery comes first, because a default gateway may be the neighbor of another BgpPeer.
-        let resolved = discovery::resolve(peering, node, view, running);
+        let resolved = discovery::resolve(peering, node, view, in_use);
         let resolved = match resolved.and_then(|resolved| admit(resolved, &families, &sessions, awaited)) {
             Ok(resolved) => resolved,
             Err(reason) => {
@@ -164,6 +91,14 @@ pub(super) fn sessions(
         sessions.insert(name.clone(), session);
     }
     (sessions, refused)
+}
+
+/// The addresses of the last session. `None` if a user has changed the neighbor or the source interface since.
+fn addresses_in_use<'a>(last: Option<&'a SessionSpec>, requested: &Peering) -> Option<&'a Peering> {
+    let last = last?;
+    let is_unchanged =
+        last.requested == requested.neighbor && last.peering.source_interface == requested.source_interface;
+    is_unchanged.then_some(&last.peering)
 }
 
 fn common_families(peering: &Peering, conf: &LocalBgpConfig) -> BTreeMap<IpFamily, FamilySettings> {
