@@ -28,7 +28,7 @@ use ironlb_model::{Policy, Snapshot, Timestamp};
 use crate::vips::Vip;
 use crate::{LocalView, Memory, WithholdCause};
 pub(crate) use advertised::VipRoute;
-pub(crate) use advertised::advertised;
+use advertised::{Selection, select_routes};
 pub use identity::BgpIdentity;
 use refusal::RefusedPeer;
 pub use sessions::SessionSpec;
@@ -71,6 +71,7 @@ pub(crate) fn plan<'v>(
     let own = identity::own(snapshot, view);
     let (sessions, refused) = match &own {
         Ok(own) => {
+            // Once ironlb has vips of its own, it no longer leaves the routers to another load balancer.
             let has_vips = vips.clone().next().is_some();
             let awaited = if has_vips { None } else { sessions::awaited_take_over(snapshot) };
             sessions::sessions(snapshot, view, memory, own, awaited)
@@ -79,47 +80,41 @@ pub(crate) fn plan<'v>(
     };
     let policy = policy_of(snapshot);
 
-    let mut reported = BTreeSet::new();
-    // With `asPerRack`, other nodes may have an AS number.
-    if own == Err(WithholdCause::BgpNotConfigured) && identity::default_conf(snapshot).is_some() {
-        reported.extend(vips.clone().map(|vip| vip.address));
+    let Selection { routes, mut withheld, reported } = match (&own, &policy) {
+        (Ok(_), Ok(_)) => select_routes(vips, snapshot, view, memory, &sessions, now),
+        (Err(cause), _) | (_, Err(cause)) => withhold_all(vips, cause, snapshot),
+    };
+    for cause in withheld.values_mut() {
+        name_refused_peers(cause, &refused, snapshot);
     }
 
-    let mut advertised_vips = BTreeMap::new();
-    let mut withheld = BTreeMap::new();
-    if let Some(cause) = own.as_ref().err().or(policy.as_ref().err()) {
-        withheld.extend(vips.map(|vip| (vip.address, cause.clone())));
-    } else {
-        for (vip, outcome) in advertised(vips, snapshot, view, memory, &sessions, &mut reported, now) {
-            match outcome {
-                Ok(route) => {
-                    advertised_vips.insert(vip, route);
-                }
-                Err(cause) => {
-                    withheld.insert(vip, with_refused_peers(cause, &refused, snapshot));
-                }
-            }
-        }
-    }
-
-    let wake_at = advertised_vips.values().filter_map(|route| route.withdraw_at).min();
+    let wake_at = routes.values().filter_map(|route| route.withdraw_at).min();
     let policy = policy.ok().flatten();
     let is_booting = memory.boot.is_some() && own.is_ok();
-    let plan = BgpPlan { own, sessions, refused, vips: advertised_vips, policy, is_booting };
+    let plan = BgpPlan { own, sessions, refused, vips: routes, policy, is_booting };
     BgpDecision { plan, withheld, reported, wake_at }
 }
 
+fn withhold_all<'v>(vips: impl Iterator<Item = &'v Vip<'v>>, cause: &WithholdCause, snapshot: &Snapshot) -> Selection {
+    let mut selection = Selection::default();
+    selection.withheld.extend(vips.map(|vip| (vip.address, cause.clone())));
+
+    // With `asPerRack`, other nodes may have an AS number. So this node must report the cause itself.
+    if *cause == WithholdCause::BgpNotConfigured && identity::default_conf(snapshot).is_some() {
+        selection.reported.extend(selection.withheld.keys());
+    }
+    selection
+}
+
 /// Replaces the cause "no BgpPeer" if a BgpPeer selects this node, but gets no session.
-fn with_refused_peers(
-    cause: WithholdCause,
-    refused: &BTreeMap<String, RefusedPeer>,
-    snapshot: &Snapshot,
-) -> WithholdCause {
-    let WithholdCause::NoBgpPeer { eip } = &cause else { return cause };
+fn name_refused_peers(cause: &mut WithholdCause, refused: &BTreeMap<String, RefusedPeer>, snapshot: &Snapshot) {
+    let WithholdCause::NoBgpPeer { eip } = &*cause else { return };
     let eip = snapshot.eips.get(eip);
     let allowed = refused.keys().filter(|peer| eip.is_none_or(|eip| eip.routes.allows(peer)));
     let peers: Vec<String> = allowed.cloned().collect();
-    if peers.is_empty() { cause } else { WithholdCause::NoSession { peers } }
+    if !peers.is_empty() {
+        *cause = WithholdCause::NoSession { peers };
+    }
 }
 
 /// The policy that the BgpConf names. If that policy is missing, this node advertises nothing, because the policy might

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ironlb_model::{Candidacy, InterfaceName, Snapshot, SpeakerReport, Timestamp, WithheldVip};
 
-use crate::bgp::{self, BgpPlan};
+use crate::bgp::{self, BgpDecision, BgpPlan};
 use crate::candidates::{Candidates, DISCONNECTED_FOR, NOT_READY_FOR};
 use crate::layer2::{self, Layer2Decision, Layer2Spec};
 use crate::report::report;
@@ -63,27 +63,17 @@ pub(crate) fn decide_on(
     let mut layer2 = layer2::decide(vips, snapshot, view, memory, &candidates);
     let routed = vips.iter().filter(|vip| vip.in_bgp() && !waits_for_probe(vip, &layer2, view, memory));
     let bgp = bgp::plan(routed, snapshot, view, memory, now);
-    let (advertised, unsent) = bgp.plan.sent(view, snapshot.nodes.get(&view.node).map(Arc::as_ref));
 
-    let mut withheld = std::mem::take(&mut layer2.withheld);
+    let own_node = snapshot.nodes.get(&view.node).map(Arc::as_ref);
+    let (advertised, unsent) = bgp.plan.sent(view, own_node);
     let mut to_report = std::mem::take(&mut layer2.to_report);
     to_report.extend(layer2.clashes.iter().cloned());
     to_report.extend(unsent);
-    for (vip, cause) in bgp.withheld {
-        let is_in_layer2 = layer2.election_of(vip).is_some();
-        if is_in_layer2 && !WithheldVip::is_of_bgp(cause.reason().name()) {
-            // Layer 2 has reported the causes that both protocols have.
-            continue;
-        }
-        // Only one node reports a cause that all nodes have.
-        let reports_for_all = cause.is_of_all_nodes() && reports_for(&candidates.all, vip, &candidates, view);
-        if reports_for_all || bgp.reported.contains(&vip) {
-            to_report.push((vip, cause.clone()));
-        }
-        if !is_in_layer2 {
-            withheld.push((vip, cause));
-        }
-    }
+    to_report.extend(bgp_causes_to_report(&bgp, &layer2, &candidates, view));
+
+    // Layer 2 alone decides whether a vip with both protocols is withheld.
+    let mut withheld = std::mem::take(&mut layer2.withheld);
+    withheld.extend(bgp.withheld.into_iter().filter(|(vip, _)| !layer2.covers(*vip)));
 
     Announcements {
         report: report(snapshot, view, &bgp.plan, &advertised, to_report, vips),
@@ -102,6 +92,29 @@ pub(crate) fn decide_on(
     }
 }
 
+/// The vips that BGP withholds and that the Speaker of this node shows, each with its cause.
+fn bgp_causes_to_report(
+    bgp: &BgpDecision,
+    layer2: &Layer2Decision,
+    candidates: &Candidates<'_>,
+    view: &LocalView,
+) -> Vec<(IpAddr, WithholdCause)> {
+    let mut causes = Vec::new();
+    for (vip, cause) in &bgp.withheld {
+        if layer2.covers(*vip) && !WithheldVip::is_of_bgp(cause.reason().name()) {
+            // Layer 2 reports the causes that both protocols have.
+            continue;
+        }
+
+        // Only one node reports a cause that all nodes have.
+        let reports_for_all = cause.is_of_all_nodes() && reports_for(&candidates.all, *vip, candidates, view);
+        if reports_for_all || bgp.reported.contains(vip) {
+            causes.push((*vip, cause.clone()));
+        }
+    }
+    causes
+}
+
 /// True if BGP waits until a node has probed a new vip in Layer 2. A route would take the traffic of another host with
 /// this address.
 ///
@@ -116,14 +129,12 @@ fn waits_for_probe(vip: &Vip<'_>, layer2: &Layer2Decision, view: &LocalView, mem
 
 /// The time at which a node reaches [`NOT_READY_FOR`] or [`DISCONNECTED_FOR`].
 fn next_change(snapshot: &Snapshot, view: &LocalView, memory: &Memory, now: Timestamp) -> Option<Timestamp> {
-    let since = snapshot.nodes.values().filter(|n| !n.ready).filter_map(|n| memory.not_ready_since.get(&n.name));
-    let disconnected = memory.disconnected_since.values().flatten().map(|since| *since + DISCONNECTED_FOR);
-    since
-        .map(|since| *since + NOT_READY_FOR)
-        .chain(disconnected)
-        .chain(health::next_change(view))
-        .filter(|at| *at > now)
-        .min()
+    let not_ready = snapshot.nodes.values().filter(|node| !node.ready);
+    let not_ready_since = not_ready.filter_map(|node| memory.not_ready_since.get(&node.name));
+    let down_at = not_ready_since.map(|since| *since + NOT_READY_FOR);
+    let disconnected_at = memory.disconnected_since.values().flatten().map(|since| *since + DISCONNECTED_FOR);
+
+    down_at.chain(disconnected_at).chain(health::next_change(view)).filter(|at| *at > now).min()
 }
 
 #[cfg(test)]

@@ -22,17 +22,23 @@ pub struct Drain {
 #[must_use]
 pub fn drain(snapshot: &Snapshot, node: &NodeName, announcements: &Announcements) -> Option<Drain> {
     let cause = snapshot.nodes.get(node)?.drain?;
-    let routed = announcements.bgp.vips.iter().map(|(vip, route)| (vip, &route.remarks));
-    let remarks = announcements.layer2.iter().map(|(vip, spec)| (vip, &spec.remarks)).chain(routed);
-    // A vip with both protocols counts once.
-    let kept: BTreeSet<_> =
-        remarks.filter(|(_, all)| all.contains(&Remark::DrainRefusedLast)).map(|(vip, _)| vip).collect();
+    let routes = &announcements.bgp.vips;
 
-    Some(Drain {
-        cause,
-        kept: kept.len(),
-        leaving: announcements.bgp.vips.values().filter(|route| route.withdraw_at.is_some()).count(),
-    })
+    // A set, because a vip with both protocols counts once.
+    let mut kept = BTreeSet::new();
+    for (vip, spec) in &announcements.layer2 {
+        if spec.remarks.contains(&Remark::DrainRefusedLast) {
+            kept.insert(vip);
+        }
+    }
+    for (vip, route) in routes {
+        if route.remarks.contains(&Remark::DrainRefusedLast) {
+            kept.insert(vip);
+        }
+    }
+
+    let leaving = routes.values().filter(|route| route.withdraw_at.is_some()).count();
+    Some(Drain { cause, kept: kept.len(), leaving })
 }
 
 /// As `kubectl get speakers` shows it: `Annotation`, `Annotation, handing over 3`, `Annotation, keeping 2`.

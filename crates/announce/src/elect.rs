@@ -61,30 +61,38 @@ impl LoadGroup {
 /// The owner of each vip, in the order of `vips`; `None` if no node may announce the vip.
 pub(crate) fn elect(vips: &[VipCandidates], candidates: &Candidates<'_>) -> Vec<Option<usize>> {
     // The bound and the loads of a group must be complete before its first election.
+    let (mut groups, group_of_each_vip) = group_by_best_nodes(vips);
+
+    let mut elected = Vec::with_capacity(vips.len());
+    for (vip, group) in vips.iter().zip(group_of_each_vip) {
+        elected.push(match vip.owner {
+            Some(owner) => Some(owner),
+            None => groups[group].assign(vip.vip, candidates),
+        });
+    }
+    elected
+}
+
+/// The groups with the loads of the present owners, and for each vip the index of its group.
+fn group_by_best_nodes(vips: &[VipCandidates]) -> (Vec<LoadGroup>, Vec<usize>) {
     let mut groups: Vec<LoadGroup> = Vec::new();
     let mut group_by_nodes: BTreeMap<NodeSet, usize> = BTreeMap::new();
     let mut group_of_each_vip = Vec::with_capacity(vips.len());
     for vip in vips {
         let best = best_of(&vip.nodes, &vip.tiers);
         let index = *group_by_nodes.entry(best.clone()).or_insert(groups.len());
-        if index == groups.len() {
+        let is_new_group = index == groups.len();
+        if is_new_group {
             groups.push(LoadGroup { nodes: best, vips: 0, load: BTreeMap::new() });
         }
+
         groups[index].vips += 1;
         if let Some(owner) = vip.owner {
             groups[index].add_load(owner);
         }
         group_of_each_vip.push(index);
     }
-
-    let mut elected = Vec::with_capacity(vips.len());
-    for (vip, index) in vips.iter().zip(group_of_each_vip) {
-        elected.push(match vip.owner {
-            Some(owner) => Some(owner),
-            None => groups[index].assign(vip.vip, candidates),
-        });
-    }
-    elected
+    (groups, group_of_each_vip)
 }
 
 /// The rank of a node that was not elected: 1 for the best of them.

@@ -72,7 +72,8 @@ impl Gateways {
             };
 
             // A node without the VLAN of an Eip has no problem, because it never announces that Eip.
-            if outcome.is_ok() || answering.is_some() || group.vips.iter().any(|vip| bgp.vips.contains_key(vip)) {
+            let is_announced = answering.is_some() || group.vips.iter().any(|vip| bgp.vips.contains_key(vip));
+            if outcome.is_ok() || is_announced {
                 gateways.in_use.insert((group.eip.name.clone(), group.gateway), outcome);
             }
         }
@@ -101,6 +102,7 @@ impl Gateways {
             });
         }
 
+        // With BGP, packets for the vips can also arrive on the interface to the gateway.
         match answering {
             Some(of_vip) if *of_vip != nic.name && !eip.in_bgp() => {
                 Err(GatewayProblem::OtherInterface { of_gateway: nic.name.clone(), of_vip: of_vip.clone() })
@@ -177,7 +179,8 @@ fn groups<'a>(vips: &'a [Vip<'_>]) -> impl Iterator<Item = Group<'a>> {
 
 fn interface_to_gateway<'a>(group: &Group<'_>, interfaces: &'a Interfaces) -> Option<&'a Interface> {
     let Group { eip, gateway, vips } = group;
-    if !matches!(gateway, IpAddr::V6(address) if address.is_unicast_link_local()) {
+    let is_link_local = matches!(gateway, IpAddr::V6(address) if address.is_unicast_link_local());
+    if !is_link_local {
         let by_subnet = on_subnet_of(*gateway, eip, interfaces);
         // If the node has the subnet of the vips, a gateway outside it is a mistake.
         let has_subnet_of_vips = vips.first().is_some_and(|vip| on_subnet_of(*vip, eip, interfaces).is_some());

@@ -92,12 +92,14 @@ impl<'a> Faults<'a> {
     fn can_serve(&self, node: &NodeName, vip: &Vip<'_>, facts: &VipFacts<'_>) -> bool {
         let is_owner = facts.owner == Some(node);
         if is_owner && facts.is_reallocated {
+            // Its kube-proxy does not know the Service that has the vip now.
             return false;
         }
 
         // `Faults::successors` decides about an owner without the API server.
         let is_cut_off = !is_owner && self.is_cut_off(node);
         if facts.is_local {
+            // The node uses only its own pods, so the carrier of its cluster link does not matter.
             return !is_cut_off;
         }
 

@@ -38,7 +38,7 @@ impl<'a> From<&'a ReportedInterface> for Nic<'a> {
 
 impl Nic<'_> {
     /// The prefix length of the narrowest subnet that contains `address`.
-    fn narrowest(&self, address: IpAddr) -> Option<u8> {
+    fn longest_match(&self, address: IpAddr) -> Option<u8> {
         self.prefixes
             .iter()
             .filter(|prefix| is_subnet(prefix) && prefix.contains(&address))
@@ -54,12 +54,12 @@ impl Nic<'_> {
         own.chain(unknown)
     }
 
-    fn has(&self, address: IpAddr) -> bool {
+    fn has_address(&self, address: IpAddr) -> bool {
         self.prefixes.iter().any(|prefix| prefix.addr() == address)
     }
 
     fn has_address_of(&self, node: &Node) -> bool {
-        node.addresses.iter().any(|address| self.has(*address))
+        node.addresses.iter().any(|address| self.has_address(*address))
     }
 
     fn is_called(&self, name: &InterfaceName) -> bool {
@@ -92,11 +92,11 @@ pub(crate) fn wired_nics<'a>(report: &'a SpeakerReport, view: &'a LocalView) -> 
 /// The interface that reaches `target` without a router: the interface that has the address, or else the interface with
 /// the narrowest subnet that contains the address.
 fn on_link<'n>(nics: &[Nic<'n>], target: IpAddr) -> Option<Nic<'n>> {
-    if let Some(nic) = nics.iter().find(|nic| nic.up && nic.has(target)) {
+    if let Some(nic) = nics.iter().find(|nic| nic.up && nic.has_address(target)) {
         return Some(*nic);
     }
-    let on_subnet = nics.iter().filter(|nic| nic.up && nic.narrowest(target).is_some());
-    on_subnet.max_by_key(|nic| nic.narrowest(target)).copied()
+    let on_subnet = nics.iter().filter(|nic| nic.up && nic.longest_match(target).is_some());
+    on_subnet.max_by_key(|nic| nic.longest_match(target)).copied()
 }
 
 /// How an Eip chooses interfaces.
@@ -136,7 +136,7 @@ impl<'a> Choice<'a> {
     pub(crate) fn allows_own<'n>(&self, nics: &[Nic<'n>], route: Option<&InterfaceName>) -> Vec<Nic<'n>> {
         let named = |name: &InterfaceName| nics.iter().find(|nic| nic.is_called(name) && nic.up).copied();
         match self {
-            Self::Any => up(nics),
+            Self::Any => nics_that_are_up(nics),
             Self::Named(names) => names.iter().filter_map(|name| named(name)).collect(),
             Self::CanReach(target) => route.and_then(named).or_else(|| on_link(nics, *target)).into_iter().collect(),
         }
@@ -150,7 +150,7 @@ impl<'a> Choice<'a> {
 
         // The user has chosen no interface, so an address of the node decides, if possible in this family.
         let mut own = node.addresses.iter().filter(|own| family.is_none_or(|family| IpFamily::of(**own) == family));
-        let of_family = own.find_map(|address| allowed.iter().find(|nic| nic.has(*address)));
+        let of_family = own.find_map(|address| allowed.iter().find(|nic| nic.has_address(*address)));
         of_family.or_else(|| allowed.iter().find(|nic| nic.has_address_of(node))).copied()
     }
 
@@ -161,13 +161,13 @@ impl<'a> Choice<'a> {
 
     /// The allowed interface with a subnet that contains the vip.
     fn on_subnet<'n>(&self, allowed: &[Nic<'n>], node: &Node, vip: IpAddr) -> Option<Nic<'n>> {
-        let mut with_vip = allowed.iter().filter(|nic| nic.narrowest(vip).is_some());
+        let mut with_vip = allowed.iter().filter(|nic| nic.longest_match(vip).is_some());
         match self {
             Self::Named(_) => with_vip.next().copied(),
             // Of two interfaces on one subnet, the kernel usually routes through the one with the node's own address,
             // and a strict `rp_filter` drops what arrives on the other. Otherwise the first name wins.
             Self::Any | Self::CanReach(_) => {
-                with_vip.min_by_key(|nic| Reverse((nic.narrowest(vip), nic.has_address_of(node)))).copied()
+                with_vip.min_by_key(|nic| Reverse((nic.longest_match(vip), nic.has_address_of(node)))).copied()
             }
         }
     }
@@ -182,7 +182,7 @@ impl<'a> Choice<'a> {
             },
             Self::CanReach(target) => {
                 let mut suitable = view.interfaces.by_name.values().filter(|interface| is_suitable(interface));
-                let with_target = suitable.find(|interface| Nic::from(*interface).has(*target));
+                let with_target = suitable.find(|interface| Nic::from(*interface).has_address(*target));
                 let of_route = view.can_reach.get(target).and_then(|name| find_by_name(&view.interfaces, name));
                 match with_target.or(of_route) {
                     Some(interface) if !interface.loopback => why_unusable(interface),
@@ -211,11 +211,11 @@ fn why_unusable(interface: &Interface) -> WithholdCause {
 pub(crate) fn chosen_by_node<'n>(nics: &[Nic<'n>], node: &Node) -> Option<Vec<Nic<'n>>> {
     let wanted = node.layer2_interface?;
     let has_address = |nic: &Nic<'_>| nic.prefixes.iter().any(|own| wanted.contains(&own.addr()));
-    let chosen: Vec<Nic<'n>> = up(nics).into_iter().filter(has_address).collect();
+    let chosen: Vec<Nic<'n>> = nics_that_are_up(nics).into_iter().filter(has_address).collect();
     (!chosen.is_empty()).then_some(chosen)
 }
 
-fn up<'n>(nics: &[Nic<'n>]) -> Vec<Nic<'n>> {
+fn nics_that_are_up<'n>(nics: &[Nic<'n>]) -> Vec<Nic<'n>> {
     nics.iter().filter(|nic| nic.up).copied().collect()
 }
 

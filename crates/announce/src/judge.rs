@@ -146,7 +146,8 @@ impl<'j> Judgement<'j> {
             && self.nodes.contains(own)
             && !remaining.contains(own)
         {
-            self.last_rank = Some(remaining.len() + self.nodes.iter().take_while(|n| *n < own).count());
+            let earlier_names = self.nodes.iter().take_while(|n| *n < own).count();
+            self.last_rank = Some(remaining.len() + earlier_names);
         }
 
         self.nodes = remaining;
@@ -240,7 +241,7 @@ impl<'a> Judge<'a> {
 
         let with_endpoint = nodes_with_endpoint(candidates, vip, &mut remarks)?;
         let owner = view.owners.get(&vip.address).and_then(|node| candidates.index_of(node));
-        let eip_rules = self.cached_rules_of(eip);
+        let eip_rules = self.get_or_build_rules(eip);
         let rules = eip_rules.for_vip(candidates, vip, owner, with_endpoint);
 
         let nodes = candidates.all.clone();
@@ -250,7 +251,7 @@ impl<'a> Judge<'a> {
         Ok(judgement)
     }
 
-    fn cached_rules_of(&mut self, eip: &'a Arc<Eip>) -> &EipRules<'a> {
+    fn get_or_build_rules(&mut self, eip: &'a Arc<Eip>) -> &EipRules<'a> {
         let entry = self.eips.entry(Arc::as_ptr(eip));
         entry.or_insert_with(|| EipRules::new(eip, self.is_layer2, self.candidates, self.view))
     }
@@ -281,15 +282,16 @@ impl<'a> Judge<'a> {
 
         let mut interfaces = Vec::new();
         for eip in snapshot.eips.values().filter(|eip| eip.in_layer2()) {
-            let rules = self.cached_rules_of(eip);
+            let rules = self.get_or_build_rules(eip);
             let allowed_and_wired = rules.allowed_nics(&wired, node);
             // The first and the last address stand for their range. `layer2.rs` adds the interface of each vip.
             for address in eip.span.ranges().iter().flat_map(|range| [range.first(), range.last()]) {
                 if let Some(nic) = rules.choice.interface_for(&rules.own_nics, node, address) {
                     interfaces.push((address, nic.name.clone()));
                 }
-                // An interface stays while it is down. So the report shows which LAN has the subnet of the Eip. A
-                // bridge may have no LAN.
+
+                // An interface that is down stays in the list, so the report still shows which LAN has the subnet of
+                // the Eip. A bridge does not stay, because it may be on no LAN at all.
                 if let Some(nic) = rules.choice.interface_for(&allowed_and_wired, node, address)
                     && view.interfaces.by_name.get(nic.name).is_some_and(|own| !own.up && !own.bridge)
                 {
@@ -316,7 +318,8 @@ impl<'a> Judge<'a> {
     }
 }
 
-/// The nodes on which a connection to the vip finds an endpoint of one of its Services.
+/// The nodes on which a connection to the vip finds an endpoint of one of its Services. Adds [`Remark::Union`] if these
+/// nodes differ between the Services. Fails if no Service has a usable endpoint.
 fn nodes_with_endpoint<'a>(
     candidates: &'a Candidates<'_>,
     vip: &Vip<'_>,
@@ -413,12 +416,13 @@ impl<'a> EipRules<'a> {
         };
 
         if is_layer2 {
-            rules.find_interfaces(candidates, view);
+            rules.record_interfaces(candidates, view);
         }
         rules
     }
 
-    fn find_interfaces(&mut self, candidates: &Candidates<'a>, view: &LocalView) {
+    /// Records the subnets on which each selected node can answer, and the allowed interfaces of this node.
+    fn record_interfaces(&mut self, candidates: &Candidates<'a>, view: &LocalView) {
         for (n, candidate) in candidates.nodes.iter().enumerate().filter(|(n, _)| self.selected.contains(*n)) {
             let Some(allowed) = self.nics_of_candidate(candidate, view) else {
                 self.unknown.insert(n);
@@ -477,7 +481,18 @@ impl<'a> EipRules<'a> {
             endpoint,
             (Rule::Subnet, Cow::Owned(on_subnet)),
         ];
+        self.add_preferences(&mut rules, candidates, vip, owner);
+        rules
+    }
 
+    /// Adds the rules that are ignored if no node passes them.
+    fn add_preferences<'r>(
+        &self,
+        rules: &mut Vec<(Rule, Cow<'r, NodeSet>)>,
+        candidates: &'r Candidates<'_>,
+        vip: &Vip<'_>,
+        owner: Option<usize>,
+    ) {
         if let Some(able) = candidates.faults.nodes_able_to_serve(vip) {
             rules.push((Rule::Health, Cow::Owned(able)));
         }
@@ -486,34 +501,35 @@ impl<'a> EipRules<'a> {
         if candidates.excluded_vips.contains(&vip.address) {
             rules.push((Rule::Label, Cow::Borrowed(&candidates.not_excluded)));
         }
+
         // With `Local`, the owner uses only its own pods. The rule `Endpoint` moves the vip when they are no longer
         // ready.
         if owner.is_some_and(|owner| candidates.stopped.contains(owner)) && !vip.is_local() {
             rules.push((Rule::Proxy, Cow::Borrowed(&candidates.healthy)));
         }
-        if let Some(successors) = self.after_cordon(candidates, vip.address, owner) {
+        if let Some(successors) = self.successors_after_cordon(candidates, vip.address, owner) {
             rules.push((Rule::Cordon, Cow::Owned(successors)));
         }
         if let Some(successors) = candidates.faults.successors(vip, &candidates.with_proxy) {
             rules.push((Rule::Contact, Cow::Owned(successors)));
         }
-        rules
     }
 
     /// The nodes that may take the vip of a cordoned owner. `None` for other owners. Other nodes see no owner while the
     /// vip is offered.
-    fn after_cordon(&self, candidates: &Candidates<'_>, vip: IpAddr, owner: Option<usize>) -> Option<NodeSet> {
+    fn successors_after_cordon(
+        &self,
+        candidates: &Candidates<'_>,
+        vip: IpAddr,
+        owner: Option<usize>,
+    ) -> Option<NodeSet> {
         let Cordon { cordoned, healthy } = candidates.cordons.get(&IpFamily::of(vip))?;
         let Some(owner) = owner else { return Some(healthy.clone()) };
         if !cordoned.contains(owner) {
             return None;
         }
 
-        // Packets are forwarded to an address of the owner in the family of the vip.
-        let of_family =
-            self.lans.iter().filter(|(lan, _)| lan.prefix_len() > 0 && lan.addr().is_ipv4() == vip.is_ipv4());
-        let mut subnets = self.subnets_with(vip).chain(of_family.map(|(_, nodes)| nodes));
-        let successors = subnets.find(|nodes| nodes.contains(owner))?.overlap(healthy)?;
+        let successors = self.neighbors_in_family(owner, vip)?.overlap(healthy)?;
 
         // Any of these nodes can take an offered vip, so one that cannot forward keeps the vip in place. A filter at
         // the owner counts too, because the packets of earlier owners pass through it.
@@ -522,6 +538,18 @@ impl<'a> EipRules<'a> {
             return None;
         }
         Some(successors)
+    }
+
+    /// The nodes that share a subnet of the vip's family with `owner`. Only they can forward packets to it.
+    fn neighbors_in_family(&self, owner: usize, vip: IpAddr) -> Option<&NodeSet> {
+        if let Some(nodes) = self.subnets_with(vip).find(|nodes| nodes.contains(owner)) {
+            return Some(nodes);
+        }
+
+        // The prefix of length 0 stands for the interfaces without a subnet.
+        let of_family =
+            self.lans.iter().filter(|(lan, _)| lan.prefix_len() > 0 && lan.addr().is_ipv4() == vip.is_ipv4());
+        of_family.map(|(_, nodes)| nodes).find(|nodes| nodes.contains(owner))
     }
 
     /// The nodes on the LAN on which `node` would answer for this vip.

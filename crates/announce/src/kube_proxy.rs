@@ -44,12 +44,16 @@ pub(crate) fn update_waits(
             continue;
         }
 
+        // A vip that is announced already, perhaps by the previous speaker, does not wait.
         let is_announced = memory.advertised.contains(vip) || memory.answering.contains_key(vip);
         let initial = if is_announced || follows_another { Proxied::Served } else { Proxied::WaitsSince(now) };
         let mut state = before.get(vip).copied().unwrap_or(initial);
+
         if let Proxied::WaitsSince(since) = state {
             let of_vip: Vec<ProxyProbe> = addresses.into_iter().map(|address| ProxyProbe { address, since }).collect();
-            if now.since(since) >= KUBE_PROXY_WAIT || of_vip.iter().all(|probe| view.proxy_serves.contains(probe)) {
+            let has_timed_out = now.since(since) >= KUBE_PROXY_WAIT;
+            let is_confirmed = of_vip.iter().all(|probe| view.proxy_serves.contains(probe));
+            if has_timed_out || is_confirmed {
                 state = Proxied::Served;
             } else {
                 probes.extend(of_vip);

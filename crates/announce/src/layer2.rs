@@ -41,6 +41,11 @@ pub(crate) struct Layer2Decision {
 }
 
 impl Layer2Decision {
+    /// True if the vip uses Layer 2.
+    pub(crate) fn covers(&self, vip: IpAddr) -> bool {
+        self.election_of(vip).is_some()
+    }
+
     /// `None` if the vip does not use Layer 2.
     pub(crate) fn election_of(&self, vip: IpAddr) -> Option<&VipCandidates> {
         let position = self.elections.binary_search_by_key(&vip, |election| election.vip).ok()?;
@@ -57,12 +62,15 @@ pub(crate) fn decide(
 ) -> Layer2Decision {
     let mut round = Round::new(snapshot, view, memory, candidates);
     let (elections, standings): (Vec<_>, Vec<_>) =
-        vips.iter().filter(|vip| vip.in_layer2()).map(|vip| round.judge(vip)).unzip();
+        vips.iter().filter(|vip| vip.in_layer2()).map(|vip| round.prepare_election(vip)).unzip();
 
     // One election covers all vips, because it balances their number on the nodes.
     let winners = elect(&elections, candidates);
     for ((election, standing), winner) in elections.iter().zip(standings).zip(winners) {
         let interface = round.judge.interface(standing.vip);
+        if let Some(interface) = interface {
+            round.record_interface(&standing, interface);
+        }
         round.add_candidacy(&standing, election, winner, interface);
         round.own_or_withhold(standing, winner, interface);
     }
@@ -108,7 +116,8 @@ impl<'a> Round<'a> {
         Self { view, memory, candidates, judge, takers, with_api_server, decision }
     }
 
-    fn judge(&mut self, vip: &'a Vip<'a>) -> (VipCandidates, Standing<'a>) {
+    /// Applies the rules to a vip. Returns the nodes that may own it, and the standing of this node.
+    fn prepare_election(&mut self, vip: &'a Vip<'a>) -> (VipCandidates, Standing<'a>) {
         let mut standing = Standing { vip, refusal: None, remarks: BTreeSet::new(), nearest: None, last_resort: None };
         let judgement = match self.judge.judge(vip) {
             Ok(judgement) => judgement,
@@ -125,21 +134,25 @@ impl<'a> Round<'a> {
         if judgement.nodes.is_empty() {
             standing.nearest = Some(judgement.nodes_passing_most_rules());
         }
+        standing.last_resort = last_resort_candidacy(vip, judgement.last_rank, self.view);
 
-        // Better nodes may need many seconds to probe new vips. A stale one does not know them.
-        let is_probed = vip.is_new && self.view.faults.is_empty();
-        if let Some(rank) = judgement.last_rank
-            && !is_probed
-            && !self.view.owners.contains_key(&vip.address)
-        {
-            standing.last_resort = Some(Candidacy::LastResort { rank: u32::try_from(rank).unwrap_or(u32::MAX) });
-        }
-
+        // The node that `ironlb rebalance` has chosen takes precedence over the present owner.
         let taker = self.takers.get(&vip.address).copied().filter(|taker| judgement.nodes.contains(*taker));
         let owner = taker.or(judgement.owner);
         let tiers = judgement.tiers();
         standing.remarks = judgement.remarks;
         (VipCandidates { vip: vip.address, nodes: judgement.nodes, tiers, owner }, standing)
+    }
+
+    /// Records the interface on which this node would answer for the vip, and an address conflict there.
+    fn record_interface(&mut self, standing: &Standing<'_>, interface: &InterfaceName) {
+        // A vip may be outside every Eip: its Eip was deleted or has other addresses now.
+        if !self.decision.interfaces.contains(interface) {
+            self.decision.interfaces.insert(interface.clone());
+        }
+        if matches!(standing.refusal, Some(WithholdCause::InConflict { .. })) {
+            self.decision.in_conflict.entry(interface.clone()).or_default().insert(standing.vip.address);
+        }
     }
 
     /// Records how this node claims or offers the vip. `interface` is the one that the Eip chooses now.
@@ -151,13 +164,6 @@ impl<'a> Round<'a> {
         mut interface: Option<&'a InterfaceName>,
     ) {
         let vip = standing.vip;
-        // A vip may be outside every Eip: its Eip was deleted or has other addresses now.
-        if let Some(interface) = interface
-            && !self.decision.interfaces.contains(interface)
-        {
-            self.decision.interfaces.insert(interface.clone());
-        }
-
         let elected = winner.and_then(|winner| candidacy(election, winner, self.view, self.candidates));
         let Some(candidacy) = elected.or(standing.last_resort) else { return };
         if vip.is_new {
@@ -165,7 +171,7 @@ impl<'a> Round<'a> {
         }
 
         if candidacy == Candidacy::HandsOver {
-            // This node may have no suitable interface any more, so it stays on the present one.
+            // This node may no longer have a suitable interface, so it stays on the present one.
             interface = self.memory.answering.get(&vip.address).or(interface);
             if interface.is_some_and(|interface| self.judge.is_on_other_lan(vip, interface)) {
                 // No node on that LAN would take the offer.
@@ -179,11 +185,9 @@ impl<'a> Round<'a> {
 
     fn own_or_withhold(&mut self, standing: Standing<'_>, winner: Option<usize>, interface: Option<&InterfaceName>) {
         let Standing { vip, refusal, remarks, nearest, .. } = standing;
-        if let (Some(WithholdCause::InConflict { .. }), Some(interface)) = (&refusal, interface) {
-            self.decision.in_conflict.entry(interface.clone()).or_default().insert(vip.address);
-        }
-
         let is_elected = winner.is_some() && winner == self.candidates.own;
+
+        // One node reports on each vip: the winner, or else one of the nodes that pass the most rules.
         let is_reporter = if winner.is_some() {
             is_elected
         } else {
@@ -228,6 +232,17 @@ impl<'a> Round<'a> {
         }
         None
     }
+}
+
+/// How this node claims a vip that no better node claims. `rank` is its place after these nodes.
+fn last_resort_candidacy(vip: &Vip<'_>, rank: Option<usize>, view: &LocalView) -> Option<Candidacy> {
+    let rank = u32::try_from(rank?).unwrap_or(u32::MAX);
+    // Better nodes may need many seconds to probe a new vip. But a stale node does not know the vip at all.
+    let is_being_probed = vip.is_new && view.faults.is_empty();
+    if is_being_probed || view.owners.contains_key(&vip.address) {
+        return None;
+    }
+    Some(Candidacy::LastResort { rank })
 }
 
 /// How this node takes part in the election. `None` if another node owns the vip, or if this node may not announce the

@@ -29,6 +29,7 @@ impl Owners {
         Self { current: vips.map(|vip| (*vip, node.clone())).collect(), former: BTreeMap::new() }
     }
 
+    /// The owners at `now`. A node that has lost a vip stays its former owner for [`DRAINING_TIME`].
     pub(crate) fn updated(&self, vips: &[Vip<'_>], view: &LocalView, now: Timestamp) -> Self {
         let current: Vec<_> = view.owners.iter().map(|(vip, node)| (*vip, node.clone())).collect();
         let is_current = |(vip, node): &(IpAddr, NodeName)| view.owners.get(vip) == Some(node);
@@ -45,9 +46,9 @@ impl Owners {
             }
         }
 
-        former.retain(|owner @ (vip, _), until| {
-            *until > now && !is_current(owner) && vips.binary_search_by_key(vip, |vip| vip.address).is_ok()
-        });
+        former.retain(|owner, until| *until > now && !is_current(owner));
+        // A released vip has no connections to keep.
+        former.retain(|(address, _), _| vips.binary_search_by_key(address, |vip| vip.address).is_ok());
         Self { current, former }
     }
 

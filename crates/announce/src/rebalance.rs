@@ -48,13 +48,7 @@ pub enum Imbalance {
 #[must_use]
 pub fn rebalance(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> {
     let memory = Memory::default();
-    let reports = snapshot.speakers.values().filter(|report| report.ready);
-    let view = LocalView {
-        candidates: snapshot.nodes.keys().filter(|node| snapshot.is_electable(node)).cloned().collect(),
-        owners: reports.flat_map(|r| r.owned.keys().map(|vip| (*vip, r.node.clone()))).collect(),
-        exclude_label,
-        ..LocalView::new(NodeName::default())
-    };
+    let view = view_from_reports(snapshot, exclude_label);
     let candidates = Candidates::new(snapshot, &view, &memory, Timestamp::ZERO);
     let vips = vips(snapshot, &memory);
 
@@ -65,7 +59,18 @@ pub fn rebalance(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> Vec<Move> 
         largest.unlisted = reports.map(|report| report.map_or(0, |report| report.unlisted())).collect();
     }
 
-    groups.into_iter().flat_map(|group| group.moves(&candidates)).collect()
+    groups.into_iter().flat_map(|group| group.into_moves(&candidates)).collect()
+}
+
+/// The view of an observer that runs on no node, and hears no hellos.
+fn view_from_reports(snapshot: &Snapshot, exclude_label: ExcludeLabel) -> LocalView {
+    let reports = snapshot.speakers.values().filter(|report| report.ready);
+    LocalView {
+        candidates: snapshot.nodes.keys().filter(|node| snapshot.is_electable(node)).cloned().collect(),
+        owners: reports.flat_map(|report| report.owned.keys().map(|vip| (*vip, report.node.clone()))).collect(),
+        exclude_label,
+        ..LocalView::new(NodeName::default())
+    }
 }
 
 /// Vips that have no owner, or that must not move, are left out.
@@ -81,12 +86,12 @@ fn group_by_best_nodes<'a>(
         let Ok(judgement) = judge.judge(vip) else { continue };
         let Some(owner) = judgement.owner else { continue };
         let eip = judgement.eip;
-        let has_preference = !eip.preferred_nodes.is_empty() || candidates.nodes[owner].lacks_gateway_of(eip);
+        let may_be_misplaced = !eip.preferred_nodes.is_empty() || candidates.nodes[owner].lacks_gateway_of(eip);
 
         let mut nodes = judgement.nodes.clone();
         // Without a subnet for the vip, the nodes may be on different LANs.
         if judgement.remarks.contains(&Remark::OffSubnet) {
-            if !has_preference {
+            if !may_be_misplaced {
                 continue;
             }
             nodes.intersect(&judgement.on_lan_of(owner));
@@ -94,9 +99,10 @@ fn group_by_best_nodes<'a>(
 
         let best = best_of(&nodes, &judgement.tiers());
         let group = groups.entry(best).or_insert_with_key(Group::of);
+        // The group has an entry only for each of its best nodes.
         if let Some(owned) = group.owned.get_mut(&owner) {
             owned.push(vip);
-        } else if has_preference {
+        } else if may_be_misplaced {
             group.misplaced.push((vip, owner));
         }
     }
@@ -119,7 +125,7 @@ impl<'a> Group<'a> {
     }
 
     /// Gives one vip after another to the node with the fewest. So no vip moves twice.
-    fn moves(mut self, candidates: &Candidates<'_>) -> Vec<Move> {
+    fn into_moves(mut self, candidates: &Candidates<'_>) -> Vec<Move> {
         let mut moves = Vec::new();
         while let Some((fewest, to)) = self.loads().into_iter().min() {
             let Some((vip, from, cause)) = self.take_next(fewest + 1) else { break };

@@ -38,17 +38,14 @@ pub(crate) fn report(
         gateways: view.gateways.clone(),
         bgp: bgp_report(bgp, view, advertised),
         withheld_count: u64::try_from(withheld.len()).unwrap_or(u64::MAX),
-        withheld: fit_into_report(withheld, vips)
-            .into_iter()
-            .map(|(vip, reason)| WithheldVip {
-                vip,
-                reason: reason.reason().name().to_owned(),
-                message: reason.to_string(),
-            })
-            .collect(),
+        withheld: fit_into_report(withheld, vips).into_iter().map(withheld_entry).collect(),
         // Crate `machine` adds what the node does on its LANs.
         ..SpeakerReport::default()
     }
+}
+
+fn withheld_entry((vip, cause): (IpAddr, WithholdCause)) -> WithheldVip {
+    WithheldVip { vip, reason: cause.reason().name().to_owned(), message: cause.to_string() }
 }
 
 /// The reasons that fit into the report, sorted by vip. The namespaces take turns, so one tenant cannot displace the
@@ -60,11 +57,10 @@ fn fit_into_report(mut withheld: Vec<(IpAddr, WithholdCause)>, vips: &[Vip<'_>])
 
         let mut turns: BTreeMap<Option<&NamespaceName>, usize> = BTreeMap::new();
         let mut in_turns = Vec::with_capacity(withheld.len());
-        for entry in withheld {
-            let vip = vips.binary_search_by_key(&entry.0, |vip| vip.address).ok().and_then(|n| vips.get(n));
-            let turn = turns.entry(vip.map(|vip| &vip.service.id.namespace)).or_default();
+        for (vip, cause) in withheld {
+            let turn = turns.entry(namespace_of(vip, vips)).or_default();
             *turn += 1;
-            in_turns.push((*turn, entry));
+            in_turns.push((*turn, (vip, cause)));
         }
 
         in_turns.sort_by_key(|(turn, _)| *turn);
@@ -72,6 +68,11 @@ fn fit_into_report(mut withheld: Vec<(IpAddr, WithholdCause)>, vips: &[Vip<'_>])
     }
     withheld.sort_unstable();
     withheld
+}
+
+fn namespace_of<'a>(address: IpAddr, vips: &[Vip<'a>]) -> Option<&'a NamespaceName> {
+    let index = vips.binary_search_by_key(&address, |vip| vip.address).ok()?;
+    Some(&vips[index].service.id.namespace)
 }
 
 fn bgp_report(plan: &BgpPlan, view: &LocalView, advertised: &[IpAddr]) -> BgpReport {

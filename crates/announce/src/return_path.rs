@@ -40,18 +40,20 @@ pub(crate) fn arrivals(layer2: &[(IpAddr, InterfaceName)], bgp: &BgpPlan, view: 
 
     // IPv4 addresses sort first. IPv6 has no `rp_filter`.
     let advertises_ipv4 = bgp.vips.keys().next().is_some_and(IpAddr::is_ipv4);
-    if !advertises_ipv4 {
-        return all;
-    }
-    for session in view.established.values().filter(|session| session.families.contains(&IpFamily::V4)) {
-        let mut nics = view.interfaces.by_name.values();
-        let of_session = nics.find(|nic| nic.prefixes.iter().any(|own| own.addr() == session.local_address));
-        // Packets do not arrive on the loopback or a dummy interface.
-        if let Some(nic) = of_session.filter(|nic| !nic.loopback && !nic.no_arp) {
-            all.entry(nic.name.clone()).or_default().insert(FAR);
+    if advertises_ipv4 {
+        for session in view.established.values().filter(|session| session.families.contains(&IpFamily::V4)) {
+            if let Some(nic) = receiving_interface(session.local_address, &view.interfaces) {
+                all.entry(nic.name.clone()).or_default().insert(FAR);
+            }
         }
     }
     all
+}
+
+/// The interface with this address. `None` for the loopback or a dummy interface, because no packets arrive there.
+fn receiving_interface(address: IpAddr, interfaces: &Interfaces) -> Option<&Interface> {
+    let nic = interfaces.by_name.values().find(|nic| nic.prefixes.iter().any(|own| own.addr() == address))?;
+    (!nic.loopback && !nic.no_arp).then_some(nic)
 }
 
 /// What the kernel says about [`Arrivals`]. What it did not say is missing, and causes no warning.

@@ -83,16 +83,12 @@ impl RuleInputs<'_> {
     pub fn plan(&self) -> RulePlan {
         let vips = self.vips_with_rules();
         let external = self.external_interfaces();
-        let mut plan = RulePlan::default();
+        let mut plan = RulePlan { other_proxy: self.proxy_blocking_handover(), ..RulePlan::default() };
 
-        let is_cordoned = self.snapshot.nodes.get(&self.report.node).is_some_and(|node| node.cordoned);
-        let drains = self.draining != ConnectionDraining::Never;
-        if drains && is_cordoned && !self.step.announcements.layer2.is_empty() {
-            plan.other_proxy = other_proxy(self.interfaces);
-        }
-
-        let forwards = drains && self.proxy != ProxyMode::Unknown;
+        let forwards = self.draining != ConnectionDraining::Never && self.proxy != ProxyMode::Unknown;
+        // An old snapshot may lack ports that are open now.
         let rejects = self.is_current && !external.is_empty();
+
         // The vips are sorted, so each family is one chunk.
         for vips in vips.chunk_by(|one, other| one.address.is_ipv4() == other.address.is_ipv4()) {
             let family = IpFamily::of(vips[0].address);
@@ -104,13 +100,21 @@ impl RuleInputs<'_> {
                 hops,
                 retried: (self.proxy == ProxyMode::Netfilter).then(|| retried_vips(vips).collect()),
                 echo_address: first_address(&external, family),
-                rejected: rejects.then(|| self.rejected(&addresses, family)),
+                rejected: rejects.then(|| self.rejected_traffic(&addresses, family)),
                 replies: self.replies(family),
                 vips: addresses,
             };
             plan.rules.insert(family, rules);
         }
         plan
+    }
+
+    /// See [`RulePlan::other_proxy`].
+    fn proxy_blocking_handover(&self) -> Option<&'static str> {
+        let drains = self.draining != ConnectionDraining::Never;
+        let is_cordoned = self.snapshot.nodes.get(&self.report.node).is_some_and(|node| node.cordoned);
+        let owns_vips = !self.step.announcements.layer2.is_empty();
+        if drains && is_cordoned && owns_vips { other_proxy(self.interfaces) } else { None }
     }
 
     /// All vips except those that may belong to another host.
@@ -181,7 +185,7 @@ impl RuleInputs<'_> {
     }
 
     /// This node rejects packets to the vips and the aggregates, except to the open ports and addresses.
-    fn rejected(&self, vips: &[IpAddr], family: IpFamily) -> Rejected {
+    fn rejected_traffic(&self, vips: &[IpAddr], family: IpFamily) -> Rejected {
         let aggregates = self.exclusive_aggregates(family);
         let is_covered = |address: &IpAddr| vips.binary_search(address).is_ok() || aggregates.contains(*address);
 

@@ -7,7 +7,7 @@ use ironlb_model::{NodeName, Snapshot, Timestamp};
 
 use crate::decide::decide_on;
 use crate::owners::Owners;
-use crate::vips::vips;
+use crate::vips::{Vip, vips};
 use crate::{Announcements, ExcludeLabel, LocalView, Memory, ProxyProbe, health, kube_proxy};
 
 /// One decision of a speaker.
@@ -37,18 +37,26 @@ pub fn step(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory, now: Tim
     remember_routes(&announcements, memory);
     memory.sessions.clone_from(&announcements.bgp.sessions);
 
-    let before = memory.owners.take().unwrap_or_else(|| Arc::new(Owners::reported(snapshot, &view.node)));
-    let owners = Arc::new(before.updated(&vips, view, now));
-    memory.owners = Some(Arc::clone(&owners));
+    let owners = update_owners(&vips, snapshot, view, memory, now);
     announcements.report.recently_owned =
         owners.all().filter(|(_, node)| **node == view.node).map(|(vip, _)| vip).collect();
 
     let boot_ends_at = memory.boot.and_then(|boot| boot.ends_at);
-    let wake_at = [announcements.wake_at, memory.kube_proxy_due(), boot_ends_at, owners.next_change()]
-        .into_iter()
-        .flatten()
-        .min();
-    Step { announcements, probes, owners, wake_at }
+    let deadlines = [announcements.wake_at, memory.kube_proxy_due(), boot_ends_at, owners.next_change()];
+    Step { announcements, probes, owners, wake_at: deadlines.into_iter().flatten().min() }
+}
+
+fn update_owners(
+    vips: &[Vip<'_>],
+    snapshot: &Snapshot,
+    view: &LocalView,
+    memory: &mut Memory,
+    now: Timestamp,
+) -> Arc<Owners> {
+    let before = memory.owners.take().unwrap_or_else(|| Arc::new(Owners::reported(snapshot, &view.node)));
+    let owners = Arc::new(before.updated(vips, view, now));
+    memory.owners = Some(Arc::clone(&owners));
+    owners
 }
 
 fn remember_exclusion(snapshot: &Snapshot, view: &LocalView, memory: &mut Memory) {

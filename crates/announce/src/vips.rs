@@ -86,8 +86,11 @@ fn holders(snapshot: &Snapshot) -> Vec<Holder<'_>> {
         }
 
         // Both maps have the same order, so one pass over both replaces a search for each Service.
-        while all_endpoints.next_if(|(other, _)| *other < id).is_some() {}
+        while all_endpoints.peek().is_some_and(|(other, _)| *other < id) {
+            all_endpoints.next();
+        }
         let endpoints = all_endpoints.next_if(|(other, _)| *other == id).map(|(_, endpoints)| endpoints.as_ref());
+
         for address in service.addresses() {
             if is_announced_by_us(service, address) {
                 holders.push(Holder { address, service, endpoints });
@@ -126,18 +129,7 @@ fn vip_of<'a>(
     // A vip outlives its Eip, with the last settings that this speaker has seen.
     let current_eip = pools.eip_of(address, &service.id).map(|eip| pools.eip(eip));
     let known_eip = current_eip.or_else(|| memory.last_eip.get(&address)).cloned();
-
-    // A node has the address on purpose, so its kernel answers.
-    let was_on_node = served.iter().any(|(service, _)| service.shows_on_node());
-    if snapshot.node_with(address, known_eip.as_deref(), was_on_node).is_some() {
-        return None;
-    }
-    let is_external = match &known_eip {
-        Some(eip) => eip.is_external(),
-        // The deletion of an Eip that only allocates must not start an announcement.
-        None => service.shows_external(),
-    };
-    if is_external {
+    if is_announced_otherwise(address, &served, known_eip.as_deref(), snapshot) {
         return None;
     }
 
@@ -146,13 +138,27 @@ fn vip_of<'a>(
         address,
         service,
         clashes,
-        eip: known_eip.or_else(|| of_deleted_eip(snapshot, service, address).map(Arc::new)),
+        eip: known_eip.or_else(|| reconstruct_deleted_eip(snapshot, service, address).map(Arc::new)),
         is_eip_deleted: current_eip.is_none(),
         is_served_without_endpoints: holders.iter().all(Holder::is_served_without_endpoints),
         is_new: is_enforced && served.iter().all(|(service, _)| service.record.unannounced.contains(&address)),
         node: nodes.get(&address).copied(),
         served,
     })
+}
+
+/// True if the kernel of a node answers for the address on purpose, or if other software announces it.
+fn is_announced_otherwise(address: IpAddr, served: &[Served<'_>], eip: Option<&Eip>, snapshot: &Snapshot) -> bool {
+    let was_on_node = served.iter().any(|(service, _)| service.shows_on_node());
+    if snapshot.node_with(address, eip, was_on_node).is_some() {
+        return true;
+    }
+
+    match eip {
+        Some(eip) => eip.is_external(),
+        // The deletion of an Eip that only allocates must not start an announcement.
+        None => served.first().is_some_and(|(service, _)| service.shows_external()),
+    }
 }
 
 /// True if ironlb or OpenELB allocated this address to the Service. Another load balancer announces the addresses that
@@ -190,7 +196,7 @@ fn resolve_port_clashes(mut holders: Vec<Served<'_>>) -> (Vec<Served<'_>>, Vec<W
 /// Otherwise Layer 2 on the nodes' subnets, and BGP elsewhere.
 ///
 /// Only the controller's condition proves that no Eip has the vip: a snapshot may have a Service and not yet its Eip.
-fn of_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr) -> Option<Eip> {
+fn reconstruct_deleted_eip(snapshot: &Snapshot, holder: &Service, vip: IpAddr) -> Option<Eip> {
     if holder.condition(ADDRESS_ASSIGNED)?.reason != Reason::AddressNotInEip {
         return None;
     }

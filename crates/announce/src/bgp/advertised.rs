@@ -40,29 +40,35 @@ pub struct VipRoute {
     pub remarks: Vec<Remark>,
 }
 
-/// Each of these vips with its route, or the reason why this node does not advertise the vip. Adds the vips whose
-/// reason this node reports to `reported`.
-pub(crate) fn advertised<'v>(
+/// The vips that this node advertises, and why it does not advertise the others.
+#[derive(Default)]
+pub(super) struct Selection {
+    pub(super) routes: BTreeMap<IpAddr, VipRoute>,
+    pub(super) withheld: BTreeMap<IpAddr, WithholdCause>,
+    /// The vips whose cause this node reports.
+    pub(super) reported: BTreeSet<IpAddr>,
+}
+
+pub(super) fn select_routes<'v>(
     vips: impl Iterator<Item = &'v Vip<'v>>,
     snapshot: &Snapshot,
     view: &LocalView,
     memory: &Memory,
     sessions: &BTreeMap<String, SessionSpec>,
-    reported: &mut BTreeSet<IpAddr>,
     now: Timestamp,
-) -> Vec<(IpAddr, Result<VipRoute, WithholdCause>)> {
+) -> Selection {
     let candidates = Candidates::new(snapshot, view, memory, now);
     let mut judge = Judge::bgp(snapshot, view, &candidates);
     let inputs = Inputs::new(snapshot, view, memory, &candidates, sessions, now);
     // By the address of the Eip in memory. Never iterated.
     let mut facts_by_eip: BTreeMap<(*const Eip, IpFamily), EipFacts> = BTreeMap::new();
 
-    let mut outcomes = Vec::new();
+    let mut selection = Selection::default();
     for vip in vips {
         let judgement = match judge.judge(vip) {
             Ok(judgement) => judgement,
             Err(cause) => {
-                outcomes.push((vip.address, Err(cause)));
+                selection.withheld.insert(vip.address, cause);
                 continue;
             }
         };
@@ -72,11 +78,19 @@ pub(crate) fn advertised<'v>(
 
         let may_be_unannounced = judgement.nodes.is_empty() || !facts.has_session;
         if may_be_unannounced && reports_for(&judgement.nodes_passing_most_rules(), vip.address, &candidates, view) {
-            reported.insert(vip.address);
+            selection.reported.insert(vip.address);
         }
-        outcomes.push((vip.address, inputs.route_for(vip, eip, judgement, facts)));
+
+        match inputs.route_for(vip, judgement, facts) {
+            Ok(route) => {
+                selection.routes.insert(vip.address, route);
+            }
+            Err(cause) => {
+                selection.withheld.insert(vip.address, cause);
+            }
+        }
     }
-    outcomes
+    selection
 }
 
 /// Facts that are the same for all vips of one Eip and family.
@@ -147,37 +161,38 @@ impl<'a> Inputs<'a> {
         EipFacts { has_session, served_by: routers.served_by(eip, family, view, candidates), better_with_session }
     }
 
-    /// The error is the reason why this node does not advertise the vip.
-    fn route_for(
-        &self,
-        vip: &Vip<'_>,
-        eip: &Arc<Eip>,
-        judgement: Judgement<'_>,
-        facts: &EipFacts,
-    ) -> Result<VipRoute, WithholdCause> {
-        let Self { view, memory, candidates, .. } = *self;
-        if let Some(reason) = judgement.why_withheld() {
-            return Err(reason);
+    /// Fails if this node cannot advertise the vip, or must wait before it does.
+    fn check_ready(&self, vip: &Vip<'_>, judgement: &Judgement<'_>, facts: &EipFacts) -> Result<(), WithholdCause> {
+        if let Some(cause) = judgement.why_withheld() {
+            return Err(cause);
         }
-        let own = candidates.own.ok_or(WithholdCause::NodeMissing)?;
-        let Judgement { nodes, mut remarks, .. } = judgement;
         if !facts.has_session {
-            return Err(WithholdCause::NoBgpPeer { eip: eip.name.clone() });
+            return Err(WithholdCause::NoBgpPeer { eip: judgement.eip.name.clone() });
         }
-        if self.waits_after_boot(vip.address, &nodes, &facts.served_by) {
+        if self.waits_after_boot(vip.address, &judgement.nodes, &facts.served_by) {
             return Err(WithholdCause::NodeBooting);
         }
-        if memory.waits_for_kube_proxy(vip.address) {
+        if self.memory.waits_for_kube_proxy(vip.address) {
             return Err(WithholdCause::KubeProxyNotReady { service: vip.service.id.clone() });
         }
+        Ok(())
+    }
 
+    /// The error is the reason why this node does not advertise the vip.
+    fn route_for(&self, vip: &Vip<'_>, judgement: Judgement<'_>, facts: &EipFacts) -> Result<VipRoute, WithholdCause> {
+        self.check_ready(vip, &judgement, facts)?;
+        let Self { view, candidates, .. } = *self;
+        let own = candidates.own.ok_or(WithholdCause::NodeMissing)?;
+        let Judgement { eip, nodes, mut remarks, .. } = judgement;
+
+        // A route that this node leaves to better nodes stays until its graceful shutdown has ended.
         let mut withdraw_at = None;
-        if let Some(reason) = self.leaves_to_others(own, &nodes, &facts.served_by) {
+        if let Some(reason) = self.why_left_to_others(own, &nodes, &facts.served_by) {
             withdraw_at = self.end_of_graceful_shutdown(vip.address);
             if withdraw_at.is_none() {
                 return Err(reason);
             }
-        } else if candidates.nodes.get(own).is_some_and(|candidate| candidate.node.drain.is_some()) {
+        } else if !candidates.not_drained.contains(own) {
             remarks.insert(Remark::DrainRefusedLast);
         }
 
@@ -219,7 +234,7 @@ impl<'a> Inputs<'a> {
 
     /// Why this node withdraws a vip; `None` if this node advertises the vip. It withdraws the vip only if each router
     /// has a better node that can take the vip.
-    fn leaves_to_others(&self, own: usize, nodes: &NodeSet, served_by: &[NodeSet]) -> Option<WithholdCause> {
+    fn why_left_to_others(&self, own: usize, nodes: &NodeSet, served_by: &[NodeSet]) -> Option<WithholdCause> {
         let better = nodes.overlap(&self.better)?;
         if served_by.iter().any(|others| others.overlap(&better).is_none()) {
             return None;

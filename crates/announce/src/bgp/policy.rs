@@ -70,10 +70,10 @@ impl Evaluation {
             }
             // GoBGP: an empty set matches every neighbor.
             RouteCondition::Neighbor(_, prefixes) if prefixes.is_empty() => true,
-            RouteCondition::Neighbor(option, prefixes) => self
-                .addresses
-                .peer
-                .is_some_and(|peer| invert_if_requested(*option, prefixes.iter().any(|prefix| prefix.contains(&peer)))),
+            RouteCondition::Neighbor(option, prefixes) => {
+                let Some(peer) = self.addresses.peer else { return false };
+                invert_if_requested(*option, prefixes.iter().any(|prefix| prefix.contains(&peer)))
+            }
             RouteCondition::AsPathLength(comparison, length) => {
                 let own = u32::try_from(self.attributes.as_path.len()).unwrap_or(u32::MAX);
                 match comparison {
@@ -104,6 +104,7 @@ impl Evaluation {
                 };
                 option.holds(patterns, matches)
             }
+            // Every route originates on this node.
             RouteCondition::IsLocal(is_local) => *is_local,
             RouteCondition::NextHop(prefixes) => match self.attributes.next_hop {
                 NextHop::Address(address) => prefixes.iter().any(|prefix| prefix.contains(&address)),

@@ -56,14 +56,14 @@ impl<'a> Routers<'a> {
     }
 
     /// The sessions of other nodes that can carry the vips of an Eip and family.
-    fn carrying(&self, eip: &Eip, family: IpFamily) -> impl Iterator<Item = &OtherSession<'a>> {
+    fn sessions_carrying(&self, eip: &Eip, family: IpFamily) -> impl Iterator<Item = &OtherSession<'a>> {
         self.others.iter().filter(move |other| other.family == family && eip.routes.allows(other.peer))
     }
 
     /// The other nodes that can advertise the vips of an Eip and family to at least one router.
     pub(super) fn others(&self, eip: &Eip, family: IpFamily, candidates: &Candidates<'_>) -> NodeSet {
         let mut nodes = candidates.none();
-        for other in self.carrying(eip, family) {
+        for other in self.sessions_carrying(eip, family) {
             nodes.insert(other.node);
         }
         nodes
@@ -85,7 +85,7 @@ impl<'a> Routers<'a> {
         let mut expected = Vec::new();
         for (peer, session) in self.own.iter().filter(|(peer, _)| eip.routes.allows(peer)) {
             let mut nodes = candidates.none();
-            for other in self.carrying(eip, family).filter(|other| is_same_router(peer, session, other)) {
+            for other in self.sessions_carrying(eip, family).filter(|other| is_same_router(peer, session, other)) {
                 nodes.insert(other.node);
             }
 

@@ -74,31 +74,46 @@ impl<'a> Export<'a> {
         next_hop: NextHop,
         weight: Option<u32>,
     ) -> Option<Arc<RouteAttributes>> {
+        let attributes = self.get_or_build_attributes(vip, next_hop, weight);
+        match self.policy {
+            Some(policy) => self.apply_policy(policy, key, &attributes).map(Arc::new),
+            None => Some(attributes),
+        }
+    }
+
+    /// The attributes before the policy.
+    fn get_or_build_attributes(
+        &mut self,
+        vip: &VipRoute,
+        next_hop: NextHop,
+        weight: Option<u32>,
+    ) -> Arc<RouteAttributes> {
         let standing = match vip {
             VipRoute { is_last_resort: true, .. } => Standing::LastResort,
             VipRoute { withdraw_at: Some(_), .. } => Standing::Leaving,
             _ => Standing::Usual,
         };
         let shared = self.attributes.entry((Arc::as_ptr(&vip.eip), standing, weight, next_hop));
-        let attributes = Arc::clone(
-            shared.or_insert_with(|| Arc::new(attributes(&vip.eip, self.session, standing, weight, next_hop))),
-        );
+        Arc::clone(shared.or_insert_with(|| Arc::new(attributes(&vip.eip, self.session, standing, weight, next_hop))))
+    }
 
-        let Some(policy) = self.policy else { return Some(attributes) };
+    /// `None` if the policy rejects the route.
+    fn apply_policy(&self, policy: &Policy, key: RouteKey, attributes: &RouteAttributes) -> Option<RouteAttributes> {
         // A policy matches the route that the peer receives.
         let own = NextHop::Address(self.own_address(key.family()));
         let received = RouteAttributes {
-            next_hop: if next_hop == NextHop::Own { own } else { next_hop },
+            next_hop: if attributes.next_hop == NextHop::Own { own } else { attributes.next_hop },
             as_path: as_path::complete(&attributes.as_path, self.session),
-            ..RouteAttributes::clone(&attributes)
+            ..attributes.clone()
         };
-
         let mut changed = policy::apply(policy, key.prefix, received, self.addresses)?;
+
+        // The session fills in its own address and AS number again.
         if key.path_id == 0 && changed.next_hop == own {
             changed.next_hop = NextHop::Own;
         }
         changed.as_path = as_path::after_own(&changed.as_path, self.session);
-        Some(Arc::new(changed))
+        Some(changed)
     }
 
     /// The address of this node that the peer receives as next hop: the address of the connection, if it has the family
@@ -136,6 +151,7 @@ impl BgpPlan {
                 }
             }
 
+            // With ADD-PATH, the peer also gets paths to the nodes that have no session with it.
             if settings.add_path_send > 1 {
                 let others = route.others.intersection(&session.unselected).filter_map(|name| snapshot.nodes.get(name));
                 let next_hops = others.filter_map(|other| other.next_hop(family));
@@ -210,8 +226,8 @@ fn attributes(
     if is_lowered {
         communities.insert(GRACEFUL_SHUTDOWN);
     }
-    let more = if standing == Standing::LastResort { LAST_RESORT_PREPEND } else { 0 };
-    let prepend = if session.is_internal() { 0 } else { prepend.saturating_add(more) };
+    let extra_prepend = if standing == Standing::LastResort { LAST_RESORT_PREPEND } else { 0 };
+    let prepend = if session.is_internal() { 0 } else { prepend.saturating_add(extra_prepend) };
 
     RouteAttributes {
         // RFC 8326 section 3: a low local preference; "The RECOMMENDED value is 0."

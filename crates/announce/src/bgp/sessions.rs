@@ -41,7 +41,7 @@ impl SessionSpec {
 }
 
 /// The sessions, and the BgpPeers that select this node but get no session, by name. If two BgpPeers have one neighbor,
-/// the name that sorts first gets the session. While ironlb waits for the take-over of the address `awaited`, no
+/// the name that sorts first gets the session. While ironlb waits for the takeover of the address `awaited`, no
 /// BgpPeer gets one.
 pub(super) fn sessions(
     snapshot: &Snapshot,
@@ -73,20 +73,14 @@ pub(super) fn sessions(
             }
         };
 
-        let mut unselected = BTreeSet::new();
-        if families.values().any(|settings| settings.add_path_send > 1) {
-            let others = snapshot.nodes.values().filter(|other| !peering.selects(other));
-            unselected.extend(others.map(|other| other.name.clone()));
-        }
-
         let session = SessionSpec {
             peering: resolved,
             requested: peering.neighbor.clone(),
             router: known_router(name, last, snapshot, view),
             local_asn,
+            unselected: unselected_nodes(peering, &families, snapshot),
             families,
             graceful_restart: peering.graceful_restart.or(conf.graceful_restart),
-            unselected,
         };
         sessions.insert(name.clone(), session);
     }
@@ -99,6 +93,19 @@ fn addresses_in_use<'a>(last: Option<&'a SessionSpec>, requested: &Peering) -> O
     let is_unchanged =
         last.requested == requested.neighbor && last.peering.source_interface == requested.source_interface;
     is_unchanged.then_some(&last.peering)
+}
+
+/// See [`SessionSpec::unselected`].
+fn unselected_nodes(
+    peering: &Peering,
+    families: &BTreeMap<IpFamily, FamilySettings>,
+    snapshot: &Snapshot,
+) -> BTreeSet<NodeName> {
+    let sends_several_paths = families.values().any(|settings| settings.add_path_send > 1);
+    if !sends_several_paths {
+        return BTreeSet::new();
+    }
+    snapshot.nodes.values().filter(|node| !peering.selects(node)).map(|node| node.name.clone()).collect()
 }
 
 fn common_families(peering: &Peering, conf: &LocalBgpConfig) -> BTreeMap<IpFamily, FamilySettings> {
@@ -144,7 +151,7 @@ fn known_router(
     snapshot.speakers.get(&view.node)?.bgp.routers.get(peer).copied()
 }
 
-/// An address that another load balancer gave to a Service of ours, and that ironlb will advertise after the take-over.
+/// An address that another load balancer gave to a Service of ours, and that ironlb will advertise after the takeover.
 ///
 /// A router accepts one session from a node. A session of ironlb without routes could replace that of the other load
 /// balancer.

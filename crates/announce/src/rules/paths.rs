@@ -94,6 +94,11 @@ struct Check {
 }
 
 impl Check {
+    fn new(path: Path, inputs: &RuleInputs<'_>) -> Self {
+        let has_failed_at_neighbor = path.has_failed_at_neighbor(inputs);
+        Self { path, rounds: 0, controls: BTreeSet::new(), has_passed: false, has_failed_at_neighbor }
+    }
+
     fn has_failed(&self) -> bool {
         // The first rounds give no failure, so that forged controls cannot overtake the first real probe.
         if self.has_passed || self.rounds <= LOST_PROBES {
@@ -155,27 +160,25 @@ impl PathChecks {
     fn start_checks(&mut self, paths: Vec<Path>, requested: &BTreeSet<&NodeName>, inputs: &RuleInputs<'_>) {
         let blocked = self.blocked.get_or_insert_default();
         let witnesses = witnesses(inputs.snapshot);
-        for path in paths {
-            let is_requested = requested.contains(&inputs.report.node) || requested.contains(&path.neighbor);
-            let has_failed_at_neighbor = path.has_failed_at_neighbor(inputs);
-            let id = path.id(path.neighbor_address, path.own_address);
+        let own = &inputs.report.node;
 
-            // An old failure between two other nodes would otherwise prevent each later move.
-            let witness = witnesses.get(&(&path.eip, path.neighbor_address));
-            let is_witness = witness == Some(&&inputs.report.node);
-            let is_witnessed = witnesses.get(&(&path.eip, path.own_address)) == Some(&&path.neighbor);
-            let is_checked = is_requested || is_witness || is_witnessed;
-            let is_left_to_other_witness = !is_checked && witness.is_some();
-            if is_left_to_other_witness && blocked.contains(&path.failure()) {
+        for path in paths {
+            let id = path.id(path.neighbor_address, path.own_address);
+            let witness_of_neighbor = witnesses.get(&(&path.eip, path.neighbor_address)).copied();
+            let witness_of_own = witnesses.get(&(&path.eip, path.own_address)).copied();
+
+            let is_requested = requested.contains(own) || requested.contains(&path.neighbor);
+            // Without a new check, an old failure would prevent each later move of other nodes.
+            let needs_recheck = witness_of_neighbor == Some(own) || witness_of_own == Some(&path.neighbor);
+
+            if is_requested || needs_recheck {
+                if path.has_rules && self.running.len() < SpeakerReport::MAX_PATHS {
+                    self.running.insert(id, Check::new(path, inputs));
+                }
+            } else if witness_of_neighbor.is_some() && blocked.contains(&path.failure()) {
+                // Another node is the witness, so this node forgets the failure.
                 blocked.remove(&path.failure());
                 self.running.remove(&id);
-            }
-
-            if path.has_rules && is_checked && self.running.len() < SpeakerReport::MAX_PATHS {
-                self.running.insert(
-                    id,
-                    Check { path, rounds: 0, controls: BTreeSet::new(), has_passed: false, has_failed_at_neighbor },
-                );
             }
         }
     }
@@ -240,7 +243,16 @@ struct VipGroup<'a> {
     targets: BTreeMap<&'a NamespaceName, Vec<SocketAddr>>,
 }
 
-impl VipGroup<'_> {
+impl<'a> VipGroup<'a> {
+    fn add_targets(&mut self, vip: &Vip<'a>) {
+        for (service, _) in &vip.served {
+            for port in service.ports.iter().filter(|port| port.transport == Transport::Tcp) {
+                let targets = self.targets.entry(&service.id.namespace).or_default();
+                targets.push(SocketAddr::new(vip.address, port.number));
+            }
+        }
+    }
+
     /// At most one target for each round. The namespaces take turns, so that a tenant cannot fail the check with ports
     /// that a firewall closes.
     fn targets_in_turn(&self) -> Vec<SocketAddr> {
@@ -261,29 +273,36 @@ fn paths(inputs: &RuleInputs<'_>) -> Vec<Path> {
         let rings = Rings::new(inputs, &external, family);
         let of_family = vips.iter().filter(|vip| IpFamily::of(vip.address) == family);
         for ((_, interface), group) in group_vips(of_family, &rings) {
-            let eip = group.eip;
-            let targets = group.targets_in_turn();
-            let Some((_, lan)) = rings.lans_of(group.first).find(|(nic, _)| nic.index == interface) else { continue };
-            for (neighbor, member) in lan {
-                if rings.may_include(&inputs.report.node, eip, lan)
-                    && rings.may_include(neighbor, eip, lan)
-                    && let Some(own_address) = rings.own_address(member)
-                {
-                    paths.push(Path {
-                        eip: eip.name.clone(),
-                        interface,
-                        own_address,
-                        neighbor: (*neighbor).clone(),
-                        neighbor_address: member.address,
-                        has_rules: member.forwards && inputs.report.forwards.contains(&family),
-                        targets: targets.clone(),
-                    });
-                }
-            }
+            paths.extend(paths_of_group(&group, interface, &rings, inputs.report));
         }
     }
 
     paths.sort_by(|one, other| one.neighbor.cmp(&other.neighbor));
+    paths
+}
+
+/// The path to each neighbor on this interface that can be in a ring with this node. `own` is this node's report.
+fn paths_of_group(group: &VipGroup<'_>, interface: u32, rings: &Rings<'_>, own: &SpeakerReport) -> Vec<Path> {
+    let Some((_, lan)) = rings.lans_of(group.first).find(|(nic, _)| nic.index == interface) else { return Vec::new() };
+    if !rings.may_include(&own.node, group.eip, lan) {
+        return Vec::new();
+    }
+
+    let has_own_rules = own.forwards.contains(&IpFamily::of(group.first.address));
+    let targets = group.targets_in_turn();
+    let mut paths = Vec::new();
+    for (neighbor, member) in lan.iter().filter(|(neighbor, _)| rings.may_include(neighbor, group.eip, lan)) {
+        let Some(own_address) = rings.own_address(member) else { continue };
+        paths.push(Path {
+            eip: group.eip.name.clone(),
+            interface,
+            own_address,
+            neighbor: (*neighbor).clone(),
+            neighbor_address: member.address,
+            has_rules: has_own_rules && member.forwards,
+            targets: targets.clone(),
+        });
+    }
     paths
 }
 
@@ -302,12 +321,7 @@ fn group_vips<'a>(
 
             let group =
                 groups.entry((&eip.name, nic.index)).or_insert(VipGroup { eip, first: vip, targets: BTreeMap::new() });
-            for (service, _) in &vip.served {
-                for port in service.ports.iter().filter(|port| port.transport == Transport::Tcp) {
-                    let targets = group.targets.entry(&service.id.namespace).or_default();
-                    targets.push(SocketAddr::new(vip.address, port.number));
-                }
-            }
+            group.add_targets(vip);
         }
     }
 

@@ -96,7 +96,7 @@ impl<'a> Rings<'a> {
         let mut hops = Vec::new();
         for vip in vips {
             for (nic, lan) in self.lans_of(vip) {
-                if let Some(hop) = self.hop(vip, nic, lan, plan) {
+                if let Some(hop) = self.plan_hop(vip, nic, lan, plan) {
                     hops.push((vip.address, hop));
                 }
             }
@@ -104,8 +104,9 @@ impl<'a> Rings<'a> {
         hops
     }
 
-    /// `None` if this node forwards nothing for the vip on this interface.
-    fn hop(&self, vip: &Vip<'_>, nic: &Interface, lan: &Members<'a>, plan: &mut RulePlan) -> Option<Hop> {
+    /// `None` if this node forwards nothing for the vip on this interface. Records in `plan` which nodes to probe, and
+    /// whether the ring is too large.
+    fn plan_hop(&self, vip: &Vip<'_>, nic: &Interface, lan: &Members<'a>, plan: &mut RulePlan) -> Option<Hop> {
         let resets = !has_only_own_pods(vip, &self.inputs.report.node);
         if nic.prefixes.iter().any(|own| self.is_blocked(own.addr(), vip)) {
             // The network drops what this node forwards. A reset is better than a connection that hangs.
@@ -125,8 +126,8 @@ impl<'a> Rings<'a> {
         // A node outside the ring gets no packets yet, and a LAN can have hundreds of such nodes. So it sends no
         // probes.
         if ring.includes_own {
-            for member in to_probe(&ring.others).chain(to_probe(&without_rules)) {
-                plan.probed.insert((nic.name.clone(), member));
+            for address in addresses_to_probe(&ring.others).chain(addresses_to_probe(&without_rules)) {
+                plan.probed.insert((nic.name.clone(), address));
             }
         }
 
@@ -234,7 +235,7 @@ fn first_alive(members: &[&Member<'_>]) -> Option<IpAddr> {
 }
 
 /// The nodes without hellos whose death or return would change [`first_alive`].
-fn to_probe(members: &[&Member<'_>]) -> impl Iterator<Item = IpAddr> {
+fn addresses_to_probe(members: &[&Member<'_>]) -> impl Iterator<Item = IpAddr> {
     let dead = members.iter().take_while(|member| member.is_dead).count();
     members.iter().take(dead + 1).filter(|member| !member.is_heard).map(|member| member.address)
 }
