@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ironlb_model::{Hop, IpFamily, Port, Rejected, Replies, Rules, Transport, successor};
+use ironlb_model::{Hop, IpFamily, Pool, Port, Rejected, Replies, ReturnPath, Rules, Transport, successor};
 use netlink_packet_netfilter::nftables::InetHookNumber::{Forward, LocalOut, PostRouting, PreRouting};
 use netlink_packet_netfilter::nftables::Operator::GreaterThan;
 
@@ -72,6 +72,9 @@ const INVALID: u32 = 1;
 const ESTABLISHED: u32 = 2;
 const NEW: u32 = 8;
 
+/// A value of `ct direction`.
+const REPLY: u8 = 1;
+
 // The bits of `ct status`.
 const CONFIRMED: u32 = 0x08;
 const DNAT: u32 = 0x20;
@@ -126,37 +129,52 @@ impl Feature {
     }
 }
 
+fn add_gateway_rules(table: &mut Table, replies: &Replies) {
+    add_address_set(table, "nodes", &replies.nodes);
+    add_address_set(table, "vips", replies.paths.iter().flat_map(|path| &path.vips));
+    for path in &replies.paths {
+        add_address_set(table, &vip_set_name(path), &path.vips);
+    }
+
+    add_request_chains(table, replies);
+    add_reply_chains(table, replies);
+}
+
+fn vip_set_name(path: &ReturnPath) -> String {
+    format!("vips-{}", path.number)
+}
+
 /// Each packet of a client marks its connection, so that connections from before this table get the mark too.
-fn add_gateway_rules(table: &mut Table, Replies { paths, nodes, numbers }: &Replies) {
-    let rule = Rule::new(table.family);
-    let mask = numbers.mark_mask;
-    add_address_set(table, "vips", paths.iter().flat_map(|path| &path.vips));
-    add_address_set(table, "nodes", nodes);
-
-    let mut requests = vec![rule.clone().in_set(&[Source], "nodes").accept()];
-    let mut replies = Vec::new();
+fn add_request_chains(table: &mut Table, Replies { paths, numbers, .. }: &Replies) {
+    let family = table.family;
+    // Nodes, and clients in the subnet of the vip, get no mark, because their replies need no gateway.
+    let mut requests = vec![Rule::new(family).in_set(&[Source], "nodes").accept()];
     for path in paths {
-        let vips = format!("vips-{}", path.number);
-        let mark = numbers.mark(path);
-        add_address_set(table, &vips, &path.vips);
-
-        let arrival = rule.clone().arrives_on(path.interface).in_set(&[Destination], &vips);
+        let arrival = Rule::new(family).arrives_on(path.interface).in_set(&[Destination], &vip_set_name(path));
         for subnet in &path.subnets {
             requests.push(arrival.clone().in_subnet(Source, *subnet).in_subnet(Destination, *subnet).accept());
         }
-        requests.push(arrival.mark_connection(mask, mark).accept());
-
-        // The vip chooses the route, because the mark of an idle connection may be that of an earlier gateway.
-        replies.push(rule.clone().in_set(&[CtDestination], &vips).mark_packet(mask, mark).accept());
+        requests.push(arrival.mark_connection(numbers.mark_mask, numbers.mark(path)).accept());
     }
 
     // An ICMP error is `related`. Its source is a router, so it does not show where the client is.
-    let request = rule.clone().in_set(&[Destination], "vips").has(CtState, NEW | ESTABLISHED).goto("request");
+    let request = Rule::new(family).in_set(&[Destination], "vips").has(CtState, NEW | ESTABLISHED).goto("request");
     table.chain("from-clients", Some(AFTER_CONNTRACK), [request]);
     table.chain("request", None, requests);
+}
+
+/// The replies of marked connections get the packet mark of their gateway.
+fn add_reply_chains(table: &mut Table, Replies { paths, numbers, .. }: &Replies) {
+    let family = table.family;
+    let mut replies = Vec::new();
+    for path in paths {
+        // The vip chooses the route, because the mark of an idle connection may be that of an earlier gateway.
+        let from_vip = Rule::new(family).in_set(&[CtDestination], &vip_set_name(path));
+        replies.push(from_vip.mark_packet(numbers.mark_mask, numbers.mark(path)).accept());
+    }
 
     // After the firewalls, because their reverse path filters use the mark.
-    let reply = rule.has(CtMark, mask).is(CtDirection, 1).goto("reply");
+    let reply = Rule::new(family).has(CtMark, numbers.mark_mask).is(CtDirection, REPLY).goto("reply");
     table.chain("from-pods", Some(AFTER_NAT), [reply.clone()]);
     table.chain("from-node", Some(REROUTE), [reply]);
     table.chain("reply", None, replies);
@@ -168,16 +186,14 @@ fn add_forward_rules(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     table.objects = vec![Object::Counter(SENT), Object::Counter(RECEIVED), Object::Counter(PROBES)];
     add_address_set(table, "vips", &rules.vips);
 
-    // Most packets leave here, without a lookup in a set.
+    // Most packets leave here, without a lookup in a set. Their TTL is higher than that of any forwarded packet.
     let not_forwarded = in_state(family, ESTABLISHED).compare(Ttl, GreaterThan, LAST_TTL + Hop::MAX_NODES - 1).accept();
     let first_syn = tcp(family).flags(SYN, SYN).accept();
     table.chain("prerouting", Some(BEFORE_NAT), [not_forwarded, first_syn, for_vip(Rule::new(family)).goto("vip")]);
 
-    // A probe between nodes leaves like a forwarded packet. The other speaker reads it from a packet socket, and
-    // nothing may answer it.
-    let path_probe = Rule::new(family).is(Ttl, 1).is(Protocol, TCP).source_port_is(PROBE_PORT);
     let count_received = in_state(family, ESTABLISHED).is(Protocol, TCP).apply(Object::Counter(RECEIVED));
-    let mut vip_rules = vec![path_probe.clone().drop(), count_received];
+    // The speaker reads a path probe from a packet socket, and nothing may answer it.
+    let mut vip_rules = vec![path_probe(family).drop(), count_received];
     for unknown in of_unknown_connections(family) {
         vip_rules.push(unknown.dispatch(&HOP_KEY, "hops"));
     }
@@ -185,13 +201,24 @@ fn add_forward_rules(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     vip_rules.push(reset_stale_connection(family));
     table.chain("vip", None, vip_rules);
 
-    // A probe takes the path of a forwarded packet through the firewall, and ends before the interface.
-    let probe = Rule::new(family).is(Ttl, 1).is(Protocol, UDP).port_is(PROBE_PORT).in_set(&[Destination], "vips");
-    table.chain("output", Some(BEFORE_CONNTRACK), [probe.clone().notrack(), path_probe.notrack()]);
-    table.chain("postrouting", Some(OUTGOING), [probe.apply(Object::Counter(PROBES)).drop()]);
-
+    add_probe_chains(table);
     add_hops(table, hops);
     answer_allowed_sources(table, rules, [tcp(family).reset()]);
+}
+
+/// Probes pass the firewall without a conntrack entry, like forwarded packets. A firewall probe is then counted, and
+/// never leaves the node.
+fn add_probe_chains(table: &mut Table) {
+    let family = table.family;
+    let firewall_probe =
+        Rule::new(family).is(Ttl, 1).is(Protocol, UDP).port_is(PROBE_PORT).in_set(&[Destination], "vips");
+    table.chain("output", Some(BEFORE_CONNTRACK), [firewall_probe.clone().notrack(), path_probe(family).notrack()]);
+    table.chain("postrouting", Some(OUTGOING), [firewall_probe.apply(Object::Counter(PROBES)).drop()]);
+}
+
+/// Matches the TCP segments of a probe between two nodes.
+fn path_probe(family: IpFamily) -> Rule {
+    Rule::new(family).is(Ttl, 1).is(Protocol, TCP).source_port_is(PROBE_PORT)
 }
 
 /// The conditions for the packets of connections that this node does not have.
@@ -281,6 +308,7 @@ fn add_retry_rules(table: &mut Table, vips: &[IpAddr]) {
     table.set("slow-ports", &[Protocol, Field::Port], SetKind::Dynamic(SLOW_PORT_FOR), []);
     table.set("slow", &[Destination], SetKind::Dynamic(SLOW_FOR), []);
 
+    // The SYN of a client gets the short timeout, unless its pod or port is known to be slow.
     let syn = in_state(family, NEW)
         .is(Protocol, TCP)
         .flags(SYN | ACK, SYN)
@@ -296,7 +324,13 @@ fn add_retry_rules(table: &mut Table, vips: &[IpAddr]) {
     let mark_slow = late_answer.remember(&[Protocol, Field::SourcePort], "slow-ports").remember(&[Source], "slow");
     table.chain("prerouting", Some(BEFORE_NAT), [mark_slow]);
 
-    // A client gives up if it hears that the network or the host of the pod is unreachable.
+    drop_unreachable_errors(table);
+}
+
+/// A client gives up if it hears that the network or the host of the pod is unreachable.
+fn drop_unreachable_errors(table: &mut Table) {
+    let family = table.family;
+    // Destination Unreachable, with the codes for a network and for a host (RFC 792, RFC 4443).
     let unreachable = by_family(family, 3, 1);
     let codes = by_family(family, [0, 1], [0, 3]);
     let drop_errors = codes.map(|code| {
@@ -318,45 +352,42 @@ fn add_ping_rules(table: &mut Table, rules: &Rules, own: IpAddr) {
     answer_allowed_sources(table, rules, [Rule::new(family).dnat(own)]);
 }
 
-fn add_reject_rules(table: &mut Table, rules: &Rules, Rejected { aggregates, open_ports, open_addresses }: &Rejected) {
+/// Rejects packets to closed ports of the vips, and to unused addresses of the aggregates.
+fn add_reject_rules(table: &mut Table, rules: &Rules, rejected: &Rejected) {
     let family = table.family;
     add_address_set(table, "vips", &rules.vips);
-    add_address_set(table, "open-addresses", open_addresses);
-    let key = [Destination, Protocol, Field::Port];
-    table.set("open-ports", &key, SetKind::Plain, open_ports.iter().map(port_element));
+    add_range_set(table, "aggregates", &rejected.aggregates);
 
-    // A range that ends with the last address of its family has no upper bound.
-    let bounds = aggregates
-        .ranges()
-        .iter()
-        .flat_map(|range| [Some(range.first()), successor(range.last())])
-        .flatten()
-        .filter(|bound| IpFamily::of(*bound) == family)
-        .map(|bound| Element::of(&[&octets(bound)]));
-    table.set("aggregates", &[Destination], SetKind::Ranges, bounds);
-
-    // Before routing, because the kernel sends an ICMP redirect there, and that suppresses the next ICMP error.
+    // Check new connections to a vip that kube-proxy has not translated. This must happen before routing, because the
+    // kernel sends an ICMP redirect there, and that suppresses the next ICMP error.
     let untranslated = for_vip(in_state(family, NEW).lacks(CtStatus, DNAT));
     table.chain("prerouting", Some(AFTER_NAT), [untranslated.goto("ports")]);
 
-    // The node would route these packets back to the network.
+    // Also check the packets for a vip or an aggregate that the node would route back to the network.
     let returned =
         in_state(family, NEW | INVALID).in_set(&[OutInterface], "external").in_set(&[InInterface], "external");
+    let to_vip = Rule::new(family).in_set(&[Destination], "vips");
+    let to_aggregate = Rule::new(family).in_set(&[Destination], "aggregates");
     table.chain("routed", Some(FORWARDED), [returned.goto("returned")]);
-    let check_ports = ["vips", "aggregates"].map(|set| Rule::new(family).in_set(&[Destination], set).goto("ports"));
-    table.chain("returned", None, check_ports);
+    table.chain("returned", None, [to_vip.goto("ports"), to_aggregate.goto("ports")]);
 
-    let ports = [
-        // No node translates an invalid packet, so it would loop.
-        in_state(family, INVALID).drop(),
-        Rule::new(family)
-            .lacks(CtStatus, DNAT)
-            .not_in_set(&[Destination], "open-addresses")
-            .not_in_set(&key, "open-ports")
-            .goto("sources"),
-    ];
-    table.chain("ports", None, ports);
+    add_ports_chain(table, rejected);
     answer_allowed_sources(table, rules, [tcp(family).reset(), Rule::new(family).port_unreachable()]);
+}
+
+/// Adds the chain `ports`, which passes packets for closed ports to the chain `sources`.
+fn add_ports_chain(table: &mut Table, rejected: &Rejected) {
+    let port_key = [Destination, Protocol, Field::Port];
+    table.set("open-ports", &port_key, SetKind::Plain, rejected.open_ports.iter().map(port_element));
+    add_address_set(table, "open-addresses", &rejected.open_addresses);
+
+    // No node translates an invalid packet, so it would loop.
+    let drop_invalid = in_state(table.family, INVALID).drop();
+    let to_closed_port = Rule::new(table.family)
+        .lacks(CtStatus, DNAT)
+        .not_in_set(&[Destination], "open-addresses")
+        .not_in_set(&port_key, "open-ports");
+    table.chain("ports", None, [drop_invalid, to_closed_port.goto("sources")]);
 }
 
 fn port_element((address, port): &(IpAddr, Port)) -> Element {
@@ -397,6 +428,21 @@ fn answer_allowed_sources(table: &mut Table, rules: &Rules, answer: impl IntoIte
 fn add_address_set<'a>(table: &mut Table, name: &str, addresses: impl IntoIterator<Item = &'a IpAddr>) {
     let elements = addresses.into_iter().map(|address| Element::of(&[&octets(*address)]));
     table.set(name, &[Destination], SetKind::Plain, elements);
+}
+
+fn add_range_set(table: &mut Table, name: &str, addresses: &Pool) {
+    let mut bounds = Vec::new();
+    for range in addresses.ranges() {
+        bounds.push(range.first());
+        if let Some(end) = successor(range.last()) {
+            bounds.push(end);
+        }
+    }
+    // A range that ends with the last address of its family has no upper bound.
+    bounds.retain(|bound| IpFamily::of(*bound) == table.family);
+
+    let elements = bounds.into_iter().map(|bound| Element::of(&[&octets(bound)]));
+    table.set(name, &[Destination], SetKind::Ranges, elements);
 }
 
 fn for_vip(rule: Rule) -> Rule {

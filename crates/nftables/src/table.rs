@@ -118,6 +118,7 @@ impl Table {
     pub(crate) fn changes(&self, old: &Self, table: &str, send: &mut impl FnMut(Message)) {
         let has_new_rules = self.chains != old.chains;
         if has_new_rules {
+            // Without a chain, this message deletes all rules of the table.
             send(Message::DeleteRule(RuleMessage { attributes: vec![RuleAttribute::Table(table.into())] }));
         }
 
@@ -127,18 +128,7 @@ impl Table {
         for (name, chain) in self.chains.iter().filter(|(name, _)| !old.chains.contains_key(*name)) {
             send(Message::NewChain(chain_message(table, name, chain.base)));
         }
-
-        for ((name, set), id) in self.sets.iter().zip(1..) {
-            let old_set = old.sets.get(name);
-            if old_set == Some(set) {
-                continue;
-            }
-            match old_set {
-                Some(old_set) => old_set.delete_elements(set, table, name, send),
-                None => send(Message::NewSet(set_message(table, name, set.definition(self.family, id)))),
-            }
-            set.add_elements(old_set, table, name, send);
-        }
+        self.send_set_changes(old, table, send);
 
         if has_new_rules {
             for (name, chain) in &self.chains {
@@ -153,6 +143,22 @@ impl Table {
         }
         for name in old.chains.keys().filter(|name| !self.chains.contains_key(*name)) {
             send(Message::DeleteChain(chain_message(table, name, None)));
+        }
+    }
+
+    /// Creates the new sets, and updates the elements of the others.
+    fn send_set_changes(&self, old: &Self, table: &str, send: &mut impl FnMut(Message)) {
+        for ((name, set), id) in self.sets.iter().zip(1..) {
+            let old_set = old.sets.get(name);
+            if old_set == Some(set) {
+                continue;
+            }
+
+            match old_set {
+                Some(old_set) => old_set.delete_elements(set, table, name, send),
+                None => send(Message::NewSet(set_message(table, name, set.definition(self.family, id)))),
+            }
+            set.add_elements(old_set, table, name, send);
         }
     }
 }
