@@ -13,18 +13,9 @@ use crate::condition::{are_shown, replacement};
 /// The patch after which the Eip shows `wanted`. `None` if nothing changes.
 pub(crate) fn patch(wanted: &EipProjection<'_>) -> Option<EipPatch> {
     let shown = &wanted.eip.status;
-    let status = text(wanted);
-    let shown_used = shown.used.iter().flat_map(|(address, holders)| holders.iter().map(|id| (*address, id)));
-    let is_same = shown.occupied == status.occupied
-        && shown.usage == status.usage
-        && shown.pool_size == status.pool_size
-        && shown.first_ip == status.first_ip
-        && shown.last_ip == status.last_ip
-        && shown.v4 == status.v4
-        && shown.ready == status.ready
-        && !shown.has_unreadable_used
-        && shown_used.eq(wanted.used.iter().copied());
-    if is_same && !shown.has_outdated_conditions && are_shown(&shown.conditions, &wanted.conditions) {
+    let status = status_summary(wanted);
+    let shows_conditions = !shown.has_outdated_conditions && are_shown(&shown.conditions, &wanted.conditions);
+    if shows_conditions && shows_fields(wanted, &status) {
         return None;
     }
 
@@ -37,12 +28,29 @@ pub(crate) fn patch(wanted: &EipProjection<'_>) -> Option<EipPatch> {
     })
 }
 
+/// True if all fields of the Eip's status are up to date, apart from the conditions.
+fn shows_fields(wanted: &EipProjection<'_>, status: &EipStatusText) -> bool {
+    let shown = &wanted.eip.status;
+    let shown_used = shown.used.iter().flat_map(|(address, holders)| holders.iter().map(|id| (*address, id)));
+    shown.occupied == status.occupied
+        && shown.usage == status.usage
+        && shown.pool_size == status.pool_size
+        && shown.first_ip == status.first_ip
+        && shown.last_ip == status.last_ip
+        && shown.v4 == status.v4
+        && shown.ready == status.ready
+        && !shown.has_unreadable_used
+        && shown_used.eq(wanted.used.iter().copied())
+}
+
 /// The Events that follow the patch.
 pub(crate) fn events(wanted: &EipProjection<'_>) -> Vec<Event> {
     let eip = wanted.eip;
     let mut events = Vec::new();
     let is_from_openelb = eip.has_openelb_finalizer || eip.status.first_ip.is_some();
-    if is_from_openelb && eip.status.conditions.is_empty() {
+    // OpenELB writes no conditions.
+    let is_first_write = eip.status.conditions.is_empty();
+    if is_from_openelb && is_first_write {
         let holders: BTreeSet<&ServiceId> = wanted.used.iter().map(|(_, holder)| *holder).collect();
         let message = format!(
             "taken over from OpenELB: {} in use by {}; no address changes",
@@ -81,7 +89,7 @@ pub(crate) fn event(eip: &Eip, kind: EventType, reason: Reason, message: String)
 }
 
 /// The status without `used` and conditions. Their texts are made only for a write.
-fn text(wanted: &EipProjection<'_>) -> EipStatusText {
+fn status_summary(wanted: &EipProjection<'_>) -> EipStatusText {
     let first = wanted.eip.span.first();
     let last = wanted.eip.span.last();
     EipStatusText {

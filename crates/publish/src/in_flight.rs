@@ -127,7 +127,11 @@ impl InFlight {
             Some(version) => !write.is_settled_by(version),
             None => write.state == WriteState::Sent,
         });
+        self.settle_unanswered(snapshot)
+    }
 
+    /// Forgets the unanswered writes whose object has changed or is gone. Returns the Events of those that succeeded.
+    fn settle_unanswered(&mut self, snapshot: &Snapshot) -> Vec<Event> {
         let mut events = Vec::new();
         self.unanswered.retain(|object, write| {
             let Some(version) = version_of(object, snapshot) else { return false };

@@ -44,7 +44,7 @@ pub struct Memory {
     retries: BTreeMap<ObjectRef, Retry>,
     rewrites: Rewrites,
     status_not_before: BTreeMap<ObjectRef, Timestamp>,
-    /// The Services that no report explains any more, each with the end of its wait for the next report.
+    /// The Services that no report still explains, each with the end of its wait for the next report.
     pub(crate) awaited_reports: BTreeMap<ServiceId, Timestamp>,
     /// Events to send.
     events: Vec<Event>,
@@ -93,19 +93,9 @@ impl Memory {
     /// Takes the outcome of an action. Each action except [`Emit`](crate::Action::Emit) has one outcome; later ones are
     /// ignored.
     pub fn on_written(&mut self, id: ActionId, outcome: WriteOutcome, now: Timestamp) {
-        let Some((object, mut write)) = self.in_flight.end(id) else { return };
+        let Some((object, write)) = self.in_flight.end(id) else { return };
         match outcome {
-            WriteOutcome::Written { version } => {
-                self.retries.remove(&object);
-                self.in_flight.unanswered.remove(&object);
-                self.events.append(&mut write.events);
-                let is_first_delayed = self.rewrites.on_written(&object, &write, now);
-                if is_first_delayed {
-                    self.report_rewrites(&object, &write);
-                }
-                write.state = WriteState::Written(version);
-                self.in_flight.keep(object, write);
-            }
+            WriteOutcome::Written { version } => self.on_success(object, write, version, now),
             // The next round would find the same write due, so it has to wait.
             WriteOutcome::Unchanged { .. } => {
                 self.schedule_retry(&object, &write, "the update had no effect".to_owned(), None, now)
@@ -119,16 +109,35 @@ impl Memory {
                 self.report_refusal(&object, &write, &message);
                 self.schedule_retry(&object, &write, message, None, now);
             }
-            WriteOutcome::Unknown { .. } => {
-                self.schedule_retry(&object, &write, "no response from the API server".to_owned(), None, now);
-                self.in_flight.unanswered.insert(object.clone(), write.clone());
-                // No other Service may get the addresses meanwhile. Other writes are repeated if they are still due.
-                if matches!(object, ObjectRef::Service(_)) {
-                    write.state = WriteState::Unknown { at: now };
-                    self.in_flight.keep(object, write);
-                }
+            WriteOutcome::Unknown { .. } => self.on_no_response(object, write, now),
+            WriteOutcome::Gone => {
+                self.retries.remove(&object);
             }
-            WriteOutcome::Gone => _ = self.retries.remove(&object),
+        }
+    }
+
+    fn on_success(&mut self, object: ObjectRef, mut write: Write, version: ResourceVersion, now: Timestamp) {
+        self.retries.remove(&object);
+        self.in_flight.unanswered.remove(&object);
+        self.events.append(&mut write.events);
+
+        let is_first_delayed = self.rewrites.on_written(&object, &write, now);
+        if is_first_delayed {
+            self.report_rewrites(&object, &write);
+        }
+
+        write.state = WriteState::Written(version);
+        self.in_flight.keep(object, write);
+    }
+
+    fn on_no_response(&mut self, object: ObjectRef, mut write: Write, now: Timestamp) {
+        self.schedule_retry(&object, &write, "no response from the API server".to_owned(), None, now);
+        self.in_flight.unanswered.insert(object.clone(), write.clone());
+
+        // No other Service may get the addresses meanwhile. Other writes are repeated if they are still due.
+        if matches!(object, ObjectRef::Service(_)) {
+            write.state = WriteState::Unknown { at: now };
+            self.in_flight.keep(object, write);
         }
     }
 
@@ -169,7 +178,7 @@ impl Memory {
         }
     }
 
-    /// Notes which Services wait for the Eip of their old address. Returns the time at which the next wait ends.
+    /// Records which Services wait for the Eip of their old address. Returns the time at which the next wait ends.
     pub(crate) fn track_restores(&mut self, plan: &Plan, now: Timestamp) -> Option<Timestamp> {
         self.restores.start_waits(plan, now)
     }
@@ -209,7 +218,7 @@ impl Memory {
         self.status_not_before.insert(object.clone(), not_before);
     }
 
-    /// Notes that a write begins.
+    /// Records that a write begins.
     pub(crate) fn begin(&mut self, object: ObjectRef, write: Write) -> ActionId {
         let id = self.new_id();
         self.in_flight.begin(id, object, write);
@@ -251,17 +260,20 @@ impl Memory {
         self.warned_eips.extend(snapshot.eips.keys().cloned());
     }
 
-    /// Notes Events about BGP sessions. Returns the removed nodes that objects still mention, and the time of the next
-    /// check.
-    pub(crate) fn observe_nodes(
+    /// Sends Events about BGP sessions that came up or went down. Returns the time at which the next ones are due.
+    pub(crate) fn report_sessions(&mut self, snapshot: &Snapshot, now: Timestamp) -> Option<Timestamp> {
+        let (events, due) = self.sessions.observe(snapshot, now);
+        self.events.extend(events);
+        due
+    }
+
+    /// Returns the removed nodes whose Speaker is due for deletion, and the time of the next check.
+    pub(crate) fn track_removed_nodes(
         &mut self,
         snapshot: &Snapshot,
         now: Timestamp,
     ) -> (BTreeSet<NodeName>, Option<Timestamp>) {
-        let (events, events_due) = self.sessions.observe(snapshot, now);
-        self.events.extend(events);
-        let (removed, check_again_at) = self.sessions.removed_nodes(snapshot, now);
-        (removed, [events_due, check_again_at].into_iter().flatten().min())
+        self.sessions.removed_nodes(snapshot, now)
     }
 
     pub(crate) fn take_events(&mut self) -> Vec<Event> {

@@ -115,6 +115,26 @@ pub(crate) fn patch_service(
 
 /// An Event for each address that the Service gets or releases. Other Events follow the change of a condition.
 fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> Vec<Event> {
+    let mut events = address_events(service, verdict);
+
+    if let Some(assigned) = changed_condition(service, wanted, ADDRESS_ASSIGNED) {
+        if !verdict.unmet.is_empty() {
+            events.push(event(service, EventType::Warning, verdict.reason(), assigned.message.clone()));
+        }
+        for cause in verdict.notes.iter().filter(|cause| needs_warning(cause)) {
+            events.push(event(service, EventType::Warning, cause.reason(), cause.message(service)));
+        }
+    }
+
+    if let Some(announced) = changed_condition(service, wanted, ANNOUNCED)
+        && let Some(kind) = announcement_event(service.condition(ANNOUNCED), announced)
+    {
+        events.push(event(service, kind, Reason::named(&announced.reason), announced.message.clone()));
+    }
+    events
+}
+
+fn address_events(service: &Service, verdict: &Verdict) -> Vec<Event> {
     let mut events = Vec::new();
     for address in &verdict.released {
         let mut message = format!("released address {address}");
@@ -123,30 +143,17 @@ fn events(service: &Service, verdict: &Verdict, wanted: &ServiceProjection) -> V
         }
         events.push(event(service, EventType::Normal, Reason::Released, message));
     }
+
     for vip in verdict.vips.iter().filter(|vip| vip.is_new) {
         events.push(event(service, EventType::Normal, Reason::Assigned, format!("assigned address {}", vip.address)));
     }
-
-    if let Some(assigned) = changed(service, wanted, ADDRESS_ASSIGNED) {
-        if !verdict.unmet.is_empty() {
-            events.push(event(service, EventType::Warning, verdict.reason(), assigned.message.clone()));
-        }
-        // The condition stays `True`, so a user would not look at it.
-        for note in &verdict.notes {
-            if matches!(note, RefusalCause::VipInExternalIps { .. } | RefusalCause::NoLongerSelected { .. })
-                || note.reason() == Reason::RequestIgnored
-            {
-                events.push(event(service, EventType::Warning, note.reason(), note.message(service)));
-            }
-        }
-    }
-
-    if let Some(announced) = changed(service, wanted, ANNOUNCED)
-        && let Some(kind) = announcement_event(service.condition(ANNOUNCED), announced)
-    {
-        events.push(event(service, kind, Reason::named(&announced.reason), announced.message.clone()));
-    }
     events
+}
+
+/// True if a user would miss this problem without an Event, because `AddressAssigned` stays `True`.
+fn needs_warning(cause: &RefusalCause) -> bool {
+    matches!(cause, RefusalCause::VipInExternalIps { .. } | RefusalCause::NoLongerSelected { .. })
+        || cause.reason() == Reason::RequestIgnored
 }
 
 pub(crate) fn event(service: &Service, kind: EventType, reason: Reason, message: String) -> Event {
@@ -160,7 +167,7 @@ pub(crate) fn event(service: &Service, kind: EventType, reason: Reason, message:
 }
 
 /// The wanted condition of this type, if the Service shows another one.
-fn changed<'a>(service: &Service, wanted: &'a ServiceProjection, kind: &str) -> Option<&'a Condition> {
+fn changed_condition<'a>(service: &Service, wanted: &'a ServiceProjection, kind: &str) -> Option<&'a Condition> {
     wanted.conditions.iter().find(|one| one.kind == kind && service.condition(kind) != Some(one))
 }
 

@@ -114,29 +114,28 @@ impl Pending {
     }
 
     fn events(&self, peer: &BgpPeer) -> Vec<Event> {
-        let event = |kind, reason, message| Event {
-            object: ObjectRef::BgpPeer(peer.name.clone()),
-            uid: peer.uid.clone(),
-            kind,
-            reason,
-            message,
-        };
         let mut events = Vec::new();
-        let more = |all: usize| if all > MAX_NAMED { format!(", and {} more", all - MAX_NAMED) } else { String::new() };
-
         if !self.down.is_empty() {
-            let nodes: Vec<String> =
-                self.down.iter().take(MAX_NAMED).map(|(node, why)| format!("{node} ({why})")).collect();
-            let message = format!("session down on {}{}", nodes.join(", "), more(self.down.len()));
-            events.push(event(EventType::Warning, Reason::BgpSessionDown.name(), message));
+            let nodes = list_nodes(self.down.iter().map(|(node, why)| format!("{node} ({why})")));
+            events.push(event(peer, EventType::Warning, Reason::BgpSessionDown, format!("session down on {nodes}")));
         }
         if !self.up.is_empty() {
-            let nodes: Vec<&str> = self.up.iter().take(MAX_NAMED).map(NodeName::as_str).collect();
-            let message = format!("session established on {}{}", nodes.join(", "), more(self.up.len()));
-            events.push(event(EventType::Normal, Reason::Established.name(), message));
+            let nodes = list_nodes(self.up.iter().map(NodeName::to_string));
+            events.push(event(peer, EventType::Normal, Reason::Established, format!("session established on {nodes}")));
         }
         events
     }
+}
+
+/// Names the first [`MAX_NAMED`] nodes, and counts the rest.
+fn list_nodes(nodes: impl ExactSizeIterator<Item = String>) -> String {
+    let unnamed = nodes.len().saturating_sub(MAX_NAMED);
+    let named = nodes.take(MAX_NAMED).collect::<Vec<_>>().join(", ");
+    if unnamed == 0 { named } else { format!("{named}, and {unnamed} more") }
+}
+
+fn event(peer: &BgpPeer, kind: EventType, reason: Reason, message: String) -> Event {
+    Event { object: ObjectRef::BgpPeer(peer.name.clone()), uid: peer.uid.clone(), kind, reason: reason.name(), message }
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ const EIP_BYTES_PER_SECOND: usize = 64 * 1024;
 /// reports about a router's restart arrive within 2 s.
 const BGP_STATUS_INTERVAL: Duration = Duration::from_secs(3);
 
-/// How long a Service keeps a cause that no node reports any more. One node reports a cause that all nodes have, and
+/// How long a Service keeps a cause that no node still reports. One node reports a cause that all nodes have, and
 /// the next one needs about 2 s when a node joins or leaves.
 const NEXT_REPORT_WITHIN: Duration = Duration::from_secs(5);
 
@@ -67,7 +67,9 @@ pub fn step(snapshot: &Snapshot, memory: &mut Memory, now: Timestamp) -> Step {
     if !only_observes {
         has_more = due.add_service_writes(&plan);
         due.add_eip_writes(&plan, &overlay);
-        due.add_bgp_and_speaker_writes();
+        due.add_bgp_conf_writes();
+        due.add_bgp_peer_writes();
+        due.add_speaker_deletions();
         due.update_memory(&plan);
     }
 
@@ -119,10 +121,10 @@ impl DueWrites<'_> {
 
         for entry in &plan.services {
             let service = &entry.service;
+            // The urgency if the addresses change. If a full round has no room even for that, skip the comparison.
             let at_best = Urgency { keeps_addresses: false, created: service.created, id: &service.id };
-            // A full round has no room for this Service, even if its addresses change.
-            let must_wait = has_more && due.last_key_value().is_some_and(|(last, _)| *last < at_best);
-            if entry.verdict.in_flight || must_wait {
+            let has_no_room = has_more && due.last_key_value().is_some_and(|(least_urgent, _)| *least_urgent < at_best);
+            if entry.verdict.in_flight || has_no_room {
                 self.keep_failure(&ObjectRef::Service(service.id.clone()));
                 continue;
             }
@@ -154,6 +156,7 @@ impl DueWrites<'_> {
         let wanted = project(service, verdict, announcers)?;
         let (patch, events) = patch_service(service, verdict, &wanted, self.removes_finalizers())?;
 
+        // Another node may be about to report the same cause, so the Service keeps it for a while.
         if only_loses_its_cause(service, &patch) {
             let end = awaited.get(&service.id).copied().unwrap_or(self.now + NEXT_REPORT_WITHIN);
             self.memory.awaited_reports.insert(service.id.clone(), end);
@@ -163,13 +166,14 @@ impl DueWrites<'_> {
             }
         }
 
-        let is_admitted = self.admit_or_defer(&ObjectRef::Service(service.id.clone()), || aim(entry, &wanted));
+        let is_admitted =
+            self.admit_or_defer(&ObjectRef::Service(service.id.clone()), || aim_of_service(entry, &wanted));
         is_admitted.then_some(DueService { entry, wanted, patch, events })
     }
 
     fn add_service_write(&mut self, DueService { entry, wanted, patch, events }: DueService<'_>) {
         let ServiceVerdict { service, verdict } = entry;
-        let aim = aim(entry, &wanted);
+        let aim = aim_of_service(entry, &wanted);
         let write = Write {
             addresses: if verdict.no_longer_ours { Vec::new() } else { verdict.addresses().collect() },
             conditions: wanted.conditions,
@@ -223,8 +227,7 @@ impl DueWrites<'_> {
         wait.is_none()
     }
 
-    /// Writes the statuses of BgpConfs and BgpPeers, and deletes the Speakers of removed nodes.
-    fn add_bgp_and_speaker_writes(&mut self) {
+    fn add_bgp_conf_writes(&mut self) {
         let snapshot = self.snapshot;
         for conf in snapshot.bgp_confs.values() {
             let wanted = conf_conditions(snapshot, conf);
@@ -239,7 +242,10 @@ impl DueWrites<'_> {
             };
             self.add_bgp_write(patch, is_due, conf.has_openelb_finalizer);
         }
+    }
 
+    fn add_bgp_peer_writes(&mut self) {
+        let snapshot = self.snapshot;
         for peer in snapshot.bgp_peers.values() {
             let wanted = peer_conditions(snapshot, peer);
             let nodes = peer_nodes(snapshot, peer);
@@ -253,8 +259,11 @@ impl DueWrites<'_> {
             };
             self.add_bgp_write(patch, is_due, peer.has_openelb_finalizer);
         }
+    }
 
-        let (removed, check_again_at) = self.memory.observe_nodes(snapshot, self.now);
+    /// Deletes the Speakers of removed nodes.
+    fn add_speaker_deletions(&mut self) {
+        let (removed, check_again_at) = self.memory.track_removed_nodes(self.snapshot, self.now);
         self.wake_at(check_again_at);
         for node in removed {
             self.add_if_due(ResourceVersion(0), Action::DeleteSpeaker(node));
@@ -275,25 +284,18 @@ impl DueWrites<'_> {
     /// Adds a write without Events, unless it must wait.
     fn add_if_due(&mut self, version: ResourceVersion, action: Action) {
         let object = action.object();
-        let kind = action.category();
-        let aim = match &action {
-            Action::PatchObject(patch) => {
-                let conditions = patch.conditions.iter().map(|timed| &timed.condition);
-                let own: Vec<_> = conditions.filter(|condition| is_own_condition(&condition.kind)).collect();
-                Aim::new(kind, &(patch.generation, own, &patch.nodes))
-            }
-            _ => Aim::new(kind, &()),
-        };
-
-        if self.admit_or_defer(&object, || aim) {
-            if matches!(action, Action::PatchObject(_)) {
-                self.memory.delay_status(&object, self.now + BGP_STATUS_INTERVAL);
-            }
-            self.add(Write::new(version, aim), action);
+        let aim = aim_of_action(&action);
+        if !self.admit_or_defer(&object, || aim) {
+            return;
         }
+
+        if matches!(action, Action::PatchObject(_)) {
+            self.memory.delay_status(&object, self.now + BGP_STATUS_INTERVAL);
+        }
+        self.add(Write::new(version, aim), action);
     }
 
-    /// Forgets failures that no longer matter, queues warnings, and schedules a round for the first wait that ends.
+    /// Forgets failures that no longer matter, queues Events, and schedules a round for the first wait that ends.
     fn update_memory(&mut self, plan: &Plan) {
         self.memory.forget_failures(|object| self.failed.contains(object));
         self.wake_at(self.memory.first_contention_end(self.snapshot, self.now));
@@ -301,6 +303,9 @@ impl DueWrites<'_> {
 
         let restore_ends = self.memory.track_restores(plan, self.now);
         self.wake_at(restore_ends);
+
+        let session_events_due = self.memory.report_sessions(self.snapshot, self.now);
+        self.wake_at(session_events_due);
 
         let warnings_due = self.memory.report_warnings(self.snapshot, plan, self.now);
         self.wake_at(warnings_due);
@@ -344,7 +349,17 @@ impl DueWrites<'_> {
     }
 }
 
-fn aim(ServiceVerdict { service, verdict }: &ServiceVerdict, wanted: &ServiceProjection) -> Aim {
+/// The aim of a write other than the patch of a Service or an Eip.
+fn aim_of_action(action: &Action) -> Aim {
+    let kind = action.category();
+    let Action::PatchObject(patch) = action else { return Aim::new(kind, &()) };
+
+    let conditions = patch.conditions.iter().map(|timed| &timed.condition);
+    let own: Vec<_> = conditions.filter(|condition| is_own_condition(&condition.kind)).collect();
+    Aim::new(kind, &(patch.generation, own, &patch.nodes))
+}
+
+fn aim_of_service(ServiceVerdict { service, verdict }: &ServiceVerdict, wanted: &ServiceProjection) -> Aim {
     // The API server clears the status if the type changes. The write after that must end a series of repetitions, too.
     if wanted.ingress != service.ingress || (verdict.no_longer_ours && !verdict.released.is_empty()) {
         Aim::addresses(service, &verdict.addresses().collect::<Vec<_>>())

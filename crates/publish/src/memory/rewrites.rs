@@ -57,11 +57,19 @@ struct LastWrite {
     not_before: Timestamp,
 }
 
+impl LastWrite {
+    /// True if this write gave the Service an address that its status no longer has.
+    fn is_reverted_in(&self, service: &Service) -> bool {
+        let has_lost_address = self.addresses.iter().any(|address| service.addresses().all(|held| held != *address));
+        has_lost_address && self.aim == Aim::addresses(service, &self.addresses)
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Rewrites(BTreeMap<(ObjectRef, &'static str), LastWrite>);
 
 impl Rewrites {
-    /// Notes a write that succeeded. True if it is the first one that had to wait.
+    /// Records a write that succeeded. True if it is the first one that had to wait.
     pub(super) fn on_written(&mut self, object: &ObjectRef, write: &Write, now: Timestamp) -> bool {
         let aim = write.aim;
         let key = (object.clone(), aim.kind);
@@ -92,12 +100,11 @@ impl Rewrites {
         snapshot: &'a Snapshot,
         now: Timestamp,
     ) -> impl Iterator<Item = (&'a Service, Timestamp)> {
-        self.0.iter().filter(move |(_, last)| last.not_before > now).filter_map(|((object, _), last)| {
+        let waiting = self.0.iter().filter(move |(_, last)| last.not_before > now);
+        waiting.filter_map(|((object, _), last)| {
             let ObjectRef::Service(id) = object else { return None };
             let service = snapshot.services.get(id)?;
-            let is_undone = last.addresses.iter().any(|address| service.addresses().all(|held| held != *address));
-            (is_undone && last.aim == Aim::addresses(service, &last.addresses))
-                .then_some((service.as_ref(), last.not_before))
+            last.is_reverted_in(service).then_some((service.as_ref(), last.not_before))
         })
     }
 

@@ -46,8 +46,10 @@ impl Warnings {
         for entry in &plan.services {
             let id = &entry.service.id;
             let Some(event) = warning(entry, ignored.get(id).copied(), snapshot) else { continue };
+
             let recent = before.remove(id).filter(|(last, due)| *last == event && *due > now);
             if let Some(recent) = recent {
+                // The same Event was sent, and is not due again yet.
                 self.sent.insert(id.clone(), recent);
             } else if self.sent_in_period < MAX_PER_PERIOD {
                 self.sent_in_period += 1;
@@ -55,6 +57,7 @@ impl Warnings {
                 self.sent.insert(id.clone(), (event.clone(), now + REPEAT));
                 events.push(event);
             } else {
+                // This period is full, so the Event waits for the next one.
                 resume_at = self.period_end;
             }
         }
