@@ -68,13 +68,13 @@ pub(crate) fn plan<'v>(
     memory: &Memory,
     now: Timestamp,
 ) -> BgpDecision {
-    let own = identity::own(snapshot, view);
+    let own = identity::own_identity(snapshot, view);
     let (sessions, refused) = match &own {
         Ok(own) => {
             // Once ironlb has vips of its own, it no longer leaves the routers to another load balancer.
             let has_vips = vips.clone().next().is_some();
-            let awaited = if has_vips { None } else { sessions::awaited_take_over(snapshot) };
-            sessions::sessions(snapshot, view, memory, own, awaited)
+            let awaited = if has_vips { None } else { sessions::awaited_takeover(snapshot) };
+            sessions::plan_sessions(snapshot, view, memory, own, awaited)
         }
         Err(_) => (BTreeMap::new(), BTreeMap::new()),
     };

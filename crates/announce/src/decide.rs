@@ -65,7 +65,7 @@ pub(crate) fn decide_on(
     let bgp = bgp::plan(routed, snapshot, view, memory, now);
 
     let own_node = snapshot.nodes.get(&view.node).map(Arc::as_ref);
-    let (advertised, unsent) = bgp.plan.sent(view, own_node);
+    let (advertised, unsent) = bgp.plan.split_sent_and_unsent(view, own_node);
     let mut to_report = std::mem::take(&mut layer2.to_report);
     to_report.extend(layer2.clashes.iter().cloned());
     to_report.extend(unsent);

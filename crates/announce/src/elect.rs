@@ -51,8 +51,8 @@ impl LoadGroup {
     fn assign(&mut self, vip: IpAddr, candidates: &Candidates<'_>) -> Option<usize> {
         let bound = self.bound();
         let is_below_bound = |n| self.load.get(&n).is_none_or(|load| *load < bound);
-        let winner = preferred(vip, self.nodes.iter(), candidates, is_below_bound)
-            .or_else(|| preferred(vip, self.nodes.iter(), candidates, |_| true))?;
+        let winner = highest_scoring(vip, self.nodes.iter(), candidates, is_below_bound)
+            .or_else(|| highest_scoring(vip, self.nodes.iter(), candidates, |_| true))?;
         self.add_load(winner);
         Some(winner)
     }
@@ -121,7 +121,7 @@ pub(crate) fn best_of(nodes: &NodeSet, tiers: &[NodeSet]) -> NodeSet {
 
 /// The node with the highest rendezvous score among the nodes that `is_allowed` accepts. `is_allowed` is called only
 /// for a node with the highest score so far.
-pub(crate) fn preferred(
+pub(crate) fn highest_scoring(
     vip: IpAddr,
     nodes: impl Iterator<Item = usize>,
     candidates: &Candidates<'_>,

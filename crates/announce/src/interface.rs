@@ -221,7 +221,7 @@ fn nics_that_are_up<'n>(nics: &[Nic<'n>]) -> Vec<Nic<'n>> {
 
 /// The interfaces that a speaker reports: ARP requests arrive there, and they have an address that is not link-local or
 /// an Eip names them. A node has hundreds of other interfaces, one for each pod.
-pub(crate) fn to_report<'a>(
+pub(crate) fn reportable_interfaces<'a>(
     interfaces: &'a Interfaces,
     is_named: impl Fn(&InterfaceName) -> bool + 'a,
 ) -> impl Iterator<Item = &'a Interface> + 'a {
@@ -239,14 +239,14 @@ pub(crate) fn has_ipvs(interfaces: &Interfaces) -> bool {
     interfaces.by_name.get(&InterfaceName::from(IPVS)).is_some_and(|interface| !interface.prefixes.is_empty())
 }
 
-/// The node's own addresses that [`to_report`] leaves out. Providers often put a floating address on `lo`.
+/// The node's own addresses that [`reportable_interfaces`] leaves out. Providers often put a floating address on `lo`.
 pub(crate) fn other_addresses(interfaces: &Interfaces) -> impl Iterator<Item = IpAddr> {
     let others = interfaces.by_name.values().filter(|one| !is_suitable(one) && one.name.as_str() != IPVS);
     let prefixes = others.flat_map(|interface| &interface.prefixes).filter(|prefix| !is_link_local(prefix));
     prefixes.map(Prefix::addr).filter(|address| !address.is_loopback())
 }
 
-pub(crate) fn reported(interface: &Interface) -> ReportedInterface {
+pub(crate) fn report_entry(interface: &Interface) -> ReportedInterface {
     let mut prefixes: Vec<Prefix> =
         interface.prefixes.iter().filter(|prefix| !is_link_local(prefix)).copied().collect();
     prefixes.sort_unstable();

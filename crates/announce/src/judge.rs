@@ -275,7 +275,7 @@ impl<'a> Judge<'a> {
     }
 
     /// The interfaces of this node on which it could answer for an address of an Eip, each with such an address.
-    pub(crate) fn own_interfaces(&mut self) -> Vec<(IpAddr, InterfaceName)> {
+    pub(crate) fn find_own_interfaces(&mut self) -> Vec<(IpAddr, InterfaceName)> {
         let Self { snapshot, view, candidates, .. } = *self;
         let Some(node) = candidates.own_node() else { return Vec::new() };
         let wired = snapshot.speakers.get(&view.node).map(|report| wired_nics(report, view)).unwrap_or_default();

@@ -110,7 +110,7 @@ impl<'a> Round<'a> {
         }
         let with_api_server = NodeSet::of(&candidates.nodes, |candidate| !health::may_replace(view, candidate.name));
 
-        let eip_interfaces = judge.own_interfaces();
+        let eip_interfaces = judge.find_own_interfaces();
         let interfaces = eip_interfaces.iter().map(|(_, name)| name.clone()).collect();
         let decision = Layer2Decision { eip_interfaces, interfaces, ..Layer2Decision::default() };
         Self { view, memory, candidates, judge, takers, with_api_server, decision }

@@ -7,7 +7,7 @@ use ironlb_model::{
     BgpReport, InterfaceName, Interfaces, MacAddr, NamespaceName, Snapshot, SpeakerReport, WithheldVip,
 };
 
-use crate::interface::{has_ipvs, other_addresses, reported, to_report};
+use crate::interface::{has_ipvs, other_addresses, report_entry, reportable_interfaces};
 use crate::vips::Vip;
 use crate::{BgpPlan, LocalView, WithholdCause};
 
@@ -29,7 +29,7 @@ pub(crate) fn report(
         node: view.node.clone(),
         ready: true,
         macs: own_macs(&view.interfaces, &named).into_iter().collect(),
-        interfaces: to_report(&view.interfaces, |name| named.contains(name)).map(reported).collect(),
+        interfaces: reportable_interfaces(&view.interfaces, |name| named.contains(name)).map(report_entry).collect(),
         other_addresses: other_addresses(&view.interfaces).take(SpeakerReport::MAX_OTHER_ADDRESSES).collect(),
         ipvs: has_ipvs(&view.interfaces),
         kube_proxy: view.kube_proxy,
@@ -97,7 +97,7 @@ fn bgp_report(plan: &BgpPlan, view: &LocalView, advertised: &[IpAddr]) -> BgpRep
 /// The MAC addresses from which this node may send: those of the reported interfaces and of their ports.
 fn own_macs(interfaces: &Interfaces, named: &BTreeSet<&InterfaceName>) -> BTreeSet<MacAddr> {
     let reported: BTreeSet<&InterfaceName> =
-        to_report(interfaces, |name| named.contains(name)).map(|interface| &interface.name).collect();
+        reportable_interfaces(interfaces, |name| named.contains(name)).map(|interface| &interface.name).collect();
     let is_port = |controller: &Option<InterfaceName>| controller.as_ref().is_some_and(|name| reported.contains(name));
     let all = interfaces.by_name.values();
     all.filter(|i| reported.contains(&i.name) || is_port(&i.controller)).filter_map(|i| i.mac).collect()

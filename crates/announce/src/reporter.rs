@@ -5,14 +5,14 @@
 use std::net::IpAddr;
 
 use crate::candidates::Candidates;
-use crate::elect::preferred;
+use crate::elect::highest_scoring;
 use crate::node_set::NodeSet;
 use crate::{LocalView, WithholdCause};
 
 /// True if this node reports the vip for these nodes.
 pub(crate) fn reports_for(nodes: &NodeSet, vip: IpAddr, candidates: &Candidates<'_>, view: &LocalView) -> bool {
     match candidates.own {
-        Some(own) => nodes.contains(own) && preferred(vip, nodes.iter(), candidates, |_| true) == Some(own),
+        Some(own) => nodes.contains(own) && highest_scoring(vip, nodes.iter(), candidates, |_| true) == Some(own),
         // The label excludes every node.
         None => {
             candidates.nodes.is_empty()

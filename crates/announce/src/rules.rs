@@ -93,7 +93,8 @@ impl RuleInputs<'_> {
         for vips in vips.chunk_by(|one, other| one.address.is_ipv4() == other.address.is_ipv4()) {
             let family = IpFamily::of(vips[0].address);
             let addresses: Vec<IpAddr> = vips.iter().map(|vip| vip.address).collect();
-            let hops = if forwards { Some(Rings::new(self, &external, family).hops(vips, &mut plan)) } else { None };
+            let hops =
+                if forwards { Some(Rings::new(self, &external, family).plan_hops(vips, &mut plan)) } else { None };
             let rules = Rules {
                 interfaces: external.iter().map(|nic| nic.index).collect(),
                 sources: allowed_sources(vips),

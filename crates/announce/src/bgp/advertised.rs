@@ -156,7 +156,7 @@ impl<'a> Inputs<'a> {
             return EipFacts { has_session, served_by: Vec::new(), better_with_session: candidates.none() };
         };
 
-        let mut better_with_session = routers.others(eip, family, candidates);
+        let mut better_with_session = routers.nodes_with_session(eip, family, candidates);
         better_with_session.intersect(&self.better);
         EipFacts { has_session, served_by: routers.served_by(eip, family, view, candidates), better_with_session }
     }

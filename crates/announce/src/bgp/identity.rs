@@ -23,7 +23,7 @@ pub struct BgpIdentity {
 /// OpenELB's label for the rack of a node.
 const RACK: &str = "openelb.kubesphere.io/rack";
 
-pub(super) fn own(snapshot: &Snapshot, view: &LocalView) -> Result<BgpIdentity, WithholdCause> {
+pub(super) fn own_identity(snapshot: &Snapshot, view: &LocalView) -> Result<BgpIdentity, WithholdCause> {
     if let Some(workload) = snapshot.openelb.first() {
         return Err(WithholdCause::OpenElbRunning { workload: workload.clone() });
     }

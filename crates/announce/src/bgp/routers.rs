@@ -61,7 +61,7 @@ impl<'a> Routers<'a> {
     }
 
     /// The other nodes that can advertise the vips of an Eip and family to at least one router.
-    pub(super) fn others(&self, eip: &Eip, family: IpFamily, candidates: &Candidates<'_>) -> NodeSet {
+    pub(super) fn nodes_with_session(&self, eip: &Eip, family: IpFamily, candidates: &Candidates<'_>) -> NodeSet {
         let mut nodes = candidates.none();
         for other in self.sessions_carrying(eip, family) {
             nodes.insert(other.node);

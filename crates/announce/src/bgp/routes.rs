@@ -67,14 +67,14 @@ impl<'a> Export<'a> {
     }
 
     /// The attributes of a route for the peer; `None` if the policy rejects the route.
-    pub(super) fn attributes(
+    pub(super) fn build_attributes(
         &mut self,
         key: RouteKey,
         vip: &VipRoute,
         next_hop: NextHop,
         weight: Option<u32>,
     ) -> Option<Arc<RouteAttributes>> {
-        let attributes = self.get_or_build_attributes(vip, next_hop, weight);
+        let attributes = self.get_or_build_shared(vip, next_hop, weight);
         match self.policy {
             Some(policy) => self.apply_policy(policy, key, &attributes).map(Arc::new),
             None => Some(attributes),
@@ -82,12 +82,7 @@ impl<'a> Export<'a> {
     }
 
     /// The attributes before the policy.
-    fn get_or_build_attributes(
-        &mut self,
-        vip: &VipRoute,
-        next_hop: NextHop,
-        weight: Option<u32>,
-    ) -> Arc<RouteAttributes> {
+    fn get_or_build_shared(&mut self, vip: &VipRoute, next_hop: NextHop, weight: Option<u32>) -> Arc<RouteAttributes> {
         let standing = match vip {
             VipRoute { is_last_resort: true, .. } => Standing::LastResort,
             VipRoute { withdraw_at: Some(_), .. } => Standing::Leaving,
@@ -146,7 +141,7 @@ impl BgpPlan {
 
             if has_next_hop(family, &session.peering, node) {
                 let key = RouteKey::own(prefix);
-                if let Some(attributes) = export.attributes(key, route, NextHop::Own, route.weight) {
+                if let Some(attributes) = export.build_attributes(key, route, NextHop::Own, route.weight) {
                     routes.entry(key).or_insert(attributes);
                 }
             }
@@ -157,7 +152,7 @@ impl BgpPlan {
                 let next_hops = others.filter_map(|other| other.next_hop(family));
                 for next_hop in next_hops.take(usize::from(settings.add_path_send).saturating_sub(1)) {
                     let key = RouteKey { prefix, path_id: path_id(next_hop) };
-                    if let Some(attributes) = export.attributes(key, route, NextHop::Address(next_hop), None) {
+                    if let Some(attributes) = export.build_attributes(key, route, NextHop::Address(next_hop), None) {
                         routes.entry(key).or_insert(attributes);
                     }
                 }

@@ -22,7 +22,11 @@ impl BgpPlan {
     ///
     /// Without a policy, all vips of one Eip and family have the same result. With a policy, each vip is checked for
     /// each session until the policy accepts it for one.
-    pub(crate) fn sent(&self, view: &LocalView, node: Option<&Node>) -> (Vec<IpAddr>, Vec<(IpAddr, WithholdCause)>) {
+    pub(crate) fn split_sent_and_unsent(
+        &self,
+        view: &LocalView,
+        node: Option<&Node>,
+    ) -> (Vec<IpAddr>, Vec<(IpAddr, WithholdCause)>) {
         // By the address of the Eip in memory. Never iterated.
         let mut sessions_by_eip = BTreeMap::new();
         let mut sent = Vec::new();
@@ -57,7 +61,7 @@ impl BgpPlan {
         }
         let key = RouteKey::own(prefix(vip, route));
         for session in sessions.iter_mut() {
-            if session.export.attributes(key, route, NextHop::Own, route.weight).is_some() {
+            if session.export.build_attributes(key, route, NextHop::Own, route.weight).is_some() {
                 return Ok(());
             }
         }

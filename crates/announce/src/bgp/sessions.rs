@@ -43,7 +43,7 @@ impl SessionSpec {
 /// The sessions, and the BgpPeers that select this node but get no session, by name. If two BgpPeers have one neighbor,
 /// the name that sorts first gets the session. While ironlb waits for the takeover of the address `awaited`, no
 /// BgpPeer gets one.
-pub(super) fn sessions(
+pub(super) fn plan_sessions(
     snapshot: &Snapshot,
     view: &LocalView,
     memory: &Memory,
@@ -155,7 +155,7 @@ fn known_router(
 ///
 /// A router accepts one session from a node. A session of ironlb without routes could replace that of the other load
 /// balancer.
-pub(super) fn awaited_take_over(snapshot: &Snapshot) -> Option<IpAddr> {
+pub(super) fn awaited_takeover(snapshot: &Snapshot) -> Option<IpAddr> {
     let bgp_eips: Vec<_> = snapshot.eips.values().filter(|eip| eip.in_bgp()).collect();
     if bgp_eips.is_empty() {
         return None;

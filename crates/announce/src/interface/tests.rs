@@ -119,9 +119,12 @@ fn alternative_names_count_as_names() {
     assert_eq!(taken(InterfaceChoice::BySubnet, &["enp3s0", "enp2s0"], &all, None, "192.0.2.1"), "eth1");
     // An interface without an address is reported only if an Eip uses one of its names.
     let all = of(&all);
-    let reported_for = |named: &str| to_report(&all, |name| name.as_str() == named).count();
+    let reported_for = |named: &str| reportable_interfaces(&all, |name| name.as_str() == named).count();
     assert_eq!((reported_for("enp2s0"), reported_for("enp3s0")), (2, 1));
-    assert_eq!(reported(&all.by_name[&"eth0".into()]).alternative_names, ["enx020000000001".into(), "enp1s0".into()]);
+    assert_eq!(
+        report_entry(&all.by_name[&"eth0".into()]).alternative_names,
+        ["enx020000000001".into(), "enp1s0".into()]
+    );
 }
 
 #[test]
@@ -150,7 +153,8 @@ fn pods_interfaces_are_not_reported_unless_an_eip_names_them() {
         loopback(&["127.0.0.1/8"]),
         kube_ipvs0(&["192.0.2.1/32"]),
     ]);
-    let names: Vec<String> = to_report(&all, |name| name.as_str() == "eth1").map(|i| i.name.to_string()).collect();
+    let names: Vec<String> =
+        reportable_interfaces(&all, |name| name.as_str() == "eth1").map(|i| i.name.to_string()).collect();
     assert_eq!(names, ["eth0", "eth1"]);
-    assert_eq!(reported(&all.by_name[&"eth0".into()]).prefixes, ["192.0.2.9/24".parse().unwrap()]);
+    assert_eq!(report_entry(&all.by_name[&"eth0".into()]).prefixes, ["192.0.2.9/24".parse().unwrap()]);
 }

@@ -92,7 +92,7 @@ impl<'a> Rings<'a> {
     }
 
     /// The hops of these vips. Adds the nodes to probe to `plan`.
-    pub(super) fn hops(&self, vips: &[Vip<'_>], plan: &mut RulePlan) -> Vec<(IpAddr, Hop)> {
+    pub(super) fn plan_hops(&self, vips: &[Vip<'_>], plan: &mut RulePlan) -> Vec<(IpAddr, Hop)> {
         let mut hops = Vec::new();
         for vip in vips {
             for (nic, lan) in self.lans_of(vip) {
