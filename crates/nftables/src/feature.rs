@@ -116,7 +116,7 @@ impl Feature {
         let mut table = Table::new(family);
         if self != Self::Gateway {
             let interfaces = rules.interfaces.iter().map(|index| Element::of(&[&index.to_ne_bytes()]));
-            table.set("external", &[InInterface], SetKind::Plain, interfaces);
+            table.add_set("external", &[InInterface], SetKind::Plain, interfaces);
         }
         match self {
             Self::Gateway => add_gateway_rules(&mut table, rules.replies.as_ref()?),
@@ -159,8 +159,8 @@ fn add_request_chains(table: &mut Table, Replies { paths, numbers, .. }: &Replie
 
     // An ICMP error is `related`. Its source is a router, so it does not show where the client is.
     let request = Rule::new(family).in_set(&[Destination], "vips").has(CtState, NEW | ESTABLISHED).goto("request");
-    table.chain("from-clients", Some(AFTER_CONNTRACK), [request]);
-    table.chain("request", None, requests);
+    table.add_chain("from-clients", Some(AFTER_CONNTRACK), [request]);
+    table.add_chain("request", None, requests);
 }
 
 /// The replies of marked connections get the packet mark of their gateway.
@@ -175,9 +175,9 @@ fn add_reply_chains(table: &mut Table, Replies { paths, numbers, .. }: &Replies)
 
     // After the firewalls, because their reverse path filters use the mark.
     let reply = Rule::new(family).has(CtMark, numbers.mark_mask).is(CtDirection, REPLY).goto("reply");
-    table.chain("from-pods", Some(AFTER_NAT), [reply.clone()]);
-    table.chain("from-node", Some(REROUTE), [reply]);
-    table.chain("reply", None, replies);
+    table.add_chain("from-pods", Some(AFTER_NAT), [reply.clone()]);
+    table.add_chain("from-node", Some(REROUTE), [reply]);
+    table.add_chain("reply", None, replies);
 }
 
 /// The TTL counts the nodes that a packet has yet to visit. No rule raises it, so no packet can loop.
@@ -189,7 +189,7 @@ fn add_forward_rules(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     // Most packets leave here, without a lookup in a set. Their TTL is higher than that of any forwarded packet.
     let not_forwarded = in_state(family, ESTABLISHED).compare(Ttl, GreaterThan, LAST_TTL + Hop::MAX_NODES - 1).accept();
     let first_syn = tcp(family).flags(SYN, SYN).accept();
-    table.chain("prerouting", Some(BEFORE_NAT), [not_forwarded, first_syn, for_vip(Rule::new(family)).goto("vip")]);
+    table.add_chain("prerouting", Some(BEFORE_NAT), [not_forwarded, first_syn, for_vip(Rule::new(family)).goto("vip")]);
 
     let count_received = in_state(family, ESTABLISHED).is(Protocol, TCP).apply(Object::Counter(RECEIVED));
     // The speaker reads a path probe from a packet socket, and nothing may answer it.
@@ -199,7 +199,7 @@ fn add_forward_rules(table: &mut Table, rules: &Rules, hops: &[(IpAddr, Hop)]) {
     }
     // A vip without a ring needs this rule too.
     vip_rules.push(reset_stale_connection(family));
-    table.chain("vip", None, vip_rules);
+    table.add_chain("vip", None, vip_rules);
 
     add_probe_chains(table);
     add_hops(table, hops);
@@ -212,8 +212,8 @@ fn add_probe_chains(table: &mut Table) {
     let family = table.family;
     let firewall_probe =
         Rule::new(family).is(Ttl, 1).is(Protocol, UDP).port_is(PROBE_PORT).in_set(&[Destination], "vips");
-    table.chain("output", Some(BEFORE_CONNTRACK), [firewall_probe.clone().notrack(), path_probe(family).notrack()]);
-    table.chain("postrouting", Some(OUTGOING), [firewall_probe.apply(Object::Counter(PROBES)).drop()]);
+    table.add_chain("output", Some(BEFORE_CONNTRACK), [firewall_probe.clone().notrack(), path_probe(family).notrack()]);
+    table.add_chain("postrouting", Some(OUTGOING), [firewall_probe.apply(Object::Counter(PROBES)).drop()]);
 }
 
 /// Matches the TCP segments of a probe between two nodes.
@@ -256,10 +256,10 @@ fn add_hops(table: &mut Table, hops: &[(IpAddr, Hop)]) {
         element.chain = Some(Arc::clone(chain));
         elements.push(element);
     }
-    table.set("hops", &HOP_KEY, SetKind::Verdicts, elements);
+    table.add_set("hops", &HOP_KEY, SetKind::Verdicts, elements);
 
     for (hop, name) in chains {
-        table.chain(&name, None, hop_rules(table.family, &hop));
+        table.add_chain(&name, None, hop_rules(table.family, &hop));
     }
 }
 
@@ -304,9 +304,9 @@ fn add_retry_rules(table: &mut Table, vips: &[IpAddr]) {
     table.objects = vec![SHORT_SYN];
     add_address_set(table, "vips", vips);
     // Only pods in `tried` can become slow, so forged packets cannot fill that set.
-    table.set("tried", &[Destination], SetKind::Dynamic(SLOW_FOR), []);
-    table.set("slow-ports", &[Protocol, Field::Port], SetKind::Dynamic(SLOW_PORT_FOR), []);
-    table.set("slow", &[Destination], SetKind::Dynamic(SLOW_FOR), []);
+    table.add_set("tried", &[Destination], SetKind::Dynamic(SLOW_FOR), []);
+    table.add_set("slow-ports", &[Protocol, Field::Port], SetKind::Dynamic(SLOW_PORT_FOR), []);
+    table.add_set("slow", &[Destination], SetKind::Dynamic(SLOW_FOR), []);
 
     // The SYN of a client gets the short timeout, unless its pod or port is known to be slow.
     let syn = in_state(family, NEW)
@@ -316,13 +316,13 @@ fn add_retry_rules(table: &mut Table, vips: &[IpAddr]) {
         .in_set(&[CtDestination], "vips")
         .not_in_set(&[Protocol, Field::Port], "slow-ports")
         .not_in_set(&[Destination], "slow");
-    table.chain("routed", Some(FORWARDED), [syn.remember(&[Destination], "tried").apply(SHORT_SYN)]);
+    table.add_chain("routed", Some(FORWARDED), [syn.remember(&[Destination], "tried").apply(SHORT_SYN)]);
 
     // A SYN-ACK is invalid if the entry of its SYN has expired.
     let late_answer =
         in_state(family, INVALID).is(Protocol, TCP).flags(SYN | ACK, SYN | ACK).in_set(&[Source], "tried");
     let mark_slow = late_answer.remember(&[Protocol, Field::SourcePort], "slow-ports").remember(&[Source], "slow");
-    table.chain("prerouting", Some(BEFORE_NAT), [mark_slow]);
+    table.add_chain("prerouting", Some(BEFORE_NAT), [mark_slow]);
 
     drop_unreachable_errors(table);
 }
@@ -341,14 +341,14 @@ fn drop_unreachable_errors(table: &mut Table) {
             .in_set(&[CtDestination], "vips")
             .drop()
     });
-    table.chain("postrouting", Some(OUTGOING), drop_errors);
+    table.add_chain("postrouting", Some(OUTGOING), drop_errors);
 }
 
 fn add_ping_rules(table: &mut Table, rules: &Rules, own: IpAddr) {
     let family = table.family;
     add_address_set(table, "vips", &rules.vips);
     let echo_request = icmp(family, by_family(family, 8, 128));
-    table.chain("prerouting", Some(LAST_NAT), [for_vip(echo_request).goto("sources")]);
+    table.add_chain("prerouting", Some(LAST_NAT), [for_vip(echo_request).goto("sources")]);
     answer_allowed_sources(table, rules, [Rule::new(family).dnat(own)]);
 }
 
@@ -361,15 +361,15 @@ fn add_reject_rules(table: &mut Table, rules: &Rules, rejected: &Rejected) {
     // Check new connections to a vip that kube-proxy has not translated. This must happen before routing, because the
     // kernel sends an ICMP redirect there, and that suppresses the next ICMP error.
     let untranslated = for_vip(in_state(family, NEW).lacks(CtStatus, DNAT));
-    table.chain("prerouting", Some(AFTER_NAT), [untranslated.goto("ports")]);
+    table.add_chain("prerouting", Some(AFTER_NAT), [untranslated.goto("ports")]);
 
     // Also check the packets for a vip or an aggregate that the node would route back to the network.
     let returned =
         in_state(family, NEW | INVALID).in_set(&[OutInterface], "external").in_set(&[InInterface], "external");
     let to_vip = Rule::new(family).in_set(&[Destination], "vips");
     let to_aggregate = Rule::new(family).in_set(&[Destination], "aggregates");
-    table.chain("routed", Some(FORWARDED), [returned.goto("returned")]);
-    table.chain("returned", None, [to_vip.goto("ports"), to_aggregate.goto("ports")]);
+    table.add_chain("routed", Some(FORWARDED), [returned.goto("returned")]);
+    table.add_chain("returned", None, [to_vip.goto("ports"), to_aggregate.goto("ports")]);
 
     add_ports_chain(table, rejected);
     answer_allowed_sources(table, rules, [tcp(family).reset(), Rule::new(family).port_unreachable()]);
@@ -378,7 +378,7 @@ fn add_reject_rules(table: &mut Table, rules: &Rules, rejected: &Rejected) {
 /// Adds the chain `ports`, which passes packets for closed ports to the chain `sources`.
 fn add_ports_chain(table: &mut Table, rejected: &Rejected) {
     let port_key = [Destination, Protocol, Field::Port];
-    table.set("open-ports", &port_key, SetKind::Plain, rejected.open_ports.iter().map(port_element));
+    table.add_set("open-ports", &port_key, SetKind::Plain, rejected.open_ports.iter().map(port_element));
     add_address_set(table, "open-addresses", &rejected.open_addresses);
 
     // No node translates an invalid packet, so it would loop.
@@ -387,7 +387,7 @@ fn add_ports_chain(table: &mut Table, rejected: &Rejected) {
         .lacks(CtStatus, DNAT)
         .not_in_set(&[Destination], "open-addresses")
         .not_in_set(&port_key, "open-ports");
-    table.chain("ports", None, [drop_invalid, to_closed_port.goto("sources")]);
+    table.add_chain("ports", None, [drop_invalid, to_closed_port.goto("sources")]);
 }
 
 fn port_element((address, port): &(IpAddr, Port)) -> Element {
@@ -416,18 +416,18 @@ fn answer_allowed_sources(table: &mut Table, rules: &Rules, answer: impl IntoIte
     for ((length, netmask), elements) in by_length {
         let name = format!("allowed-{length}");
         let key = [Destination, SourceNetwork(netmask)];
-        table.set(&name, &key, SetKind::Plain, elements);
+        table.add_set(&name, &key, SetKind::Plain, elements);
         source_rules.push(Rule::new(family).in_set(&key, &name).goto("answer"));
     }
     source_rules.push(Rule::new(family).drop());
 
-    table.chain("sources", None, source_rules);
-    table.chain("answer", None, answer);
+    table.add_chain("sources", None, source_rules);
+    table.add_chain("answer", None, answer);
 }
 
 fn add_address_set<'a>(table: &mut Table, name: &str, addresses: impl IntoIterator<Item = &'a IpAddr>) {
     let elements = addresses.into_iter().map(|address| Element::of(&[&octets(*address)]));
-    table.set(name, &[Destination], SetKind::Plain, elements);
+    table.add_set(name, &[Destination], SetKind::Plain, elements);
 }
 
 fn add_range_set(table: &mut Table, name: &str, addresses: &Pool) {
@@ -442,7 +442,7 @@ fn add_range_set(table: &mut Table, name: &str, addresses: &Pool) {
     bounds.retain(|bound| IpFamily::of(*bound) == table.family);
 
     let elements = bounds.into_iter().map(|bound| Element::of(&[&octets(bound)]));
-    table.set(name, &[Destination], SetKind::Ranges, elements);
+    table.add_set(name, &[Destination], SetKind::Ranges, elements);
 }
 
 fn for_vip(rule: Rule) -> Rule {

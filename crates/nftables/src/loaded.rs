@@ -92,7 +92,7 @@ impl LoadedTable {
         if let Some(message) = new_table {
             self.encode(message.into(), &mut batch);
         }
-        content.changes(&self.content, &self.name, &mut |message| self.encode(message.into(), &mut batch));
+        content.send_changes(&self.content, &self.name, &mut |message| self.encode(message.into(), &mut batch));
         self.encode(ControlMessage::BatchEnd.into(), &mut batch);
 
         // A transaction is one datagram. This fails in a user namespace, where small transactions still fit.

@@ -96,7 +96,7 @@ impl Table {
         Self { family, objects: Vec::new(), sets: BTreeMap::new(), chains: BTreeMap::new() }
     }
 
-    pub(crate) fn set(
+    pub(crate) fn add_set(
         &mut self,
         name: &str,
         key: &[Field],
@@ -109,13 +109,13 @@ impl Table {
         self.sets.insert(name.into(), Set { key: key.into(), kind, elements });
     }
 
-    pub(crate) fn chain(&mut self, name: &str, base: Option<Base>, rules: impl IntoIterator<Item = Rule>) {
+    pub(crate) fn add_chain(&mut self, name: &str, base: Option<Base>, rules: impl IntoIterator<Item = Rule>) {
         self.chains.insert(name.into(), Chain { base, rules: rules.into_iter().collect() });
     }
 
     /// Passes the messages that change `old` into this content to `send`. Whatever a rule or an element refers to is
     /// added before it, and deleted after it.
-    pub(crate) fn changes(&self, old: &Self, table: &str, send: &mut impl FnMut(Message)) {
+    pub(crate) fn send_changes(&self, old: &Self, table: &str, send: &mut impl FnMut(Message)) {
         let has_new_rules = self.chains != old.chains;
         if has_new_rules {
             // Without a chain, this message deletes all rules of the table.
