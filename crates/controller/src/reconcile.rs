@@ -218,7 +218,7 @@ impl Leader {
 
         for _ in 0..CHECKS_AFTER_TERM {
             let Some(snapshot) = context.stores.snapshot(&context.settings) else { return };
-            let (events, is_waiting) = memory.late_events(&snapshot);
+            let (events, is_waiting) = memory.take_late_events(&snapshot);
             drop(snapshot);
             for event in events {
                 context.events.send(event);

@@ -150,7 +150,7 @@ impl Memory {
     /// After the end of a term: the Events that are not sent yet, of the writes that this snapshot shows.
     ///
     /// The flag is true while a write without an answer may still cause an Event.
-    pub fn late_events(&mut self, snapshot: &Snapshot) -> (Vec<Event>, bool) {
+    pub fn take_late_events(&mut self, snapshot: &Snapshot) -> (Vec<Event>, bool) {
         self.events.extend(self.in_flight.observe(snapshot));
         (self.take_events(), !self.in_flight.unanswered.is_empty())
     }
@@ -273,7 +273,7 @@ impl Memory {
         snapshot: &Snapshot,
         now: Timestamp,
     ) -> (BTreeSet<NodeName>, Option<Timestamp>) {
-        self.sessions.removed_nodes(snapshot, now)
+        self.sessions.track_removed_nodes(snapshot, now)
     }
 
     pub(crate) fn take_events(&mut self) -> Vec<Event> {

@@ -79,7 +79,7 @@ impl KnownSessions {
     }
 
     /// The nodes that were removed long enough ago and that still have a Speaker. The time is that of the next check.
-    pub(crate) fn removed_nodes(
+    pub(crate) fn track_removed_nodes(
         &mut self,
         snapshot: &Snapshot,
         now: Timestamp,

@@ -202,12 +202,12 @@ fn write_without_answer_causes_its_event_after_the_term() {
     let step = cluster.step(0);
     let patch = service_patches(&step).remove("n/s").expect("an address");
     cluster.answer(step.actions[0].id, no_answer(), 1);
-    assert_eq!(cluster.memory.late_events(&cluster.snapshot), (Vec::new(), true));
+    assert_eq!(cluster.memory.take_late_events(&cluster.snapshot), (Vec::new(), true));
     cluster.show(|s| {
         *s = patched(s, &patch, ironlb_model::WallTime(1));
         s.version = ResourceVersion(2);
     });
-    let (events, is_waiting) = cluster.memory.late_events(&cluster.snapshot);
+    let (events, is_waiting) = cluster.memory.take_late_events(&cluster.snapshot);
     assert!(events.iter().any(|event| event.reason == "Assigned") && !is_waiting, "{events:?}");
 }
 

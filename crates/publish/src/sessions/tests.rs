@@ -217,14 +217,14 @@ fn data_of_a_deleted_node_is_removed_after_a_minute() {
     let mut site = site(&[("n1", Ok(()))]);
     add_speaker(&mut site, "n2", &[], &[]);
     site.nodes.remove(&NodeName::from("n2"));
-    assert_eq!(known.removed_nodes(&site, seconds(0)), ([].into(), Some(seconds(60))));
-    assert_eq!(known.removed_nodes(&site, seconds(59)), ([].into(), Some(seconds(60))));
-    assert_eq!(known.removed_nodes(&site, seconds(60)), ([NodeName::from("n2")].into(), None));
+    assert_eq!(known.track_removed_nodes(&site, seconds(0)), ([].into(), Some(seconds(60))));
+    assert_eq!(known.track_removed_nodes(&site, seconds(59)), ([].into(), Some(seconds(60))));
+    assert_eq!(known.track_removed_nodes(&site, seconds(60)), ([NodeName::from("n2")].into(), None));
     add_speaker(&mut site, "n2", &[], &[]);
-    assert_eq!(known.removed_nodes(&site, seconds(61)), ([].into(), None), "the node exists again");
+    assert_eq!(known.track_removed_nodes(&site, seconds(61)), ([].into(), None), "the node exists again");
     site.nodes.remove(&NodeName::from("n2"));
     assert_eq!(
-        known.removed_nodes(&site, seconds(62)),
+        known.track_removed_nodes(&site, seconds(62)),
         ([].into(), Some(seconds(122))),
         "its Speaker object still exists"
     );
