@@ -172,15 +172,18 @@ fn the_better_preference_comes_before_the_hash() {
     let cordoned: Change = |n| n.cordoned = true;
     let excluded: Change = |n| n.excluded = true;
     let fine: Change = |_| {};
-    for (changes, may) in
-        [([cordoned, fine], 1), ([fine, cordoned], 0), ([excluded, cordoned], 1), ([cordoned, excluded], 0)]
-    {
+    for (name, changes, may) in [
+        ("cordoned, fine", [cordoned, fine], 1),
+        ("fine, cordoned", [fine, cordoned], 0),
+        ("excluded, cordoned", [excluded, cordoned], 1),
+        ("cordoned, excluded", [cordoned, excluded], 0),
+    ] {
         let mut site = site(2, 20);
         for (n, change) in (0..).zip(changes) {
             edit_node(&mut site, n, change);
         }
         for n in 0..20 {
-            assert_eq!(owners(&site, vip(n), &views(2)), [node_name(may)]);
+            assert_eq!(owners(&site, vip(n), &views(2)), [node_name(may)], "{name}");
         }
     }
 }
@@ -243,7 +246,7 @@ fn a_node_counts_as_down_after_a_minute_unless_most_are() {
             memory.not_ready_since.insert(node_name(n), NOW - std::time::Duration::from_secs(since));
         }
         let owns = |n: &u32| !decide(&site, &view(*n, 3), &memory, NOW).layer2.is_empty();
-        assert_eq!((0..3).filter(owns).collect::<Vec<_>>(), want);
+        assert_eq!((0..3).filter(owns).collect::<Vec<_>>(), want, "NotReady for {since} s");
         let wakes = decide(&site, &view(1, 3), &memory, NOW).wake_at;
         assert_eq!(wakes.is_some(), since < 60, "time alone changes it only before");
     }

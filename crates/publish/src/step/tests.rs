@@ -372,10 +372,10 @@ fn services_that_share_by_the_rule_of_openelb_keep_the_address() {
     // namespaces share.
     let strict = pool.clone().with(|e| e.sharing = Sharing::Namespace);
     let other_namespace = adopted("m/b", 2).requested(&["10.0.0.1"]).ports(&[443]);
-    for (eip, first, second) in [
-        (&pool, adopted("n/a", 1), both[1].clone()),
-        (&pool, both[0].clone(), adopted("n/b", 2).ports(&[443])),
-        (&strict, both[0].clone(), other_namespace),
+    for (name, eip, first, second) in [
+        ("the first does not share", &pool, adopted("n/a", 1), both[1].clone()),
+        ("the second does not share", &pool, both[0].clone(), adopted("n/b", 2).ports(&[443])),
+        ("another namespace", &strict, both[0].clone(), other_namespace),
     ] {
         let mut now = snapshot(std::slice::from_ref(eip), &[first, second]);
         settled(&mut now, 1);
@@ -383,7 +383,8 @@ fn services_that_share_by_the_rule_of_openelb_keep_the_address() {
             let condition = service.condition(ironlb_model::ADDRESS_ASSIGNED).unwrap();
             assert_eq!(
                 (condition.reason.as_str(), service.addresses().collect()),
-                ("SharingNotAllowed", ips(&["10.0.0.1"]))
+                ("SharingNotAllowed", ips(&["10.0.0.1"])),
+                "{name}"
             );
         }
     }
